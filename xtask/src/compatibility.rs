@@ -3,15 +3,17 @@
 //!
 //! Each commit gets a directory with the repository's layout, so that its relative paths work.
 
+mod selection;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde_json::Value as Json;
 
+use self::selection::{DIFFERENCES, Differences, Suites};
 use crate::native::{self, PROFILE};
 use crate::process::{
     captured, cmd, cores, in_parallel, lock, path_with, quiet, run, run_within, target, words,
@@ -33,35 +35,8 @@ const RELEASED_FILES: &[&str] = &[
 /// The current SDKs that are copied, because their tools build them together with their tests.
 const CURRENT_FILES: [&str; 4] = ["LICENSE", "sdks/go", "sdks/java", "sdks/python"];
 
-/// Lists the released commits, and the tests of each.
-const DIFFERENCES: &str = "test-fixtures/released-differences.toml";
-
 /// The time limit of one example, or of one language's tests.
 const LIMIT: Duration = Duration::from_secs(600);
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Suites {
-    rust: Suite,
-    python: Suite,
-    go: Suite,
-    typescript: Suite,
-    java: Suite,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Suite {
-    files: Vec<String>,
-    #[serde(default)]
-    excluded: Vec<String>,
-    /// In Python, imports of private names that only excluded tests use.
-    #[serde(default)]
-    private_imports: Vec<String>,
-    /// In Go, files that are needed for their functions, and whose tests another commit runs.
-    #[serde(default)]
-    helpers: Vec<String>,
-}
 
 /// The repository, and the directory with one commit's programs.
 struct Tree<'a> {
@@ -101,15 +76,31 @@ pub fn selected<T: Copy>(checks: &[(&'static str, T)]) -> Result<Vec<(&'static s
     }
 }
 
-/// Runs every language's programs, also after a failure.
+/// Runs the tests that the gate has time for, or with KIMBERLITE_LONG=1 those of [`test_long`].
 pub fn test(root: &Path) -> Result<(), String> {
+    test_commits(root, std::env::var_os("KIMBERLITE_LONG").is_some_and(|value| value == "1"))
+}
+
+/// Runs every released test file that has no identical copy among the tests that run.
+pub fn test_long(root: &Path) -> Result<(), String> {
+    test_commits(root, true)
+}
+
+/// Runs every language's programs, also after a failure.
+fn test_commits(root: &Path, is_long: bool) -> Result<(), String> {
     let checks = selected(&CHECKS)?;
+    let in_file = |error| format!("{DIFFERENCES}: {error}");
+    let mut differences =
+        Differences::parse(&files::read(&root.join(DIFFERENCES))?).map_err(in_file)?;
     let library = &native::build_all(root)?.join(native::library_name());
-    let commits: BTreeMap<String, Suites> = toml::from_str(&files::read(&root.join(DIFFERENCES))?)
-        .map_err(|e| format!("{DIFFERENCES}: {e}"))?;
+    let mut folders = BTreeMap::new();
+    for commit in differences.commits.keys() {
+        folders.insert(commit.clone(), assemble(root, commit)?);
+    }
+    differences.select(root, &folders, is_long).map_err(in_file)?;
     let (seen, mut trees) = (&Mutex::default(), Vec::new());
-    for (commit, suites) in &commits {
-        trees.push(Tree { root, commit, folder: assemble(root, commit)?, library, suites, seen });
+    for ((commit, suites), folder) in differences.commits.iter().zip(folders.into_values()) {
+        trees.push(Tree { root, commit, folder, library, suites, seen });
     }
     // A language's commits share its build directories, so only the languages run concurrently.
     let failures = in_parallel(cores() + 1, checks.into_iter(), |(name, check)| {
@@ -210,6 +201,11 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
     Ok(())
 }
 
+/// Runs released tests at their default sizes, because here KIMBERLITE_LONG selects files.
+fn run_tests(tests: &mut Command) -> Result<(), String> {
+    run_within(tests.env_remove("KIMBERLITE_LONG"), LIMIT)
+}
+
 fn cli(tree: &Tree<'_>) -> Result<(), String> {
     let path = path_with(&[native::built(tree.root)])?;
     let scripts = examples(tree, "cli", ".sh")?.distinct;
@@ -242,6 +238,9 @@ fn cpp(tree: &Tree<'_>) -> Result<(), String> {
     for source in &devices {
         run_example(tree, &mut Command::new(compile(source, &["-fno-exceptions", "-fno-rtti"])?))?;
     }
+    if others.is_empty() {
+        return Ok(());
+    }
     let combined = tree.folder.join("examples.cpp");
     files::write(&combined, &cpp::combine(tree.root, &others)?)?;
     let program = compile(&combined, &[&format!("-I{}/examples/cpp", tree.folder.display())])?;
@@ -264,25 +263,26 @@ fn python(tree: &Tree<'_>) -> Result<(), String> {
     let mut tests = python::command(tree.root)?;
     tests.args(["-m", "pytest", "--quiet"]).current_dir(tree.folder.join("sdks/python"));
     tests.args(suite.files.iter().map(|name| format!("tests/test_{name}.py")));
-    tests.args(suite.excluded.iter().map(|test| format!("--deselect=tests/{test}")));
+    tests.args(suite.skipped().map(|test| format!("--deselect=tests/{test}")));
     for name in examples(tree, "python", ".py")?.duplicates {
         tests.arg(format!("--deselect=tests/test_examples.py::test_example[{name}.py"));
     }
     // Without this cache, every example would compile the SDK again.
     tests.env_remove("PYTHONDONTWRITEBYTECODE");
-    run_within(tests.env("KIMBERLITE_SERVER", server).env_remove("CARGO_TARGET_DIR"), LIMIT)
+    run_tests(tests.env("KIMBERLITE_SERVER", server).env_remove("CARGO_TARGET_DIR"))
 }
 
 fn go(tree: &Tree<'_>) -> Result<(), String> {
     let (suite, package) = (&tree.suites.go, tree.folder.join("sdks/go"));
     let (mut excluded, mut duplicates) = (Vec::new(), examples(tree, "go", ".go")?.duplicates);
-    for test in &suite.excluded {
+    for test in suite.skipped() {
         match test.strip_prefix("TestExamples/") {
             Some(example) => duplicates.push(example.to_string()),
             None => excluded.push(test.clone()),
         }
     }
-    for name in &suite.helpers {
+    let is_main = |name: &&String| !name.contains('/');
+    for name in suite.others.iter().filter(is_main) {
         let text = files::read(&package.join(format!("{name}_test.go")))?;
         let functions = text.lines().filter_map(|line| line.strip_prefix("func ")?.split_once('('));
         excluded.extend(functions.map(|(function, _)| function.to_string()));
@@ -290,8 +290,16 @@ fn go(tree: &Tree<'_>) -> Result<(), String> {
     let excluded = excluded.join("|");
     let skipped = format!("-skip=^({excluded})$|^TestExamples$/^({})$", duplicates.join("|"));
     let mut tests = go::plain(&package, ["test", "-count=1", "-vet=off", &skipped]);
-    tests.args(suite.files.iter().chain(&suite.helpers).map(|name| format!("{name}_test.go")));
-    run_within(tests.env("KIMBERLITE_LIBRARY", tree.library), LIMIT)
+    let names = suite.files.iter().chain(&suite.others).filter(is_main);
+    tests.args(names.map(|name| format!("{name}_test.go")));
+    run_tests(tests.env("KIMBERLITE_LIBRARY", tree.library))?;
+    let folders = suite.files.iter().filter_map(|name| Some(name.rsplit_once('/')?.0));
+    for folder in BTreeSet::from_iter(folders) {
+        let mut tests =
+            go::plain(&package.join(folder), ["test", "-count=1", "-vet=off", &skipped]);
+        run_tests(tests.env("KIMBERLITE_LIBRARY", tree.library))?;
+    }
+    Ok(())
 }
 
 /// Replaces `node:test`, because Node 18 and 20 have no option to skip a test by name.
@@ -307,7 +315,10 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
     let sdk = root.join("sdks/typescript");
     let installed = files::fresh(folder.join("node_modules/@kimberlite/client"))?;
     quiet(cmd!("cp -R {sdk}/package.json {sdk}/dist {installed}"))?;
-    quiet(cmd!("ln -s {sdk}/node_modules/@opentelemetry {folder}/node_modules"))?;
+    for package in ["@opentelemetry", "zod"] {
+        quiet(cmd!("ln -s {sdk}/node_modules/{package} {folder}/node_modules"))?;
+    }
+    quiet(cmd!("ln -s {installed}/dist {folder}/sdks/typescript"))?;
     let node = |arguments| {
         let mut node = crate::process::command("node", arguments);
         node.env("KIMBERLITE_NODE_ADDON", &addon).current_dir(folder);
@@ -321,6 +332,9 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
     tsc.args(words!("--exactOptionalPropertyTypes --noUncheckedIndexedAccess --module nodenext"));
     tsc.args(words!("--target es2022 --lib es2022,esnext.disposable --types node"));
     tsc.args(words!("--typeRoots {sdk}/node_modules/@types"));
+    if suite.files.iter().any(|name| name == "hazards" || name == "event-loop") {
+        tsc.args(files::inside(&tests.join("programs"), ".mts")?);
+    }
     run(tsc.args(&examples).args(named(".test.mts")))?;
     for example in &examples {
         let mut program = node(vec![example.with_extension("js").into()]);
@@ -330,20 +344,20 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
             false => run_example(tree, &mut program)?,
         }
     }
-    let excluded = Json::from(suite.excluded.clone()).to_string();
+    let excluded = Json::from_iter(suite.skipped().cloned()).to_string();
     files::write(&tests.join("filter.mjs"), &FILTERED_TEST.replace("EXCLUDED", &excluded))?;
     let programs = named(".test.mjs");
     let harness = Some(tests.join("harness.mjs")).filter(|harness| harness.exists());
     for program in programs.iter().chain(&harness) {
         files::write(program, &files::read(program)?.replace("'node:test'", "'./filter.mjs'"))?;
     }
-    run_within(node(words!("--expose-gc --test --test-reporter=spec {programs...}")), LIMIT)
+    run_tests(&mut node(words!("--expose-gc --test --test-reporter=spec {programs...}")))
 }
 
 fn java(tree: &Tree<'_>) -> Result<(), String> {
     let suite = &tree.suites.java;
     let mut tests = format!("-Dtest={}Test", suite.files.join("Test,"));
-    tests.extend(suite.excluded.iter().map(|test| format!(",!{test}")));
+    tests.extend(suite.skipped().map(|test| format!(",!{test}")));
     // Surefire cannot exclude the rows of a parameterized test.
     let table = tree.folder.join("sdks/java/src/test/java/com/kimberlite/ExamplesTest.java");
     let (text, duplicates) = (files::read(&table)?, examples(tree, "java", ".java")?.duplicates);
@@ -365,11 +379,14 @@ fn java(tree: &Tree<'_>) -> Result<(), String> {
     // Each example starts a JVM, which exits before the optimizing compiler pays off.
     let options = std::env::var("JAVA_TOOL_OPTIONS").unwrap_or_default();
     maven.env("JAVA_TOOL_OPTIONS", options + " -XX:TieredStopAtLevel=1");
-    run_within(maven.current_dir(tree.folder.join("sdks/java")), LIMIT)
+    run_tests(maven.current_dir(tree.folder.join("sdks/java")))
 }
 
 fn csharp(tree: &Tree<'_>) -> Result<(), String> {
     let sources = examples(tree, "csharp", ".cs")?.distinct;
+    if sources.is_empty() {
+        return Ok(());
+    }
     let (examples, built) = (tree.folder.join("examples/csharp"), tree.folder.join("target"));
     // The released project files target .NET Core 3.1, which is not installed.
     let sdk = tree.root.join("sdks/csharp").display().to_string();
@@ -428,6 +445,6 @@ fn rust(tree: &Tree<'_>) -> Result<(), String> {
         }
     }
     run(rustc.current_dir(tree.root).env("CARGO_MANIFEST_DIR", package))?;
-    let skipped = suite.excluded.iter().map(|test| format!("--skip={test}"));
-    run_within(cmd!("{tests}/all --quiet {skipped...}").current_dir(&tests), LIMIT)
+    let skipped = suite.skipped().map(|test| format!("--skip={test}"));
+    run_tests(cmd!("{tests}/all --quiet {skipped...}").current_dir(&tests))
 }
