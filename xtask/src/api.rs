@@ -10,7 +10,7 @@ use crate::process::{cmd, lines, quiet, run, target, words};
 use crate::{compatibility, csharp, files, go, python, tools, typescript};
 
 /// The last released commit.
-const RELEASED: &str = "c4f462cc";
+pub const RELEASED: &str = "30f790eb";
 
 const APIDIFF: &str = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5";
 const JAPICMP: &str = "0.26.1";

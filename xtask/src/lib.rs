@@ -26,6 +26,7 @@ pub mod native;
 pub mod needs;
 pub mod once;
 pub mod operations;
+pub mod previous_release;
 pub mod process;
 pub mod prove;
 pub mod python;

@@ -99,7 +99,8 @@ fn check_coverage(root: &Path) -> Result<(), String> {
     check(root, &mut plain(root)?, words!("pytest --verbose --durations=10 --cov"))
 }
 
-/// Checks style, types, stubs, the API reference and test coverage.
+/// Checks style, types, stubs, the API reference and test coverage, and lints and tests the
+/// comparison with the previous release.
 pub fn lint(root: &Path) -> Result<(), String> {
     install_requirements(root, "requirements-dev.txt")?;
     let interpreter = interpreter(root)?;
@@ -122,6 +123,12 @@ pub fn lint(root: &Path) -> Result<(), String> {
     ];
     for arguments in checks {
         check(root, &mut command(root)?, arguments)?;
+    }
+    for arguments in ["ruff check", "ruff format --check", "mypy", "pytest --quiet"] {
+        println!("--- reliability/comparison: {arguments}");
+        let mut python = plain(root)?;
+        python.current_dir(root.join("reliability/comparison"));
+        run(python.arg("-m").args(arguments.split(' ')))?;
     }
     if tests_check_coverage() { Ok(()) } else { check_coverage(root) }
 }

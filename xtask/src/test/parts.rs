@@ -15,7 +15,7 @@ use crate::process::{cargo, cmd, run, run_within, words};
 use crate::scenario::Selection;
 use crate::scenario::run::ScenarioOptions;
 use crate::{api, compatibility, console, cpp, csharp, fuzz, go, java, native, once, prove};
-use crate::{python, quickstart, rust, scenario, site, typescript, wasm, wine};
+use crate::{previous_release, python, quickstart, rust, scenario, site, typescript, wasm, wine};
 
 /// When a part runs without being named.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -171,6 +171,8 @@ pub static PARTS: &[Part] = {
         part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
         part(Long, "arm64", "Go and C++ on emulated arm64", |root| packaging(root, "arm64"))
             .needing(&[CPP, PYTHON, GO, ARM64, CMAKE, BINUTILS]),
+        part(Long, "previous-release", "results, costs and downgrades", previous_release::test)
+            .needing(&[CARGO, PYTHON, OPENSSL]),
         part(Long, "rust-api", "the crates' APIs compared with the last release", api::test_rust)
             .needing(&[CARGO]),
         part(Long, "rust-long", "Rust tests with larger inputs and more seeds", rust::test_long),

@@ -1,0 +1,70 @@
+"""Reads differences.toml, which lists the intended differences from each old commit."""
+
+import re
+import tomllib
+from dataclasses import dataclass
+from pathlib import Path
+
+from comparison.observations import Answer
+
+
+@dataclass(frozen=True)
+class Correction:
+    """Cases whose old result was wrong. The patterns are regular expressions."""
+
+    section: str
+    case: str
+    old: str
+    new: str
+    wrong_result: str
+
+    def __post_init__(self) -> None:
+        if not self.wrong_result.strip():
+            raise ValueError("a correction must describe the wrong result")
+        if sum(not re.search(pattern, "x") for pattern in (self.case, self.old, self.new)) < 2:
+            raise ValueError(f"two of case, old and new must be specific: {self.wrong_result}")
+
+    def matches(self, case: str, old: Answer, new: Answer) -> bool:
+        pairs = (self.case, case), (self.old, old.text), (self.new, new.text)
+        return all(re.search(pattern, text) for pattern, text in pairs)
+
+
+@dataclass(frozen=True)
+class Rise:
+    """A cost that may rise, up to `factor` times the old count plus `plus`."""
+
+    section: str
+    step: str
+    metric: str
+    reason: str
+    factor: float = 1.0
+    plus: int = 0
+
+    def __post_init__(self) -> None:
+        if not self.reason.strip() or re.search(self.step, "x"):
+            raise ValueError("a rise must name its steps and give a reason")
+
+    def allows(self, step: str, metric: str, old: int, new: int) -> bool:
+        is_named = metric == self.metric and re.search(self.step, step) is not None
+        return is_named and new <= old * self.factor + self.plus
+
+
+Difference = Correction | Rise
+KINDS: dict[str, type[Difference]] = {"correction": Correction, "rise": Rise}
+
+
+def load(path: Path, commit: str, sections: list[str]) -> list[Difference]:
+    """Validates the whole file, and returns the entries for one commit."""
+    found = []
+    for prefix, tables in tomllib.loads(path.read_text()).items():
+        for kind, entries in tables.items():
+            for fields in entries:
+                try:
+                    entry = KINDS[kind](**fields)
+                    if entry.section not in sections:
+                        raise ValueError(f"there is no section {entry.section!r}")
+                except (KeyError, TypeError, ValueError, re.error) as error:
+                    raise ValueError(f"{path}: [[{prefix}.{kind}]] is invalid: {error}") from None
+                if commit.startswith(prefix):
+                    found.append(entry)
+    return found
