@@ -16,7 +16,7 @@ from pathlib import Path
 from comparison import differences, judge, upgrade_page
 from comparison.observations import Observations
 
-PACKAGE = Path(__file__).parent
+PACKAGE = Path(__file__).resolve().parent
 DEFAULT_SEED = 1
 PRINTED_FAILURES = 25
 

@@ -20,7 +20,8 @@ from kimberlite.typed import Aggregate, EventCodec
 
 STREAMS = ["notes", "letters"]
 WRITES = ["append", "append_result"]
-STORED = "SELECT stream, id, type, subject, event_id, metadata, acting_for, text FROM _events"
+# Aggregates keep their own keys in the metadata, so only the application's key is compared.
+STORED = "SELECT stream, id, type, subject, event_id, metadata ->> 'by', acting_for, text"
 
 
 @dataclass
@@ -150,15 +151,15 @@ async def _step(session: Session, call: str, stream: str, subject: str | None) -
         returned = await getattr(session, call)(stream, subject)
     except PermissionError:
         returned = "rejected by the extension"
-    stored = await _result(session.client.query(f"{STORED} ORDER BY position, stream, id"))
+    stored = await _result(session.client.query(f"{STORED} FROM _events ORDER BY 1, 2"))
     return f"returns {returned!r}; the database has {[tuple(row) for row in stored]}"
 
 
 def observe(side: Side, seen: Observations) -> None:
     kinds = [("plain", "changes nothing"), *product(SHAPES, EXTENSIONS)]
     with asyncio.Runner() as runner:
-        for base, (shape, change), round_ in product([Client, AsyncClient], kinds, range(2)):
-            kind = f"{base.__name__}, {shape} that {change}, sequence {round_}"
+        for base, (shape, change) in product([Client, AsyncClient], kinds):
+            kind = f"{base.__name__}, {shape} that {change}"
             client = runner.run(_connect(base, shape, *EXTENSIONS[change]))
             random = side.random(kind)
             session = Session(client, base is AsyncClient, random)

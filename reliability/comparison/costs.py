@@ -18,11 +18,11 @@ SUBJECTS = 200
 STREAMS = {
     "visits": (DataClass.PHI, 60, 1500),
     "notes": (DataClass.PHI, 3000, 1000),
-    "readings": (DataClass.NON_PHI, 60, 1500),
     "scans": (DataClass.NON_PHI, 100_000, SEGMENT_BYTES * 3 // 4 // 100_000),
 }
 QUERIED = ["visits", "notes"]
-EXPIRING = "readings"
+AGES = ["old", "recent"]
+RESTARTS = ["", "stop", "kill"]
 VIEW_COLUMNS = {"ward": "text", "n": "integer", "ratio": "real", "seen": "timestamp"}
 QUERIES = [
     "SELECT count(*) FROM {table} WHERE {key} = (SELECT {key} FROM {table} LIMIT 1)",
@@ -44,9 +44,7 @@ class History:
     def __init__(self, side: Side, seen: Observations, server: Server) -> None:
         self.seen, self.server, self.random = seen, server, side.random("history")
         self.client = server.connect()
-        # The loads and lookups use the first subjects, which are never erased.
-        self.erasable = self.random.sample(range(20, SUBJECTS), SUBJECTS - 20)
-        self.last_step = "the creation"
+        self.number = 0
 
     def run(self) -> None:
         for name, (data_class, _, _) in STREAMS.items():
@@ -56,32 +54,42 @@ class History:
         for name in QUERIED:
             sql = f"SELECT id, subject, {fields} FROM {name}"
             self.client.create_view(f"{name}_rows", sql, columns=types)
+        steps = self.steps()
         for stream in [*STREAMS, "scans", "scans"]:
             self.append(stream, 100)
-
-        appends = {f"append batches to {s}": partial(self.append, s, 100) for s in STREAMS}
-        appends["append single events"] = partial(self.append, "visits", 1)
-        removals: dict[str, Callable[[], None]] = {
-            f"{remove.__name__}{' and compact' * compacts}": partial(remove, compacts)
-            for remove, compacts in product([self.expire, self.erase], [False, True])
-        }
-        # Every removal meets every kind of restart. The seed determines what precedes it.
-        restarts = ["", "stop", "kill"]
-        steps = list(product(removals.items(), restarts))
-        steps += [(append, self.random.choice(restarts)) for append in appends.items()]
-        self.random.shuffle(steps)
+        self.server.settle()
         queries = self.queries()
-        for number, ((name, step), restart) in enumerate(steps):
-            self.last_step = f"step {number}"
-            with self.measure(f"{self.last_step}: {name}"):
-                step()
-            if restart:
-                self.restart(restart, name)
-            if (len(steps) - 1 - number) % -(-len(steps) // PROBES) == 0:
-                self.probe([queries.pop() for _ in range(min(len(queries), self.per_probe))])
-        self.compress()
+        for probe in range(PROBES):
+            for name, step, restart in steps[probe::PROBES]:
+                self.number += 1
+                with self.measure(name):
+                    step()
+                if restart:
+                    self.restart(restart, name)
+            self.probe(queries[probe::PROBES])
+        self.number += 1
+        self.restart("stop", "compress", ["compress", self.server.data, "--after-hours", "0"])
         self.probe([])
         self.client.close()
+
+    def steps(self) -> list[tuple[str, Callable[[], object], str]]:
+        """Returns each step's name, its action, and how the server restarts after it, if at all."""
+        steps: list[tuple[str, Callable[[], object], str]] = []
+        for stream, batch in [*product(STREAMS, [100]), ("visits", 1)]:
+            name = f"append to {stream} in batches of {batch}"
+            steps.append((name, partial(self.append, stream, batch), self.random.choice(RESTARTS)))
+        for how, age, restart in product(["expire", "erase"], AGES, RESTARTS):
+            # Each removal has a stream and a subject of its own, whose events have that age.
+            target = f"removed-{len(steps)}"
+            self.client.create_stream(target, DataClass.PHI)
+            if age == "old":
+                self.append_target(target, how)
+            # Compaction meets both kinds of restart, and the seed chooses one for the third case.
+            compacts = bool(restart)
+            restart = restart or self.random.choice(RESTARTS)
+            name = f"{how} {age} events{' and compact' * compacts}"
+            steps.append((name, partial(self.remove, how, target, age, compacts), restart))
+        return self.random.sample(steps, len(steps))
 
     def queries(self) -> list[str]:
         """Returns every query with every key, in the order in which the probes share them."""
@@ -91,7 +99,6 @@ class History:
             query.format(table=table.format(stream), key=key)
             for query, stream, (table, key) in product(QUERIES, QUERIED, keys)
         ]
-        self.per_probe = -(-len(queries) // PROBES)
         return self.random.sample(queries, len(queries))
 
     @contextmanager
@@ -103,7 +110,7 @@ class History:
         if not is_query:
             self.server.settle()
         read, written = (now - then for now, then in zip(self.server.io(), before, strict=True))
-        self.seen.costs[step] = {
+        self.seen.costs[f"step {self.number}, {step}"] = {
             "bytes read": read,
             # A query writes little else: its audit records and a short result.
             "temporary bytes" if is_query else "bytes written": written,
@@ -115,7 +122,7 @@ class History:
         for _ in range(count // batch if batch > 1 else 200):
             self.client.append(stream, [self.event(size) for _ in range(batch)])
 
-    def event(self, size: int) -> NewEvent:
+    def event(self, size: int, subject: str = "") -> NewEvent:
         random = self.random
         fields = {
             "ward": f"ward {random.randrange(12)}",
@@ -124,32 +131,30 @@ class History:
             "seen": f"2026-01-{random.randrange(10, 29)}T10:00:00Z",
             "text": random.randbytes(size // 2).hex(),
         }
-        subject = f"p-{random.randrange(SUBJECTS)}"
+        subject = subject or f"p-{random.randrange(SUBJECTS)}"
         return NewEvent(json.dumps(fields).encode(), type="noted", subject=subject)
 
-    def expire(self, compacts: bool) -> None:
-        stream = self.client.stream_info(EXPIRING).stream_id
-        self.client.append(stream, [self.event(60) for _ in range(100)])
-        # The policy is in force only here, so that no start expires events by itself.
-        self.client.set_policy(stream=stream, expire_after=timedelta(seconds=1))
-        time.sleep(1.1)
-        self.client.expire()
-        self.client.set_policy(stream=stream, expire_after=timedelta(0))
-        self.compact_if(compacts)
+    def append_target(self, target: str, how: str) -> None:
+        """Appends events to remove. Those to erase lie among the events that the probes read."""
+        stream = target if how == "expire" else self.random.choice(QUERIED)
+        self.client.append(stream, [self.event(60, target) for _ in range(20)])
 
-    def erase(self, compacts: bool) -> None:
-        subject = f"p-{self.erasable.pop()}"
-        self.client.erase_subject(f"request {len(self.erasable)}", subject)
-        self.compact_if(compacts)
-
-    def compact_if(self, compacts: bool) -> None:
+    def remove(self, how: str, target: str, age: str, compacts: bool) -> None:
+        if age == "recent":
+            self.append_target(target, how)
+        if how == "erase":
+            self.client.erase_subject(f"request {self.number}", target)
+        else:
+            # The policy is in force only here, so that no start expires events by itself.
+            stream = self.client.stream_info(target).stream_id
+            self.client.set_policy(stream=stream, expire_after=timedelta(seconds=1))
+            time.sleep(1.1)
+            if not self.client.expire().expired:
+                raise RuntimeError("no event has expired")
+            self.client.set_policy(stream=stream, expire_after=timedelta(0))
         if compacts:
             self.client.removal_status(compact=True)
             wait_until("compaction", lambda: self.client.removal_status().is_removed)
-
-    def compress(self) -> None:
-        self.last_step = "compression"
-        self.restart("stop", "compress", ["compress", self.server.data, "--after-hours", "0"])
 
     def restart(self, how: str, after: str, command: list[object] | None = None) -> None:
         position = int(self.server.metrics()["log_position"])
@@ -164,7 +169,7 @@ class History:
         # No released build counts replayed entries, but each warns of a checkpoint that it rejects.
         rejected = re.findall(r"(?:WARN|ERROR).*(state-\d+)", self.server.log.read_text())
         used = max((int(name[6:]) for name in checkpoints.difference(rejected)), default=0)
-        self.seen.costs[f"{self.last_step}: start after {after} and {how}"] = {
+        self.seen.costs[f"step {self.number}, start after {after} and {how}"] = {
             "bytes read": read,
             "bytes written": written,
             "entries replayed": max(position - used, 0),
@@ -174,14 +179,14 @@ class History:
 
     def probe(self, queries: list[str]) -> None:
         for stream in QUERIED:
-            with self.measure(f"after {self.last_step}: load 20 subjects of {stream}"):
+            with self.measure(f"load 20 subjects of {stream}"):
                 for subject in range(20):
                     list(self.client.events(stream, subjects=f"p-{subject}"))
-            with self.measure(f"after {self.last_step}: load all of {stream}"):
+            with self.measure(f"load all of {stream}"):
                 list(self.client.pages(stream))
         lookups = [lookup.format(table=table) for lookup, table in product(LOOKUPS, QUERIED)]
         for sql in lookups + queries:
-            with self.measure(f"after {self.last_step}: {sql}", is_query=True):
+            with self.measure(sql, is_query=True):
                 self.client.query(sql)
 
 

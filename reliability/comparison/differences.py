@@ -5,7 +5,7 @@ import tomllib
 from dataclasses import dataclass
 from pathlib import Path
 
-from comparison.observations import Answer
+from comparison.observations import ROW_SEPARATOR, Answer
 
 
 @dataclass(frozen=True)
@@ -25,8 +25,14 @@ class Correction:
             raise ValueError(f"two of case, old and new must be specific: {self.wrong_result}")
 
     def matches(self, case: str, old: Answer, new: Answer) -> bool:
-        pairs = (self.case, case), (self.old, old.text), (self.new, new.text)
-        return all(re.search(pattern, text) for pattern, text in pairs)
+        """Whether the case matches, and both patterns match one row that differs."""
+        before, after = old.text.split(ROW_SEPARATOR), new.text.split(ROW_SEPARATOR)
+        if len(before) != len(after):
+            before, after = [old.text], [new.text]
+        return re.search(self.case, case) is not None and any(
+            a != b and re.search(self.old, a) and re.search(self.new, b)
+            for a, b in zip(before, after, strict=True)
+        )
 
 
 @dataclass(frozen=True)

@@ -50,7 +50,7 @@ class Usage:
 
 
 FEATURES: dict[str, Callable[[Usage], object]] = {
-    "append": lambda u: u.client.append("readings", [b"plain"]),
+    "any append": lambda u: u.client.append("readings", [b"plain"]),
     "attributes": lambda u: u.client.acting_for("dr-lee", purpose="care").append(
         "visits", [NewEvent(b"{}", type="t", subject="p-9", event_id="e", metadata={"a": 1})]
     ),
@@ -73,9 +73,12 @@ FEATURES: dict[str, Callable[[Usage], object]] = {
         u.client.set_append_rule("visits"),
     ),
     "quota": lambda u: u.client.set_quota(1, 1 << 30),
-    "hold": lambda u: u.client.place_hold("case 1", subject="p-1"),
-    "policy": lambda u: u.client.set_policy(
+    "legal hold": lambda u: u.client.place_hold("case 1", subject="p-1"),
+    "retention policy": lambda u: u.client.set_policy(
         stream=u.id("visits"), keep_for=timedelta(1), locked=True
+    ),
+    "policy that deletes streams": lambda u: u.client.set_policy(
+        prefix="case-", expire_after=timedelta(1), whole_stream=True, delete_empty=True
     ),
     "erasure": lambda u: u.client.erase_subject("request", "p-1"),
     "tenant deletion": lambda u: u.client.delete_tenant(2),
@@ -125,7 +128,7 @@ def _stream_deletion(usage: Usage) -> None:
     usage.client.append("readings", [b"again"], create_stream=DataClass.NON_PHI)
 
 
-@feature("compression")
+@feature("compressed segment")
 def _compression(usage: Usage) -> None:
     _fill_a_segment(usage.client)
     usage.restart("compress", "data", "--after-hours", "0")
@@ -150,10 +153,13 @@ def _signing(usage: Usage) -> None:
     usage.client.signed_checkpoint()
 
 
-@feature("named reader")
-def _named_reader(usage: Usage) -> None:
-    with usage.client.reader("reader", prefix="visits") as reader:
+def _read(client: Client, notices: bool) -> None:
+    with client.reader("reader", prefix="visits", removal_notices=notices) as reader:
         reader.commit(next(iter(reader)))
+
+
+feature("named reader")(lambda usage: _read(usage.client, notices=False))
+feature("removal notices")(lambda usage: _read(usage.client, notices=True))
 
 
 def _consume(client: Client, parked: list[int]) -> None:
@@ -173,7 +179,7 @@ feature("worker group")(lambda usage: _consume(usage.client, []))
 feature("worker group: with parked and waiting events")(lambda usage: _consume(usage.client, [0]))
 
 
-@feature("restore")
+@feature("restore of a database")
 def _restore(usage: Usage) -> None:
     usage.server.cli("backup", "copy", online=True)
     usage.restart("restore", "copy", "restored", name="restored")
@@ -191,10 +197,10 @@ def _move(usage: Usage, tenant: int, staying: int) -> None:
     usage.server.cli(*move.split(), "--new-signing-key-file", "sign", online=True)
 
 
-feature("move: the old database")(lambda usage: _move(usage, 2, 1))
+feature("tenant's move: the old database")(lambda usage: _move(usage, 2, 1))
 
 
-@feature("move: the new database")
+@feature("tenant's move: the new database")
 def _moved(usage: Usage) -> None:
     _move(usage, 1, 2)
     usage.restart(name="moved")

@@ -55,7 +55,12 @@ def reopen(side: Side, seen: Observations) -> None:
                 client.append("after going back", [b"{}"], create_stream=DataClass.NON_PHI)
                 for stream in client.streams():
                     client.verify(stream.stream_id)
-                return events
+            # A checkpoint hides the entries before it, which this build may have to replay one day.
+            server.stop(kill=True)
+            for checkpoint in server.data.glob("state-*"):
+                checkpoint.unlink()
+            server.start()
+            return events
 
     for file in side.shared.glob("*/feature.json"):
         name, settings = json.loads(file.read_text())

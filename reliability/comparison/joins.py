@@ -92,7 +92,8 @@ class Cluster:
             if not (is_ready := member.is_ready()):
                 for step in self.random.sample(work, len(work)):
                     step()
-        costs = {"bytes transferred": network.transferred, "unfinished": int(not is_ready)}
+        metric = "bytes transferred during work" if work else "bytes transferred"
+        costs = {metric: network.transferred, "unfinished": int(not is_ready)}
         network.slow_from = float("inf")
         self.wait_for_members()
         return costs

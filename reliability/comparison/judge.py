@@ -1,5 +1,6 @@
 """Decides which differences between two builds' observations are failures."""
 
+import re
 from collections import Counter
 from dataclasses import dataclass, field
 
@@ -14,7 +15,9 @@ FLOORS = {
     "temporary bytes": 256 << 10,
     "entries replayed": 20,
     "audit records": 1,
-    "bytes transferred": 32 << 20,
+    "bytes transferred": 1 << 20,
+    # A compaction during a copy can cost another round, depending on the moment.
+    "bytes transferred during work": 128 << 20,
     "unfinished": 0,
 }
 MAX_CORRECTED_SHARE = 0.05
@@ -101,6 +104,8 @@ def _costs(
     for step, metrics in old.costs.items():
         if metrics.get("unfinished"):
             verdict.notes.append(f"the old build did not finish {step}")
+        if new.costs.get(step, {}).get("unfinished"):
+            verdict.notes.append(f"the new build did not finish {step}")
         for metric, before in metrics.items():
             after = new.costs.get(step, {}).get(metric)
             if after is None:
@@ -122,8 +127,8 @@ def going_back(old: Observations, new: Observations, obstacles: list[str]) -> Ve
     opened = 0
     for case, written in new.answers.items():
         read = old.answers.get(case, Answer(False, "the case did not run"))
-        phrase = case.split(":")[0].lower()
-        is_noted = any(phrase in obstacle.lower() for obstacle in obstacles)
+        phrase = case.split(":")[0]
+        is_noted = any(re.search(rf"\b{re.escape(phrase)}", text, re.I) for text in obstacles)
         if not written.accepted:
             verdict.failures.append(f"{case}: the new build failed: {written.text}")
         elif read.accepted and read.text != written.text:
@@ -131,6 +136,8 @@ def going_back(old: Observations, new: Observations, obstacles: list[str]) -> Ve
             verdict.failures.append(_contrast(case, read.text, written.text))
         elif read.accepted:
             opened += 1
+            if is_noted:
+                verdict.notes.append(f"{case}: opens, although the upgrade page warns of it")
         elif is_noted:
             verdict.notes.append(f"{case}: prevents going back, as the upgrade page says")
         else:

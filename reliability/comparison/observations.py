@@ -6,6 +6,8 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from random import Random
 
+ROW_SEPARATOR = " | "
+
 
 @dataclass
 class Answer:

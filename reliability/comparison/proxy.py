@@ -5,8 +5,8 @@ import threading
 import time
 from contextlib import suppress
 
-CHUNK_BYTES = 64 << 10
-SLOW_BYTES_PER_SECOND = 1 << 20
+CHUNK_BYTES = 32 << 10
+SLOW_BYTES_PER_SECOND = 128 << 10
 
 
 class Network:

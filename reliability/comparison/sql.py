@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from comparison import sql_schema
-from comparison.observations import Observations, Side
+from comparison.observations import ROW_SEPARATOR, Observations, Side
 from comparison.sql_grammar import Grammar
 from kimberlite import Client, DataClass, NewEvent
 
@@ -63,4 +63,4 @@ def _run(client: Client, sql: str, **moment: Any) -> str:
     result = client.query_at(sql, named, **moment) if moment else client.query(sql, named)
     rows = [", ".join(map(repr, row)) for row in result]
     is_ordered = re.search(r"ORDER BY .*\bid( LIMIT \d+ OFFSET \d+)?$", sql)
-    return " | ".join(rows if is_ordered else sorted(rows))
+    return ROW_SEPARATOR.join(rows if is_ordered else sorted(rows))
