@@ -21,12 +21,12 @@ COMMON_SECTIONS = {
 }
 
 
-def wait_until(what: str, condition: Callable[[], object]) -> None:
+def wait_until(what: str, condition: Callable[[], object], pause_s: float = 0.1) -> None:
     deadline = time.monotonic() + TIMEOUT_S
     while not condition():
         if time.monotonic() > deadline:
             raise TimeoutError(f"waited {TIMEOUT_S} s for {what}")
-        time.sleep(0.02)
+        time.sleep(pause_s)
 
 
 def run(*command: object, directory: Path, stdin: str = "") -> str:
@@ -150,7 +150,7 @@ class Server:
             history.append(self.io())
             return len(history) >= 10 and sum(history[-1]) - sum(history[-10]) < 4096
 
-        wait_until("the end of the background work", is_idle)
+        wait_until("the end of the background work", is_idle, pause_s=0.02)
 
     def _is_running(self) -> bool:
         assert self.process
