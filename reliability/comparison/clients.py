@@ -167,7 +167,9 @@ def observe(side: Side, seen: Observations) -> None:
                 created = client.create_stream(name, DataClass.NON_PHI)
                 session.ids[name] = runner.run(_result(created))
             earlier: list[str] = []
-            for number, call in enumerate(random.sample(CALLS * 2, 2 * len(CALLS))):
+            # A patch stays bound to its own instance, so it would drop a derived client's actor.
+            calls = [c for c in CALLS if (shape, c) != ("patched instance", "execute_as_actor")]
+            for number, call in enumerate(random.sample(calls * 2, 2 * len(calls))):
                 target = random.choice(STREAMS), random.choice([None, "p-1", "p-2"])
                 case = f"{kind}, call {number}: {call}{target}"
                 step = partial(runner.run, _step(session, call, *target))
