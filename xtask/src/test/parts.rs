@@ -171,6 +171,10 @@ pub static PARTS: &[Part] = {
         part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
         part(Long, "arm64", "Go and C++ on emulated arm64", |root| packaging(root, "arm64"))
             .needing(&[CPP, PYTHON, GO, ARM64, CMAKE, BINUTILS]),
+        part(Long, "compatibility-long", "all distinct tests of the released commits", |root| {
+            compatibility::test_long(root)
+        })
+        .needing(SDKS),
         part(Long, "previous-release", "results, costs and downgrades", previous_release::test)
             .needing(&[CARGO, PYTHON, OPENSSL]),
         part(Long, "rust-api", "the crates' APIs compared with the last release", api::test_rust)
