@@ -14,8 +14,14 @@ use xtask::process::{cargo, run};
 const MAX_PART: u16 = 65_534;
 
 /// Files and folders that record what earlier versions were.
-const HISTORY: [&str; 5] =
-    ["CHANGELOG.md", "docs/benchmarks/", "fuzz/seeds/", "spec/abi/", "test-fixtures/"];
+const HISTORY: [&str; 6] = [
+    "CHANGELOG.md",
+    "docs/benchmarks/",
+    "docs/guides/upgrading.md",
+    "fuzz/seeds/",
+    "spec/abi/",
+    "test-fixtures/",
+];
 
 /// What follows the number in the changelog's heading until the version is released.
 pub const UNRELEASED: &str = ", not yet released";
