@@ -152,7 +152,7 @@ pub fn build(
     // Their flags differ from the libraries', and Cargo would throw away one build for the other.
     let is_static = target.is_musl() && artifact == Artifact::Programs;
     let folder = if is_static { folder(root).join("static") } else { folder(root) };
-    run(build.env("CARGO_TARGET_DIR", &folder))?;
+    run(crate::native::name_commit(root, &mut build).env("CARGO_TARGET_DIR", &folder))?;
     Ok(folder.join(triple).join(profile_folder(profile)))
 }
 

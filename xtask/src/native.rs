@@ -129,8 +129,20 @@ pub fn build_artifact(root: &Path, artifact: Artifact, profile: &str) -> Result<
         // which Cargo would consider up to date.
         let _ = std::fs::remove_file(built.join("deps").join(artifact.file_name(&library_name())));
     }
-    run(cargo(root, artifact.arguments()).args(["--profile", profile]))?;
+    let mut build = cargo(root, artifact.arguments());
+    run(name_commit(root, &mut build).args(["--profile", profile]))?;
     Ok(built)
+}
+
+/// Makes the programs report the checkout's current commit. Otherwise they would keep the commit of
+/// an earlier build of the same code, and a second build of a package would have other bytes.
+pub fn name_commit<'a>(root: &Path, cargo: &'a mut Command) -> &'a mut Command {
+    let mut git = cmd!("git --git-dir=.git describe --always --dirty --abbrev=40 --exclude=*");
+    match quiet(git.current_dir(root)) {
+        Ok(commit) => cargo.env("KIMBERLITE_COMMIT", commit.trim()),
+        // An archive of the sources has no repository.
+        Err(_) => cargo,
+    }
 }
 
 /// The C library's file name on this platform.

@@ -27,8 +27,8 @@ mod witnesses;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{CommandFactory, Parser};
-use kimberlite_server::{LogOutput, log_panics};
+use clap::{CommandFactory, FromArgMatches};
+use kimberlite_server::{LogOutput, log_panics, register_commit};
 use tokio::runtime::Runtime;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -53,7 +53,9 @@ fn main() -> ExitCode {
     if let Some(failure) = args::correct_guess(&command_line) {
         return finish(None, Err(failure));
     }
-    let arguments = match Arguments::try_parse_from(command_line) {
+    let command = Arguments::command().long_version(register_commit(kimberlite_commit::commit!()));
+    let matches = command.try_get_matches_from(command_line);
+    let arguments = match matches.and_then(|matches| Arguments::from_arg_matches(&matches)) {
         Ok(arguments) => arguments,
         Err(error) => return print_clap_error(&error),
     };

@@ -21,7 +21,8 @@ extern crate self as kimberlite_server;
 
 // The modules from the bottom up; each uses only those that are named before it.
 //
-// 1. `truncate`, `process`, `log_output`, `reload_status`, `token`: small parts that stand alone.
+// 1. `truncate`, `process`, `log_output`, `reload_status`, `token`, `build_info`: small parts that
+//    stand alone.
 // 2. `config`: what the operator asks for, checked.
 // 3. `metrics`, `budget`, `auth`, `net`, `cluster`: counters, memory, who gets in, sockets and
 //    threads, the other members.
@@ -40,6 +41,7 @@ mod admin;
 mod args;
 mod auth;
 mod budget;
+mod build_info;
 mod certificate_monitor;
 mod cluster;
 mod config;
@@ -64,6 +66,8 @@ mod token;
 mod truncate;
 
 pub use auth::explain::{TokenExplanation, explain_token};
+#[doc(hidden)]
+pub use build_info::register_commit;
 pub use config::{
     AdminConfig, AuditConfig, CacheConfig, ClusterConfig, CompressionConfig, CompressionMode,
     ConfigText, ConsoleConfig, EncryptionConfig, HttpConfig, LimitsConfig, LogConfig, LogFormat,

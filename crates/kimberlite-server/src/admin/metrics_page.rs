@@ -281,8 +281,10 @@ fn gauges(page: &mut MetricsPage, known: &[(&'static str, &str, Option<u64>)]) {
 }
 
 fn process(page: &mut MetricsPage, shared: &SharedState) {
-    page.metric("kimberlite_build_info", MetricType::GAUGE, "Always 1, labelled with the version.");
-    page.value(&[("version", env!("CARGO_PKG_VERSION"))], 1);
+    let help = "Always 1, labelled with the version and the commit.";
+    page.metric("kimberlite_build_info", MetricType::GAUGE, help);
+    let commit = crate::build_info::commit();
+    page.value(&[("version", env!("CARGO_PKG_VERSION")), ("commit", commit)], 1);
     let help = "Always 1, labelled with the database's id, which all members of a cluster share.";
     page.metric("kimberlite_database_info", MetricType::GAUGE, help);
     let log_id = format!("{:032x}", u128::from_be_bytes(shared.engine.log_id()));

@@ -23,15 +23,18 @@ use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::Parser;
-use kimberlite_server::{Purpose, ServerSettings, TEMPLATE};
+use clap::{CommandFactory, FromArgMatches};
+use kimberlite_server::{Purpose, ServerSettings, TEMPLATE, register_commit};
 use kimberlite_wire::{Error, ErrorCode};
 
 use args::{Args, Command};
 
+const COMMIT: &str = kimberlite_commit::commit!();
+
 /// Runs the command that the arguments name. Errors go to standard error, with exit code 1.
 pub(crate) fn main() -> ExitCode {
-    let args = Args::parse();
+    let matches = Args::command().long_version(register_commit(COMMIT)).get_matches();
+    let args = Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let result = match &args.command {
         _ if args.print_config => print(TEMPLATE),
         Some(Command::Config { check: None }) => print(TEMPLATE),

@@ -171,7 +171,9 @@ fn development(args: &Args) -> Result<Option<DevelopmentToken>, Error> {
 fn announce(server: &Server, config: &ServerSettings, development: Option<&DevelopmentToken>) {
     let addresses: Vec<String> = server.local_addrs().iter().map(ToString::to_string).collect();
     let addresses = addresses.join(" and ");
-    info!(addresses, tls = config.tls.is_some(), memory = config.memory, "serving");
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), super::COMMIT);
+    let (tls, memory) = (config.tls.is_some(), config.memory);
+    info!(addresses, tls, memory, version, commit, "serving");
     let scheme = if config.tls.is_some() { "tls://" } else { "" };
     let place = if config.memory {
         "in memory; lost when the server stops".to_string()

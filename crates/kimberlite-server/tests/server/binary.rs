@@ -87,6 +87,17 @@ impl ServerProcess {
         assert!(found.is_some(), "{words:?} is not in {}", self.errors());
     }
 
+    /// The metrics page of a server that has an admin port.
+    fn metrics(&self) -> String {
+        let output = self.output();
+        let admin = output[output.find("http://").unwrap() + 7..].split('/').next().unwrap();
+        let mut page = String::new();
+        let mut stream = std::net::TcpStream::connect(admin).unwrap();
+        stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();
+        stream.read_to_string(&mut page).unwrap();
+        page
+    }
+
     fn signal(&self, name: &str) {
         send_signal(&self.child, name).unwrap();
     }
@@ -123,6 +134,31 @@ fn a_plain_start_prints_how_to_connect() {
     let process = ServerProcess::start(folder.path(), &["--dev-token", TOKEN]);
     RawClient::open(process.address, 1, TOKEN);
     assert!(!process.output().contains(TOKEN) && !process.errors().contains(TOKEN));
+}
+
+/// `--version`, the log and the metrics name the same commit, which is one of this repository.
+/// Scripts still find the version in the second and in the last word.
+#[test]
+fn the_commit_is_reported() {
+    let (version, printed) = (env!("CARGO_PKG_VERSION"), text(&run(&["--version"]).stdout));
+    let words = Vec::from_iter(printed.split_whitespace());
+    assert_eq!([words[1], words[words.len() - 1]], [version; 2], "{printed}");
+    assert_eq!(text(&run(&["-V"]).stdout), format!("kimberlite-server {version}\n"));
+    let commit =
+        printed.split("(commit ").nth(1).map_or("", |rest| rest.split(')').next().unwrap());
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    if root.join(".git").exists() {
+        let mut git = Command::new("git");
+        git.args(["cat-file", "-t", commit.trim_end_matches("-dirty")]).current_dir(root);
+        assert_eq!(text(&git.output().unwrap().stdout), "commit\n", "{printed}");
+    }
+
+    let folder = tempfile::tempdir().unwrap();
+    let process = ServerProcess::start(folder.path(), &["--memory", "--admin-listen=127.0.0.1:0"]);
+    process.wait_for_log(&format!("version=\"{version}\" commit=\"{commit}\""));
+    let labels = format!("{{version=\"{version}\",commit=\"{commit}\"}}");
+    let page = process.metrics();
+    assert!(page.contains(&format!("\nkimberlite_build_info{labels} 1\n")), "{page}");
 }
 
 /// Connections are logged with principal and address, as text or as JSON, and never with data.
@@ -482,12 +518,7 @@ fn damage_is_reported_to_the_operator() {
     let name = segment.file_name().unwrap().to_str().unwrap();
     process.wait_for_log("stored data is damaged");
     process.wait_for_log(name);
-    let output = process.output();
-    let admin = output[output.find("http://").unwrap() + 7..].split('/').next().unwrap();
-    let mut page = String::new();
-    let mut stream = std::net::TcpStream::connect(admin).unwrap();
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();
-    stream.read_to_string(&mut page).unwrap();
+    let page = process.metrics();
     assert!(page.contains("\nkimberlite_damaged_places 1\n"), "{page}");
     assert!(!page.contains("\nkimberlite_corruption_total 0\n"), "{page}");
 }

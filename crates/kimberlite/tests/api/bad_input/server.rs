@@ -20,6 +20,7 @@ fn server() {
     servers(&mut table);
     table.finish(&[
         ("ServerConfig::development", "takes every text; Server::start judges it"),
+        ("register_commit", "internal; the programs pass a constant"),
         ("Tenants::contains", "compares every number"),
         ("TokenHash::matches", "compares every text"),
     ]);
