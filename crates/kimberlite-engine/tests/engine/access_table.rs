@@ -138,6 +138,23 @@ fn queries_of_all_streams_are_reported() {
     assert_eq!(run(&auditor(&engine), sql, &[]), ["p/7 70"]);
 }
 
+/// A query of `_events` is reported only for the subjects and streams that it reached.
+#[test]
+fn queries_of_all_streams_are_narrowed() {
+    for (condition, expected) in [
+        ("true", &["a p/1", "a p/2", "b p/1", "b p/2"][..]),
+        ("subject = 'p/1'", &["a p/1", "b p/1"]),
+        ("stream = 'b'", &["b p/1", "b p/2"]),
+    ] {
+        let engine = memory();
+        ["a", "b"].into_iter().for_each(|name| _ = import(&writer(&engine), name));
+        run(&writer(&engine), &format!("SELECT data FROM _events WHERE {condition}"), &[]);
+        let sql =
+            "SELECT stream, subject FROM _access WHERE subject IN ('p/1', 'p/2') ORDER BY 1, 2";
+        assert_eq!(run(&auditor(&engine), sql, &[]), expected, "{condition}");
+    }
+}
+
 /// A filter that is too long to record makes its range possible.
 #[test]
 fn unrecorded_filters_are_possible() {

@@ -26,6 +26,7 @@ mod full_disk;
 mod gated_disk;
 mod grants;
 mod history_checks;
+mod index_size;
 mod later_fields;
 mod ledger;
 mod ledger_recovery;
