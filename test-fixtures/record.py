@@ -1,6 +1,7 @@
 """Records the files and frames that a release writes; see docs/guides/releasing.md.
 
-Usage: python3 record.py OUTPUT, with that release's kimberlite and keep_release on PATH.
+Usage: python3 record.py OUTPUT, with that release's kimberlite and keep_release on PATH, and its
+Python SDK installed.
 """
 
 from __future__ import annotations
@@ -9,16 +10,20 @@ import gzip
 import json
 import os
 import select
+import shlex
 import shutil
 import socket
 import struct
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+import kimberlite
 
 TIMEOUT_S = 60
 FRAME_HEADER_BYTES = 32
@@ -87,6 +92,43 @@ REMOVAL_READS = [
     *(["query", f"SELECT * FROM {table}"] for table in ("_holds", "_policies", "_removals")),
 ]
 
+FEATURES = "embedded:features?signing_key_file=sign.key&allow_removal=true"
+FEATURE_WRITES = [
+    "append claims '{\"mrn\": 1}' '{\"mrn\": 2}' --create non-phi --subject patient/1",
+    "append claims '{\"mrn\": 3}' --subject patient/2",
+    "indexes create claims mrn",
+    "rules set claims --require-json --require-subject",
+    "rules set stock --require-json",
+    "rules drop stock",
+    "views create mrns \"SELECT id, data ->> 'mrn' AS mrn FROM claims\" --columns 'mrn integer'",
+    "quotas set 1 1GB",
+    "append drafts unsent --create non-phi",
+    "erase --stream drafts --reference request-90 --yes",
+    "streams delete drafts --yes",
+]
+FEATURE_READS = [
+    ["rules"],
+    ["readers", "parked", "payments"],
+    ["query", "SELECT * FROM mrns"],
+    ["query", "SELECT * FROM _views"],
+]
+MOVE = [
+    "append visits check-up --create phi --subject patient/7 --tenant 7",
+    "rules set visits --require-subject --tenant 7",
+    "sign --tenant 7 --output moved.checkpoint",
+    "key new --signing moved.example moved.key",
+    "tenants move 7 moved --to moved.example:5432 --new-signing-key-file moved.key --yes --now",
+    "compress features --after-hours 0",
+]
+FEATURE_WIRE = [
+    "rules set rooms --require-subject",
+    "indexes create claims payer",
+    # These have tagged fields in their requests or responses.
+    "follow --prefix claims --skip-expired --limit 3",
+    "readers blocking payments",
+    "readers skip payments --stream claims --offset 0 --yes",
+]
+
 
 def run(address: str, *arguments: str) -> str:
     """Returns the output of a CLI command."""
@@ -94,9 +136,15 @@ def run(address: str, *arguments: str) -> str:
     return subprocess.check_output(command, text=True, timeout=TIMEOUT_S)
 
 
-def describe(address: str, output: Path, more: Iterable[list[str]] = ()) -> None:
-    """Writes commands and their rows as JSON lines."""
-    audit = "SELECT id, timestamp_ns, text FROM _audit ORDER BY id"
+def describe(
+    address: str, output: Path, more: Iterable[list[str]] = (), until_ns: int | None = None
+) -> None:
+    """Writes commands and their rows as JSON lines.
+
+    Audit records after ``until_ns`` are left out. Opening or restoring a fixture repeats those.
+    """
+    until = f"timestamp_ns < {until_ns or time.time_ns()}"
+    audit = f"SELECT id, timestamp_ns, text FROM _audit WHERE {until} ORDER BY id"
     # Reading health data adds audit records, so the existing ones are counted first.
     count = len(run(address, "query", audit, "--format=ndjson").splitlines())
     with output.open("w", encoding="utf-8") as file:
@@ -161,6 +209,7 @@ def record_protected(output: Path) -> None:
     for command in [write for write in WRITES if "filler" not in write] + REMOVALS:
         if command.startswith("expire"):
             time.sleep(1)
+        last_started_ns = time.time_ns()
         try:
             run(PROTECTED, *command.split())
         except subprocess.CalledProcessError as error:
@@ -170,7 +219,59 @@ def record_protected(output: Path) -> None:
         pack(name, output / name)
     for name in ("protected.checkpoint", "protected.proof"):
         shutil.copy(name, output)
-    describe(PROTECTED, output / "protected.jsonl", REMOVAL_READS)
+    describe(PROTECTED, output / "protected.jsonl", REMOVAL_READS, last_started_ns)
+
+
+def use_features(address: str) -> None:
+    """Writes the commands of member formats 3 and 4. One claim is parked, and one waits."""
+    for command in [write for write in WRITES if "filler" not in write] + FEATURE_WRITES:
+        run(address, *shlex.split(command))
+    stop = threading.Event()
+
+    def handle(event: kimberlite.SourcedEvent) -> None:
+        if event.subject == "patient/1":
+            raise kimberlite.ParkEvent
+        stop.set()
+
+    with kimberlite.Client.connect([address], 1, auth_token=TOKEN) as client:
+        client.consume("payments", handle, prefix="claims", partitions=1, stop=stop)
+
+
+def record_features(output: Path) -> None:
+    """Writes a directory and a cluster member with the newer features, and a moved tenant."""
+    use_features(FEATURES)
+    for command in MOVE:
+        arguments = command.split()
+        if arguments[0] in ("key", "compress"):
+            subprocess.run(["kimberlite", *arguments], check=True, timeout=TIMEOUT_S)
+        else:
+            run(FEATURES, *arguments)
+    # The index is built in the background, so a command could exit before it is written.
+    with kimberlite.Client.connect([FEATURES], 1) as client:
+        deadline = time.monotonic() + TIMEOUT_S
+        while list(client.query("SELECT 1 FROM _indexes WHERE NOT ready")):
+            if time.monotonic() > deadline:
+                sys.exit("the index was not built")
+            time.sleep(0.1)
+    for name in ("features", "moved"):
+        pack(name, output / name)
+    shutil.copy("moved.checkpoint", output)
+    shutil.copytree("features", "features-served")
+    describe(FEATURES, output / "features.jsonl", FEATURE_READS)
+    record_frames("features-served", FEATURE_WIRE, output / "features-wire.txt")
+
+    options = f"--data-dir features-cluster --members 1 --listen {MEMBER_LISTEN} --allow-removal"
+    with server(options) as address:
+        use_features(address)
+        describe(address, output / "features-member.jsonl", FEATURE_READS)
+    pack("features-cluster/member-1/data", output / "features-member")
+
+
+def record_frames(directory: str, commands: list[str], output: Path) -> None:
+    """Serves a directory, and writes each command followed by its frames."""
+    with server(f"--data-dir {directory} --listen 127.0.0.1:0") as address:
+        sessions = ["\n".join([command, *frames(address, command), ""]) for command in commands]
+    output.write_text("\n".join(sessions), encoding="utf-8")
 
 
 def record(output: Path) -> None:
@@ -188,16 +289,15 @@ def record(output: Path) -> None:
         run("embedded:database", *command.split())
         if number in (2, len(WRITES)):
             run("embedded:database", "backup", "backup")
+    written_ns = time.time_ns()
     pack("database", output / "database")
     pack("backup", output / "backup")
     shutil.copytree("database", "served")
-    describe("embedded:database", output / "database.jsonl")
+    describe("embedded:database", output / "database.jsonl", until_ns=written_ns)
     subprocess.run(["kimberlite", "restore", "backup", "restored"], check=True, timeout=TIMEOUT_S)
-    describe("embedded:restored", output / "backup.jsonl")
+    describe("embedded:restored", output / "backup.jsonl", until_ns=written_ns)
 
-    with server("--data-dir served --listen 127.0.0.1:0") as address:
-        sessions = ["\n".join([command, *frames(address, command), ""]) for command in WIRE]
-    (output / "wire.txt").write_text("\n".join(sessions), encoding="utf-8")
+    record_frames("served", WIRE, output / "wire.txt")
 
     with server(f"--data-dir cluster --members 1 --listen {MEMBER_LISTEN}") as address:
         for command in WRITES:
@@ -205,6 +305,7 @@ def record(output: Path) -> None:
         describe(address, output / "member.jsonl")
     pack("cluster/member-1/data", output / "member")
     record_protected(output)
+    record_features(output)
 
 
 if __name__ == "__main__":

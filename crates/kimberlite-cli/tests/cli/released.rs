@@ -1,20 +1,23 @@
 //! Directories, backups and frames that a released version wrote, recorded by
 //! test-fixtures/record.py.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 
 use flate2::read::GzDecoder;
+use kimberlite::blocking::Client;
+use kimberlite::{EventFilter, SubscribeOptions};
 use kimberlite_server::{ClusterConfig, Server, ServerConfig, ServerSettings};
-use kimberlite_testbed::TIMEOUT;
+use kimberlite_testbed::{TIMEOUT, wait_until};
 use kimberlite_wire::frame::{Frame, FrameDecoder, FrameHeader, encode_frame_head, flag};
 use kimberlite_wire::runs::RunView;
-use kimberlite_wire::{FrameKind, Operation, Response};
+use kimberlite_wire::{FrameKind, Operation, Request, Response, Tagged, tag};
 use serde_json::Value;
 
-use crate::common::{Home, TOKEN, json_lines};
+use crate::common::{Home, TOKEN, client, failed, json_lines, words};
 
 /// The address in the recorded membership. It only names the member, which listens on a free port.
 const MEMBER_ADDRESS: &str = "127.0.0.1:25433";
@@ -53,6 +56,12 @@ fn column(home: &Home, command: &str, name: &str) -> Vec<Value> {
     rows.iter().map(|row| row[name].clone()).collect()
 }
 
+/// The values of a query's column `n`.
+fn numbers(home: &Home, sql: &str) -> Vec<Value> {
+    let rows = json_lines(&home.ok(&["query", sql, "--format=ndjson"]));
+    rows.iter().map(|row| row["n"].clone()).collect()
+}
+
 /// Serves the home's directory `db`, and points its commands at the server. It is encrypted if the
 /// home has the file `keys`.
 fn serve(home: &mut Home, cluster: ClusterConfig) -> Server {
@@ -67,6 +76,22 @@ fn serve(home: &mut Home, cluster: ClusterConfig) -> Server {
     server.engine().confirm_clock();
     home.address = server.local_addr().to_string();
     server
+}
+
+/// The settings of the recorded cluster's only member, with a new certificate.
+fn only_member(home: &Home) -> ClusterConfig {
+    let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
+    home.write("member.pem", identity.cert.pem());
+    home.write("member.key", identity.signing_key.serialize_pem());
+    ClusterConfig {
+        members: vec![MEMBER_ADDRESS.into()],
+        address: MEMBER_ADDRESS.into(),
+        listen: "127.0.0.1:0".into(),
+        certificate_file: home.path("member.pem"),
+        key_file: home.path("member.key"),
+        ca_file: home.path("member.pem"),
+        ..ClusterConfig::default()
+    }
 }
 
 /// Each recorded command returns the rows that it returned in the release; new fields are allowed.
@@ -217,18 +242,7 @@ fn a_member_restarts_and_accepts_writes() {
     for fixture in fixtures("member") {
         let mut home = Home::new();
         unpack(&fixture, &home.path("db"), "");
-        let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_string()]).unwrap();
-        home.write("member.pem", identity.cert.pem());
-        home.write("member.key", identity.signing_key.serialize_pem());
-        let cluster = ClusterConfig {
-            members: vec![MEMBER_ADDRESS.into()],
-            address: MEMBER_ADDRESS.into(),
-            listen: "127.0.0.1:0".into(),
-            certificate_file: home.path("member.pem"),
-            key_file: home.path("member.key"),
-            ca_file: home.path("member.pem"),
-            ..ClusterConfig::default()
-        };
+        let cluster = only_member(&home);
         let server = serve(&mut home, cluster.clone());
         assert_contents(&home, &fixture);
         continue_writing(&home);
@@ -240,8 +254,129 @@ fn a_member_restarts_and_accepts_writes() {
             home.write("keys", keys);
             let _server = serve(&mut home, cluster.clone());
             let states = || column(&home, "key status db", "state");
-            kimberlite_testbed::wait_until("the conversion", || states() == ["in use", "unused"]);
+            wait_until("the conversion", || states() == ["in use", "unused"]);
             assert_continued(&home);
+        }
+    }
+}
+
+/// Serves a fixture from its checkpoints and index, from its segments alone, and as the cluster
+/// member `NAME-member`. Checks the contents, the quota and the deleted stream, then calls `test`.
+fn serve_each(name: &str, test: impl Fn(&Home, &Server)) {
+    let member = format!("{name}-member");
+    for (name, prefix) in [(name, ""), (name, "segment"), (&member, "")] {
+        for fixture in fixtures(name) {
+            let mut home = Home::new();
+            unpack(&fixture, &home.path("db"), prefix);
+            let cluster = if name == member { only_member(&home) } else { Default::default() };
+            let server = serve(&mut home, cluster);
+            assert_contents(&home, &fixture);
+            assert_eq!(column(&home, "quotas", "quota_bytes"), [1_000_000_000]);
+            failed(&home.run(&words("read drafts")), 3, &["drafts"]);
+            test(&home, &server);
+            run(&home, "verify");
+        }
+    }
+}
+
+/// Joins the recorded worker group. The result handles some events, and returns their offsets.
+fn worker(client: &Client) -> impl Fn(usize) -> Vec<u64> + use<> {
+    let claims = EventFilter::default().stream_prefix("claims");
+    let options = SubscribeOptions::group("payments").filter(claims).partitions(1);
+    let worker = client.subscribe_with(options).unwrap();
+    move |count| {
+        let mut offsets = Vec::new();
+        wait_until("the worker has handled the events", || {
+            if let Some(page) = worker.try_next().unwrap() {
+                offsets.extend(page.events().map(|event| event.offset));
+                worker.settle(None).unwrap();
+            }
+            offsets.len() >= count
+        });
+        offsets
+    }
+}
+
+/// A view shows a new event. A worker group resumes at that event, and replays its parked one.
+#[test] // slow
+fn views_and_worker_groups_keep_working() {
+    serve_each("format-3", |home, server| {
+        run(home, r#"append claims {"mrn":4} --subject patient/2"#);
+        assert_eq!(numbers(home, "SELECT sum(mrn) n FROM mrns"), [10]);
+        let client = client(server);
+        let handle = worker(&client);
+        assert_eq!(handle(1), [3]);
+        run(home, "readers replay payments");
+        assert_eq!(handle(1), [0]);
+    });
+}
+
+/// The recorded rule rejects events and the dropped one does not. The index finds old and new
+/// events. A subject's old and new events wait behind its parked one, while another continues.
+#[test] // slow
+fn rules_indexes_and_waiting_events_keep_working() {
+    serve_each("features", |home, server| {
+        failed(&home.run(&words("append claims text --subject patient/2")), 2, &["require_json"]);
+        failed(&home.run(&words("append claims {}")), 2, &["require_subject"]);
+        run(home, "append stock text");
+        run(home, r#"append claims {"mrn":2} --subject patient/1"#);
+        run(home, r#"append claims {"mrn":4} --subject patient/2"#);
+
+        let sql = "SELECT id n FROM claims WHERE data ->> 'mrn' = 2 ORDER BY id";
+        let plan = || home.ok(&["query", &format!("EXPLAIN QUERY PLAN {sql}"), "--format=csv"]);
+        wait_until("the query uses the index", || plan().contains(" field"));
+        assert_eq!(numbers(home, sql), [1, 3]);
+
+        let client = client(server);
+        let handle = worker(&client);
+        assert_eq!(handle(1), [4]);
+        run(home, "readers replay payments");
+        assert_eq!(handle(3), [0, 1, 3]);
+    });
+}
+
+/// The recorded runs already cover the indexed field, so an upgrade need not read the log again.
+#[test]
+fn index_runs_are_used_as_they_are() {
+    for fixture in fixtures("features") {
+        let home = Home::new();
+        unpack(&fixture, &home.path("db"), "");
+        let runs = || {
+            let files = fs::read_dir(home.path("db")).unwrap().map(Result::unwrap);
+            let runs =
+                files.filter(|file| file.file_name().to_string_lossy().starts_with("index-"));
+            BTreeSet::from_iter(
+                runs.map(|run| (run.path(), run.metadata().unwrap().modified().ok())),
+            )
+        };
+        let recorded = runs();
+        assert!(!recorded.is_empty());
+        assert_eq!(numbers(&home, "SELECT ready n FROM _indexes"), [1]);
+        assert_eq!(numbers(&home, "SELECT id n FROM claims WHERE data ->> 'mrn' = 3"), [2]);
+        assert_eq!(numbers(&home, "SELECT id n FROM claims WHERE subject = 'patient/2'"), [2]);
+        assert_eq!(runs(), recorded);
+    }
+}
+
+/// The old database sends a moved tenant's clients to the new one. That has the tenant's events
+/// and rule, and matches a checkpoint from before the move.
+#[test] // slow
+fn a_moved_tenant_stays_moved() {
+    for fixture in fixtures("moved") {
+        for prefix in ["", "segment"] {
+            let (old, new) = (Home::new(), Home::new());
+            unpack(&fixture.with_file_name("features"), &old.path("db"), prefix);
+            let append = words("append visits fracture --subject patient/7 --tenant 7");
+            failed(&old.run(&append), 3, &["TENANT_MOVED", "moved.example:5432"]);
+            assert!(run(&old, "tenants status 7").contains("has moved to moved.example:5432"));
+
+            unpack(&fixture, &new.path("db"), prefix);
+            failed(&new.run(&words("append visits x --tenant 7")), 2, &["require_subject"]);
+            new.ok(&append);
+            assert_eq!(column(&new, "read visits --tenant 7", "data"), ["check-up", "fracture"]);
+            new.write("checkpoint", fs::read(fixture.with_extension("checkpoint")).unwrap());
+            new.write("sign.pub", include_str!("../../../../test-fixtures/proofs/sign.pub"));
+            run(&new, "verify --tenant 7 --signed-checkpoint checkpoint --public-key sign.pub");
         }
     }
 }
@@ -277,6 +412,18 @@ fn without_progress(operation: u16, mut payload: &[u8]) -> Vec<u8> {
     events
 }
 
+/// A commit's body ends with the time of the newest entry that the reader has seen. The recorded
+/// session wrote that entry, so its time differs in a replay. Zero skips the comparison.
+fn without_seen_time(operation: u16, body: &[u8]) -> Vec<u8> {
+    let has_tag = || {
+        let request = Tagged::<Request>::decode(Operation::CommitReader, body).unwrap();
+        request.tags.get(tag::SEEN_TIMESTAMP_NS).is_some()
+    };
+    let has_time = operation == Operation::CommitChecked as u16
+        || (operation == Operation::CommitReader as u16 && has_tag());
+    if has_time { [&body[..body.len() - 8], &[0; 8]].concat() } else { body.to_vec() }
+}
+
 /// Sends each request that succeeded in the recording, and expects the recorded payload.
 fn replay(session: &[Frame], server: &Server) {
     let mut socket = TcpStream::connect(server.local_addr()).unwrap();
@@ -292,6 +439,7 @@ fn replay(session: &[Frame], server: &Server) {
         }
         // The recorded timeout is dropped, because it could expire on a busy machine.
         let (mut bytes, length) = (Vec::new(), header.payload_len);
+        let body = &without_seen_time(operation, body);
         encode_frame_head(kind, flags, operation, request_id, 0, body, length, &mut bytes);
         bytes.extend_from_slice(payload);
         socket.write_all(&bytes).unwrap();
@@ -331,14 +479,29 @@ fn released_requests_are_served() {
     }
 }
 
+/// Requests of protocol 5, some with tagged fields, have the same effects.
+#[test]
+fn released_requests_for_features_are_served() {
+    for fixture in fixtures("features-wire.txt") {
+        let mut home = Home::new();
+        unpack(&fixture.with_file_name("features"), &home.path("db"), "");
+        let server = serve(&mut home, ClusterConfig::default());
+        sessions(&fixture).iter().for_each(|session| replay(session, &server));
+        failed(&home.run(&words("append rooms x")), 2, &["require_subject"]);
+        assert!(run(&home, "indexes").contains("payer"));
+        assert!(!column(&home, "readers parked payments", "offset").contains(&0.into()));
+    }
+}
+
 /// A released server's responses decode without loss. Later versions may only append fields.
 #[test]
 fn released_responses_are_decoded() {
-    let frames = Vec::from_iter(fixtures("wire.txt").iter().flat_map(|f| sessions(f)).flatten());
+    let recordings = ["wire.txt", "features-wire.txt"].map(fixtures).concat();
+    let frames = Vec::from_iter(recordings.iter().flat_map(|f| sessions(f)).flatten());
     for frame in frames.iter().filter(is_success).filter(|frame| !frame.body.is_empty()) {
         let operation = Operation::ALL.into_iter().find(|o| *o as u16 == frame.header.operation);
         let mut encoded = Vec::new();
-        Response::decode(operation.unwrap(), &frame.body).unwrap().encode(&mut encoded);
+        Tagged::<Response>::decode(operation.unwrap(), &frame.body).unwrap().encode(&mut encoded);
         assert!(encoded.starts_with(&frame.body), "{frame:?}");
     }
 }

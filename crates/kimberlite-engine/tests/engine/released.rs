@@ -13,11 +13,11 @@ use kimberlite_wire::*;
 use self::fixture::{describe, open_released};
 use crate::support::*;
 
-/// One folder per version, written by the example `keep_release`.
+/// The folder of each version that has the output of the example `keep_release`.
 pub fn versions() -> Vec<PathBuf> {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures/data");
-    let found: Vec<PathBuf> =
-        fs::read_dir(data).unwrap().map(|version| version.unwrap().path()).collect();
+    let all = fs::read_dir(data).unwrap().map(|version| version.unwrap().path());
+    let found = Vec::from_iter(all.filter(|version| version.join("closed").exists()));
     assert!(!found.is_empty());
     found
 }

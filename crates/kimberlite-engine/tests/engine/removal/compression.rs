@@ -15,14 +15,12 @@ fn compress(engine: &Engine) {
     engine.compress_now(Duration::ZERO, &mut |_, _| true).unwrap();
 }
 
-/// A released database shows the same after compression, which only its operator turns on.
+/// A released database shows the same after compression. An upgrade does not turn that on.
 #[test]
 fn released_data_can_be_compressed() {
-    for version in fs::read_dir(fixture("data")).unwrap().map(Result::unwrap) {
+    for version in crate::released::versions() {
         let [plain, compressed] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        [&plain, &compressed]
-            .iter()
-            .for_each(|to| unpack(&version.path().join("closed"), to.path()));
+        [&plain, &compressed].iter().for_each(|to| unpack(&version.join("closed"), to.path()));
         let configure = |enabled| {
             let (engine, mut settings) =
                 (open_released(compressed.path()), CompressionSettings::default());
@@ -31,7 +29,8 @@ fn released_data_can_be_compressed() {
             engine.compactor().is_compression_enabled()
         };
         let settings = [None, Some(true), None, Some(false), None];
-        assert_eq!(settings.map(configure), [false, true, true, false, false]);
+        let was_on = plain.path().join(".compress").exists();
+        assert_eq!(settings.map(configure), [was_on, true, true, false, false]);
 
         compress(&open_released(compressed.path()));
         let first = |of: &tempfile::TempDir| of.path().join(kimberlite_log::segment_file(1));

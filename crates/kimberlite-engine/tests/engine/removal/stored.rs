@@ -32,10 +32,10 @@ pub fn open_directory(directory: &Path, only_segments: bool) -> Client {
 
 #[test]
 fn released_data_can_be_removed() {
-    for version in fs::read_dir(fixture("data")).unwrap().map(Result::unwrap) {
+    for version in crate::released::versions() {
         for state in ["closed", "running"] {
             let directory = tempfile::tempdir().unwrap();
-            unpack(&version.path().join(state), directory.path());
+            unpack(&version.join(state), directory.path());
             let stores = |data: &Vec<u8>| {
                 fs::read_dir(directory.path())
                     .unwrap()
