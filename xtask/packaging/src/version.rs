@@ -60,7 +60,7 @@ impl fmt::Display for Version {
 
 impl Version {
     /// The version of the workspace's manifest.
-    fn of(root: &Path) -> Result<Version, String> {
+    pub fn of(root: &Path) -> Result<Version, String> {
         let manifest: toml::Table = files::read(&root.join("Cargo.toml"))?
             .parse()
             .map_err(|e| format!("Cargo.toml: {e}"))?;

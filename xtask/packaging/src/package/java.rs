@@ -1,8 +1,9 @@
 //! The jars.
 
 use std::path::Path;
+use std::process::Command;
 
-use xtask::files::{copy, read_bytes, write};
+use xtask::files::{copy, create, read_bytes, write};
 use xtask::java::{java, package};
 use xtask::native::Artifact;
 use xtask::process::{cmd, command, run, target, words};
@@ -62,7 +63,7 @@ fn native_entries(builds: &Builds<'_>, platform: &Target) -> Result<Entries, Str
 }
 
 /// A project that knows nothing of our sources.
-const PROJECT: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
+pub const PROJECT: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>example</groupId>
   <artifactId>clinic</artifactId>
@@ -89,24 +90,30 @@ const PROJECT: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
 </project>
 "#;
 
+/// Maven with this local repository.
+pub fn maven(repository: &Path) -> Command {
+    cmd!("mvn --batch-mode --quiet --no-transfer-progress -Dmaven.repo.local={repository}")
+}
+
+/// Installs a jar into a local repository.
+pub fn install_jar(repository: &Path, jar: &Path) -> Result<(), String> {
+    const GOAL: &str = "org.apache.maven.plugins:maven-install-plugin:3.1.4:install-file";
+    create(repository)?;
+    run(maven(repository).args(words!("{GOAL} -Dfile={jar}")).current_dir(repository))
+}
+
 /// Installs the jars into a repository that never saw them, builds two examples in a new project,
 /// and runs them with the jar as a module.
 pub fn test(root: &Path, jar: &Path, folder: &Path) -> Result<(), String> {
     let repository = folder.join("maven-repository");
-    let maven = |what: &str| {
-        cmd!(
-            "mvn --batch-mode --quiet --no-transfer-progress {what} -Dmaven.repo.local={repository}"
-        )
-    };
     let project = folder.join("clinic");
     let version = env!("CARGO_PKG_VERSION");
     write(&project.join("pom.xml"), &PROJECT.replace("VERSION", version))?;
     for name in ["Quickstart.java", "Jdbc.java"] {
         copy(&root.join("examples/java").join(name), &project.join("src/main/java").join(name))?;
     }
-    let mut install = maven("org.apache.maven.plugins:maven-install-plugin:3.1.4:install-file");
-    run(install.current_dir(folder).arg(format!("-Dfile={}", jar.display())))?;
-    run(maven("compile").current_dir(&project))?;
+    install_jar(&repository, jar)?;
+    run(maven(&repository).arg("compile").current_dir(&project))?;
     let installed =
         format!("com/kimberlite/kimberlite-client/{version}/kimberlite-client-{version}.jar");
     let installed = repository.join(installed);

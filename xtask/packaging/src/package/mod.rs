@@ -21,6 +21,7 @@ mod sbom;
 mod static_library;
 pub mod system;
 pub mod trees;
+pub mod upgrades;
 pub mod zip_entries;
 
 use std::path::{Path, PathBuf};

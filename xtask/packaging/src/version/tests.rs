@@ -2,7 +2,7 @@ use super::*;
 
 /// Where the present number may stand without being the version of a package: the start of a path,
 /// and a part of the line.
-const UNRELATED: [(&str, &str); 10] = [
+const UNRELATED: [(&str, &str); 11] = [
     // An example of the form.
     ("", "such as"),
     // Released data.
@@ -15,6 +15,7 @@ const UNRELATED: [(&str, &str); 10] = [
     ("xtask/packaging/src/version", ""),
     // Others' versions, and made-up ones, which ours may come to equal.
     ("benches/peers/go.mod", ""),
+    ("reliability/proofs/go.", ""),
     ("site/test/", ""),
     ("xtask/packaging/src/package/image.rs", "imageLayoutVersion"),
 ];
