@@ -194,7 +194,12 @@ fn protected_data_opens_and_stays_protected() {
             assert_eq!(column(&home, "read charts", "data"), ["", "fracture", "", ""]);
             assert_eq!(home.run(&["removals", "status", "request-81"]).code, 6);
             let settled = home.run(&["removals", "settle", "request-81", "--reason", "checked"]);
-            assert!(settled.out.starts_with("settled calls: 1, kept: 0"), "{settled:?}");
+            // Later releases record which events a call kept, so their request cannot be settled.
+            let expected = match fixture.ends_with("0.1.0-792be703/protected") {
+                true => "settled calls: 1, kept: 0",
+                false => "settled calls: 0, kept: 1\n  kept in bills: 1",
+            };
+            assert!(settled.out.starts_with(expected), "{settled:?}");
             assert_continued(&home);
             let origin = checkpoint.lines().next().unwrap();
             run(&home, "verify --signed-checkpoint checkpoint --public-key sign.pub");
