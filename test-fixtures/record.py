@@ -223,9 +223,13 @@ def record_protected(output: Path) -> None:
 
 
 def use_features(address: str) -> None:
-    """Writes the commands of member formats 3 and 4. One claim is parked, and one waits."""
+    """Writes the commands of member formats 3 and 4, except those of worker groups."""
     for command in [write for write in WRITES if "filler" not in write] + FEATURE_WRITES:
         run(address, *shlex.split(command))
+
+
+def park_claim(address: str) -> None:
+    """Parks one claim, so that the next waits. The group belongs to the server's token."""
     stop = threading.Event()
 
     def handle(event: kimberlite.SourcedEvent) -> None:
@@ -240,6 +244,8 @@ def use_features(address: str) -> None:
 def record_features(output: Path) -> None:
     """Writes a directory and a cluster member with the newer features, and a moved tenant."""
     use_features(FEATURES)
+    with server("--data-dir features --listen 127.0.0.1:0 --allow-removal") as address:
+        park_claim(address)
     for command in MOVE:
         arguments = command.split()
         if arguments[0] in ("key", "compress"):
@@ -263,6 +269,7 @@ def record_features(output: Path) -> None:
     options = f"--data-dir features-cluster --members 1 --listen {MEMBER_LISTEN} --allow-removal"
     with server(options) as address:
         use_features(address)
+        park_claim(address)
         describe(address, output / "features-member.jsonl", FEATURE_READS)
     pack("features-cluster/member-1/data", output / "features-member")
 
