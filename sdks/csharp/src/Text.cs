@@ -1,5 +1,6 @@
 using System;
 using System.Linq;
+using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace Kimberlite.Client
@@ -9,6 +10,9 @@ namespace Kimberlite.Client
     {
         /// <summary>The most bytes of UTF-8 for one UTF-16 code unit.</summary>
         internal const long MaxBytesPerChar = 3;
+
+        /// <summary>The encoder is faster than a loop for longer text.</summary>
+        private const int MaxShortChars = 24;
 
         /// <summary>UTF-8 that refuses a lone surrogate, instead of replacing it with a question
         /// mark.</summary>
@@ -38,11 +42,37 @@ namespace Kimberlite.Client
 
         /// <summary>Encodes an element of a list, or one of its members; returns the length. The
         /// name is only formatted for an error.</summary>
-        internal static int Write(string? text, Span<byte> room, string list, int i, string member)
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        internal static int Write(
+            string? text, Span<byte> room, string list, int i, string member) =>
+            text == null ? 0
+                : TryWriteShortAscii(text, room) ? text.Length
+                : Encode(text, room, list, i, member);
+
+        /// <summary>Types, subjects and ids are usually short and ASCII, and calling the encoder
+        /// takes longer than converting them.</summary>
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        private static bool TryWriteShortAscii(string text, Span<byte> room)
+        {
+            if (text.Length > MaxShortChars || text.Length > room.Length)
+            {
+                return false;
+            }
+            Span<byte> bytes = room.Slice(0, text.Length);
+            int bits = 0;
+            for (int at = 0; at < bytes.Length; at++)
+            {
+                bits |= text[at];
+                bytes[at] = (byte)text[at];
+            }
+            return bits < 0x80;
+        }
+
+        private static int Encode(string text, Span<byte> room, string list, int i, string member)
         {
             try
             {
-                return text == null ? 0 : Strict.GetBytes(text, room);
+                return Strict.GetBytes(text, room);
             }
             catch (EncoderFallbackException e)
             {

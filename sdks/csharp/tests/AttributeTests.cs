@@ -50,6 +50,29 @@ namespace Kimberlite.Client.Tests
             Check.Equal(Fields(Full), Fields(NewEvent.FromCloudEvents(line).Single()));
         }
 
+        /// <summary>Short and long text is stored as UTF-8, wherever its first character beyond
+        /// ASCII is. The low byte of U+0141 is an ASCII letter.</summary>
+        [Test]
+        public async Task TextOfEveryLengthIsUtf8()
+        {
+            (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
+            await using var _ = client;
+            string[] texts = (
+                from length in Enumerable.Range(0, 30)
+                from at in Enumerable.Range(0, length + 1)
+                from inserted in new[] { "~", "\u00a0", "\u0141", "😀" }
+                select new string('a', length).Insert(at, inserted)).ToArray();
+            NewEvent[] events = texts.Select(text => new NewEvent(text, subject: text)).ToArray();
+            await client.AppendAsync(stream, events);
+            await client.AppendAsync(stream, texts);
+            var read = new List<Event>();
+            await foreach (Page page in client.ReadPagesAsync(stream))
+            {
+                read.AddRange(page);
+            }
+            Same(events.Concat(texts.Select(text => new NewEvent(text))), read);
+        }
+
         /// <summary>A time means its moment; one without a zone or out of range is
         /// refused.</summary>
         [Test]
