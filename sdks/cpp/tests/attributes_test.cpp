@@ -99,6 +99,24 @@ TEST_F(AttributesTest, ConvertedBatchesGrow) {
   EXPECT_THAT(typed(client.read(stream)), ElementsAre("d:t", "a:none", "d:t", "e:u"));
 }
 
+// A batch keeps its events when it is copied, moved, or given its own data while it grows.
+TEST_F(AttributesTest, BatchesAreValues) {
+  Batch batch = {full, "", "a"};
+  Batch copy = {"replaced"};
+  copy = batch;
+  std::string data = "da";
+  for (int round = 0; round < 8; ++round) {
+    batch.add(batch.data());
+    data += data;
+  }
+  const Batch moved = std::move(batch);
+  EXPECT_EQ(moved.data(), data);
+  EXPECT_EQ(moved.size(), 11U);
+  copy.add(NewEvent{"e", "u"});
+  client.append(stream, copy);
+  EXPECT_THAT(typed(client.read(stream)), ElementsAre("d:t", ":none", "a:none", "e:u"));
+}
+
 // Appending what was read, and converting it to JSON, keeps every attribute.
 TEST_F(AttributesTest, CopiesKeepThem) {
   client.append(stream, {full, "plain"});

@@ -12,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "byte_buffer.hpp"
 #include "byte_view.hpp"
 #include "types.hpp"
 
@@ -27,6 +28,9 @@ inline std::uint32_t length_of(ByteView bytes) noexcept {
 /// The attributes of events that are to be appended, as the columns of the C ABI.
 class NewColumns {
  public:
+  /// Sets the number of events for which a column reserves memory when it gets its first value.
+  void expect(std::size_t events) noexcept { expected_events_ = events; }
+
   void add_text(std::uint32_t attribute, std::size_t index, std::optional<std::string_view> text) {
     if (text && !text->empty()) {
       add(attribute, index, *text);
@@ -52,7 +56,7 @@ class NewColumns {
       const Values &more = other.columns_[attribute];
       Values &column = columns_[attribute];
       if (!more.lengths.empty()) {
-        column.data.insert(column.data.end(), more.data.begin(), more.data.end());
+        column.data.append(more.data.view());
         column.lengths.resize(first);
         column.lengths.insert(column.lengths.end(), more.lengths.begin(), more.lengths.end());
       }
@@ -61,7 +65,7 @@ class NewColumns {
 
   void clear() noexcept {
     for (Values &column : columns_) {
-      column.data.clear();
+      column.data.truncate(0);
       column.lengths.clear();
     }
   }
@@ -85,9 +89,9 @@ class NewColumns {
   }
 
   /// Appends the values of all columns.
-  void write_values(std::vector<std::uint8_t> &data) const {
+  void write_values(ByteBuffer &data) const {
     for (const Values &column : columns_) {
-      data.insert(data.end(), column.data.begin(), column.data.end());
+      data.append(column.data.view());
     }
   }
 
@@ -104,23 +108,30 @@ class NewColumns {
 
  private:
   struct Values {
-    std::vector<std::uint8_t> data;
+    ByteBuffer data;
     /// They end with the last event that has a value, so that other events cost nothing.
     std::vector<std::uint32_t> lengths;
   };
 
   void add(std::uint32_t attribute, std::size_t index, ByteView value) {
-    if (columns_.size() <= attribute) {
-      columns_.resize(attribute + 1);
+    if (columns_.size() <= attribute || columns_[attribute].lengths.size() != index) {
+      start_at(attribute, index);
     }
     Values &column = columns_[attribute];
-    column.data.insert(column.data.end(), value.begin(), value.end());
-    column.lengths.resize(index);
+    column.data.append(value);
     column.lengths.push_back(length_of(value));
+  }
+
+  /// Creates a column if necessary, and marks the events before `index` that it lacks as absent.
+  void start_at(std::uint32_t attribute, std::size_t index) {
+    columns_.resize((std::max<std::size_t>)(columns_.size(), attribute + 1));
+    columns_[attribute].lengths.reserve(expected_events_);
+    columns_[attribute].lengths.resize(index);
   }
 
   /// Indexed by the attribute's number.
   std::vector<Values> columns_;
+  std::size_t expected_events_ = 0;
 };
 
 /// The attributes and the origins of a page's events, in the library's memory.

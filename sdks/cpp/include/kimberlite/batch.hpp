@@ -2,6 +2,7 @@
 
 #include <kimberlite-ffi.h>
 
+#include <bitset>
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
@@ -13,6 +14,7 @@
 #include <vector>
 
 #include "attribute_columns.hpp"
+#include "byte_buffer.hpp"
 #include "byte_view.hpp"
 #include "error.hpp"
 #include "event.hpp"
@@ -78,8 +80,7 @@ class Batch {
   /// Copies an event to the end of the batch.
   void add(ByteView event) {
     unpack();
-    data_.insert(data_.end(), event.begin(), event.end());
-    lengths_.push_back(internal::length_of(event));
+    add_data(event);
   }
 
   /// Copies a NewEvent, or an Event that was read, with its attributes to the end of the batch.
@@ -87,18 +88,19 @@ class Batch {
   void add(const Attributed &event) {
     unpack();
     add_attributes(event);
-    add(ByteView(event.data));
+    add_data(event.data);
   }
 
   /// Reserves memory for a number of events with this total size.
   void reserve(std::size_t events, std::size_t bytes) {
     lengths_.reserve(events);
     data_.reserve(bytes);
+    columns_.expect(events);
   }
 
   /// Removes all events, but keeps the memory.
   void clear() noexcept {
-    data_.clear();
+    data_.truncate(0);
     lengths_.clear();
     columns_.clear();
     is_packed_ = false;
@@ -111,7 +113,7 @@ class Batch {
   bool empty() const noexcept { return lengths_.empty(); }
   /// The data of all events, concatenated.
   ByteView data() const noexcept {
-    return {data_.data(), data_.size() - (is_packed_ ? columns_.bytes() : 0)};
+    return {data_.view().data(), data_.size() - (is_packed_ ? columns_.bytes() : 0)};
   }
   /// The length of each event.
   const std::vector<std::uint32_t> &lengths() const noexcept { return lengths_; }
@@ -123,7 +125,7 @@ class Batch {
   /// Removes the attribute values from the end of the data, so that an event can follow.
   void unpack() {
     if (is_packed_) {
-      data_.resize(data().size());
+      data_.truncate(data().size());
       is_packed_ = false;
     }
   }
@@ -135,7 +137,7 @@ class Batch {
       unfit_time_ = size() + *other.unfit_time_;
     }
     columns_.extend(size(), other.columns_);
-    data_.insert(data_.end(), other.data().begin(), other.data().end());
+    data_.append(other.data());
     lengths_.insert(lengths_.end(), other.lengths_.begin(), other.lengths_.end());
   }
 
@@ -150,10 +152,15 @@ class Batch {
     reserve(count, bytes);
     for (const auto &event : events) {
       add_attributes(event);
-      add(data_of(event));
+      add_data(data_of(event));
     }
     columns_.write_values(data_);
     is_packed_ = true;
+  }
+
+  void add_data(ByteView data) {
+    data_.append(data);
+    lengths_.push_back(internal::length_of(data));
   }
 
   /// The room to reserve for an event's attributes; 0 if that is not known without a lookup.
@@ -206,7 +213,7 @@ class Batch {
     }
   }
 
-  std::vector<std::uint8_t> data_;
+  internal::ByteBuffer data_;
   std::vector<std::uint32_t> lengths_;
   internal::NewColumns columns_;
   /// Whether `data_` ends with the values of the columns, so that an append need not copy it.
@@ -238,7 +245,7 @@ class PackedBatch {
     return PackedBatch(batch);
   }
 
-  ByteView data() const noexcept { return data_.empty() ? batch_->data_ : data_; }
+  ByteView data() const noexcept { return (data_.size() == 0 ? batch_->data_ : data_).view(); }
   const std::uint32_t *lengths() const noexcept {
     return attributes_ == 0 ? batch_->lengths().data() : lengths_.data();
   }
@@ -249,18 +256,19 @@ class PackedBatch {
     if (attributes_ == 0) {
       return;
     }
-    lengths_ = batch.lengths_;
+    lengths_.reserve(batch.size() * (1 + std::bitset<32>(attributes_).count()));
+    lengths_.assign(batch.lengths_.begin(), batch.lengths_.end());
     batch.columns_.write_lengths(batch.size(), lengths_);
     if (!batch.is_packed_) {
       data_.reserve(batch.data_.size() + batch.columns_.bytes());
-      data_.assign(batch.data_.begin(), batch.data_.end());
+      data_.append(batch.data_.view());
       batch.columns_.write_values(data_);
     }
   }
 
   const Batch *batch_;
   std::uint32_t attributes_;
-  std::vector<std::uint8_t> data_;
+  ByteBuffer data_;
   std::vector<std::uint32_t> lengths_;
 };
 
