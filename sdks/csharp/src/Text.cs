@@ -1,6 +1,8 @@
 using System;
+using System.Buffers.Binary;
 using System.Linq;
 using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
 using System.Text;
 
 namespace Kimberlite.Client
@@ -54,18 +56,30 @@ namespace Kimberlite.Client
         [MethodImpl(MethodImplOptions.AggressiveInlining)]
         private static bool TryWriteShortAscii(string text, Span<byte> room)
         {
-            if (text.Length > MaxShortChars || text.Length > room.Length)
+            if (text.Length < 4 || text.Length > MaxShortChars || !BitConverter.IsLittleEndian)
             {
                 return false;
             }
-            Span<byte> bytes = room.Slice(0, text.Length);
-            int bits = 0;
-            for (int at = 0; at < bytes.Length; at++)
+            // Each step converts four characters; the last step may overlap the previous one.
+            int last = text.Length - 4;
+            ulong bits = 0;
+            for (int at = 0; at < last; at += 4)
             {
-                bits |= text[at];
-                bytes[at] = (byte)text[at];
+                bits |= NarrowFour(text, room, at);
             }
-            return bits < 0x80;
+            return ((bits | NarrowFour(text, room, last)) & 0xFF80_FF80_FF80_FF80) == 0;
+        }
+
+        /// <summary>Writes four characters as bytes, which is correct only if they are ASCII.
+        /// Returns the characters, so that the caller can check that.</summary>
+        [MethodImpl(MethodImplOptions.AggressiveInlining)]
+        private static ulong NarrowFour(string text, Span<byte> room, int at)
+        {
+            ulong four = MemoryMarshal.Read<ulong>(MemoryMarshal.AsBytes(text.AsSpan(at, 4)));
+            ulong pairs = four | (four >> 8);
+            uint bytes = (uint)(pairs & 0xFFFF) | ((uint)(pairs >> 32) << 16);
+            BinaryPrimitives.WriteUInt32LittleEndian(room.Slice(at, 4), bytes);
+            return four;
         }
 
         private static int Encode(string text, Span<byte> room, string list, int i, string member)
