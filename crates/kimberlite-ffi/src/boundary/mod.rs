@@ -7,6 +7,7 @@ pub(crate) mod arguments;
 pub(crate) mod handles;
 pub(crate) mod sized;
 pub(crate) mod stream_argument;
+pub(crate) mod vector_state;
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};

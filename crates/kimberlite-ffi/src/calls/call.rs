@@ -13,6 +13,7 @@ use super::call_result::CallResult;
 use super::submitted::SubmittedCall;
 use super::target::OperationTarget;
 use crate::boundary::arguments::OutParam;
+use crate::boundary::vector_state::reset_vector_state;
 use crate::objects::client::ClientState;
 use crate::queue::KmbQueue;
 
@@ -29,9 +30,14 @@ enum CallMode<Output> {
 }
 
 impl<T: CallResult> Call<T> {
+    fn new(mode: CallMode<T::Output>) -> Call<T> {
+        reset_vector_state();
+        Call { mode, options: CallOptions::default() }
+    }
+
     /// A call whose result is written to `output` before it returns.
     pub(crate) fn blocking(output: OutParam<T::Output>) -> Call<T> {
-        Call { mode: CallMode::Blocking(output), options: CallOptions::default() }
+        Call::new(CallMode::Blocking(output))
     }
 
     /// A call that returns immediately, and whose completion goes to a queue.
@@ -46,7 +52,7 @@ impl<T: CallResult> Call<T> {
     ) -> Result<Call<T>, Error> {
         // SAFETY: the caller's promise.
         let call = unsafe { SubmittedCall::new(queue, kind, tag, operation_out)? };
-        Ok(Call { mode: CallMode::Submitted(call), options: CallOptions::default() })
+        Ok(Call::new(CallMode::Submitted(call)))
     }
 
     /// Replaces the default options.
