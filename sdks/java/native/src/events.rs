@@ -5,21 +5,32 @@ use kimberlite_ffi::*;
 
 use crate::calls::options;
 use crate::environment::{Env, call_library};
+use crate::event_data::EventData;
 use crate::optional_text::OptionalText;
 
 /// Packed events, copied out of Java's arrays: their data, then a column for each attribute.
 struct Events {
-    data: Vec<u8>,
+    data: EventData,
     lens: Vec<u32>,
     attributes: u32,
 }
 
 impl Events {
     fn new(env: *mut JNIEnv, data: jbyteArray, lens: jintArray, attributes: jint) -> Events {
+        Events::read(env, data, lens, attributes, EventData::copied)
+    }
+
+    fn read(
+        env: *mut JNIEnv,
+        data: jbyteArray,
+        lens: jintArray,
+        attributes: jint,
+        copy: fn(Env, jbyteArray, usize) -> EventData,
+    ) -> Events {
         let env = Env::new(env);
         let lens = env.all_ints(lens);
         // Java reuses its arrays, so this one may be longer than its values.
-        let data = env.bytes(data, lens.iter().map(|&len| len as usize).sum());
+        let data = copy(env, data, lens.iter().map(|&len| len as usize).sum());
         Events { data, lens, attributes: attributes as u32 }
     }
 
@@ -72,7 +83,7 @@ impl AppendOptions {
     /// The library's form, which points into this one.
     fn borrowed(&self, events: &Events) -> KmbAppendOptions {
         KmbAppendOptions {
-            flags: self.raw.flags | KMB_APPEND_REPORT_REPEAT,
+            flags: self.raw.flags | KMB_APPEND_REPORT_REPEAT | events.data.append_flag(),
             conditions: self.conditions.as_ptr(),
             condition_count: self.conditions.len(),
             attributes: events.attributes,
@@ -100,7 +111,7 @@ pub extern "system" fn Java_com_kimberlite_Native_append(
     subjects: jbyteArray,
 ) -> jlong {
     call_library(|operation, detail| {
-        let events = Events::new(env, data, lens, attributes);
+        let events = Events::read(env, data, lens, attributes, EventData::for_append);
         let append = AppendOptions::new(env, packed, subjects);
         let name = OptionalText::new(Env::new(env), name);
         let (stream_name, stream_name_len) = name.raw();
@@ -142,7 +153,7 @@ pub extern "system" fn Java_com_kimberlite_Native_appendHere(
     out: jlongArray,
 ) -> jlong {
     call_library(|_, detail| {
-        let events = Events::new(env, data, lens, attributes);
+        let events = Events::read(env, data, lens, attributes, EventData::for_append);
         let append = AppendOptions::new(env, packed, subjects);
         let name = OptionalText::new(Env::new(env), name);
         let (stream_name, stream_name_len) = name.raw();

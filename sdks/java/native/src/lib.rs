@@ -22,6 +22,7 @@ mod conversions;
 mod detail;
 mod engine;
 mod environment;
+mod event_data;
 mod events;
 mod following;
 mod log;
