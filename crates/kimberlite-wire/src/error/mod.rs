@@ -47,6 +47,9 @@ pub struct Error {
 
 impl Error {
     /// An error with a detail. The code `Ok` is a bug of the caller and becomes INTERNAL.
+    // Marking it cold makes the compiler optimize the paths that lead to an error for size.
+    #[cold]
+    #[inline(never)]
     pub fn new(code: ErrorCode, detail: impl Into<String>) -> Error {
         let code = if matches!(code, ErrorCode::Ok) { ErrorCode::Internal } else { code };
         Error {
