@@ -1,5 +1,8 @@
 package com.kimberlite;
 
+import java.lang.invoke.MethodHandles;
+import java.lang.invoke.VarHandle;
+import java.nio.ByteOrder;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.Collections;
@@ -73,56 +76,59 @@ final class Batch {
     }
 
     static Batch ofEvents(Collection<NewEvent> events) {
-        NewEvent[] all = events.toArray(new NewEvent[0]);
+        // Copying to a NewEvent[] would check the class of each element in a slow loop.
+        Object[] all = events.toArray();
         int attributes = 0;
         long size = 0;
         for (int i = 0; i < all.length; i++) {
-            if (all[i] == null) {
+            NewEvent event = (NewEvent) all[i];
+            if (event == null) {
                 throw new InvalidArgumentException("events[" + i + "] is null");
             }
-            attributes |= all[i].attributes();
-            size += all[i].packedBytes();
+            attributes |= event.attributes();
+            size += event.packedBytes();
         }
         int[] lengths = new int[all.length * (1 + Integer.bitCount(attributes))];
-        Batch batch = new Batch(allocate(size), lengths, attributes);
-        int index = 0;
+        byte[] data = allocate(size);
         int offset = 0;
-        for (NewEvent event : all) {
-            offset = batch.put(event.sharedData(), index++, offset);
+        for (int i = 0; i < all.length; i++) {
+            byte[] value = ((NewEvent) all[i]).sharedData();
+            System.arraycopy(value, 0, data, offset, value.length);
+            lengths[i] = value.length;
+            offset += value.length;
         }
+        int index = all.length;
         for (int rest = attributes; rest != 0; rest &= rest - 1) {
             int attribute = Integer.numberOfTrailingZeros(rest);
-            for (NewEvent event : all) {
-                offset = batch.put(event.value(attribute), index++, offset);
+            for (Object event : all) {
+                byte[] value = ((NewEvent) event).value(attribute);
+                ShortCopy.copy(value, data, offset);
+                lengths[index++] = value.length;
+                offset += value.length;
             }
         }
-        return batch;
-    }
-
-    /** Copies a value to an offset, and returns the offset after it. */
-    private int put(byte[] value, int index, int offset) {
-        System.arraycopy(value, 0, data, offset, value.length);
-        lengths[index] = value.length;
-        return offset + value.length;
+        return new Batch(data, lengths, attributes);
     }
 
     static Batch of(Collection<byte[]> events) {
-        byte[][] all = events.toArray(new byte[0][]);
+        Object[] all = events.toArray();
         int[] lengths = new int[all.length];
         long size = 0;
         for (int i = 0; i < all.length; i++) {
-            if (all[i] == null) {
+            byte[] event = (byte[]) all[i];
+            if (event == null) {
                 throw new InvalidArgumentException("events[" + i + "] is null");
             }
-            lengths[i] = all[i].length;
-            size += all[i].length;
+            lengths[i] = event.length;
+            size += event.length;
         }
         if (all.length == 1) {
-            return new Batch(all[0], lengths, 0);
+            return new Batch((byte[]) all[0], lengths, 0);
         }
         byte[] data = allocate(size);
         int offset = 0;
-        for (byte[] event : all) {
+        for (Object element : all) {
+            byte[] event = (byte[]) element;
             System.arraycopy(event, 0, data, offset, event.length);
             offset += event.length;
         }
@@ -136,5 +142,29 @@ final class Batch {
         }
         byte[] reused = isReused(size) ? exchangeSpare(null) : null;
         return reused != null && reused.length >= size ? reused : new byte[(int) size];
+    }
+
+    /** Copies attribute values. It is a separate class so that plain appends need not load it. */
+    private static final class ShortCopy {
+        private static final VarHandle LONGS =
+                MethodHandles.byteArrayViewVarHandle(long[].class, ByteOrder.nativeOrder());
+
+        /** For a longer value, {@code System.arraycopy} is worth the cost of its call. */
+        private static final int MAX_BYTES = 32;
+
+        static void copy(byte[] value, byte[] to, int offset) {
+            if (value.length < Long.BYTES || value.length > MAX_BYTES) {
+                System.arraycopy(value, 0, to, offset, value.length);
+                return;
+            }
+            // The last step may overlap the previous one.
+            int last = value.length - Long.BYTES;
+            int at = 0;
+            do {
+                LONGS.set(to, offset + at, (long) LONGS.get(value, at));
+                at += Long.BYTES;
+            } while (at < last);
+            LONGS.set(to, offset + last, (long) LONGS.get(value, last));
+        }
     }
 }

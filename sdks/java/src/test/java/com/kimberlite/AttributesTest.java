@@ -67,6 +67,19 @@ class AttributesTest {
         assertEquals(expected.get(0), NewEvent.of(own));
     }
 
+    /** Short and long values are packed differently, and each keeps all of its bytes. */
+    @Test
+    void valuesOfEveryLengthStayIntact() {
+        String letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+        List<NewEvent> events = new ArrayList<>();
+        for (int length = 0; length <= 40; length++) {
+            NewEvent typed = PLAIN.withType(letters.substring(0, length));
+            events.add(typed.withSubject(letters.substring(length, 48)));
+        }
+        client.append(stream, events, AppendOptions.DEFAULT);
+        assertEquals(events, client.read(stream).stream().map(Event::toNewEvent).toList());
+    }
+
     /** An event that was read has each attribute, or an empty Optional. */
     @Test
     void whatIsReadHasTheSameFields() {
