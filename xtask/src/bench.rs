@@ -101,14 +101,16 @@ pub struct Options {
     /// Does less of everything: to see that it works, not for figures to quote.
     #[arg(long, conflicts_with = "write")]
     quick: bool,
-    /// Runs `sdks`, and fails if a figure exceeds its ceiling.
+    /// Runs `sdks`, and fails if a figure exceeds its ceiling or a library's documented size is out
+    /// of date.
     #[arg(long, conflicts_with_all = ["write", "experiments"])]
     check: bool,
     /// Compares this build with another commit's target/release/throughput, instead of running
     /// the experiments.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["write", "experiments", "check"])]
     baseline: Option<PathBuf>,
-    /// Limits `sdks` and `everyday` to these SDKs, separated by commas.
+    /// Limits `sdks` and `everyday` to these SDKs, separated by commas. `--write` then puts the
+    /// figures of `sdks` in a separate table.
     #[arg(long, value_delimiter = ',')]
     sdk: Vec<Sdk>,
     /// Limits `everyday` to the overhead of the aggregate helper.
@@ -212,6 +214,7 @@ fn packages(root: &Path, options: &Options, sdks: &[Sdk]) -> Result<PathBuf, Str
         let (program, profile) =
             (native::build_program(root, "xtask-packaging")?, &options.profile);
         let mut package = cmd!("{program} package --profile {profile} {names...}");
+        package.args(options.check.then_some("--sizes=check"));
         once::share_with(&mut package);
         run(package)?;
     }
@@ -270,7 +273,10 @@ fn measure(
     println!("\n{text}");
     // If only a part failed, there is a report, which says so.
     if options.write && !text.is_empty() {
-        page::write(root, &out, experiment, &text)?;
+        match experiment == "sdks" && !options.sdk.is_empty() {
+            true => page::write_selected_sdks(root, &text)?,
+            false => page::write(root, &out, experiment, &text)?,
+        }
     }
     if succeeded { Ok(()) } else { Err(format!("{} failed", shown(&bench))) }
 }

@@ -208,10 +208,14 @@ fn run_tests(root: &Path, node: &mut Command) -> Result<(), String> {
     run(node.arg("--test").args(tests).current_dir(package(root)))
 }
 
+/// The limit on the compressed size of the files that a page loads.
+pub const DOWNLOAD_LIMIT_KB: usize = 420;
+
 /// Checks how much a page downloads of the package that ships.
 pub fn check_size(root: &Path) -> Result<(), String> {
     compile(root)?;
-    run(cmd!("node --test").arg(build_tests(root)?.join("shipped/size.test.mjs")))
+    let test = build_tests(root)?.join("shipped/size.test.mjs");
+    run(cmd!("node --test {test}").env("DOWNLOAD_LIMIT_KB", DOWNLOAD_LIMIT_KB.to_string()))
 }
 
 /// Opens a page of a project in Chromium, with a server of its own.

@@ -38,6 +38,18 @@ pub fn write(root: &Path, out: &Path, experiment: &str, text: &str) -> Result<()
     Ok(())
 }
 
+/// Writes the summary of a run of `sdks` that `--sdk` limited into a region of its own, which names
+/// its commit and hardware. The complete tables keep the other SDKs' rows, and stay from one run.
+pub fn write_selected_sdks(root: &Path, text: &str) -> Result<(), String> {
+    let name = format!("{FOLDER}/sdks.md");
+    let summary = text.split_once("\n## ").map_or(text, |(summary, _)| summary).trim();
+    let page = files::read(&root.join(&name))?;
+    let page = replace(&page, "measured", "selected-sdks", |_| Ok(summary.to_owned()));
+    files::write(&root.join(&name), &page.map_err(|e| format!("{name}: {e}"))?)?;
+    println!("wrote the figures of the selected SDKs into {name}");
+    Ok(())
+}
+
 /// The files of the plots in the text: `![title](name.svg)`.
 fn plots_of(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter_map(|line| line.strip_prefix("![")?.split_once("](")?.1.strip_suffix(')'))
@@ -194,6 +206,20 @@ mod tests {
 
         write(root, &out, "load", "| a | 5 |").unwrap_err();
         assert_eq!(std::fs::read_to_string(&own).unwrap(), measured);
+    }
+
+    /// A run of some SDKs adds its summary to the real page, and leaves the complete tables alone.
+    #[test]
+    fn selected_sdks_keep_the_complete_tables() {
+        let folder = tempfile::tempdir().unwrap();
+        let (root, name) = (folder.path(), "docs/benchmarks/sdks.md");
+        let old = files::read(&crate::root().join(name)).unwrap();
+        files::write(&root.join(name), &old).unwrap();
+        write_selected_sdks(root, &format!("{TEXT}\n\n## C\n\n| details |")).unwrap();
+        let new = files::read(&root.join(name)).unwrap();
+        let (before, after) = new.split_once(&mark("measured", "selected-sdks")).unwrap();
+        assert!(old.starts_with(before) && before.contains("| WebAssembly |"));
+        assert!(after.starts_with(&format!("\n{TEXT}\n\n<!-- /measured -->")));
     }
 
     /// Each experiment has its page, and every quoted row is one of its figures.

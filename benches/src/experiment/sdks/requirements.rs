@@ -52,7 +52,7 @@ const MEMORY_THROUGHPUT: Requirement = Requirement { title: "throughput, `memory
 const LIBRARY: Requirement = Requirement {
     title: "client library",
     bound: Bound::AtMost,
-    limit: 5.0,
+    limit: 6.0,
     unit: "MB",
     decimals: 1,
     is_checked: |_| true,

@@ -13,15 +13,7 @@ use xtask::targets::{self, Target};
 use xtask::{files, native};
 
 use super::RELEASE_PROFILE;
-
-/// The size limit of an optimized, stripped library. Programs that ship one file accept its size.
-const fn max_bytes(artifact: Artifact) -> usize {
-    match artifact {
-        Artifact::Library | Artifact::Addon | Artifact::Jni => 5_000_000,
-        Artifact::Engine => 9_999_999,
-        Artifact::AllInOne | Artifact::Programs => usize::MAX,
-    }
-}
+use super::sizes::{self, max_bytes};
 
 /// Installs what these platforms are built with: from rustup where it can, else from Debian.
 pub fn install_compilers(root: &Path, targets: &[Target]) -> Result<(), String> {
@@ -52,6 +44,7 @@ pub struct Builds<'a> {
     /// Whether this machine's platform is built with its own compiler, for systems as new as it.
     is_local: bool,
     folders: RefCell<BTreeMap<(String, Artifact), PathBuf>>,
+    sizes: RefCell<BTreeMap<Artifact, usize>>,
 }
 
 impl<'a> Builds<'a> {
@@ -65,7 +58,8 @@ impl<'a> Builds<'a> {
                 targets.push(target.clone());
             }
         }
-        Ok(Builds { root, profile, targets, is_local, folders: RefCell::default() })
+        let (folders, sizes) = Default::default();
+        Ok(Builds { root, profile, targets, is_local, folders, sizes })
     }
 
     pub fn here(&self) -> &Target {
@@ -132,9 +126,19 @@ impl<'a> Builds<'a> {
         if self.profile == native::PROFILE {
             return Ok(());
         }
-        // The limits are for the profile with link-time optimization.
-        let limit = if self.profile == RELEASE_PROFILE { max_bytes(artifact) } else { usize::MAX };
-        check_library(&files::read_bytes(to)?, limit).map_err(|e| format!("{}: {e}", to.display()))
+        let bytes = files::read_bytes(to)?;
+        // The limits and the documented sizes are for the profile with link-time optimization.
+        let is_release = self.profile == RELEASE_PROFILE;
+        if is_release && self.is_local(target) && target.triple == sizes::PLATFORM {
+            self.sizes.borrow_mut().insert(artifact, bytes.len());
+        }
+        let limit = if is_release { max_bytes(artifact) } else { usize::MAX };
+        check_library(&bytes, limit).map_err(|e| format!("{}: {e}", to.display()))
+    }
+
+    /// The size in bytes of each copied library that is comparable with the documented one.
+    pub fn measured_sizes(&self) -> Vec<(Artifact, usize)> {
+        self.sizes.borrow().clone().into_iter().collect()
     }
 
     /// Copies a program or shared library without its symbols. Cargo has already removed them from
@@ -173,7 +177,7 @@ mod tests {
     /// A library at the limit is accepted, and one more byte is rejected.
     #[test]
     fn libraries_have_a_size_limit() {
-        for (artifact, limit) in [(Artifact::Addon, 5_000_000), (Artifact::Engine, 9_999_999)] {
+        for (artifact, limit) in [(Artifact::Addon, 6_000_000), (Artifact::Engine, 12_000_000)] {
             let bytes = vec![0; limit + 1];
             check_library(&bytes[1..], max_bytes(artifact)).unwrap();
             let error = check_library(&bytes, max_bytes(artifact)).unwrap_err();

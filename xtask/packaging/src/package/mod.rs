@@ -18,6 +18,7 @@ mod notices;
 mod npm;
 pub mod python;
 mod sbom;
+pub mod sizes;
 mod static_library;
 pub mod system;
 pub mod trees;
@@ -34,6 +35,7 @@ use xtask::targets::{self, Target};
 use xtask::{files, native};
 
 use self::builds::Builds;
+use self::sizes::SizeAction;
 use crate::names::Names;
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -56,6 +58,9 @@ pub struct Options {
     /// Every platform of packaging/targets.toml.
     #[arg(long, conflicts_with = "targets")]
     pub all_targets: bool,
+    /// What to do if the libraries' sizes differ from those in docs/reference/platforms.md.
+    #[arg(long, default_value = "warn")]
+    pub sizes: SizeAction,
 }
 
 /// A kind of package.
@@ -168,13 +173,21 @@ pub fn prepare_and_make(root: &Path, options: &Options) -> Result<(), String> {
     }
     let (possible, left_out): (Vec<Package>, Vec<Package>) =
         wanted.iter().partition(|package| needs::advice(package.needs()).is_none());
-    make(&Builds::new(root, &options.profile, &named)?, &possible)?;
+    let builds = Builds::new(root, &options.profile, &named)?;
+    make(&builds, &possible)?;
+    sizes::document(root, &builds.measured_sizes(), &commit(root), options.sizes)?;
     let errors = left_out.iter().map(|package| {
         let needs = needs::advice(package.needs()).unwrap_or_default();
         format!("the package {package:?} was not made; it {needs}")
     });
     let errors: Vec<String> = errors.collect();
     if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
+}
+
+/// The abbreviated hash of the current commit. An archive of the sources has none.
+fn commit(root: &Path) -> String {
+    let commit = quiet(cmd!("git log -1 --format=%h").current_dir(root));
+    commit.as_deref().map_or("unknown", str::trim).into()
 }
 
 /// Makes the packages with their bills of materials and checksums. Returns the files of each; the
@@ -184,9 +197,7 @@ fn make(builds: &Builds<'_>, packages: &[Package]) -> Result<Vec<Vec<PathBuf>>, 
     files::create(&folder)?;
     let is_whole = builds.targets.len() == targets::all()?.len() && !builds.is_local(builds.here());
     let extent = if is_whole { "" } else { PARTIAL };
-    // An archive of the sources has no history.
-    let commit = quiet(cmd!("git log -1 --format=%h").current_dir(root));
-    let commit = commit.as_deref().map_or("unknown", str::trim);
+    let commit = commit(root);
     let mut made = Vec::new();
     for package in packages {
         let files = pack(builds, *package, &folder)?;

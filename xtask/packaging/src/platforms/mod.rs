@@ -80,10 +80,9 @@ struct Findings {
 /// Makes every package for every platform, and tries them.
 pub fn test(root: &Path) -> Result<(), String> {
     let (packages, targets, profile) = (Vec::new(), Vec::new(), package::RELEASE_PROFILE.into());
-    package::prepare_and_make(
-        root,
-        &package::Options { packages, profile, targets, all_targets: true },
-    )?;
+    let sizes = package::sizes::SizeAction::Warn;
+    let options = package::Options { packages, profile, targets, all_targets: true, sizes };
+    package::prepare_and_make(root, &options)?;
     run(root, &Options::default())
 }
 
