@@ -164,6 +164,10 @@ pub static PARTS: &[Part] = {
             packaging(root, "installers")
         })
         .needing(&[PYTHON, NODE]),
+        part(Long, "upgrades", "pip, npm and Maven upgrade the last release", |root| {
+            packaging(root, "upgrades")
+        })
+        .needing(&[PYTHON, NODE, JAVA]),
         part(Long, "prove", "real servers under faults", prove::test).needing(&[PYTHON, GO, NODE]),
         part(Long, "fuzz", "coverage-guided fuzzing on nightly Rust", fuzz::test).needing(&[CPP]),
         part(Long, "witnesses", "cosigning with local litewitnesses", proofs::witnesses)
