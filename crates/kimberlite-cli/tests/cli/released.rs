@@ -477,8 +477,8 @@ fn released_requests_are_served() {
         unpack(&fixture.with_file_name("database"), &home.path("db"), "");
         let server = serve(&mut home, ClusterConfig::default());
         // The recorded server may have written more audit records, and a reader cannot commit a
-        // position that the log has not reached.
-        (0..16).for_each(|_| _ = run(&home, "append padding x --create non-phi"));
+        // position that the log has not reached. Appends would take the recorded producer ids.
+        (0..16).for_each(|n| _ = run(&home, &format!("streams create padding{n} --class non-phi")));
         sessions(&fixture).iter().for_each(|session| replay(session, &server));
         assert_eq!(column(&home, "follow --type visit.moved --limit 1", "acting_for"), ["dr-kim"]);
         assert_eq!(column(&home, "read orders", "data"), ["first", "second", "third"]);
