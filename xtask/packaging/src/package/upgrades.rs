@@ -7,6 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use xtask::api::RELEASED;
 use xtask::install::python_environment;
 use xtask::java::java;
 use xtask::process::{again, cargo, cmd, command, quiet, run, target, words};
@@ -17,9 +18,6 @@ use xtask::{files, native, stamp};
 use super::java::{PROJECT, install_jar, maven};
 use super::{Builds, Package, VERSION, make};
 use crate::version::Version;
-
-/// The commit of the previous release.
-const PREVIOUS: &str = "30f790eb";
 
 /// The variables that would replace a package's libraries.
 const OVERRIDES: [&str; 3] =
@@ -56,9 +54,9 @@ pub fn test(root: &Path) -> Result<(), String> {
 
 /// Builds the previous release's packages with its own `cargo xtask package`, once.
 fn previous_release(root: &Path) -> Result<Release, String> {
-    let clone = target(root).join("upgrades").join(PREVIOUS);
+    let clone = target(root).join("upgrades").join(RELEASED);
     let packages = clone.join("target/packages");
-    stamp::unless_current(&target(root).join("upgrades"), PREVIOUS, &[], || {
+    stamp::unless_current(&target(root).join("upgrades"), RELEASED, &[], || {
         if !clone.join("Cargo.toml").exists() {
             check_out(root, &clone)?;
         }
@@ -69,7 +67,7 @@ fn previous_release(root: &Path) -> Result<Release, String> {
     let version = Version::of(&clone)?;
     if version >= VERSION.parse()? {
         return Err(format!(
-            "{PREVIOUS} was released as {version}, so package managers would not upgrade it to \
+            "{RELEASED} was released as {version}, so package managers would not upgrade it to \
              {VERSION}; run `cargo xtask version` with a higher number"
         ));
     }
@@ -89,9 +87,9 @@ fn check_out(root: &Path, clone: &Path) -> Result<(), String> {
     quiet(pack.args(words!("-cf {archive} -C {built} .fingerprint build deps")))?;
     quiet(cmd!("tar -xf {archive} -C {copy}"))?;
     std::fs::remove_file(&archive).map_err(files::named(&archive))?;
-    quiet(cmd!("git -C {clone} checkout --quiet --detach {PREVIOUS}"))
+    quiet(cmd!("git -C {clone} checkout --quiet --detach {RELEASED}"))
         .map(drop)
-        .map_err(|e| format!("{e}This part needs commit {PREVIOUS}; run git fetch --unshallow"))
+        .map_err(|e| format!("{e}This part needs commit {RELEASED}; run git fetch --unshallow"))
 }
 
 /// Runs a program, which appends `event`, with the libraries that these variables name.
