@@ -88,7 +88,7 @@ groups:
           summary: "{{ $labels.instance }} repaired damaged data"
           action: Check its disk, which may be failing.
       - alert: KimberliteCheckpointRejected
-        expr: kimberlite_rejected_checkpoints > 0 and on (instance, job) time() - process_start_time_seconds < 3600
+        expr: kimberlite_rejected_checkpoints > 0 unless on (instance, job) time() - process_start_time_seconds > 3600
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} ignored a checkpoint when it started"

@@ -523,6 +523,27 @@ fn damage_is_reported_to_the_operator() {
     assert!(!page.contains("\nkimberlite_corruption_total 0\n"), "{page}");
 }
 
+/// A checkpoint that a start cannot use is logged with its file and counted in the metrics.
+#[test]
+fn a_rejected_checkpoint_is_reported() {
+    let folder = tempfile::tempdir().unwrap();
+    let args = ["--dev-token", TOKEN, "--admin-listen", "127.0.0.1:0"];
+    // A slow disk can prevent the checkpoint of a shutdown, so this one is made up.
+    let name = "state-00000000000000000001";
+    for rejected in [0, 1] {
+        let mut process = ServerProcess::start(folder.path(), &args);
+        let page = process.metrics();
+        let line = format!("\nkimberlite_rejected_checkpoints {rejected}\n");
+        assert!(page.contains(&line), "{page}");
+        if rejected > 0 {
+            process.wait_for_log(name);
+        }
+        process.signal("TERM");
+        assert_eq!(process.exit_code(), Some(0));
+        std::fs::write(folder.path().join("kimberlite-data").join(name), "damaged").unwrap();
+    }
+}
+
 /// A second signal exits immediately, unless it follows within a second: some senders signal twice
 /// to ask once.
 #[test]
