@@ -4,8 +4,8 @@
 //! useless. If that happens faster than the files arrive, the copy never ends, whereas replication
 //! does. Giving up discards the whole copy, so it waits until as much has been wasted.
 
-/// The number of rounds that may start with no less missing than an earlier one. It bounds a copy
-/// whose files are replaced before much of them is transferred.
+/// The number of rounds that may start with no less missing than an earlier one. This limit ends a
+/// copy whose files are replaced before much of them is transferred.
 const MAX_ROUNDS_WITHOUT_GAIN: u32 = 16;
 
 /// The rounds of all attempts since the member was last up to date.
@@ -26,12 +26,15 @@ impl Rounds {
         let kept_bytes = total_bytes - missing_bytes;
         self.wasted_bytes += self.held_bytes.saturating_sub(kept_bytes);
         self.held_bytes = kept_bytes;
+        // Rounds that halve what is missing end soon, whatever the earlier ones have cost.
+        let has_halved = self.least_missing_bytes.is_some_and(|least| missing_bytes < least / 2);
+        let is_wasteful =
+            self.wasted_bytes > total_bytes || self.without_gain >= MAX_ROUNDS_WITHOUT_GAIN;
+        self.is_futile = is_wasteful && !has_halved;
         match self.least_missing_bytes {
             Some(least) if missing_bytes >= least => self.without_gain += 1,
             _ => self.least_missing_bytes = Some(missing_bytes),
         }
-        self.is_futile =
-            self.wasted_bytes > total_bytes || self.without_gain > MAX_ROUNDS_WITHOUT_GAIN;
     }
 
     /// Notes the end of a round, whether it was complete, outdated or interrupted.
