@@ -35,7 +35,7 @@ def obstacles(page: str, release: Release) -> list[str]:
     rows = re.findall(r"^\|(.*?)\|(.*?)\|", _section(page, HEADING), re.MULTILINE)[2:]
     if rows:
         return [feature for feature, oldest in rows if not release.is_at_least(oldest.strip())]
-    # Pages before version 0.1.1 have no table, but a list of notes for each release.
+    # The pages of the first five releases have no table, but notes for each release.
     notes = _section(page, f"From commit {release.history[0][:8]}").split("\n- ")
     return [note for note in (" ".join(n.split()) for n in notes) if "cannot open" in note]
 

@@ -107,7 +107,7 @@ def test_the_page_warns_only_of_features_of_later_releases():
     rows = [
         "feature | oldest",
         "--- | ---",
-        "a | 0.1.1",
+        "a | 9.8.7",
         "b | `ccccccc`, for both",
         "c | `aaaaaaa`",
     ]
@@ -116,7 +116,7 @@ def test_the_page_warns_only_of_features_of_later_releases():
     release = upgrade_page.Release(["b" * 40, "a" * 40], (0, 1, 0))
     assert [text.strip() for text in upgrade_page.obstacles(page, release)] == ["a", "b"]
     with pytest.raises(ValueError, match="neither a commit nor a version"):
-        upgrade_page.obstacles(page.replace("0.1.1", "soon"), release)
+        upgrade_page.obstacles(page.replace("9.8.7", "soon"), release)
 
 
 def test_the_list_of_differences_is_validated(tmp_path: Path):

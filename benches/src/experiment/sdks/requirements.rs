@@ -198,7 +198,7 @@ mod tests {
         assert_eq!(THROUGHPUT.cell(90.0), "90 %");
         assert_eq!(THROUGHPUT.cell(89.7), "**89.7 %, missed**");
         assert_eq!(MEMORY.cell(1.052), "**1.052 ×, missed**");
-        assert_eq!(LIBRARY.cell(5.01), "**5.01 MB, missed**");
+        assert_eq!(LIBRARY.cell(6.01), "**6.01 MB, missed**");
         assert_eq!(LATENCY.cell(9.999), "9.999 ms");
         assert_eq!(LATENCY.cell(10.0), "**10.00 ms, missed**");
     }
