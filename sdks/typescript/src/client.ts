@@ -177,10 +177,14 @@ export class Client extends WorkerMethods implements AsyncDisposable {
       return (needsEngine ? addon.supplyEngine?.() : null) ?? queue.connect(settings, tag);
     };
     const handle = await run(undefined, start, handleOf, options.signal);
-    return new Client(
-      new Caller(new ClientHandle(handle, [...options.addresses])),
-      options.tenantId,
-    );
+    const caller = new Caller(new ClientHandle(handle, [...options.addresses]));
+    return new (Client.#classOf(this))(caller, options.tenantId);
+  }
+
+  /** Keeps a subclass's overrides in new clients. `connect` may also be called without a class. */
+  static #classOf(candidate: unknown): typeof Client {
+    const isSubclass = typeof candidate === 'function' && candidate.prototype instanceof Client;
+    return isSubclass ? (candidate as unknown as typeof Client) : Client;
   }
 
   /**
@@ -198,7 +202,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     checkKnown(options, 'options', ['purpose']);
     const purpose = text(options.purpose ?? '', 'purpose');
     const caller = this.#caller.actingFor(text(user, 'user'), purpose);
-    return new Client(caller, this.tenantId, this.#connected);
+    return new (Client.#classOf(this.constructor))(caller, this.tenantId, this.#connected);
   }
 
   /** @internal */

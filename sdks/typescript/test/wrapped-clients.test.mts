@@ -107,6 +107,20 @@ for (const [name, wrap] of Object.entries(WRAPPERS)) {
   });
 }
 
+test('a subclass keeps its overrides through connect and actingFor', async () => {
+  // The constructor is private for TypeScript, but JavaScript can extend the class.
+  class Masking extends (Client as unknown as ObjectConstructor) {
+    appendResult = masking();
+  }
+  const options = { addresses: ['memory:'], tenantId: 1 };
+  await using client = await (Masking as unknown as typeof Client).connect(options);
+  await notes.execute(client, 'notes', note('SECRET'));
+  await notes.execute(client.actingFor('dr-lee'), 'notes', note('SECRET'));
+  assert.deepEqual((await notes.load(client, 'notes')).state, ['***', '***']);
+  await using detached = await Client.connect.call(undefined, options);
+  assert.equal(detached.constructor, Client);
+});
+
 test('a wrapper sees reads and queries, and an erasure is still noticed', async () => {
   await using client = await testClient();
   const calls: PropertyKey[] = [];
