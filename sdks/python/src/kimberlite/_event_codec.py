@@ -48,10 +48,10 @@ class EventCodec(Generic[E]):
     ``ser_json_bytes`` and ``val_json_bytes`` to ``"base64"``; by default it stores them as text.
 
     ``encode`` rejects a value unless every field and private attribute decodes to an equal value. A
-    time zone is stored as its offset. A value may take its field's type if it loses nothing, as the
-    defaults in ``discount: Decimal = 0`` and ``tags: list[str] = ()`` do. To leave a field out, use
-    ``Field(exclude=True)`` in a model. In a dataclass, use ``field(init=False, compare=False)`` and
-    a name that starts with an underscore.
+    time zone is stored as its offset. A value may take its field's type if it loses nothing, as a
+    model's defaults ``discount: Decimal = 0`` and ``tags: list[str] = ()`` do. To leave a field
+    out, use ``Field(exclude=True)`` in a model. In a dataclass, use
+    ``field(init=False, compare=False)`` and a name that starts with an underscore.
 
     A field without a key of its own name takes the key that differs only in case, ``_`` and ``-``,
     so ``room_number`` reads another SDK's ``roomNumber``.

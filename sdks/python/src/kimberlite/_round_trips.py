@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections import deque
 from collections.abc import Collection, Mapping, Sequence
-from datetime import date, time
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from functools import cached_property, lru_cache
@@ -97,9 +98,20 @@ def _is_same_scalar(written: Any, read: Any) -> bool:
     if isinstance(read, Enum):
         return bool(read.value == written)
     if old in (*_NUMBERS, str) and read.__class__ in _NUMBERS:
-        return Decimal(str(written)) == Decimal(str(read))
-    # The text of a date, a path or the like is stored as it is. Bytes may be taken for Base64.
-    return old is str and (not isinstance(read, bytes) or written.encode() == read)
+        # A float's shortest text can spell an integer that it does not equal, such as 10**23.
+        is_rounded = {old, read.__class__} == {int, float} and written != read
+        return not is_rounded and Decimal(str(written)) == Decimal(str(read))
+    return old is str and _is_same_text(written, read)
+
+
+def _is_same_text(written: str, read: Any) -> bool:
+    """Whether a value that was parsed from a string, such as a date or a path, kept all of it."""
+    if isinstance(read, (datetime, time, timedelta)):
+        return not re.search(r"[.,]\d{6}\d*[1-9]", written)
+    if isinstance(read, date):
+        return written == read.isoformat()
+    # Bytes may be taken for Base64.
+    return not isinstance(read, bytes) or written.encode() == read
 
 
 def _vars(value: Any) -> dict[str, Any]:
