@@ -58,8 +58,9 @@ impl KeyStatus {
         let listed = disk.list();
         status.foreign = listed.map_err(|e| storage(format!("list {}", disk.description()), &e))?;
         status.foreign.retain(|name| {
-            let is_member_file = [file_names::VOTE, file_names::INTEGRITY].contains(&name.as_str());
-            !(is_member_file || file_names::is_encrypted(name) || file_names::is_harmless(name))
+            let records = [file_names::VOTE, file_names::INTEGRITY, file_names::LINEAGE];
+            let is_record = records.contains(&name.as_str());
+            !(is_record || file_names::is_encrypted(name) || file_names::is_harmless(name))
         });
         status.foreign.sort();
         Ok(status)

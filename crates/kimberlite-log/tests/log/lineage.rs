@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite_log::{
-    Ancestor, Disk, DiskFault, EntryKind, FaultyDisk, LogWriter, MemberLog, ReadOnlyLog,
+    Ancestor, Disk, DiskFault, EntryKind, FaultyDisk, KeyStatus, LogWriter, MemberLog, ReadOnlyLog,
     UnsyncedWrites, salvage, salvage_with_new_id, segment_file,
 };
 use kimberlite_wire::{Error, ErrorCode};
@@ -82,3 +82,11 @@ fn a_member_keeps_the_new_id() {
 }
 
 also_encrypted!(a_truncated_log_never_keeps_its_id, damage_never_brings_an_old_id_back,);
+
+/// The file with the id cannot be rebuilt, so an operator must not be told that it is foreign.
+#[test]
+fn the_lineage_belongs_to_the_database() {
+    let (disk, _) = written();
+    ["lineage", "notes.txt"].iter().for_each(|name| drop(disk.create(name).unwrap()));
+    assert_eq!(KeyStatus::read(&disk).unwrap().foreign, ["notes.txt"]);
+}
