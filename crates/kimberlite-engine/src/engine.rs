@@ -232,7 +232,7 @@ impl Engine {
         self.inner.encrypted_disk.as_ref()
     }
 
-    /// The number of checkpoint files that could not be used when the database was opened.
+    /// The number of checkpoints that recovery rejected, and that would have shortened its replay.
     #[doc(hidden)]
     pub fn rejected_checkpoints(&self) -> u64 {
         self.inner.reads.loader.index().rejected_checkpoints()

@@ -76,7 +76,7 @@ impl LogIndex {
         self.segments.indexed()
     }
 
-    /// The number of checkpoint files that could not be used when the log was opened.
+    /// The number of checkpoints that recovery rejected, and that would have shortened its replay.
     #[doc(hidden)]
     pub fn rejected_checkpoints(&self) -> u64 {
         self.segments.rejected_checkpoints

@@ -49,7 +49,7 @@ pub(crate) struct SegmentIndex {
     pub(super) unwritten: Mutex<HashMap<u64, Arc<Vec<u8>>>>,
     damage: Mutex<KnownDamage>,
     committed_end: Mutex<CommittedEnd>,
-    /// The number of checkpoint files that could not be used when the log was opened.
+    /// The number of checkpoints that recovery rejected, and that would have shortened its replay.
     pub(crate) rejected_checkpoints: u64,
 }
 

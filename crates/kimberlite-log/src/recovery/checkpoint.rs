@@ -64,11 +64,11 @@ impl Recovery<'_> {
         found
     }
 
-    /// Logs and counts a checkpoint that cannot be used.
+    /// Logs and notes a checkpoint that cannot be used.
     fn reject(&self, index: u64, why: &str) {
-        self.rejected_checkpoints.set(self.rejected_checkpoints.get() + 1);
+        self.rejected_checkpoints.borrow_mut().insert(index);
         let file = file_names::checkpoint(index);
-        tracing::warn!(file, why, "ignoring a checkpoint, so this start replays more of the log");
+        tracing::warn!(file, why, "ignoring a checkpoint");
     }
 
     /// Restores the newest checkpoint from which the log can be read on.

@@ -16,7 +16,7 @@ pub(crate) mod reset;
 pub(crate) mod salvage;
 mod tail;
 
-use std::cell::Cell;
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -125,8 +125,8 @@ struct Recovery<'a> {
     numbers: BTreeSet<u64>,
     /// Whether a member's entries are applied even if they are not marked as committed.
     includes_unconfirmed: bool,
-    /// The number of checkpoint files that could not be used.
-    rejected_checkpoints: Cell<u64>,
+    /// The indexes of the checkpoints that could not be used.
+    rejected_checkpoints: RefCell<BTreeSet<u64>>,
 }
 
 /// A log as far as it can be read.
@@ -167,7 +167,7 @@ impl<'a> Recovery<'a> {
             member,
             numbers,
             includes_unconfirmed: false,
-            rejected_checkpoints: Cell::new(0),
+            rejected_checkpoints: RefCell::default(),
         }
     }
 
@@ -344,7 +344,10 @@ impl<'a> Recovery<'a> {
         let (files, cache_bytes) = (self.files.clone(), self.options.index_cache_bytes);
         let mut segments =
             SegmentIndex::new(files, identity, cache_bytes, complete, indexed, self.listed);
-        segments.rejected_checkpoints = self.rejected_checkpoints.get();
+        // An older checkpoint was not needed, and would be reported again at every start.
+        let restored = checkpoint.map_or(0, |restored| restored.header.index);
+        let rejected = self.rejected_checkpoints.borrow();
+        segments.rejected_checkpoints = rejected.range(restored..).count() as u64;
         for damage in checkpoint.iter().flat_map(|restored| &restored.lost) {
             segments.note_damage(damage.clone());
         }

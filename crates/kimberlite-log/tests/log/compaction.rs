@@ -63,6 +63,17 @@ fn a_start_after_an_expiry_uses_its_checkpoint() {
     }
 }
 
+/// A damaged checkpoint counts only if it is newer than the one that is used.
+#[test]
+fn an_unneeded_checkpoint_is_not_counted() {
+    let disk = FaultyDisk::new(1);
+    drop(expired_log(&disk, 1));
+    for (index, rejected) in [(1, 0), (1000, 1)] {
+        disk.create(&format!("state-{index:020}")).unwrap();
+        assert_eq!(start(disk.duplicate().restart()), (0, rejected, false));
+    }
+}
+
 /// Two copies of a log continue with different entries, and one gets the other's checkpoint.
 #[test]
 fn a_checkpoint_of_another_history_is_rejected() {

@@ -528,8 +528,8 @@ fn damage_is_reported_to_the_operator() {
 fn a_rejected_checkpoint_is_reported() {
     let folder = tempfile::tempdir().unwrap();
     let args = ["--dev-token", TOKEN, "--admin-listen", "127.0.0.1:0"];
-    // A slow disk can prevent the checkpoint of a shutdown, so this one is made up.
-    let name = "state-00000000000000000001";
+    // It is later than any real checkpoint, so a start would have preferred it.
+    let name = "state-00000000000000001000";
     for rejected in [0, 1] {
         let mut process = ServerProcess::start(folder.path(), &args);
         let page = process.metrics();
