@@ -12,7 +12,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 
 /** Forwards connections to a local port, and goes away instead of forwarding a certain text. */
 final class TestProxy implements AutoCloseable {
-    private final InetAddress loopback = InetAddress.getByName("127.0.0.1");
+    private final InetAddress loopback = InetAddress.getByAddress(new byte[] {127, 0, 0, 1});
     private final ServerSocket listener = new ServerSocket(0, 50, loopback);
     private final List<Socket> sockets = new CopyOnWriteArrayList<>();
     private final String fatalText;
