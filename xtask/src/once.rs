@@ -33,6 +33,11 @@ pub fn share_with(child: &mut Command) {
     child.envs(STEPS.get().map(|steps| (VARIABLE, steps)));
 }
 
+/// Makes an xtask process in another checkout run its own steps, which have the same names.
+pub fn separate(child: &mut Command) {
+    child.env_remove(VARIABLE);
+}
+
 /// Runs the step unless it has already succeeded. Waits if another process or thread is running it.
 pub fn once(name: &str, step: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
     let Some(steps) = STEPS.get() else { return step() };

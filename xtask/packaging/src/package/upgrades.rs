@@ -13,7 +13,7 @@ use xtask::java::java;
 use xtask::process::{again, cargo, cmd, command, quiet, run, target, words};
 use xtask::targets::{self, addon_package};
 use xtask::typescript::npm;
-use xtask::{files, native, stamp};
+use xtask::{files, native, once, stamp};
 
 use super::java::{PROJECT, install_jar, maven};
 use super::{Builds, Package, VERSION, make};
@@ -61,6 +61,7 @@ fn previous_release(root: &Path) -> Result<Release, String> {
             check_out(root, &clone)?;
         }
         let mut build = cargo(&clone, words!("xtask package python typescript java --profile dev"));
+        once::separate(&mut build);
         run(build.env_remove("CARGO_TARGET_DIR").env("CARGO_INCREMENTAL", "0"))?;
         files::inside(&packages, "")
     })?;
