@@ -55,7 +55,8 @@ pub(crate) fn step(record: &[u8]) -> Result<Vec<u8>, Error> {
         true => StreamRef::Name(fields.text()?.into()),
         false => StreamRef::Id(StreamId(fields.number()?)),
     };
-    // The SDK passes the real data class to its append.
+    // The rules only need to know whether a stream is created, so this data class is never used.
+    // The SDK passes the aggregate's own class to its append.
     let create_stream = fields.flag()?.then_some(DataClass::Phi);
     let subject = fields.flag()?.then_some(fields.text()?);
     let request_id = Some(fields.text()?).filter(|id| !id.is_empty()).map(String::from);

@@ -2,10 +2,11 @@
 //!
 //! Compaction replaces the source's files, and the copies of their earlier versions are then
 //! useless. If that happens faster than the files arrive, the copy never ends, whereas replication
-//! does. Giving up discards the whole copy, so it waits until as much has been wasted.
+//! does. Giving up discards the whole copy, so the member continues until the discarded bytes
+//! exceed the size of the log.
 
-/// The number of rounds that may start with no less missing than an earlier one. This limit ends a
-/// copy whose files are replaced before much of them is transferred.
+/// The number of rounds that may fail to reduce the missing bytes. This limit ends a copy whose
+/// files are replaced before much of them is transferred, and which therefore discards little.
 const MAX_ROUNDS_WITHOUT_GAIN: u32 = 16;
 
 /// The rounds of all attempts since the member was last up to date.
