@@ -14,8 +14,8 @@ const VERSION: u16 = 1;
 /// ledger and legal holds, which a leader writes only when every member has announced it.
 /// Format 3 adds erasure notes, backup reports, worker groups and readers with removal notices.
 /// Format 4 adds the waiting events, attempts and compact commits of worker groups, and copies of
-/// files between members.
-pub(crate) const FORMAT: u16 = 4;
+/// files between members. Format 5 adds the commands numbered from 40.
+pub(crate) const FORMAT: u16 = 5;
 
 pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;
 

@@ -77,10 +77,11 @@ async fn commit_group(
     }
     let (started, position) = (Instant::now(), node.engine.position());
     let outdated = |format| members::outdated(node.members().membership(), format);
-    let (below_2, below_3, below_4) = (outdated(2), outdated(3), outdated(4));
+    let [below_2, below_3, below_4, below_5] = [2, 3, 4, 5].map(outdated);
     lock(&node.committer).set_outdated_member(below_2);
     lock(&node.committer).allow_format_3(below_3.is_none());
     lock(&node.committer).allow_format_4(below_4.is_none());
+    lock(&node.committer).allow_format_5(below_5.is_none());
     let (drafts, writes) = lock(&node.committer).decide_within(group, space, &admission.error);
     let count = drafts.len() as u64;
     // Mismatches, refusals and repeats log nothing, but were decided on a state that may be stale.

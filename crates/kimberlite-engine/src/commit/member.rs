@@ -97,10 +97,17 @@ impl MemberCommitter {
             || catalogue.has_append_rules
             || catalogue.moves.is_used;
         match (has_format_4, has_format_3) {
+            _ if catalogue.has_format_5 => 5,
             (true, _) => 4,
             (_, true) => 3,
             _ => 1 + u16::from(self.has_format_2()),
         }
+    }
+
+    /// Sets whether every member supports format 5.
+    #[doc(hidden)]
+    pub fn allow_format_5(&mut self, is_allowed: bool) {
+        self.decider.machine.allows_format_5 = is_allowed;
     }
 
     /// Sets whether every member supports format 4. Until then, worker groups store only their

@@ -48,6 +48,8 @@ pub(crate) struct Catalogue {
     pub(crate) has_format_3_readers: bool,
     /// Whether the log has ever had a change of a worker group that needs member format 4.
     pub(crate) has_format_4_groups: bool,
+    /// Whether the log has ever had a command that needs member format 5.
+    pub(crate) has_format_5: bool,
     /// Whether the log has ever had a view.
     pub(crate) has_views: bool,
     /// Whether the log has ever had an index on a field.

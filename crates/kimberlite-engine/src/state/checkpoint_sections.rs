@@ -37,6 +37,7 @@ const SECTIONS: &[Section] = &[
         encode: |catalogue, out| catalogue.moves.encode(out),
         decode: |catalogue, reader| catalogue.moves.decode(reader),
     },
+    Section { tag: 40, encode: encode_format_5, decode: decode_format_5 },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -69,6 +70,17 @@ pub(super) fn decode(
         return Err(DecodeError::new("has a ledger that does not match its tree"));
     }
     Ok(())
+}
+
+/// The section makes earlier releases reject a checkpoint that covers commands which they lack.
+fn encode_format_5(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if catalogue.has_format_5 {
+        true.put(out);
+    }
+}
+
+fn decode_format_5(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    bool::take(reader).map(|is_used| catalogue.has_format_5 = is_used)
 }
 
 fn encode_groups(catalogue: &Catalogue, out: &mut Vec<u8>) {

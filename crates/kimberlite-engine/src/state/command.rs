@@ -18,6 +18,7 @@ use super::views::View;
 
 const VERSION: u8 = 1;
 const LAST_NUMBER_OF_FORMAT_1: u8 = 8;
+const FIRST_NUMBER_OF_FORMAT_5: u8 = 40;
 const NOTE_ERASURE: u8 = 13;
 
 /// A change of tenants, streams, producers, principals, named readers, holds, erasures or backups.
@@ -227,6 +228,11 @@ impl Command {
     /// Whether releases of format 1 reject this encoded command.
     pub(super) fn is_format_2(body: &[u8]) -> bool {
         body.get(1).is_some_and(|number| *number > LAST_NUMBER_OF_FORMAT_1)
+    }
+
+    /// Whether releases of format 4 reject this encoded command.
+    pub(super) fn is_format_5(body: &[u8]) -> bool {
+        body.get(1).is_some_and(|number| *number >= FIRST_NUMBER_OF_FORMAT_5)
     }
 
     pub(crate) fn is_erasure_note(body: &[u8]) -> bool {

@@ -56,6 +56,7 @@ pub(crate) struct EngineStateMachine {
     /// Whether every member supports format 3.
     pub(crate) allows_format_3: bool,
     pub(crate) allows_format_4: bool,
+    pub(crate) allows_format_5: bool,
     /// Whether a reader or group has changed since the last publication.
     has_changed_readers: bool,
     /// The streams with new blocks whose waiters were not woken yet.
@@ -78,6 +79,7 @@ impl EngineStateMachine {
             outdated_member: None,
             allows_format_3: true,
             allows_format_4: true,
+            allows_format_5: true,
             has_changed_readers: false,
             changed: Vec::new(),
             changed_tenants: Vec::new(),
@@ -229,6 +231,7 @@ impl EngineStateMachine {
         let command = Command::decode(body)?;
         self.has_format_2 |= Command::is_format_2(body);
         let mut catalogue = self.applied.catalogue_mut();
+        catalogue.has_format_5 |= Command::is_format_5(body);
         match command {
             Command::CreateTenant { tenant_id, audit_stream_id } => {
                 catalogue.create_tenant(tenant_id, audit_stream_id, timestamp_ns, index);
