@@ -1887,6 +1887,57 @@ scenarios:
       - erase_stream: {reference: r3, stream: s, expected_erased: 2}
       - read: {stream: t, expected_events: [e]}
 
+  - name: erasure_of_several_subjects
+    doc: One call erases all subjects within its scope, and an unmatched subject waits for a confirmation.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI, save_stream_id: s}
+      - create_stream: {name: t, data_class: NonPHI}
+      - append: {stream: s, events: [a, twin of held/9, c, d], subjects: [p7, zoë, p8, held/9]}
+      - append: {stream: t, events: [e], subjects: [p7]}
+      - place_hold: {name: case, subject: held/9}
+    steps:
+      - erase_subjects: {reference: r, subjects: [], stream: s, expected_error: INVALID_ARGUMENT}
+      - erase_subjects: {reference: r, subjects: [p7, ""], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: "subjects[1]"}
+      - erase_subjects: {reference: r, subjects: [p7], prefix: t, dry_run: true, expected_subjects: [[p7, 1, false, []]]}
+      - erase_subjects:
+          {reference: r, subjects: [p7, zoë], stream: s, offsets: [1], dry_run: true,
+           expected_receipt_contains: [[$s, 1, 2]], expected_held_mentions: [[$s, 1, 2]]}
+      - read: {stream: s, expected_events: [a, twin of held/9, c, d]}
+      - erase_subjects:
+          {reference: r, subjects: [p7, zoë, "P8 ", p7], expected_unconfirmed: 1, expected_new_events: 0,
+           expected_subjects: [[p7, 2, false, []], [zoë, 1, false, []], ["P8 ", 0, true, [p8]], [p7, 2, false, []]]}
+      - read: {stream: s, expected_events: ["", "", c, d]}
+      - removal_status: {reference: r, expected_erased: 3}
+      - resolve_erasure: {reference: r, accept_unmatched: true, dry_run: true}
+      - query: {sql: "SELECT count(*) FROM _erasures WHERE blocker = 'unmatched'", expected_values: [[1]]}
+      - resolve_erasure: {reference: r, accept_unmatched: true, expected_unconfirmed: 0, expected_subjects: []}
+      - query: {sql: "SELECT count(*) FROM _erasures WHERE blocker = 'unmatched'", expected_values: [[0]]}
+
+  - name: resolving_an_erasure
+    doc: Kept events and new events are erased only by a decision, which needs nothing but the reference.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], subjects: [p7, p8]}
+      - place_hold: {name: case, stream: s}
+      - erase_subjects: {reference: r7, subjects: [p7]}
+      - erase_subjects: {reference: r8, subjects: [p8]}
+      - append: {stream: s, events: [c, d], subjects: [p7, p8]}
+      - release_hold: {name: case}
+    steps:
+      - resolve_erasure: {reference: r7, expected_error: INVALID_ARGUMENT}
+      - resolve_erasure: {reference: r7, erase_new: true, keep_new: true, expected_error: INVALID_ARGUMENT}
+      - resolve_erasure: {reference: other, erase_kept: true, expected_error: INVALID_ARGUMENT}
+      - resolve_erasure: {reference: r7, erase_kept: true, dry_run: true}
+      - read: {stream: s, expected_events: [a, b, c, d]}
+      - resolve_erasure: {reference: r7, erase_kept: true, expected_new_events: 1}
+      - resolve_erasure: {reference: r8, erase_kept: true, expected_new_events: 1}
+      - read: {stream: s, expected_events: ["", "", c, d]}
+      - resolve_erasure: {reference: r7, erase_new: true, expected_new_events: 0}
+      - resolve_erasure: {reference: r8, keep_new: true, expected_new_events: 0}
+      - read: {stream: s, expected_events: ["", "", "", d]}
+
   - name: deleting_a_stream
     doc: Only a stream without events or holds can be deleted. Its id then fails, and its name is free.
     backends: [embedded, server, cluster]

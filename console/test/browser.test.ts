@@ -8,6 +8,7 @@ import './browser/accessibility.js';
 import './browser/navigation.js';
 import './browser/reports.js';
 import './browser/requests.js';
+import './browser/erasures.js';
 import './browser/readers.js';
 import './browser/sessions.js';
 import './browser/scale.js';

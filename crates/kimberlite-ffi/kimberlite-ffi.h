@@ -779,7 +779,7 @@ struct ArrowArrayStream {
 
 /**
  * Permanently erases a subject's events, unless a hold or retention period protects them.
- * Repeating a call finishes its work.
+ * Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled subject.
  */
 #define KMB_INVOKE_ERASE_SUBJECT 16
 
@@ -811,6 +811,20 @@ struct ArrowArrayStream {
  * blockers `interrupted` and `unknown`, erases nothing, and is audited.
  */
 #define KMB_INVOKE_SETTLE_ERASURE 19
+
+/**
+ * Files an erasure request with all subjects of a person, and permanently erases their events,
+ * unless a hold or retention period protects them. The database finishes a filed request by
+ * itself, also after a crash. Until all servers are upgraded, the call fails with VERSION_MISMATCH
+ * and has no effect.
+ */
+#define KMB_INVOKE_ERASE_SUBJECTS 82
+
+/**
+ * Makes the decisions that an open erasure request waits for. At least one decision is required;
+ * one that has nothing to decide is no error.
+ */
+#define KMB_INVOKE_RESOLVE_ERASURE 83
 
 /**
  * Deletes a stream whose events have all expired or been erased. Its name becomes available, and
@@ -1176,6 +1190,11 @@ struct ArrowArrayStream {
  * The longest retention period: 200 years.
  */
 #define KMB_LIMIT_KEEP_FOR_DAYS 73050
+
+/**
+ * Subjects in one call of `erase_subjects`.
+ */
+#define KMB_LIMIT_ERASURE_SUBJECTS 10000
 
 /**
  * Ranges in one list of an erase or expire result. The table `_removals` has all of them.

@@ -104,15 +104,20 @@ static void erase_without_permission(KmbClient *service) {
 static void erase(KmbClient *client) {
   /* cut-begin erase */
   /* examples/c/governance.c defines text, invoke and get. */
-  KmbField reference = text("reference", "request-81");
-  KmbField request[] = {reference, text("subject", "patient/7")};
-  KmbRecord *receipt = invoke(client, KMB_INVOKE_ERASE_SUBJECT, request, 2);
-  uint64_t erased = get(receipt, "erased").number, kept = get(receipt, "kept").number;
-  printf("%" PRIu64 " erased, %" PRIu64 " kept\n", erased, kept);
+  KmbField reference = text("reference", "request-81"), subjects[] = {text("", "patient/7")};
+  KmbRecord *list = NULL;
+  check("subjects", kmb_record_new(subjects, 1, &list, NULL), NULL);
+  KmbField request[] = {reference, {"subjects", (const char *)list->data, list->data_len, 0}};
+  KmbRecord *outcome = invoke(client, KMB_INVOKE_ERASE_SUBJECTS, request, 2);
+  KmbField receipt = get(outcome, "receipt"), erased, kept;
+  check("get", kmb_record_get(receipt.data, receipt.data_len, "erased", &erased, NULL, NULL), NULL);
+  check("get", kmb_record_get(receipt.data, receipt.data_len, "kept", &kept, NULL, NULL), NULL);
+  printf("%" PRIu64 " erased, %" PRIu64 " kept\n", erased.number, kept.number);
   KmbRecord *status = invoke(client, KMB_INVOKE_REMOVAL_STATUS, &reference, 1);
   if (get(status, "is_removed").number) puts("removed from every member");
   kmb_record_free(status);
-  kmb_record_free(receipt);
+  kmb_record_free(outcome);
+  kmb_record_free(list);
   /* cut-end */
 }
 

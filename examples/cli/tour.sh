@@ -141,6 +141,13 @@ kimberlite holds place case-12 --subject patient/7
 kimberlite holds
 kimberlite holds release case-12
 
+# cut-begin erase
+kimberlite append letters 'Dear patient' --create phi --subject patient/12
+kimberlite erase --subject patient/12 --subject lab/12 --reference request-80 --yes    # warns of lab/12
+kimberlite removals resolve request-80 --accept-unmatched --yes --now
+kimberlite removals status request-80
+# cut-end
+
 kimberlite quotas set 1 50GB
 kimberlite quotas
 kimberlite quotas clear 1

@@ -54,7 +54,7 @@ void erase_without_permission(Client &service) {
 
 void erase(Client &client) {
   // cut-begin erase
-  const auto receipt = client.erase_subject("request-81", "patient/7", {});
+  const auto receipt = client.erase_subjects("request-81", {"patient/7"}, {}).receipt;
   std::cout << receipt.erased << " erased, " << receipt.kept << " kept\n";
   kimberlite::RemovalStatusOptions request;
   request.reference = "request-81";

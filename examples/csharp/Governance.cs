@@ -53,9 +53,9 @@ internal static class Governance
     private static async Task EraseAsync(KimberliteClient client)
     {
         // cut-begin erase
-        ErasureReceipt receipt =
-            await client.EraseSubjectAsync("request-81", "patient/7", new EraseSubjectOptions());
-        Console.WriteLine($"{receipt.Erased} erased, {receipt.Kept} kept");
+        ErasureOutcome outcome = await client.EraseSubjectsAsync(
+            "request-81", new[] { "patient/7" }, new EraseSubjectsOptions());
+        Console.WriteLine($"{outcome.Receipt.Erased} erased, {outcome.Receipt.Kept} kept");
         RemovalStatus status =
             await client.RemovalStatusAsync(new RemovalStatusOptions { Reference = "request-81" });
         if (status.IsRemoved)

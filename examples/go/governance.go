@@ -92,12 +92,12 @@ func eraseWithoutPermission(ctx context.Context) error {
 func erase(ctx context.Context, client *kimberlite.Client) error {
 	// cut-begin erase
 	reference := "request-81"
-	receipt, err := client.EraseSubject(ctx, reference, "patient/7",
-		kimberlite.EraseSubjectOptions{})
+	outcome, err := client.EraseSubjects(ctx, reference, []string{"patient/7"},
+		kimberlite.EraseSubjectsOptions{})
 	if err != nil {
 		return err
 	}
-	fmt.Println(receipt.Erased, "erased,", receipt.Kept, "kept")
+	fmt.Println(outcome.Receipt.Erased, "erased,", outcome.Receipt.Kept, "kept")
 	status, err := client.RemovalStatus(ctx, kimberlite.RemovalStatusOptions{Reference: &reference})
 	if err != nil {
 		return err

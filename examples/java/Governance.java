@@ -1,5 +1,6 @@
 import com.kimberlite.DataClass;
 import com.kimberlite.EraseSubjectOptions;
+import com.kimberlite.EraseSubjectsOptions;
 import com.kimberlite.KimberliteClient;
 import com.kimberlite.NewEvent;
 import com.kimberlite.PermissionDeniedException;
@@ -13,6 +14,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 
 /**
  * Retention, legal holds, proofs, a denied call and erasure.
@@ -58,7 +60,9 @@ final class Governance {
 
     private static void erase(KimberliteClient client) {
         // cut-begin erase
-        var receipt = client.eraseSubject("request-81", "patient/7", EraseSubjectOptions.DEFAULT);
+        var subjects = List.of("patient/7");
+        var outcome = client.eraseSubjects("request-81", subjects, EraseSubjectsOptions.DEFAULT);
+        var receipt = outcome.receipt();
         System.out.println(receipt.erased() + " erased, " + receipt.kept() + " kept");
         var status = client.removalStatus(RemovalStatusOptions.DEFAULT.withReference("request-81"));
         if (status.isRemoved()) {

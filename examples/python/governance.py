@@ -52,7 +52,7 @@ with Client.connect([ADDRESS], tenant_id=1) as client:
         # cut-end
 
     # cut-begin erase
-    receipt = client.erase_subject("request-81", "patient/7")
+    receipt = client.erase_subjects("request-81", ["patient/7"]).receipt
     print(receipt.erased, "erased,", receipt.kept, "kept")
     if client.removal_status(reference="request-81").is_removed:
         print("removed from every member")

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use kimberlite::blocking::Client;
 use kimberlite::{
-    DataClass, EraseSubjectOptions, ErasureReceipt, ErrorCode, NewEvent, Offset, PlaceHoldOptions,
-    ProvenEvent, RemovalStatusOptions, SetPolicyOptions, SignedCheckpointOptions, verify_proof,
+    DataClass, EraseSubjectOptions, EraseSubjectsOptions, ErasureReceipt, ErrorCode, NewEvent,
+    Offset, PlaceHoldOptions, ProvenEvent, RemovalStatusOptions, SetPolicyOptions,
+    SignedCheckpointOptions, verify_proof,
 };
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -56,8 +57,8 @@ pub fn run(keys: &str) -> Result<(ProvenEvent, ErasureReceipt), Box<dyn Error>> 
     // cut-end
 
     // cut-begin erase
-    let receipt =
-        client.erase_subject("request-81", "patient/7", &EraseSubjectOptions::default())?;
+    let options = EraseSubjectsOptions::default();
+    let receipt = client.erase_subjects("request-81", &["patient/7"], &options)?.receipt;
     println!("{} erased, {} kept", receipt.erased, receipt.kept);
     let status = client.removal_status(&RemovalStatusOptions::default().reference("request-81"))?;
     if status.is_removed {

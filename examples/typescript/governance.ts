@@ -50,7 +50,7 @@ try {
 // cut-end
 
 // cut-begin erase
-const receipt = await client.eraseSubject('request-81', 'patient/7');
+const { receipt } = await client.eraseSubjects('request-81', ['patient/7']);
 console.log(receipt.erased, 'erased,', receipt.kept, 'kept');
 const status = await client.removalStatus({ reference: 'request-81' });
 if (status.isRemoved) {

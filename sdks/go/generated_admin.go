@@ -369,7 +369,8 @@ type EraseSubjectOptions struct {
 }
 
 // EraseSubject permanently erases a subject's events, unless a hold or retention period protects
-// them. Repeating a call finishes its work.
+// them. Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
+// subject.
 //
 // reference: identifies the request, such as a ticket number. It is kept permanently, so it must
 // not name a person.
@@ -557,6 +558,117 @@ func (c *Client) SettleErasure(
 		return ErasureSettlement{}, err
 	}
 	return readErasureSettlement(r), nil
+}
+
+// EraseSubjectsOptions are the options of [Client.EraseSubjects].
+type EraseSubjectsOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Searches only this stream. Set it with [Ptr].
+	Stream *StreamID
+	// Searches only streams whose names start with this prefix. Set it with [Ptr].
+	Prefix *string
+	// Searches only the events at these offsets of the stream. Set it with [Ptr].
+	Offsets *[]Offset
+	// Reports the result without filing or erasing anything.
+	DryRun bool
+}
+
+// EraseSubjects files an erasure request with all subjects of a person, and permanently erases
+// their events, unless a hold or retention period protects them. The database finishes a filed
+// request by itself, also after a crash. Until all servers are upgraded, the call fails with
+// VERSION_MISMATCH and has no effect.
+//
+// reference: identifies the request, such as a ticket number. It is kept permanently, so it must
+// not name a person.
+//
+// subjects: the exact subjects; at least one. A subject without any event keeps the request open
+// until someone confirms it.
+func (c *Client) EraseSubjects(
+	ctx context.Context,
+	reference string,
+	subjects []string,
+	options EraseSubjectsOptions,
+) (ErasureOutcome, error) {
+	var args record
+	args.putText("reference", reference)
+	var subjectsList record
+	for _, element := range subjects {
+		subjectsList.putText("", element)
+	}
+	args.putText("subjects", string(subjectsList))
+	if options.Stream != nil {
+		args.putNumber("stream", uint64(*options.Stream))
+	}
+	if options.Prefix != nil {
+		args.putText("prefix", *options.Prefix)
+	}
+	if options.Offsets != nil {
+		var offsetsList record
+		for _, element := range *options.Offsets {
+			offsetsList.putNumber("", uint64(element))
+		}
+		args.putText("offsets", string(offsetsList))
+	}
+	if options.DryRun {
+		args.putFlag("dry_run", options.DryRun)
+	}
+	traced := TracedCall{Operation: "erase_subjects"}
+	r, err := c.invoke(ctx, traced, 82, args, true)
+	if err != nil {
+		return ErasureOutcome{}, err
+	}
+	return readErasureOutcome(r), nil
+}
+
+// ResolveErasureOptions are the options of [Client.ResolveErasure].
+type ResolveErasureOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Permanently erases the events that were kept and are no longer protected.
+	EraseKept bool
+	// Permanently erases the new events that the last search found.
+	EraseNew bool
+	// Keeps the new events instead, for example because the person has returned.
+	KeepNew bool
+	// Confirms that the subjects without any event need no erasure.
+	AcceptUnmatched bool
+	// Reports the result without deciding or erasing anything.
+	DryRun bool
+}
+
+// ResolveErasure makes the decisions that an open erasure request waits for. At least one decision
+// is required; one that has nothing to decide is no error.
+//
+// reference: the erasure's reference.
+func (c *Client) ResolveErasure(
+	ctx context.Context,
+	reference string,
+	options ResolveErasureOptions,
+) (ErasureOutcome, error) {
+	var args record
+	args.putText("reference", reference)
+	if options.EraseKept {
+		args.putFlag("erase_kept", options.EraseKept)
+	}
+	if options.EraseNew {
+		args.putFlag("erase_new", options.EraseNew)
+	}
+	if options.KeepNew {
+		args.putFlag("keep_new", options.KeepNew)
+	}
+	if options.AcceptUnmatched {
+		args.putFlag("accept_unmatched", options.AcceptUnmatched)
+	}
+	if options.DryRun {
+		args.putFlag("dry_run", options.DryRun)
+	}
+	traced := TracedCall{Operation: "resolve_erasure"}
+	r, err := c.invoke(ctx, traced, 83, args, true)
+	if err != nil {
+		return ErasureOutcome{}, err
+	}
+	return readErasureOutcome(r), nil
 }
 
 // DeleteStreamOptions are the options of [Client.DeleteStream].
@@ -1480,6 +1592,60 @@ func readErasureReceipt(r record) (result ErasureReceipt) {
 	result.Truncated = r.number() != 0
 	result.Position = Position(r.number())
 	result.Proof = string(r.data())
+	return result
+}
+
+// SubjectMatch is the events that an erasure has found for one subject.
+type SubjectMatch struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// The subject, as the call gave it.
+	Subject string
+	// The number of its readable events that the call found, including protected ones.
+	Events uint64
+	// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
+	IsUnmatched bool
+	// If it is unmatched, existing subjects that differ only in case or spaces.
+	Similar []string
+}
+
+func readSubjectMatch(r record) (result SubjectMatch) {
+	result.Subject = string(r.data())
+	result.Events = r.number()
+	result.IsUnmatched = r.number() != 0
+	result.Similar = readList(r.data(), func(r *record) string {
+		return string(r.data())
+	})
+	return result
+}
+
+// ErasureOutcome is the receipt of an erasure request, and the findings that need attention.
+type ErasureOutcome struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// The receipt of the whole request. Check whether any events were kept.
+	Receipt ErasureReceipt
+	// One entry for each of the call's subjects, in their order.
+	Subjects []SubjectMatch
+	// In a dry run, the events to erase whose data mentions a subject under a legal hold. The hold
+	// does not protect them.
+	HeldMentions []EventRange
+	// The number of new events that the last search found, and that await a decision.
+	NewEvents uint64
+	// The number of the request's unmatched subjects that await a confirmation.
+	Unconfirmed uint64
+}
+
+func readErasureOutcome(r record) (result ErasureOutcome) {
+	result.Receipt = readErasureReceipt(r.data())
+	result.Subjects = readList(r.data(), func(r *record) SubjectMatch {
+		return readSubjectMatch(r.data())
+	})
+	result.HeldMentions = readList(r.data(), func(r *record) EventRange {
+		return readEventRange(r.data())
+	})
+	result.NewEvents = r.number()
+	result.Unconfirmed = r.number()
 	return result
 }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-const ARGUMENT_TYPES: [&str; 7] =
-    ["bool", "u64", "offset", "stream", "string", "duration", "list<offset>"];
+const ARGUMENT_TYPES: [&str; 8] =
+    ["bool", "u64", "offset", "stream", "string", "duration", "list<offset>", "list<string>"];
 const FIELD_TYPES: [&str; 8] =
     ["bool", "u64", "offset", "position", "stream", "string", "bytes", "time"];
 const BASIC_RESULTS: [&str; 6] =

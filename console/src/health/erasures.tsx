@@ -1,6 +1,7 @@
 /** The erasure requests: what blocks each open one, and the statement of each complete one. */
 
 import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { download } from '../download.js';
 import { count, time } from '../format.js';
@@ -8,6 +9,7 @@ import { attest } from '../reports.js';
 import { useAction, useLoad } from '../ui/hooks.js';
 import { Badge, Failure, Loaded } from '../ui/parts.js';
 import { type Column, ListTable } from '../ui/table.js';
+import { DECISIONS, type Decision, DecisionDialog } from './decision.js';
 
 interface BlockerRow {
   reference: string | null;
@@ -73,17 +75,31 @@ const COMPLETE_COLUMNS: Column<BlockerRow>[] = [
 ];
 
 export function Erasures({ round }: { round: number }): VNode {
-  const { client } = useSession();
+  const { client, rights } = useSession();
+  const [chosen, choose] = useState<{ reference: string; decision: Decision }>();
   const blockers = useLoad((signal) => client.query<BlockerRow>(REQUESTS, [], { signal }), [round]);
   const complete = blockers.value?.filter((row) => row.blocker === null).reverse() ?? [];
+  const decisions: Column<BlockerRow> = [
+    'Decision',
+    ({ reference, blocker }) =>
+      reference &&
+      DECISIONS.filter((decision) => decision.blocker === blocker).map((decision) => (
+        <button onClick={() => choose({ reference, decision })}>{decision.title}…</button>
+      )),
+  ];
+  const close = (): void => {
+    choose(undefined);
+    blockers.reload();
+  };
   return (
     <>
+      {chosen && <DecisionDialog {...chosen} onClose={close} />}
       <h2>Open erasure requests</h2>
       <Loaded from={blockers}>
         {(rows) => (
           <ListTable
             label="Open erasure requests"
-            columns={COLUMNS}
+            columns={rights.may.erase ? [...COLUMNS, decisions] : COLUMNS}
             rows={rows.filter((row) => row.blocker !== null)}
             empty="No erasure request is open."
           />

@@ -570,7 +570,7 @@ pub const KMB_INVOKE_VERIFY_CLUSTER: u32 = 81;
 pub const KMB_INVOKE_ERASE: u32 = 9;
 
 /// Permanently erases a subject's events, unless a hold or retention period protects them.
-/// Repeating a call finishes its work.
+/// Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled subject.
 pub const KMB_INVOKE_ERASE_SUBJECT: u32 = 16;
 
 /// Permanently erases the events at the given offsets, unless a hold or retention period protects
@@ -591,6 +591,16 @@ pub const KMB_INVOKE_REMOVAL_STATUS: u32 = 11;
 /// States that a request's calls have been repeated, where the database cannot tell. It clears the
 /// blockers `interrupted` and `unknown`, erases nothing, and is audited.
 pub const KMB_INVOKE_SETTLE_ERASURE: u32 = 19;
+
+/// Files an erasure request with all subjects of a person, and permanently erases their events,
+/// unless a hold or retention period protects them. The database finishes a filed request by
+/// itself, also after a crash. Until all servers are upgraded, the call fails with VERSION_MISMATCH
+/// and has no effect.
+pub const KMB_INVOKE_ERASE_SUBJECTS: u32 = 82;
+
+/// Makes the decisions that an open erasure request waits for. At least one decision is required;
+/// one that has nothing to decide is no error.
+pub const KMB_INVOKE_RESOLVE_ERASURE: u32 = 83;
 
 /// Deletes a stream whose events have all expired or been erased. Its name becomes available, and
 /// its id is never reused.
@@ -820,6 +830,9 @@ pub const KMB_LIMIT_VIEW_BYTES: u64 = 32768;
 
 /// The longest retention period: 200 years.
 pub const KMB_LIMIT_KEEP_FOR_DAYS: u64 = 73050;
+
+/// Subjects in one call of `erase_subjects`.
+pub const KMB_LIMIT_ERASURE_SUBJECTS: u64 = 10000;
 
 /// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
 pub const KMB_LIMIT_REMOVAL_RANGES: u64 = 32768;

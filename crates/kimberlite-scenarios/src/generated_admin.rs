@@ -214,6 +214,56 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             )?;
             Ok(result.to_json())
         }
+        "erase_subjects" => {
+            let mut options = kimberlite_client::EraseSubjectsOptions::default();
+            if a.get("stream").is_some() {
+                options = options.stream(a["stream"].stream());
+            }
+            if a.get("prefix").is_some() {
+                options = options.prefix(a["prefix"].text());
+            }
+            if a.get("offsets").is_some() {
+                options = options.offsets(
+                    a["offsets"].items().iter().map(Json::number).collect::<Vec<_>>().as_slice(),
+                );
+            }
+            if a.get("dry_run").is_some() {
+                options = options.dry_run(a["dry_run"] == true);
+            }
+            let result = client.erase_subjects(
+                a["reference"].text(),
+                a["subjects"]
+                    .items()
+                    .iter()
+                    .map(|e| e.text().to_string())
+                    .collect::<Vec<_>>()
+                    .as_slice(),
+                &options,
+                &call_options(a),
+            )?;
+            Ok(result.to_json())
+        }
+        "resolve_erasure" => {
+            let mut options = kimberlite_client::ResolveErasureOptions::default();
+            if a.get("erase_kept").is_some() {
+                options = options.erase_kept(a["erase_kept"] == true);
+            }
+            if a.get("erase_new").is_some() {
+                options = options.erase_new(a["erase_new"] == true);
+            }
+            if a.get("keep_new").is_some() {
+                options = options.keep_new(a["keep_new"] == true);
+            }
+            if a.get("accept_unmatched").is_some() {
+                options = options.accept_unmatched(a["accept_unmatched"] == true);
+            }
+            if a.get("dry_run").is_some() {
+                options = options.dry_run(a["dry_run"] == true);
+            }
+            let result =
+                client.resolve_erasure(a["reference"].text(), &options, &call_options(a))?;
+            Ok(result.to_json())
+        }
         "delete_stream" => {
             let mut options = kimberlite_client::DeleteStreamOptions::default();
             if a.get("dry_run").is_some() {
@@ -583,6 +633,29 @@ impl ToJson for kimberlite_client::ErasureReceipt {
             self.truncated.to_json(),
             self.position.to_json(),
             self.proof.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::SubjectMatch {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.subject.to_json(),
+            self.events.to_json(),
+            self.is_unmatched.to_json(),
+            self.similar.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::ErasureOutcome {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.receipt.to_json(),
+            self.subjects.to_json(),
+            self.held_mentions.to_json(),
+            self.new_events.to_json(),
+            self.unconfirmed.to_json(),
         ])
     }
 }

@@ -7,14 +7,15 @@ pub use kimberlite_client::{
     AppendRuleChange, BlockingEvent, BlockingEvents, ClockConfirmation, ClockStatus,
     CreateViewOptions, CreateViewResult, DeleteStreamOptions, DeleteStreamResult,
     DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseOptions, EraseStreamOptions,
-    EraseSubjectOptions, ErasureReaders, ErasureReceipt, ErasureSettlement, EventRange,
-    ExpireOptions, ExpireResult, GroupStatus, HistoryReport, IndexChange, IssueProofOptions,
-    IssuedProof, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions,
-    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
-    RemovalStatusOptions, ReplayParkedOptions, RewindReaderOptions, RewindResult,
-    SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, TenantUsage,
-    TokenIdentity, VerifiedCheckpoint, VerifiedStream, ViewInfo, ViewList, WaitResult,
-    parse_removal_notice, verify_checkpoint, verify_proof,
+    EraseSubjectOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReaders, ErasureReceipt,
+    ErasureSettlement, EventRange, ExpireOptions, ExpireResult, GroupStatus, HistoryReport,
+    IndexChange, IssueProofOptions, IssuedProof, MemberRemoval, ParkedEvent, ParkedResult,
+    PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProvenEvent, ReleaseHoldResult,
+    RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions, ResolveErasureOptions,
+    RewindReaderOptions, RewindResult, SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult,
+    SignedCheckpointOptions, SubjectMatch, TenantUsage, TokenIdentity, VerifiedCheckpoint,
+    VerifiedStream, ViewInfo, ViewList, WaitResult, parse_removal_notice, verify_checkpoint,
+    verify_proof,
 };
 
 use crate::client::Client;
@@ -120,7 +121,8 @@ impl Client {
     }
 
     /// Permanently erases a subject's events, unless a hold or retention period protects them.
-    /// Repeating a call finishes its work.
+    /// Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
+    /// subject.
     ///
     /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
     /// must not name a person.
@@ -197,6 +199,37 @@ impl Client {
         reason: &str,
     ) -> Result<ErasureSettlement, Error> {
         self.as_core().settle_erasure(reference, reason, &self.options).await
+    }
+
+    /// Files an erasure request with all subjects of a person, and permanently erases their events,
+    /// unless a hold or retention period protects them. The database finishes a filed request by
+    /// itself, also after a crash. Until all servers are upgraded, the call fails with
+    /// VERSION_MISMATCH and has no effect.
+    ///
+    /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
+    /// must not name a person.
+    ///
+    /// `subjects`: The exact subjects; at least one. A subject without any event keeps the request
+    /// open until someone confirms it.
+    pub async fn erase_subjects(
+        &self,
+        reference: &str,
+        subjects: &[impl AsRef<str>],
+        options: &EraseSubjectsOptions,
+    ) -> Result<ErasureOutcome, Error> {
+        self.as_core().erase_subjects(reference, subjects, options, &self.options).await
+    }
+
+    /// Makes the decisions that an open erasure request waits for. At least one decision is
+    /// required; one that has nothing to decide is no error.
+    ///
+    /// `reference`: The erasure's reference.
+    pub async fn resolve_erasure(
+        &self,
+        reference: &str,
+        options: &ResolveErasureOptions,
+    ) -> Result<ErasureOutcome, Error> {
+        self.as_core().resolve_erasure(reference, options, &self.options).await
     }
 
     /// Deletes a stream whose events have all expired or been erased. Its name becomes available,
@@ -523,6 +556,25 @@ mod blocking {
             reason: &str,
         ) -> Result<ErasureSettlement, Error> {
             block_on(self.to_async().settle_erasure(reference, reason))
+        }
+
+        /// See [`crate::Client::erase_subjects`].
+        pub fn erase_subjects(
+            &self,
+            reference: &str,
+            subjects: &[impl AsRef<str>],
+            options: &EraseSubjectsOptions,
+        ) -> Result<ErasureOutcome, Error> {
+            block_on(self.to_async().erase_subjects(reference, subjects, options))
+        }
+
+        /// See [`crate::Client::resolve_erasure`].
+        pub fn resolve_erasure(
+            &self,
+            reference: &str,
+            options: &ResolveErasureOptions,
+        ) -> Result<ErasureOutcome, Error> {
+            block_on(self.to_async().resolve_erasure(reference, options))
         }
 
         /// See [`crate::Client::delete_stream`].

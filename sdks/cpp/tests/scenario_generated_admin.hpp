@@ -116,6 +116,23 @@ inline Json fields_of(const kimberlite::ErasureReceipt &r) {
       r.proof);
 }
 
+inline Json fields_of(const kimberlite::SubjectMatch &r) {
+  return row(
+      r.subject,
+      r.events,
+      r.is_unmatched,
+      each(r.similar, [](const auto &e) { return e; }));
+}
+
+inline Json fields_of(const kimberlite::ErasureOutcome &r) {
+  return row(
+      fields_of(r.receipt),
+      each(r.subjects, [](const auto &e) { return fields_of(e); }),
+      each(r.held_mentions, [](const auto &e) { return fields_of(e); }),
+      r.new_events,
+      r.unconfirmed);
+}
+
 inline Json fields_of(const kimberlite::DeleteStreamResult &r) {
   return row(
       r.deleted,
@@ -425,6 +442,27 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
     const auto result = client.settle_erasure(text(a["reference"]), text(a["reason"]), options);
+    return fields_of(result);
+  }
+  if (op == "erase_subjects") {
+    kimberlite::EraseSubjectsOptions options;
+    options.timeout = timeout(a);
+    if (a.contains("stream")) options.stream = stream(a["stream"]);
+    if (a.contains("prefix")) options.prefix = text(a["prefix"]);
+    if (a.contains("offsets")) options.offsets = a["offsets"].get<std::vector<kimberlite::Offset>>();
+    if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
+    const auto result = client.erase_subjects(text(a["reference"]), a["subjects"].get<std::vector<std::string>>(), options);
+    return fields_of(result);
+  }
+  if (op == "resolve_erasure") {
+    kimberlite::ResolveErasureOptions options;
+    options.timeout = timeout(a);
+    if (a.contains("erase_kept")) options.erase_kept = a["erase_kept"].get<bool>();
+    if (a.contains("erase_new")) options.erase_new = a["erase_new"].get<bool>();
+    if (a.contains("keep_new")) options.keep_new = a["keep_new"].get<bool>();
+    if (a.contains("accept_unmatched")) options.accept_unmatched = a["accept_unmatched"].get<bool>();
+    if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
+    const auto result = client.resolve_erasure(text(a["reference"]), options);
     return fields_of(result);
   }
   if (op == "delete_stream") {

@@ -37,6 +37,16 @@ namespace Kimberlite.Client
             PutBytes(name, list.Encoded);
         }
 
+        internal void Add(string name, IReadOnlyList<string> values)
+        {
+            var list = new Invocation();
+            foreach (string value in values ?? throw new InvalidArgumentException($"{name} is null"))
+            {
+                list.PutBytes("", Text.Utf8(value, $"an element of {name}"));
+            }
+            PutBytes(name, list.Encoded);
+        }
+
         internal static T RunOffline<T>(
             uint number, Action<Invocation> encode, Func<RecordReader, T> read)
         {

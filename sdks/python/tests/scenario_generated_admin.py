@@ -95,6 +95,16 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"reference": "reference", "reason": "reason", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
+    "erase_subjects": (
+        "erase_subjects",
+        {"reference": "reference", "subjects": "subjects", "stream": "stream", "prefix": "prefix", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
+    "resolve_erasure": (
+        "resolve_erasure",
+        {"reference": "reference", "erase_kept": "erase_kept", "erase_new": "erase_new", "keep_new": "keep_new", "accept_unmatched": "accept_unmatched", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
     "delete_stream": (
         "delete_stream",
         {"stream": "stream", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},

@@ -34,6 +34,17 @@ def test_a_mistaken_option_changes_nothing(name: str, value: Any, error: type[Ex
         assert len(client.query("SELECT * FROM _policies")) == 0
 
 
+@pytest.mark.parametrize("subjects", ["ab", b"ab", None, [b"a"], ["a", None], [["a"]]])
+def test_subjects_must_be_a_list_of_strings(subjects: Any) -> None:
+    """A bare string would otherwise erase the subjects that its characters name."""
+    with Client.connect(ADDRESSES, 1) as client:
+        with pytest.raises(TypeError, match="subjects"):
+            client.erase_subjects("request-1", subjects)
+        assert len(client.query("SELECT * FROM _erasures")) == 0
+        found = client.erase_subjects("request-1", iter(["ab", "é"]), dry_run=True).subjects
+        assert [match.subject for match in found] == ["ab", "é"]
+
+
 def test_a_duration_is_rounded_up() -> None:
     with Client.connect(ADDRESSES, 1) as client:
         assert isinstance(client.set_policy(keep_for=timedelta(microseconds=1)), SetPolicyResult)

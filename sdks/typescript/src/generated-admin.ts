@@ -167,6 +167,52 @@ export interface RemovalStatusOptions extends CallOptions {
   compact?: boolean | undefined;
 }
 
+/** The options of {@link Client.eraseSubjects}. */
+export interface EraseSubjectsOptions extends CallOptions {
+  /**
+   * Searches only this stream. It may be omitted, but not `undefined`.
+   */
+  stream?: StreamId;
+  /**
+   * Searches only streams whose names start with this prefix. It may be omitted, but not
+   * `undefined`.
+   */
+  prefix?: string;
+  /**
+   * Searches only the events at these offsets of the stream. It may be omitted, but not
+   * `undefined`.
+   */
+  offsets?: readonly (number | bigint)[];
+  /**
+   * Reports the result without filing or erasing anything.
+   */
+  dryRun?: boolean | undefined;
+}
+
+/** The options of {@link Client.resolveErasure}. */
+export interface ResolveErasureOptions extends CallOptions {
+  /**
+   * Permanently erases the events that were kept and are no longer protected.
+   */
+  eraseKept?: boolean | undefined;
+  /**
+   * Permanently erases the new events that the last search found.
+   */
+  eraseNew?: boolean | undefined;
+  /**
+   * Keeps the new events instead, for example because the person has returned.
+   */
+  keepNew?: boolean | undefined;
+  /**
+   * Confirms that the subjects without any event need no erasure.
+   */
+  acceptUnmatched?: boolean | undefined;
+  /**
+   * Reports the result without deciding or erasing anything.
+   */
+  dryRun?: boolean | undefined;
+}
+
 /** The options of {@link Client.deleteStream}. */
 export interface DeleteStreamOptions extends CallOptions {
   /**
@@ -659,6 +705,74 @@ function readErasureReceipt(r: RecordReader): ErasureReceipt {
     truncated: r.number() === 1,
     position: r.number(),
     proof: r.text(),
+  });
+}
+
+/**
+ * The events that an erasure has found for one subject.
+ */
+export interface SubjectMatch {
+  /**
+   * The subject, as the call gave it.
+   */
+  readonly subject: string;
+  /**
+   * The number of its readable events that the call found, including protected ones.
+   */
+  readonly events: number;
+  /**
+   * Whether no event has matched it, in this call or an earlier one. It may be misspelled.
+   */
+  readonly isUnmatched: boolean;
+  /**
+   * If it is unmatched, existing subjects that differ only in case or spaces.
+   */
+  readonly similar: readonly string[];
+}
+
+function readSubjectMatch(r: RecordReader): SubjectMatch {
+  return withJson({
+    subject: r.text(),
+    events: r.number(),
+    isUnmatched: r.number() === 1,
+    similar: r.nested().elements((r) => r.text()),
+  });
+}
+
+/**
+ * The receipt of an erasure request, and the findings that need attention.
+ */
+export interface ErasureOutcome {
+  /**
+   * The receipt of the whole request. Check whether any events were kept.
+   */
+  readonly receipt: ErasureReceipt;
+  /**
+   * One entry for each of the call's subjects, in their order.
+   */
+  readonly subjects: readonly SubjectMatch[];
+  /**
+   * In a dry run, the events to erase whose data mentions a subject under a legal hold. The hold
+   * does not protect them.
+   */
+  readonly heldMentions: readonly EventRange[];
+  /**
+   * The number of new events that the last search found, and that await a decision.
+   */
+  readonly newEvents: number;
+  /**
+   * The number of the request's unmatched subjects that await a confirmation.
+   */
+  readonly unconfirmed: number;
+}
+
+function readErasureOutcome(r: RecordReader): ErasureOutcome {
+  return withJson({
+    receipt: readErasureReceipt(r.nested()),
+    subjects: r.nested().elements((r) => readSubjectMatch(r.nested())),
+    heldMentions: r.nested().elements((r) => readEventRange(r.nested())),
+    newEvents: r.number(),
+    unconfirmed: r.number(),
   });
 }
 
@@ -1640,7 +1754,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
 
   /**
    * Permanently erases a subject's events, unless a hold or retention period protects them.
-   * Repeating a call finishes its work.
+   * Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled subject.
    * @param reference Identifies the request, such as a ticket number. It is kept permanently, so it
    * must not name a person.
    * @param subject The exact subject.
@@ -1771,6 +1885,72 @@ export abstract class AdminMethods extends CompatibilityMethods {
     call.text('reason', reason);
     const r = await this[INVOKE]('settle_erasure', call, options);
     return readErasureSettlement(r);
+  }
+
+  /**
+   * Files an erasure request with all subjects of a person, and permanently erases their events,
+   * unless a hold or retention period protects them. The database finishes a filed request by
+   * itself, also after a crash. Until all servers are upgraded, the call fails with
+   * VERSION_MISMATCH and has no effect.
+   * @param reference Identifies the request, such as a ticket number. It is kept permanently, so it
+   * must not name a person.
+   * @param subjects The exact subjects; at least one. A subject without any event keeps the request
+   * open until someone confirms it.
+   */
+  async eraseSubjects(
+    reference: string,
+    subjects: readonly string[],
+    options: EraseSubjectsOptions = {},
+  ): Promise<ErasureOutcome> {
+    checkKnown(options, 'options', ['stream', 'prefix', 'offsets', 'dryRun', ...OPTIONS.call]);
+    const call = new Invocation(82);
+    call.text('reference', reference);
+    call.texts('subjects', subjects);
+    if ('stream' in options) {
+      call.number('stream', options.stream);
+    }
+    if ('prefix' in options) {
+      call.text('prefix', options.prefix);
+    }
+    if ('offsets' in options) {
+      call.numbers('offsets', options.offsets);
+    }
+    if (options.dryRun !== undefined) {
+      call.flag('dry_run', options.dryRun, 'dryRun');
+    }
+    const r = await this[INVOKE]('erase_subjects', call, options);
+    return readErasureOutcome(r);
+  }
+
+  /**
+   * Makes the decisions that an open erasure request waits for. At least one decision is required;
+   * one that has nothing to decide is no error.
+   * @param reference The erasure's reference.
+   */
+  async resolveErasure(
+    reference: string,
+    options: ResolveErasureOptions = {},
+  ): Promise<ErasureOutcome> {
+    checkKnown(options, 'options', ['eraseKept', 'eraseNew', 'keepNew', 'acceptUnmatched', 'dryRun', ...OPTIONS.call]);
+    const call = new Invocation(83);
+    call.text('reference', reference);
+    if (options.eraseKept !== undefined) {
+      call.flag('erase_kept', options.eraseKept, 'eraseKept');
+    }
+    if (options.eraseNew !== undefined) {
+      call.flag('erase_new', options.eraseNew, 'eraseNew');
+    }
+    if (options.keepNew !== undefined) {
+      call.flag('keep_new', options.keepNew, 'keepNew');
+    }
+    if (options.acceptUnmatched !== undefined) {
+      call.flag('accept_unmatched', options.acceptUnmatched, 'acceptUnmatched');
+    }
+    if (options.dryRun !== undefined) {
+      call.flag('dry_run', options.dryRun, 'dryRun');
+    }
+    const r = await this[INVOKE]('resolve_erasure', call, options);
+    return readErasureOutcome(r);
   }
 
   /**

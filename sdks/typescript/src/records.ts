@@ -128,6 +128,11 @@ export class Invocation {
     this.#fields.push([key, encode(list(values, name, u64).map((value) => ['', value]))]);
   }
 
+  texts(key: string, values: readonly string[], name = key): void {
+    const utf8 = new TextEncoder();
+    this.#fields.push([key, encode(list(values, name, text).map((one) => ['', utf8.encode(one)]))]);
+  }
+
   run(name: string, caller: Caller, options: CallOptions): Promise<RecordReader> {
     const record = encode(this.#fields);
     return caller.run(

@@ -23,6 +23,10 @@ test('a mistaken option or an aborted signal changes nothing', async () => {
     await assert.rejects(client.setPolicy({ keepForMs: 1, ...mistake }), name);
   }
   await assert.rejects(client.placeHold('case', 'patient/9' as never), TypeError);
+  // A bare string would otherwise erase the subjects that its characters name.
+  for (const subjects of ['ab', undefined, ['a', null], [['a']]]) {
+    await assert.rejects(client.eraseSubjects('request-1', subjects as never), TypeError);
+  }
   const signal = AbortSignal.abort();
   await assert.rejects(client.setPolicy({ keepForMs: 1, signal }), CancelledError);
   const rules = await client.query('SELECT 1 FROM _policies UNION SELECT 1 FROM _holds');

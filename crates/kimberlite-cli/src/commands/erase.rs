@@ -1,14 +1,18 @@
-//! The command `kimberlite erase`: permanently erases selected events.
+//! The commands `kimberlite erase` and `removals resolve`, which permanently erase events.
 
 use std::path::PathBuf;
 
 use clap::ArgGroup;
-use kimberlite::{Client, EraseOptions, ErasureReceipt, Value};
+use kimberlite::{
+    Client, EraseOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReceipt, ErrorCode,
+    ResolveErasureOptions, SignedCheckpointOptions, StreamId, SubjectMatch, Value,
+};
 
 use super::clock::print_warnings;
 use super::ranges::print_first_ranges;
-use super::removals::{
-    RemovalOptions, check_kept, conclude, print_blockers, print_unnotified, with_spinner,
+use super::removal_progress::{
+    Blockers, RemovalOptions, check_kept, conclude, is_table_unavailable, print_blockers,
+    print_unnotified, wait_while, with_spinner,
 };
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure};
@@ -18,11 +22,20 @@ use crate::reports::{UNNOTIFIED_SQL, distinct};
 use crate::rows::integer;
 use crate::signals::Signals;
 
+const AFTER_A_FAILURE: &str =
+    "`kimberlite removals open` shows whether the request is filed; repeating the command is safe";
+
+/// The count that replaces the list of `held_mentions` for a selection without subjects.
+const HELD_MENTIONS_SQL: &str = "SELECT data ->> 'held_mentions' FROM _audit \
+    WHERE event = 'erasure_previewed' AND data ->> 'reference' = ? AND data ->> 'position' = ? \
+    ORDER BY id DESC LIMIT 1";
+
 /// Permanently erases the events of subjects or of a stream
 ///
 /// Shows a dry run and asks first. Needs allow_removal. The exit code is 6 if a hold or retention
-/// period protects some of the events; the others are still erased. To finish an interrupted
-/// erasure, run the command again.
+/// period protects some of the events; the others are still erased. Once the request is filed, the
+/// database finishes it, even if this command is interrupted. `kimberlite removals status` shows
+/// what the request waits for.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite erase --subject patient/7 --reference request-81 --dry-run
@@ -57,6 +70,12 @@ pub(crate) struct Args {
     )]
     offsets: Option<Vec<u64>>,
 
+    #[command(flatten)]
+    common: CommonOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct CommonOptions {
     /// Writes a signed receipt to this new file, for `kimberlite verify --proof`. The database
     /// needs a signing key
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
@@ -69,100 +88,205 @@ pub(crate) struct Args {
     connection: ConnectionOptions,
 }
 
-pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
-    let work = async |client: Client| signals.interruptible(erase(args, &client)).await;
-    let result = args.connection.with_client(DatabaseMode::MustExist, signals, work).await;
-    result.map_err(|failure| args.removal.unfinished(failure))
+#[derive(Debug, clap::Args)]
+#[command(group(ArgGroup::new("decision").required(true).multiple(true)))]
+pub(super) struct ResolveArgs {
+    /// The erasure's reference
+    reference: String,
+
+    /// Erases the events that were kept and are no longer protected
+    #[arg(long, group = "decision")]
+    erase_kept: bool,
+
+    /// Erases the new events that the last search found
+    #[arg(long, group = "decision", conflicts_with = "keep_new")]
+    erase_new: bool,
+
+    /// Keeps the new events, for example because the person has returned
+    #[arg(long, group = "decision")]
+    keep_new: bool,
+
+    /// Confirms that the subjects without any event need no erasure
+    #[arg(long, group = "decision")]
+    accept_unmatched: bool,
+
+    #[command(flatten)]
+    common: CommonOptions,
 }
 
-async fn erase(args: &Args, client: &Client) -> CliResult<()> {
-    let file = args.receipt.as_ref().map(|path| Output::create(path, true)).transpose()?;
-    let (calls, mut out) = (selections(args, client).await?, Output::stdout());
-    let planned = preview(&mut out, client, &args.reference, &calls).await?;
-    if args.removal.dry_run {
+pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
+    args.common.run(signals, async |client, file| erase(args, client, file).await).await
+}
+
+/// Runs `removals resolve`.
+pub(super) async fn resolve(args: &ResolveArgs, signals: &Signals) -> CliResult<()> {
+    args.common.run(signals, async |client, file| decide(args, client, file).await).await
+}
+
+async fn erase(args: &Args, client: &Client, file: Option<Output>) -> CliResult<()> {
+    let (reference, mut out) = (&args.reference, Output::stdout());
+    let stream = match &args.stream {
+        Some(name) => Some(find_stream(client, name).await?.stream_id.into()),
+        None => None,
+    };
+    let preview = with_spinner("searching", send(args, client, stream, true)).await?;
+    print_subjects(&mut out, &preview)?;
+    print_preview(&mut out, client, reference, &preview).await?;
+    warn(args, &preview);
+    if args.common.removal.dry_run {
         return Ok(());
     }
-    let question = format!("Events to erase: {planned}. This cannot be undone. Erase?");
-    confirm(&question, args.removal.yes).await?;
-    if file.is_some() {
-        let signed = with_spinner("signing", client.signed_checkpoint(&Default::default())).await;
-        signed.map_err(|e| e.during("nothing was erased, because --receipt needs a signature"))?;
-    }
-    // A receipt covers all earlier calls with its reference, so the last one covers the request.
-    let (mut erased, mut last) = (0, None);
-    for options in &calls {
-        let receipt = with_spinner("erasing", client.erase(&args.reference, options)).await;
-        let receipt =
-            receipt.map_err(|e| add_hint(e, "the erasure may be incomplete; repeat it"))?;
-        erased += new(&receipt);
-        last = Some(receipt);
-    }
-    let receipt = last.ok_or_else(|| Failure::usage("nothing is selected"))?;
-    if let Some(mut file) = file {
-        if receipt.proof.is_empty() {
-            return Err(Failure::failed(
-                "the events were erased, but the server signed no receipt",
-            )
-            .hint("give every member the signing key, then repeat the command"));
-        }
-        file.text(&receipt.proof)?;
-        file.finish()?;
-    }
-    let (kept, position) = (receipt.kept, receipt.position);
-    out.line(&format!("erased: {erased}, kept: {kept}; searched up to position {position}"))?;
-    let blockers = print_blockers(&mut out, client, &args.reference).await;
-    blockers.map_err(|e| e.during("the erasure is committed, but its state is unknown"))?;
-    let readers = print_readers(&mut out, client, &args.reference, &receipt).await;
-    readers.map_err(|e| e.during("the erasure is committed, but its readers are unknown"))?;
-    out.flush()?;
-    conclude(client, Some(&args.reference), args.removal.now).await?;
-    check_kept(kept)
+    let question = format!("Events to erase: {}. This cannot be undone. Erase?", new(&preview));
+    let call = send(args, client, stream, false);
+    args.common.commit(client, reference, &question, file, call).await
 }
 
-/// The options of each call: one for each subject, or a single one without a subject.
-async fn selections(args: &Args, client: &Client) -> CliResult<Vec<EraseOptions>> {
-    let mut options = EraseOptions::default();
-    options.prefix.clone_from(&args.prefix);
-    options.offsets.clone_from(&args.offsets);
-    if let Some(name) = &args.stream {
-        options.stream = Some(find_stream(client, name).await?.stream_id.into());
-    }
-    if args.subject.is_empty() {
-        return Ok(vec![options]);
-    }
-    Ok(distinct(&args.subject).into_iter().map(|name| options.clone().subject(name)).collect())
-}
-
-/// Prints the dry run of each call, and returns the number of events that they would erase.
-async fn preview(
-    out: &mut Output,
+/// Files the request, or previews it.
+async fn send(
+    args: &Args,
     client: &Client,
-    reference: &str,
-    calls: &[EraseOptions],
-) -> CliResult<u64> {
-    let (mut planned, mut continues) = (0, false);
-    for options in calls {
-        let dry_run = options.clone().dry_run(true);
-        let preview = with_spinner("searching", client.erase(reference, &dry_run)).await?;
-        let subject = options.subject.as_ref().filter(|_| calls.len() > 1);
-        let label = subject.map_or(String::new(), |subject| format!(" for {subject:?}"));
-        out.line(&format!("dry run{label}: events to erase: {}", new(&preview)))?;
-        if subject.is_some() && preview.erased_earlier > 0 {
-            out.line("  the request continues, so these lists include its other subjects")?;
+    stream: Option<StreamId>,
+    dry_run: bool,
+) -> CliResult<ErasureOutcome> {
+    let subjects = distinct(&args.subject);
+    let scope = (stream, args.prefix.clone(), args.offsets.clone());
+    if !subjects.is_empty() {
+        let mut options = EraseSubjectsOptions::default().dry_run(dry_run);
+        (options.stream, options.prefix, options.offsets) = scope.clone();
+        match client.erase_subjects(&args.reference, &subjects, &options).await {
+            // Every version can erase a single subject.
+            Err(error) if error.code == ErrorCode::VersionMismatch && subjects.len() == 1 => {}
+            Err(error) if error.code == ErrorCode::VersionMismatch => {
+                return Err(add_hint(
+                    error.into(),
+                    "upgrade all servers to erase several subjects",
+                ));
+            }
+            outcome => return Ok(outcome?),
         }
-        print_preview(out, client, reference, &preview).await?;
-        if new(&preview) == 0 && preview.kept == 0 {
-            let hint = options.subject.as_ref().map(|_| "; subjects are compared byte for byte");
-            note(&format!("warning: no remaining event matches{}", hint.unwrap_or_default()));
-        } else {
-            continues |= preview.erased_earlier > 0;
-        }
-        planned += new(&preview);
     }
-    if continues {
+    let mut options = EraseOptions::default().dry_run(dry_run);
+    options.subject = subjects.first().map(ToString::to_string);
+    (options.stream, options.prefix, options.offsets) = scope;
+    let mut outcome = ErasureOutcome::default();
+    outcome.receipt = client.erase(&args.reference, &options).await?;
+    Ok(outcome)
+}
+
+async fn decide(args: &ResolveArgs, client: &Client, file: Option<Output>) -> CliResult<()> {
+    let (reference, mut out) = (&args.reference, Output::stdout());
+    let options = ResolveErasureOptions::default()
+        .erase_kept(args.erase_kept)
+        .erase_new(args.erase_new)
+        .keep_new(args.keep_new)
+        .accept_unmatched(args.accept_unmatched);
+    let dry_run = options.clone().dry_run(true);
+    let preview = with_spinner("searching", client.resolve_erasure(reference, &dry_run)).await?;
+    out.line("the request waits for:")?;
+    print_blockers(&mut out, client, reference).await?;
+    print_preview(&mut out, client, reference, &preview).await?;
+    if args.common.removal.dry_run {
+        return Ok(());
+    }
+    let question = format!("Events to erase: {}. This cannot be undone. Proceed?", new(&preview));
+    let call = client.resolve_erasure(reference, &options);
+    args.common.commit(client, reference, &question, file, call).await?;
+    Blockers::load(client, reference).await?.check_decided()
+}
+
+impl CommonOptions {
+    /// Runs a command with its client and its receipt file.
+    async fn run(
+        &self,
+        signals: &Signals,
+        command: impl AsyncFnOnce(&Client, Option<Output>) -> CliResult<()>,
+    ) -> CliResult<()> {
+        let work = async |client: Client| {
+            let file = self.receipt.as_ref().map(|path| Output::create(path, true)).transpose()?;
+            signals.interruptible(command(&client, file)).await
+        };
+        let result = self.connection.with_client(DatabaseMode::MustExist, signals, work).await;
+        result.map_err(|failure| self.removal.unfinished(failure))
+    }
+
+    /// Asks, makes the call, and reports the request's state.
+    async fn commit(
+        &self,
+        client: &Client,
+        reference: &str,
+        question: &str,
+        file: Option<Output>,
+        call: impl Future<Output = Result<ErasureOutcome, impl Into<Failure>>>,
+    ) -> CliResult<()> {
+        confirm(question, self.removal.yes).await?;
+        if file.is_some() {
+            let options = SignedCheckpointOptions::default();
+            let signed = with_spinner("signing", client.signed_checkpoint(&options)).await;
+            signed
+                .map_err(|e| e.during("nothing was erased, because --receipt needs a signature"))?;
+        }
+        let outcome =
+            with_spinner("erasing", call).await.map_err(|e| add_hint(e, AFTER_A_FAILURE))?;
+        let ErasureReceipt { kept, position, ref proof, .. } = outcome.receipt;
+        if let Some(mut file) = file {
+            if proof.is_empty() {
+                return Err(Failure::failed(
+                    "the events were erased, but the server signed no receipt",
+                )
+                .hint("give every member the signing key, then repeat the command"));
+            }
+            file.text(proof)?;
+            file.finish()?;
+        }
+        let (erased, mut out) = (new(&outcome), Output::stdout());
+        out.line(&format!("erased: {erased}, kept: {kept}; searched up to position {position}"))?;
+        out.flush()?;
+        let unknown = |e: Failure| e.during("the erasure is committed, but its state is unknown");
+        if self.removal.now {
+            wait_while(client, reference, Blockers::is_working).await.map_err(unknown)?;
+        }
+        print_blockers(&mut out, client, reference).await.map_err(unknown)?;
+        let readers = print_readers(&mut out, client, reference, &outcome.receipt).await;
+        readers.map_err(|e| e.during("the erasure is committed, but its readers are unknown"))?;
+        out.flush()?;
+        conclude(client, Some(reference), self.removal.now).await?;
+        check_kept(kept)
+    }
+}
+
+/// Prints the count of each subject, if there are several.
+fn print_subjects(out: &mut Output, preview: &ErasureOutcome) -> CliResult<()> {
+    if preview.subjects.len() < 2 {
+        return Ok(());
+    }
+    let found: u64 = preview.subjects.iter().map(|subject| subject.events).sum();
+    let label = if found == new(preview) { "events to erase" } else { "events to erase or keep" };
+    for SubjectMatch { subject, events, .. } in &preview.subjects {
+        out.line(&format!("dry run for {subject:?}: {label}: {events}"))?;
+    }
+    if preview.receipt.erased_earlier > 0 {
+        out.line("the request continues, so the following lists include its other subjects")?;
+    }
+    Ok(())
+}
+
+/// Warns of a selection or a reference that may be mistaken.
+fn warn(args: &Args, preview: &ErasureOutcome) {
+    if new(preview) == 0 && preview.receipt.kept == 0 {
+        let hint = args.subject.first().map(|_| "; subjects are compared byte for byte");
+        note(&format!("warning: no remaining event matches{}", hint.unwrap_or_default()));
+    } else if preview.receipt.erased_earlier > 0 {
         note("warning: continuing the request with this reference; a new request needs a new one");
     }
-    Ok(planned)
+    for SubjectMatch { subject, similar, .. } in preview.subjects.iter().filter(|s| s.is_unmatched)
+    {
+        note(&format!("warning: no event has the subject {subject:?}"));
+        similar.iter().for_each(|other| note(&format!("  did you mean {other:?}?")));
+        note(
+            "  check the spelling; once it is filed, this subject keeps the request open until you \
+             run `kimberlite removals resolve` with --accept-unmatched",
+        );
+    }
 }
 
 /// Prints the readers that the call with this receipt has found.
@@ -177,19 +301,45 @@ async fn print_readers(
 }
 
 /// The events that this call erases.
-fn new(receipt: &ErasureReceipt) -> u64 {
+fn new(ErasureOutcome { receipt, .. }: &ErasureOutcome) -> u64 {
     receipt.erased.saturating_sub(receipt.erased_earlier)
+}
+
+/// Counts the events to erase whose data mentions a held subject.
+async fn held_mentions(
+    client: &Client,
+    reference: &str,
+    preview: &ErasureOutcome,
+) -> CliResult<u64> {
+    if !preview.subjects.is_empty() || !preview.held_mentions.is_empty() {
+        return Ok(preview.held_mentions.iter().map(|r| r.end_offset - r.first_offset).sum());
+    }
+    let params = vec![Value::String(reference.to_string()), integer(preview.receipt.position)];
+    match client.query_as::<(Option<u64>,)>(HELD_MENTIONS_SQL, params).await {
+        Err(error) if is_table_unavailable(&error) => {
+            note("warning: cannot count the events that mention a held subject");
+            Ok(0)
+        }
+        rows => Ok(rows?.pop().and_then(|(count,)| count).unwrap_or(0)),
+    }
 }
 
 async fn print_preview(
     out: &mut Output,
     client: &Client,
     reference: &str,
-    preview: &ErasureReceipt,
+    outcome: &ErasureOutcome,
 ) -> CliResult<()> {
+    let preview = &outcome.receipt;
+    out.line(&format!("dry run: events to erase: {}", new(outcome)))?;
     print_first_ranges(out, client, "  erase", &preview.ranges).await?;
     print_first_ranges(out, client, "  keep", &preview.kept_ranges).await?;
+    print_first_ranges(out, client, "  mentions a held subject:", &outcome.held_mentions).await?;
     let counts = [
+        (
+            held_mentions(client, reference, outcome).await?,
+            "events to erase that mention a held subject",
+        ),
         (preview.erased_earlier, "listed events that were erased earlier under this reference"),
         (preview.kept, "protected events, including those of earlier calls"),
         (preview.shared, "other events that earlier signed checkpoints will no longer cover"),

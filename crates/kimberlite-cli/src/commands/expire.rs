@@ -5,7 +5,7 @@ use kimberlite::{Client, ExpireOptions, ExpireResult};
 
 use super::clock::print_warnings;
 use super::ranges::print_first_ranges;
-use super::removals::{RemovalOptions, conclude, with_spinner};
+use super::removal_progress::{RemovalOptions, conclude, with_spinner};
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::CliResult;
 use crate::output::confirm::confirm;

@@ -34,6 +34,7 @@ pub(crate) mod quotas;
 mod ranges;
 pub(crate) mod read;
 pub(crate) mod readers;
+mod removal_progress;
 pub(crate) mod removals;
 pub(crate) mod repair;
 pub(crate) mod restore;

@@ -1,27 +1,27 @@
-//! The command `kimberlite removals`, and what `erase` and `expire` have in common.
+//! The command `kimberlite removals`.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{
-    Client, Error, ErrorCode, MemberRemoval, RemovalStatus, RemovalStatusOptions, Value,
-};
+use kimberlite::{Client, RemovalStatus, Value};
 use kimberlite_backup::{Source, register};
 
 use super::attestations::attest;
 use super::clock::print_warnings;
+use super::erase::{ResolveArgs, resolve};
 use super::holds::ListArgs;
+use super::removal_progress::{
+    Blockers, check_kept, describe, is_table_unavailable, print_blockers, print_unnotified,
+    query_request, status, wait_while,
+};
 use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::{Output, escape, note, progress};
+use crate::output::{Output, note};
 use crate::rows::RowFormat;
 use crate::signals::Signals;
 use crate::stores::{BucketOptions, failure, with_source};
-
-const POLL_PAUSE: Duration = Duration::from_millis(250);
 
 fn list_sql(format: RowFormat) -> String {
     format!(
@@ -39,12 +39,6 @@ fn open_sql(format: RowFormat) -> String {
     )
 }
 
-/// Members are omitted, because `removal_status` reports on them.
-const BLOCKERS_SQL: &str = "SELECT coalesce('kept in ' || stream || ': ' || events || '; ', '') || \
-    detail FROM _erasures WHERE reference = ? AND blocker <> 'member'";
-
-const WORKERS_SQL: &str = "SELECT name FROM _erasures WHERE reference = ? AND blocker = 'worker'";
-
 const UNNOTIFIED_SQL: &str = "SELECT unnotified FROM _erasures WHERE reference = ? LIMIT 1";
 
 const STATE_SQL: &str = "SELECT DISTINCT state FROM _erasures WHERE reference = ?";
@@ -58,6 +52,7 @@ const STATE_SQL: &str = "SELECT DISTINCT state FROM _erasures WHERE reference = 
   kimberlite removals open
   kimberlite removals status request-81
   kimberlite removals status --now
+  kimberlite removals resolve request-81 --erase-kept
   kimberlite removals statement request-81 --output request-81.statement"
 )]
 pub(crate) struct Args {
@@ -76,11 +71,16 @@ enum Action {
     Open(ListArgs),
     /// Shows which members have compacted their files; exits with code 5 until all have
     ///
-    /// The exit code is 6 if a hold or retention period kept some of an erasure's events, and 5
-    /// while a reader has not committed its removal notices. With a reference, the last line says
-    /// whether the request is open, complete or unknown; a backup keeps it open even with exit
-    /// code 0.
+    /// The exit code is 6 if a hold or retention period kept some of an erasure's events, or if the
+    /// request waits for a decision. It is 5 while the database is still working on the request, or
+    /// a reader has not committed its removal notices. With a reference, the last line says whether
+    /// the request is open, complete or unknown; a backup keeps it open even with exit code 0.
     Status(StatusArgs),
+    /// Makes the decisions that an erasure request waits for
+    ///
+    /// Shows a dry run and asks first. Needs allow_removal. The exit code is 6 if events are still
+    /// protected, or if the request waits for another decision.
+    Resolve(ResolveArgs),
     /// Writes the database's signed statement that an erasure request is complete
     ///
     /// `kimberlite verify --proof` checks it without a database. Needs the admin or auditor role,
@@ -88,8 +88,9 @@ enum Action {
     Statement(StatementArgs),
     /// States that a request's calls have been repeated, where the database cannot tell
     ///
-    /// Clears the blockers `interrupted` and `unknown`, so repeat those calls first. It erases
-    /// nothing, needs allow_removal, and is audited. The exit code is 6 if events are still kept.
+    /// Only requests that an earlier version started can need it. It clears the blockers
+    /// `interrupted` and `unknown`, so repeat those calls first. It erases nothing, needs
+    /// allow_removal, and is audited. The exit code is 6 if events are still kept.
     Settle(SettleArgs),
     /// Makes requests wait for a backup that could not report itself
     ///
@@ -114,7 +115,8 @@ struct StatusArgs {
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     reference: Option<String>,
 
-    /// Compacts immediately and waits for every member; needs allow_removal
+    /// Waits for the database's remaining work on the request, compacts immediately, and waits for
+    /// every member; needs allow_removal
     #[arg(long)]
     now: bool,
 
@@ -163,34 +165,6 @@ struct SettleArgs {
     connection: ConnectionOptions,
 }
 
-/// How `erase` and `expire` proceed after their dry run.
-#[derive(Debug, clap::Args)]
-pub(super) struct RemovalOptions {
-    /// Only shows what would be removed
-    #[arg(long, conflicts_with = "now")]
-    pub dry_run: bool,
-
-    /// Proceeds without asking
-    #[arg(long)]
-    pub yes: bool,
-
-    /// Compacts immediately and waits until the events have left every member's files
-    #[arg(long)]
-    pub now: bool,
-}
-
-impl RemovalOptions {
-    /// A closed pipe usually counts as success, but here it may have prevented the removal.
-    pub(super) fn unfinished(&self, failure: Failure) -> Failure {
-        match failure {
-            Failure::OutputClosed if !self.dry_run => {
-                Failure::failed("standard output was closed, so the removal may be incomplete")
-            }
-            other => other,
-        }
-    }
-}
-
 /// Runs the action.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     match &args.action {
@@ -203,6 +177,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
                 async |client: Client| signals.interruptible(forget(&client, location)).await;
             connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
+        Some(Action::Resolve(args)) => resolve(args, signals).await,
         Some(Action::Settle(args)) => {
             let work = async |client: Client| signals.interruptible(settle(&client, args)).await;
             args.connection.with_client(DatabaseMode::MustExist, signals, work).await
@@ -262,40 +237,6 @@ async fn forget(client: &Client, location: &str) -> CliResult<()> {
         .hint("`kimberlite removals open` shows the full location"))
 }
 
-/// Prints what keeps a request open, apart from compaction.
-pub(super) async fn print_blockers(
-    out: &mut Output,
-    client: &Client,
-    reference: &str,
-) -> CliResult<()> {
-    match query_request(client, BLOCKERS_SQL, reference).await {
-        Err(error) if is_table_unavailable(&error) => {
-            note(&format!("warning: cannot list the blockers: {}", escape::text(&error.detail)));
-            Ok(())
-        }
-        blockers => blockers?.iter().try_for_each(|line| out.line(&format!("  {line}"))),
-    }
-}
-
-/// Prints the readers without removal notices, which a statement returns as one JSON array.
-pub(super) async fn print_unnotified(
-    out: &mut Output,
-    client: &Client,
-    sql: &str,
-    params: Vec<Value>,
-) -> CliResult<()> {
-    let listed = match client.query_as::<(Option<String>,)>(sql, params).await {
-        Err(error) if is_table_unavailable(&error) => None,
-        rows => rows?.pop().and_then(|(names,)| serde_json::from_str::<Vec<String>>(&names?).ok()),
-    };
-    if listed.is_none() {
-        note("warning: cannot list the readers that take no removal notices");
-    }
-    listed.iter().flatten().try_for_each(|name| {
-        out.line(&format!("  reader {name:?} takes no removal notices; delete its copies yourself"))
-    })
-}
-
 async fn print_request_readers(
     out: &mut Output,
     client: &Client,
@@ -304,27 +245,14 @@ async fn print_request_readers(
     print_unnotified(out, client, UNNOTIFIED_SQL, vec![Value::String(reference.into())]).await
 }
 
-/// One column of a request's rows in `_erasures`, escaped for the terminal.
-async fn query_request(client: &Client, sql: &str, reference: &str) -> Result<Vec<String>, Error> {
-    let rows = client.query_as::<(String,)>(sql, (reference,)).await?;
-    Ok(rows.iter().map(|(value,)| escape::text(value)).collect())
-}
-
-/// An older server lacks `_erasures`, and a token may need an actor for queries.
-fn is_table_unavailable(error: &Error) -> bool {
-    matches!(
-        error.code,
-        ErrorCode::QuerySyntax | ErrorCode::StreamNotFound | ErrorCode::PermissionDenied
-    )
-}
-
 async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
-    let status = status(client, args.reference.as_deref(), args.now).await?;
-    // Workers discard what they have prefetched within seconds, and need nobody's help.
-    while let Some(reference) = args.reference.as_ref().filter(|_| args.now)
-        && query_request(client, WORKERS_SQL, reference).await.is_ok_and(|names| !names.is_empty())
-    {
-        tokio::time::sleep(POLL_PAUSE).await;
+    let mut status = status(client, args.reference.as_deref(), args.now).await?;
+    if let Some(reference) = args.reference.as_ref().filter(|_| args.now) {
+        // Workers discard what they have prefetched within seconds, and need nobody's help.
+        wait_while(client, reference, |open| open.is_working() || open.has_any(&["worker"]))
+            .await?;
+        // The last search is followed by the erasure of the request's stored subjects.
+        status = self::status(client, Some(reference), true).await?;
     }
     let mut out = Output::stdout();
     if let Some(reference) = &args.reference {
@@ -355,81 +283,30 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
         states.iter().try_for_each(|state| out.line(&format!("request: {state}")))?;
     }
     out.flush()?;
-    if status.is_removed || status.position == 0 {
-        check_kept(status.kept)?;
-        let Some(reference) = &args.reference else { return Ok(()) };
-        return match client.pending_readers(reference).await?.readers.len() {
-            0 => Ok(()),
-            count => Err(Failure::new(exit::UNAVAILABLE, format!("pending readers: {count}"))),
-        };
-    }
-    Err(Failure::new(exit::UNAVAILABLE, "compaction is pending").hint("--now starts it and waits"))
+    check_finished(client, args.reference.as_deref(), &status).await
 }
 
-/// Fails if an erasure has left protected events.
-pub(super) fn check_kept(kept: u64) -> CliResult<()> {
-    if kept == 0 {
-        return Ok(());
-    }
-    Err(Failure::new(exit::CONFLICT, format!("protected events were not erased: {kept}"))
-        .hint("`kimberlite removals open` shows why; repeat the erasure when that ends"))
-}
-
-/// Reports whether the events of a committed removal have left the disks.
-pub(super) async fn conclude(client: &Client, reference: Option<&str>, now: bool) -> CliResult<()> {
-    let status = status(client, reference, now).await;
-    let status =
-        status.map_err(|e| e.during("the removal is committed, but its status is unknown"))?;
-    let mut out = Output::stdout();
-    out.line(match status.is_removed {
-        true => "compaction is complete",
-        false => "compaction is pending; `kimberlite removals status` shows its progress",
-    })?;
-    out.flush()
-}
-
-/// With `now`, returns only once every member has compacted.
-async fn status(client: &Client, reference: Option<&str>, now: bool) -> CliResult<RemovalStatus> {
-    let mut options = RemovalStatusOptions::default();
-    (options.reference, options.compact) = (reference.map(str::to_string), now);
-    let bar = progress::bytes_bar("compacting", Some(0));
-    let mut reported = Vec::new();
-    let result = loop {
-        // Every poll repeats the request, which a restarted member has forgotten.
-        let members = match client.removal_status(&options).await {
-            Ok(status) if now && !status.is_removed => status.members,
-            result => break result,
-        };
-        let pending = members.iter().filter(|member| !member.is_removed);
-        bar.set_length(pending.clone().map(|member| member.total_bytes).sum());
-        bar.set_position(pending.clone().map(|member| member.done_bytes).sum());
-        let lines = Vec::from_iter(pending.map(describe));
-        for line in lines.iter().filter(|line| !reported.contains(*line)) {
-            bar.suspend(|| note(&format!("waiting for {line}")));
-        }
-        reported = lines;
-        tokio::time::sleep(POLL_PAUSE).await;
+/// Determines the exit code of `removals status`.
+async fn check_finished(
+    client: &Client,
+    reference: Option<&str>,
+    status: &RemovalStatus,
+) -> CliResult<()> {
+    let pending = |message: &str| Failure::new(exit::UNAVAILABLE, message);
+    let compacted = match status.is_removed || status.position == 0 {
+        true => Ok(()),
+        false => Err(pending("compaction is pending").hint("--now starts it and waits")),
     };
-    bar.finish_and_clear();
-    Ok(result?)
-}
-
-fn describe(member: &MemberRemoval) -> String {
-    let name = if member.name.is_empty() { "the database" } else { &member.name };
-    escape::text(&match (member.is_removed, member.obstacle.as_str()) {
-        (true, _) => format!("{name}: removed"),
-        (false, "") => format!("{name}: pending"),
-        (false, obstacle) => format!("{name}: pending; {obstacle}"),
-    })
-}
-
-/// Shows the elapsed time while a call runs.
-pub(super) async fn with_spinner<T>(
-    what: &'static str,
-    call: impl Future<Output = Result<T, Error>>,
-) -> CliResult<T> {
-    let spinner = progress::spinner(what);
-    let result = call.await;
-    spinner.finish_and_clear();
-    Ok(result?)
+    let Some(reference) = reference else { return compacted };
+    let blockers = Blockers::load(client, reference).await?;
+    blockers.check_decided()?;
+    if blockers.is_working() {
+        return Err(pending("the database is still working on the request").hint("--now waits"));
+    }
+    compacted?;
+    check_kept(status.kept)?;
+    match client.pending_readers(reference).await?.readers.len() {
+        0 => Ok(()),
+        count => Err(pending(&format!("pending readers: {count}"))),
+    }
 }

@@ -11,7 +11,7 @@ use kimberlite_backup::{
 use kimberlite_crypto::KeySource;
 use kimberlite_proof::MoveStep;
 
-use super::removals::conclude;
+use super::removal_progress::conclude;
 use crate::backup_keys::encryption;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};

@@ -20,6 +20,7 @@ mod compression;
 mod copies;
 mod downgrade;
 mod encryption;
+mod erasure_decisions;
 mod exports;
 mod files;
 mod filters;

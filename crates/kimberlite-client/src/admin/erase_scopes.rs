@@ -2,10 +2,10 @@
 
 use kimberlite_wire::Error;
 
+use super::erasure::erase;
 use super::generated_types::{
     EraseOffsetsOptions, EraseOptions, EraseStreamOptions, EraseSubjectOptions, ErasureReceipt,
 };
-use super::removal::erase;
 use crate::client::Client;
 use crate::config::CallOptions;
 use crate::types::StreamId;

@@ -34,6 +34,8 @@ pub async fn invoke(
         10 => Box::pin(expire(client, record, call)).await,
         11 => Box::pin(removal_status(client, record, call)).await,
         19 => Box::pin(settle_erasure(client, record, call)).await,
+        82 => Box::pin(erase_subjects(client, record, call)).await,
+        83 => Box::pin(resolve_erasure(client, record, call)).await,
         80 => Box::pin(delete_stream(client, record, call)).await,
         41 => Box::pin(pending_readers(client, record, call)).await,
         12 => Box::pin(set_token(client, record, call)).await,
@@ -75,8 +77,9 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         40 => parse_removal_notice(record),
         kimberlite_wire::constant::AGGREGATE_RELAY_CALL => crate::aggregate::relay::step(record),
         _ if [
-            6, 7, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34,
-            35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            6, 7, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 82, 83, 80, 41, 12, 13, 14, 32,
+            33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57,
+            58,
         ]
         .contains(&number) =>
         {
@@ -304,6 +307,48 @@ async fn settle_erasure(
     let reference: String = given.required("reference")?;
     let reason: String = given.required("reason")?;
     let result = client.settle_erasure(&reference, &reason, call).await?;
+    result.to_record()
+}
+
+async fn erase_subjects(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(
+        record,
+        &["reference", "subjects", "stream", "prefix", "offsets", "dry_run"],
+    )?;
+    let reference: String = given.required("reference")?;
+    let subjects: Vec<String> = given.required("subjects")?;
+    let options = EraseSubjectsOptions {
+        stream: given.optional("stream")?,
+        prefix: given.optional("prefix")?,
+        offsets: given.optional("offsets")?,
+        dry_run: given.optional("dry_run")?.unwrap_or(false),
+    };
+    let result = client.erase_subjects(&reference, &subjects, &options, call).await?;
+    result.to_record()
+}
+
+async fn resolve_erasure(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(
+        record,
+        &["reference", "erase_kept", "erase_new", "keep_new", "accept_unmatched", "dry_run"],
+    )?;
+    let reference: String = given.required("reference")?;
+    let options = ResolveErasureOptions {
+        erase_kept: given.optional("erase_kept")?.unwrap_or(false),
+        erase_new: given.optional("erase_new")?.unwrap_or(false),
+        keep_new: given.optional("keep_new")?.unwrap_or(false),
+        accept_unmatched: given.optional("accept_unmatched")?.unwrap_or(false),
+        dry_run: given.optional("dry_run")?.unwrap_or(false),
+    };
+    let result = client.resolve_erasure(&reference, &options, call).await?;
     result.to_record()
 }
 
@@ -741,6 +786,29 @@ impl ToRecord for ErasureReceipt {
             ("truncated", &self.truncated),
             ("position", &self.position),
             ("proof", &self.proof),
+        ])
+    }
+}
+
+impl ToRecord for SubjectMatch {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("subject", &self.subject),
+            ("events", &self.events),
+            ("is_unmatched", &self.is_unmatched),
+            ("similar", &self.similar),
+        ])
+    }
+}
+
+impl ToRecord for ErasureOutcome {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("receipt", &self.receipt),
+            ("subjects", &self.subjects),
+            ("held_mentions", &self.held_mentions),
+            ("new_events", &self.new_events),
+            ("unconfirmed", &self.unconfirmed),
         ])
     }
 }

@@ -201,11 +201,12 @@ impl Client {
         if let Some(value) = &options.offsets {
             value.check("offsets")?;
         }
-        super::removal::erase(self, reference, options, call).await
+        super::erasure::erase(self, reference, options, call).await
     }
 
     /// Permanently erases a subject's events, unless a hold or retention period protects them.
-    /// Repeating a call finishes its work.
+    /// Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
+    /// subject.
     ///
     /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
     /// must not name a person.
@@ -309,6 +310,52 @@ impl Client {
         reference.check("reference")?;
         reason.check("reason")?;
         super::removal::settle_erasure(self, reference, reason, call).await
+    }
+
+    /// Files an erasure request with all subjects of a person, and permanently erases their events,
+    /// unless a hold or retention period protects them. The database finishes a filed request by
+    /// itself, also after a crash. Until all servers are upgraded, the call fails with
+    /// VERSION_MISMATCH and has no effect.
+    ///
+    /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
+    /// must not name a person.
+    ///
+    /// `subjects`: The exact subjects; at least one. A subject without any event keeps the request
+    /// open until someone confirms it.
+    pub async fn erase_subjects(
+        &self,
+        reference: &str,
+        subjects: &[impl AsRef<str>],
+        options: &EraseSubjectsOptions,
+        call: &CallOptions,
+    ) -> Result<ErasureOutcome, Error> {
+        reference.check("reference")?;
+        let subjects = &Vec::from_iter(subjects.iter().map(|text| text.as_ref().to_string()));
+        subjects.check("subjects")?;
+        if let Some(value) = &options.stream {
+            value.check("stream")?;
+        }
+        if let Some(value) = &options.prefix {
+            value.check("prefix")?;
+        }
+        if let Some(value) = &options.offsets {
+            value.check("offsets")?;
+        }
+        super::erasure::erase_subjects(self, reference, subjects, options, call).await
+    }
+
+    /// Makes the decisions that an open erasure request waits for. At least one decision is
+    /// required; one that has nothing to decide is no error.
+    ///
+    /// `reference`: The erasure's reference.
+    pub async fn resolve_erasure(
+        &self,
+        reference: &str,
+        options: &ResolveErasureOptions,
+        call: &CallOptions,
+    ) -> Result<ErasureOutcome, Error> {
+        reference.check("reference")?;
+        super::erasure::resolve_erasure(self, reference, options, call).await
     }
 
     /// Deletes a stream whose events have all expired or been erased. Its name becomes available,
@@ -740,6 +787,27 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<ErasureSettlement, Error> {
             block_on(self.to_async().settle_erasure(reference, reason, call))
+        }
+
+        /// See [`crate::Client::erase_subjects`].
+        pub fn erase_subjects(
+            &self,
+            reference: &str,
+            subjects: &[impl AsRef<str>],
+            options: &EraseSubjectsOptions,
+            call: &CallOptions,
+        ) -> Result<ErasureOutcome, Error> {
+            block_on(self.to_async().erase_subjects(reference, subjects, options, call))
+        }
+
+        /// See [`crate::Client::resolve_erasure`].
+        pub fn resolve_erasure(
+            &self,
+            reference: &str,
+            options: &ResolveErasureOptions,
+            call: &CallOptions,
+        ) -> Result<ErasureOutcome, Error> {
+            block_on(self.to_async().resolve_erasure(reference, options, call))
         }
 
         /// See [`crate::Client::delete_stream`].

@@ -336,6 +336,103 @@ impl RemovalStatusOptions {
     }
 }
 
+/// The options of [`Client::erase_subjects`](crate::Client::erase_subjects).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EraseSubjectsOptions {
+    /// Searches only this stream.
+    pub stream: Option<crate::types::StreamId>,
+    /// Searches only streams whose names start with this prefix.
+    pub prefix: Option<String>,
+    /// Searches only the events at these offsets of the stream.
+    pub offsets: Option<Vec<u64>>,
+    /// Reports the result without filing or erasing anything.
+    pub dry_run: bool,
+}
+
+impl EraseSubjectsOptions {
+    /// Searches only this stream.
+    #[must_use]
+    pub fn stream(mut self, stream: crate::types::StreamId) -> Self {
+        self.stream = Some(stream);
+        self
+    }
+
+    /// Searches only streams whose names start with this prefix.
+    #[must_use]
+    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
+        self.prefix = Some(prefix.into());
+        self
+    }
+
+    /// Searches only the events at these offsets of the stream.
+    #[must_use]
+    pub fn offsets(mut self, offsets: impl Into<Vec<u64>>) -> Self {
+        self.offsets = Some(offsets.into());
+        self
+    }
+
+    /// Reports the result without filing or erasing anything.
+    #[must_use]
+    pub fn dry_run(mut self, dry_run: bool) -> Self {
+        self.dry_run = dry_run;
+        self
+    }
+}
+
+/// The options of [`Client::resolve_erasure`](crate::Client::resolve_erasure).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ResolveErasureOptions {
+    /// Permanently erases the events that were kept and are no longer protected.
+    pub erase_kept: bool,
+    /// Permanently erases the new events that the last search found.
+    pub erase_new: bool,
+    /// Keeps the new events instead, for example because the person has returned.
+    pub keep_new: bool,
+    /// Confirms that the subjects without any event need no erasure.
+    pub accept_unmatched: bool,
+    /// Reports the result without deciding or erasing anything.
+    pub dry_run: bool,
+}
+
+impl ResolveErasureOptions {
+    /// Permanently erases the events that were kept and are no longer protected.
+    #[must_use]
+    pub fn erase_kept(mut self, erase_kept: bool) -> Self {
+        self.erase_kept = erase_kept;
+        self
+    }
+
+    /// Permanently erases the new events that the last search found.
+    #[must_use]
+    pub fn erase_new(mut self, erase_new: bool) -> Self {
+        self.erase_new = erase_new;
+        self
+    }
+
+    /// Keeps the new events instead, for example because the person has returned.
+    #[must_use]
+    pub fn keep_new(mut self, keep_new: bool) -> Self {
+        self.keep_new = keep_new;
+        self
+    }
+
+    /// Confirms that the subjects without any event need no erasure.
+    #[must_use]
+    pub fn accept_unmatched(mut self, accept_unmatched: bool) -> Self {
+        self.accept_unmatched = accept_unmatched;
+        self
+    }
+
+    /// Reports the result without deciding or erasing anything.
+    #[must_use]
+    pub fn dry_run(mut self, dry_run: bool) -> Self {
+        self.dry_run = dry_run;
+        self
+    }
+}
+
 /// The options of [`Client::delete_stream`](crate::Client::delete_stream).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -713,6 +810,37 @@ pub struct ErasureReceipt {
     /// A proof of the erasure's closing audit record. Empty in a dry run, or if the database has no
     /// signing key.
     pub proof: String,
+}
+
+/// The events that an erasure has found for one subject.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SubjectMatch {
+    /// The subject, as the call gave it.
+    pub subject: String,
+    /// The number of its readable events that the call found, including protected ones.
+    pub events: u64,
+    /// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
+    pub is_unmatched: bool,
+    /// If it is unmatched, existing subjects that differ only in case or spaces.
+    pub similar: Vec<String>,
+}
+
+/// The receipt of an erasure request, and the findings that need attention.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ErasureOutcome {
+    /// The receipt of the whole request. Check whether any events were kept.
+    pub receipt: ErasureReceipt,
+    /// One entry for each of the call's subjects, in their order.
+    pub subjects: Vec<SubjectMatch>,
+    /// In a dry run, the events to erase whose data mentions a subject under a legal hold. The hold
+    /// does not protect them.
+    pub held_mentions: Vec<EventRange>,
+    /// The number of new events that the last search found, and that await a decision.
+    pub new_events: u64,
+    /// The number of the request's unmatched subjects that await a confirmation.
+    pub unconfirmed: u64,
 }
 
 /// The result of deleting a stream.

@@ -4,6 +4,7 @@
 mod append_rules;
 mod clock;
 mod erase_scopes;
+mod erasure;
 pub(crate) mod generated_dispatch;
 mod generated_methods;
 mod generated_types;

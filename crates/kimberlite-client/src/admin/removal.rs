@@ -1,18 +1,17 @@
-//! Erasure and expiry.
+//! Expiry, and the state of removals.
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    BackupState, CopyRemovalsRequest, DeleteStreamRequest, EraseRequest, Error, ExpireRequest,
+    BackupState, CopyRemovalsRequest, DeleteStreamRequest, Error, ExpireRequest,
     ListStreamsRequest, MemberCompaction, MoveTenantRequest, MoveTenantResponse, OffsetRange,
     RemovalRecord, RemovalStatusRequest, ReportBackupRequest, Request, Response,
     SettleErasureRequest, Tagged, tag,
 };
 
 use super::generated_types::{
-    DeleteStreamOptions, DeleteStreamResult, EraseOptions, ErasureReceipt, ErasureSettlement,
-    EventRange, ExpireOptions, ExpireResult, MemberRemoval, RemovalStatus, RemovalStatusOptions,
+    DeleteStreamOptions, DeleteStreamResult, ErasureSettlement, EventRange, ExpireOptions,
+    ExpireResult, MemberRemoval, RemovalStatus, RemovalStatusOptions,
 };
-use super::proofs::prove;
 use crate::answer::Answer;
 use crate::client::Client;
 use crate::config::CallOptions;
@@ -68,13 +67,13 @@ impl Client {
 
 /// Sends a removal with the current position and a random token, so that a resent one finishes and
 /// reports all its attempts.
-async fn remove(
+pub(super) async fn remove(
     client: &Client,
-    request: Request,
+    mut request: Tagged<Request>,
     dry_run: bool,
     call: &CallOptions,
 ) -> Result<Answer, Error> {
-    let (started_ms, mut request) = (now_ms(), Tagged::from(request));
+    let started_ms = now_ms();
     if !dry_run {
         // Every role and grant may list streams, so a denial is audited as that of the removal.
         let listing = ListStreamsRequest { after_stream_id: 0, max_streams: 1 };
@@ -86,46 +85,6 @@ async fn remove(
     }
     let call = remaining(&client.backend, call, started_ms)?;
     client.backend.call(request, Bytes::new(), &call, None).await
-}
-
-pub(super) async fn erase(
-    client: &Client,
-    reference: &str,
-    options: &EraseOptions,
-    call: &CallOptions,
-) -> Result<ErasureReceipt, Error> {
-    let request = EraseRequest {
-        reference: reference.to_string(),
-        subject: options.subject.clone().unwrap_or_default(),
-        stream_id: options.stream.map_or(0, u64::from),
-        prefix: options.prefix.clone().unwrap_or_default(),
-        offsets: options.offsets.clone().unwrap_or_default(),
-        dry_run: options.dry_run,
-    };
-    let body = match remove(client, Request::Erase(request), options.dry_run, call).await?.body {
-        Response::Erase(body) => body,
-        other => return Err(unexpected_response(&other)),
-    };
-    let proof = match body.audit_stream_id {
-        0 => String::new(),
-        trail => prove(client, StreamId(trail), body.audit_offset, call).await.map_err(|e| {
-            let detail = format!("the erasure is complete, but its proof failed: {}", e.detail);
-            Error { detail, ..e }
-        })?,
-    };
-    Ok(ErasureReceipt {
-        erased: body.erased,
-        erased_earlier: body.erased_earlier,
-        kept: body.kept,
-        shared: body.shared,
-        unsalted: body.unsalted,
-        audit_records: body.audit_records,
-        ranges: ranges(&body.ranges),
-        kept_ranges: ranges(&body.kept_ranges),
-        truncated: body.truncated,
-        position: body.position,
-        proof,
-    })
 }
 
 pub(super) async fn settle_erasure(
@@ -156,7 +115,7 @@ pub(super) async fn expire(
         deleted_tenant: options.deleted_tenant.unwrap_or(0),
         dry_run: options.dry_run,
     };
-    let answer = remove(client, Request::Expire(request), options.dry_run, call).await?;
+    let answer = remove(client, Request::Expire(request).into(), options.dry_run, call).await?;
     match answer.body {
         Response::Expire(body) => Ok(ExpireResult {
             expired: body.expired,
@@ -213,7 +172,7 @@ pub(super) async fn removal_status(
     }
 }
 
-fn ranges(ranges: &[OffsetRange]) -> Vec<EventRange> {
+pub(super) fn ranges(ranges: &[OffsetRange]) -> Vec<EventRange> {
     let convert = |&OffsetRange { stream_id, first_offset, end_offset }| EventRange {
         stream_id: StreamId(stream_id),
         first_offset,

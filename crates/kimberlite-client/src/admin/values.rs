@@ -21,13 +21,24 @@ impl Check for str {
 
 impl Check for [u64] {
     fn check(&self, name: &str) -> Result<(), Error> {
-        match self.len() as u64 {
-            0 => Err(invalid(name, "is empty")),
-            1..=limit::LIST_ELEMENTS => Ok(()),
-            count => {
-                Err(Error::limit(&format!("the length of {name}"), count, limit::LIST_ELEMENTS))
-            }
+        check_length(name, self.len())
+    }
+}
+
+impl Check for [String] {
+    fn check(&self, name: &str) -> Result<(), Error> {
+        match self.iter().position(String::is_empty) {
+            Some(index) => Err(invalid(&format!("{name}[{index}]"), "is empty")),
+            None => check_length(name, self.len()),
         }
+    }
+}
+
+fn check_length(name: &str, length: usize) -> Result<(), Error> {
+    match length as u64 {
+        0 => Err(invalid(name, "is empty")),
+        1..=limit::LIST_ELEMENTS => Ok(()),
+        count => Err(Error::limit(&format!("the length of {name}"), count, limit::LIST_ELEMENTS)),
     }
 }
 
@@ -136,14 +147,14 @@ impl Decode for String {
     }
 }
 
-impl Decode for Vec<u64> {
-    fn decode(name: &str, value: FieldValue<'_>) -> Result<Vec<u64>, Error> {
+impl<T: Decode> Decode for Vec<T> {
+    fn decode(name: &str, value: FieldValue<'_>) -> Result<Vec<T>, Error> {
         let FieldValue::Bytes(mut rest) = value else {
             return Err(invalid(name, "must be a list"));
         };
         let mut list = Vec::new();
         while !rest.is_empty() {
-            list.push(u64::decode(name, take_field(&mut rest)?.1)?);
+            list.push(T::decode(name, take_field(&mut rest)?.1)?);
         }
         Ok(list)
     }

@@ -121,6 +121,25 @@ static void put_ErasureReceipt_fields(cJSON *list, KmbField record) {
 
 __attribute__((unused)) static void convert_ErasureReceipt(cJSON *list, KmbField record) { put_ErasureReceipt_fields(put_list(list), record); }
 
+static void put_SubjectMatch_fields(cJSON *list, KmbField record) {
+  convert_string(list, field_of(record, "subject", NULL));
+  convert_number(list, field_of(record, "events", NULL));
+  convert_bool(list, field_of(record, "is_unmatched", NULL));
+  convert_elements(put_list(list), convert_string, field_of(record, "similar", NULL));
+}
+
+__attribute__((unused)) static void convert_SubjectMatch(cJSON *list, KmbField record) { put_SubjectMatch_fields(put_list(list), record); }
+
+static void put_ErasureOutcome_fields(cJSON *list, KmbField record) {
+  convert_ErasureReceipt(list, field_of(record, "receipt", NULL));
+  convert_elements(put_list(list), convert_SubjectMatch, field_of(record, "subjects", NULL));
+  convert_elements(put_list(list), convert_EventRange, field_of(record, "held_mentions", NULL));
+  convert_number(list, field_of(record, "new_events", NULL));
+  convert_number(list, field_of(record, "unconfirmed", NULL));
+}
+
+__attribute__((unused)) static void convert_ErasureOutcome(cJSON *list, KmbField record) { put_ErasureOutcome_fields(put_list(list), record); }
+
 static void put_DeleteStreamResult_fields(cJSON *list, KmbField record) {
   convert_bool(list, field_of(record, "deleted", NULL));
   convert_number(list, field_of(record, "position", NULL));
@@ -431,6 +450,18 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "reference", "reference", "reason", "reason", NULL };
     TRY(invoke(KMB_INVOKE_SETTLE_ERASURE, false, names, a, &out));
     put_ErasureSettlement_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "erase_subjects") == 0) {
+    const char *const names[] = { "reference", "reference", "subjects", "subjects", "stream", "stream", "prefix", "prefix", "offsets", "offsets", "dry_run", "dry_run", NULL };
+    TRY(invoke(KMB_INVOKE_ERASE_SUBJECTS, false, names, a, &out));
+    put_ErasureOutcome_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "resolve_erasure") == 0) {
+    const char *const names[] = { "reference", "reference", "erase_kept", "erase_kept", "erase_new", "erase_new", "keep_new", "keep_new", "accept_unmatched", "accept_unmatched", "dry_run", "dry_run", NULL };
+    TRY(invoke(KMB_INVOKE_RESOLVE_ERASURE, false, names, a, &out));
+    put_ErasureOutcome_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "delete_stream") == 0) {

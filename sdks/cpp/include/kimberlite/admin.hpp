@@ -135,6 +135,36 @@ struct RemovalStatusOptions {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `erase_subjects`. Set them by name, because later versions may add more.
+struct EraseSubjectsOptions : private internal::Extensible {
+  /// Searches only this stream.
+  std::optional<StreamId> stream = std::nullopt;
+  /// Searches only streams whose names start with this prefix.
+  std::optional<std::string> prefix = std::nullopt;
+  /// Searches only the events at these offsets of the stream.
+  std::optional<std::vector<Offset>> offsets = std::nullopt;
+  /// Reports the result without filing or erasing anything.
+  bool dry_run = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `resolve_erasure`. Set them by name, because later versions may add more.
+struct ResolveErasureOptions : private internal::Extensible {
+  /// Permanently erases the events that were kept and are no longer protected.
+  bool erase_kept = false;
+  /// Permanently erases the new events that the last search found.
+  bool erase_new = false;
+  /// Keeps the new events instead, for example because the person has returned.
+  bool keep_new = false;
+  /// Confirms that the subjects without any event need no erasure.
+  bool accept_unmatched = false;
+  /// Reports the result without deciding or erasing anything.
+  bool dry_run = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The options of `delete_stream`. Set them by name, because later versions may add more.
 struct DeleteStreamOptions {
   /// Reports the result without deleting anything.
@@ -360,6 +390,33 @@ struct ErasureReceipt {
   /// A proof of the erasure's closing audit record. Empty in a dry run, or if the database has no
   /// signing key.
   std::string proof{};
+};
+
+/// The events that an erasure has found for one subject.
+struct SubjectMatch : private internal::Extensible {
+  /// The subject, as the call gave it.
+  std::string subject{};
+  /// The number of its readable events that the call found, including protected ones.
+  std::uint64_t events{};
+  /// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
+  bool is_unmatched{};
+  /// If it is unmatched, existing subjects that differ only in case or spaces.
+  std::vector<std::string> similar{};
+};
+
+/// The receipt of an erasure request, and the findings that need attention.
+struct ErasureOutcome : private internal::Extensible {
+  /// The receipt of the whole request. Check whether any events were kept.
+  ErasureReceipt receipt{};
+  /// One entry for each of the call's subjects, in their order.
+  std::vector<SubjectMatch> subjects{};
+  /// In a dry run, the events to erase whose data mentions a subject under a legal hold. The hold
+  /// does not protect them.
+  std::vector<EventRange> held_mentions{};
+  /// The number of new events that the last search found, and that await a decision.
+  std::uint64_t new_events{};
+  /// The number of the request's unmatched subjects that await a confirmation.
+  std::uint64_t unconfirmed{};
 };
 
 /// The result of deleting a stream.
@@ -757,6 +814,25 @@ inline ErasureReceipt read_erasure_receipt(RecordReader r) {
   return result;
 }
 
+inline SubjectMatch read_subject_match(RecordReader r) {
+  SubjectMatch result;
+  result.subject = std::string(r.data());
+  result.events = r.number();
+  result.is_unmatched = r.number() != 0;
+  result.similar = r.nested().elements([](RecordReader &e) { return std::string(e.data()); });
+  return result;
+}
+
+inline ErasureOutcome read_erasure_outcome(RecordReader r) {
+  ErasureOutcome result;
+  result.receipt = read_erasure_receipt(r.nested());
+  result.subjects = r.nested().elements([](RecordReader &e) { return read_subject_match(e.nested()); });
+  result.held_mentions = r.nested().elements([](RecordReader &e) { return read_event_range(e.nested()); });
+  result.new_events = r.number();
+  result.unconfirmed = r.number();
+  return result;
+}
+
 inline DeleteStreamResult read_delete_stream_result(RecordReader r) {
   DeleteStreamResult result;
   result.deleted = r.number() != 0;
@@ -1149,7 +1225,7 @@ class AdminCalls {
   }
 
   /// Permanently erases a subject's events, unless a hold or retention period protects them.
-  /// Repeating a call finishes its work.
+  /// Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled subject.
   /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
   /// it must not name a person.
   /// @param subject The exact subject.
@@ -1236,6 +1312,45 @@ class AdminCalls {
     arguments.add("reason", reason);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_SETTLE_ERASURE, arguments, options.timeout, internal::read_erasure_settlement);
+  }
+
+  /// Files an erasure request with all subjects of a person, and permanently erases their events,
+  /// unless a hold or retention period protects them. The database finishes a filed request by
+  /// itself, also after a crash. Until all servers are upgraded, the call fails with
+  /// VERSION_MISMATCH and has no effect.
+  /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+  /// it must not name a person.
+  /// @param subjects The exact subjects; at least one. A subject without any event keeps the
+  /// request open until someone confirms it.
+  /// @param options The options.
+  /// @return `ErasureOutcome`
+  auto erase_subjects(std::string_view reference, const std::vector<std::string> &subjects, const EraseSubjectsOptions &options) {
+    internal::RecordWriter arguments;
+    arguments.add("reference", reference);
+    arguments.add("subjects", subjects);
+    if (options.stream) arguments.add("stream", *options.stream);
+    if (options.prefix) arguments.add("prefix", *options.prefix);
+    if (options.offsets) arguments.add("offsets", *options.offsets);
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_ERASE_SUBJECTS, arguments, options.timeout, internal::read_erasure_outcome);
+  }
+
+  /// Makes the decisions that an open erasure request waits for. At least one decision is required;
+  /// one that has nothing to decide is no error.
+  /// @param reference The erasure's reference.
+  /// @param options The options.
+  /// @return `ErasureOutcome`
+  auto resolve_erasure(std::string_view reference, const ResolveErasureOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("reference", reference);
+    if (options.erase_kept) arguments.add("erase_kept", 1U);
+    if (options.erase_new) arguments.add("erase_new", 1U);
+    if (options.keep_new) arguments.add("keep_new", 1U);
+    if (options.accept_unmatched) arguments.add("accept_unmatched", 1U);
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_RESOLVE_ERASURE, arguments, options.timeout, internal::read_erasure_outcome);
   }
 
   /// Deletes a stream whose events have all expired or been erased. Its name becomes available, and

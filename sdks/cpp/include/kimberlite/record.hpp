@@ -35,9 +35,10 @@ class RecordWriter {
     put(name, KMB_FIELD_BYTES, value.size());
     record_ += value;
   }
-  void add(std::string_view name, const std::vector<Offset> &values) {
+  template <typename T>
+  void add(std::string_view name, const std::vector<T> &values) {
     RecordWriter list;
-    for (const Offset value : values) {
+    for (const T &value : values) {
       list.add("", value);
     }
     add(name, list.record_);

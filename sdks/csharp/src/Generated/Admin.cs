@@ -197,7 +197,8 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Permanently erases a subject's events, unless a hold or retention period
-        /// protects them. Repeating a call finishes its work.</summary>
+        /// protects them. Repeating a call finishes its work. Prefer erase_subjects, which reports
+        /// a misspelled subject.</summary>
         /// <param name="reference">Identifies the request, such as a ticket number. It is kept
         /// permanently, so it must not name a person.</param>
         /// <param name="subject">The exact subject.</param>
@@ -330,6 +331,55 @@ namespace Kimberlite.Client
                     call.Add("reason", reason);
                 },
                 r => ErasureSettlement.Read(r),
+                cancellationToken);
+
+        /// <summary>Files an erasure request with all subjects of a person, and permanently erases
+        /// their events, unless a hold or retention period protects them. The database finishes a
+        /// filed request by itself, also after a crash. Until all servers are upgraded, the call
+        /// fails with VERSION_MISMATCH and has no effect.</summary>
+        /// <param name="reference">Identifies the request, such as a ticket number. It is kept
+        /// permanently, so it must not name a person.</param>
+        /// <param name="subjects">The exact subjects; at least one. A subject without any event
+        /// keeps the request open until someone confirms it.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ErasureOutcome> EraseSubjectsAsync(
+            string reference,
+            IReadOnlyList<string> subjects,
+            EraseSubjectsOptions options,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("erase_subjects"),
+                82,
+                call =>
+                {
+                    call.Add("reference", reference);
+                    call.Add("subjects", subjects);
+                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
+                },
+                r => ErasureOutcome.Read(r),
+                cancellationToken);
+
+        /// <summary>Makes the decisions that an open erasure request waits for. At least one
+        /// decision is required; one that has nothing to decide is no error.</summary>
+        /// <param name="reference">The erasure's reference.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ErasureOutcome> ResolveErasureAsync(
+            string reference,
+            ResolveErasureOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("resolve_erasure"),
+                83,
+                call =>
+                {
+                    call.Add("reference", reference);
+                    options?.AddTo(call);
+                },
+                r => ErasureOutcome.Read(r),
                 cancellationToken);
 
         /// <summary>Deletes a stream whose events have all expired or been erased. Its name becomes
@@ -1306,6 +1356,110 @@ namespace Kimberlite.Client
         }
     }
 
+    /// <summary>The options of <see cref="KimberliteClient.EraseSubjectsAsync"/>.</summary>
+    public sealed class EraseSubjectsOptions
+    {
+        private StreamId? stream;
+
+        /// <summary>Searches only this stream. It may be left unset, but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public StreamId? Stream
+        {
+            get => stream;
+            set => stream = value ?? throw new InvalidArgumentException("Stream is null");
+        }
+
+        private string? prefix;
+
+        /// <summary>Searches only streams whose names start with this prefix. It may be left unset,
+        /// but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? Prefix
+        {
+            get => prefix;
+            set => prefix = value ?? throw new InvalidArgumentException("Prefix is null");
+        }
+
+        private IReadOnlyList<long>? offsets;
+
+        /// <summary>Searches only the events at these offsets of the stream. It may be left unset,
+        /// but not set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public IReadOnlyList<long>? Offsets
+        {
+            get => offsets;
+            set => offsets = value ?? throw new InvalidArgumentException("Offsets is null");
+        }
+
+        /// <summary>Reports the result without filing or erasing anything.</summary>
+        public bool DryRun { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (Stream is { } givenStream)
+            {
+                call.Add("stream", givenStream);
+            }
+            if (Prefix is { } givenPrefix)
+            {
+                call.Add("prefix", givenPrefix);
+            }
+            if (Offsets is { } givenOffsets)
+            {
+                call.Add("offsets", givenOffsets);
+            }
+            if (DryRun)
+            {
+                call.Add("dry_run", true);
+            }
+        }
+    }
+
+    /// <summary>The options of <see cref="KimberliteClient.ResolveErasureAsync"/>.</summary>
+    public sealed class ResolveErasureOptions
+    {
+        /// <summary>Permanently erases the events that were kept and are no longer
+        /// protected.</summary>
+        public bool EraseKept { get; set; }
+
+        /// <summary>Permanently erases the new events that the last search found.</summary>
+        public bool EraseNew { get; set; }
+
+        /// <summary>Keeps the new events instead, for example because the person has
+        /// returned.</summary>
+        public bool KeepNew { get; set; }
+
+        /// <summary>Confirms that the subjects without any event need no erasure.</summary>
+        public bool AcceptUnmatched { get; set; }
+
+        /// <summary>Reports the result without deciding or erasing anything.</summary>
+        public bool DryRun { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (EraseKept)
+            {
+                call.Add("erase_kept", true);
+            }
+            if (EraseNew)
+            {
+                call.Add("erase_new", true);
+            }
+            if (KeepNew)
+            {
+                call.Add("keep_new", true);
+            }
+            if (AcceptUnmatched)
+            {
+                call.Add("accept_unmatched", true);
+            }
+            if (DryRun)
+            {
+                call.Add("dry_run", true);
+            }
+        }
+    }
+
     /// <summary>The options of <see cref="KimberliteClient.DeleteStreamAsync"/>.</summary>
     public sealed class DeleteStreamOptions
     {
@@ -1815,6 +1969,64 @@ namespace Kimberlite.Client
             Truncated = r.Number() != 0,
             Position = r.Number(),
             Proof = r.Text(),
+        };
+    }
+
+    /// <summary>The events that an erasure has found for one subject.</summary>
+    public sealed class SubjectMatch
+    {
+        /// <summary>The subject, as the call gave it.</summary>
+        public string Subject { get; init; } = "";
+
+        /// <summary>The number of its readable events that the call found, including protected
+        /// ones.</summary>
+        public long Events { get; init; }
+
+        /// <summary>Whether no event has matched it, in this call or an earlier one. It may be
+        /// misspelled.</summary>
+        public bool IsUnmatched { get; init; }
+
+        /// <summary>If it is unmatched, existing subjects that differ only in case or
+        /// spaces.</summary>
+        public IReadOnlyList<string> Similar { get; init; } = Array.Empty<string>();
+
+        internal static SubjectMatch Read(RecordReader r) => new SubjectMatch
+        {
+            Subject = r.Text(),
+            Events = r.Number(),
+            IsUnmatched = r.Number() != 0,
+            Similar = r.Nested().Elements(r => r.Text()),
+        };
+    }
+
+    /// <summary>The receipt of an erasure request, and the findings that need attention.</summary>
+    public sealed class ErasureOutcome
+    {
+        /// <summary>The receipt of the whole request. Check whether any events were kept.</summary>
+        public ErasureReceipt Receipt { get; init; } = new();
+
+        /// <summary>One entry for each of the call's subjects, in their order.</summary>
+        public IReadOnlyList<SubjectMatch> Subjects { get; init; } = Array.Empty<SubjectMatch>();
+
+        /// <summary>In a dry run, the events to erase whose data mentions a subject under a legal
+        /// hold. The hold does not protect them.</summary>
+        public IReadOnlyList<EventRange> HeldMentions { get; init; } = Array.Empty<EventRange>();
+
+        /// <summary>The number of new events that the last search found, and that await a
+        /// decision.</summary>
+        public long NewEvents { get; init; }
+
+        /// <summary>The number of the request's unmatched subjects that await a
+        /// confirmation.</summary>
+        public long Unconfirmed { get; init; }
+
+        internal static ErasureOutcome Read(RecordReader r) => new ErasureOutcome
+        {
+            Receipt = ErasureReceipt.Read(r.Nested()),
+            Subjects = r.Nested().Elements(r => SubjectMatch.Read(r.Nested())),
+            HeldMentions = r.Nested().Elements(r => EventRange.Read(r.Nested())),
+            NewEvents = r.Number(),
+            Unconfirmed = r.Number(),
         };
     }
 

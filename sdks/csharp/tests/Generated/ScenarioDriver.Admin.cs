@@ -27,6 +27,8 @@ namespace Kimberlite.Client.Tests.Scenarios
             "ExpireAsync",
             "RemovalStatusAsync",
             "SettleErasureAsync",
+            "EraseSubjectsAsync",
+            "ResolveErasureAsync",
             "DeleteStreamAsync",
             "PendingReadersAsync",
             "SetTokenAsync",
@@ -172,6 +174,27 @@ namespace Kimberlite.Client.Tests.Scenarios
             if (op == "settle_erasure")
             {
                 var result = await client.SettleErasureAsync(a.Text("reference"), a.Text("reason"));
+                return result;
+            }
+            if (op == "erase_subjects")
+            {
+                var options = new EraseSubjectsOptions();
+                if (a.Has("stream")) options.Stream = a.Stream("stream");
+                if (a.Has("prefix")) options.Prefix = a.Text("prefix");
+                if (a.Has("offsets")) options.Offsets = a.Numbers("offsets");
+                if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
+                var result = await client.EraseSubjectsAsync(a.Text("reference"), a.Texts("subjects"), options);
+                return result;
+            }
+            if (op == "resolve_erasure")
+            {
+                var options = new ResolveErasureOptions();
+                if (a.Has("erase_kept")) options.EraseKept = a.Flag("erase_kept");
+                if (a.Has("erase_new")) options.EraseNew = a.Flag("erase_new");
+                if (a.Has("keep_new")) options.KeepNew = a.Flag("keep_new");
+                if (a.Has("accept_unmatched")) options.AcceptUnmatched = a.Flag("accept_unmatched");
+                if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
+                var result = await client.ResolveErasureAsync(a.Text("reference"), options);
                 return result;
             }
             if (op == "delete_stream")
@@ -357,6 +380,8 @@ namespace Kimberlite.Client.Tests.Scenarios
             VerifiedStream r => new object[] { r.Count, r.Head },
             ErasureSettlement r => new object[] { r.Calls, r.Kept },
             ErasureReceipt r => new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof },
+            SubjectMatch r => new object[] { r.Subject, r.Events, r.IsUnmatched, r.Similar },
+            ErasureOutcome r => new object[] { r.Receipt, r.Subjects, r.HeldMentions, r.NewEvents, r.Unconfirmed },
             DeleteStreamResult r => new object[] { r.Deleted, r.Position },
             ExpireResult r => new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position, r.DeletedStreams },
             MemberRemoval r => new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes },

@@ -156,6 +156,41 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 	case "settle_erasure":
 		result, err := client.SettleErasure(ctx, a.text("reference"), a.text("reason"))
 		return result, err
+	case "erase_subjects":
+		var options kimberlite.EraseSubjectsOptions
+		if a.has("stream") {
+			options.Stream = kimberlite.Ptr(a.stream("stream"))
+		}
+		if a.has("prefix") {
+			options.Prefix = kimberlite.Ptr(a.text("prefix"))
+		}
+		if a.has("offsets") {
+			options.Offsets = kimberlite.Ptr(listOf(a, "offsets", number[kimberlite.Offset]))
+		}
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.EraseSubjects(ctx, a.text("reference"), listOf(a, "subjects", text), options)
+		return result, err
+	case "resolve_erasure":
+		var options kimberlite.ResolveErasureOptions
+		if a.has("erase_kept") {
+			options.EraseKept = a["erase_kept"] == true
+		}
+		if a.has("erase_new") {
+			options.EraseNew = a["erase_new"] == true
+		}
+		if a.has("keep_new") {
+			options.KeepNew = a["keep_new"] == true
+		}
+		if a.has("accept_unmatched") {
+			options.AcceptUnmatched = a["accept_unmatched"] == true
+		}
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.ResolveErasure(ctx, a.text("reference"), options)
+		return result, err
 	case "delete_stream":
 		var options kimberlite.DeleteStreamOptions
 		if a.has("dry_run") {

@@ -100,6 +100,7 @@ if TYPE_CHECKING:
         CreateViewResult,
         DeleteStreamResult,
         DropViewResult,
+        ErasureOutcome,
         ErasureReaders,
         ErasureReceipt,
         ErasureSettlement,
@@ -120,6 +121,7 @@ if TYPE_CHECKING:
         RemovalStatus,
         RewindResult,
         SetPolicyResult,
+        SubjectMatch,
         TenantUsage,
         TokenIdentity,
         VerifiedCheckpoint,
@@ -149,12 +151,12 @@ else:
         "_transfers": "Transferred",
         "admin": """
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
-            CreateViewResult DeleteStreamResult DropViewResult ErasureReaders ErasureReceipt
-            ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport IndexChange
-            IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus PlaceHoldResult
-            ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult SetPolicyResult
-            TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult
-            parse_removal_notice verify_checkpoint verify_proof
+            CreateViewResult DeleteStreamResult DropViewResult ErasureOutcome ErasureReaders
+            ErasureReceipt ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport
+            IndexChange IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus
+            PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult
+            SetPolicyResult SubjectMatch TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream
+            ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -208,6 +210,7 @@ __all__ = [
     "DataClass",
     "DeleteStreamResult",
     "DropViewResult",
+    "ErasureOutcome",
     "ErasureReaders",
     "ErasureReceipt",
     "ErasureSettlement",
@@ -278,6 +281,7 @@ __all__ = [
     "StreamInfo",
     "StreamNotFoundError",
     "SubjectCondition",
+    "SubjectMatch",
     "Subscription",
     "SubscriptionState",
     "SystemEventType",

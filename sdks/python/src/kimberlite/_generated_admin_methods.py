@@ -19,6 +19,7 @@ if TYPE_CHECKING:
         CreateViewResult,
         DeleteStreamResult,
         DropViewResult,
+        ErasureOutcome,
         ErasureReaders,
         ErasureReceipt,
         ErasureSettlement,
@@ -338,7 +339,8 @@ class AdminMethods:
         timeout_ms: int | None = None,
     ) -> ErasureReceipt:
         """Permanently erases a subject's events, unless a hold or retention period protects them.
-        Repeating a call finishes its work.
+        Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
+        subject.
 
         :param reference:
             Identifies the request, such as a ticket number. It is kept permanently, so it must not
@@ -506,6 +508,99 @@ class AdminMethods:
         call.text("reason", reason)
         operation = call.operation("settle_erasure", self._handle, timeout_ms)
         return read_erasure_settlement(self._queue.run(operation))
+
+    def erase_subjects(
+        self: Any,
+        reference: str,
+        subjects: Iterable[str],
+        *,
+        stream: StreamId = _OMITTED,
+        prefix: str = _OMITTED,
+        offsets: Iterable[int] = _OMITTED,
+        dry_run: bool = False,
+        timeout_ms: int | None = None,
+    ) -> ErasureOutcome:
+        """Files an erasure request with all subjects of a person, and permanently erases their
+        events, unless a hold or retention period protects them. The database finishes a filed
+        request by itself, also after a crash. Until all servers are upgraded, the call fails with
+        VERSION_MISMATCH and has no effect.
+
+        :param reference:
+            Identifies the request, such as a ticket number. It is kept permanently, so it must not
+            name a person.
+        :param subjects:
+            The exact subjects; at least one. A subject without any event keeps the request open
+            until someone confirms it.
+        :param stream:
+            Searches only this stream.
+        :param prefix:
+            Searches only streams whose names start with this prefix.
+        :param offsets:
+            Searches only the events at these offsets of the stream.
+        :param dry_run:
+            Reports the result without filing or erasing anything.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_erasure_outcome
+
+        call = Invocation(82)
+        call.text("reference", reference)
+        call.texts("subjects", subjects)
+        if stream is not _OMITTED:
+            call.number("stream", stream)
+        if prefix is not _OMITTED:
+            call.text("prefix", prefix)
+        if offsets is not _OMITTED:
+            call.numbers("offsets", offsets)
+        if dry_run is not False:
+            call.flag("dry_run", dry_run)
+        operation = call.operation("erase_subjects", self._handle, timeout_ms)
+        return read_erasure_outcome(self._queue.run(operation))
+
+    def resolve_erasure(
+        self: Any,
+        reference: str,
+        *,
+        erase_kept: bool = False,
+        erase_new: bool = False,
+        keep_new: bool = False,
+        accept_unmatched: bool = False,
+        dry_run: bool = False,
+        timeout_ms: int | None = None,
+    ) -> ErasureOutcome:
+        """Makes the decisions that an open erasure request waits for. At least one decision is
+        required; one that has nothing to decide is no error.
+
+        :param reference:
+            The erasure's reference.
+        :param erase_kept:
+            Permanently erases the events that were kept and are no longer protected.
+        :param erase_new:
+            Permanently erases the new events that the last search found.
+        :param keep_new:
+            Keeps the new events instead, for example because the person has returned.
+        :param accept_unmatched:
+            Confirms that the subjects without any event need no erasure.
+        :param dry_run:
+            Reports the result without deciding or erasing anything.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_erasure_outcome
+
+        call = Invocation(83)
+        call.text("reference", reference)
+        if erase_kept is not False:
+            call.flag("erase_kept", erase_kept)
+        if erase_new is not False:
+            call.flag("erase_new", erase_new)
+        if keep_new is not False:
+            call.flag("keep_new", keep_new)
+        if accept_unmatched is not False:
+            call.flag("accept_unmatched", accept_unmatched)
+        if dry_run is not False:
+            call.flag("dry_run", dry_run)
+        operation = call.operation("resolve_erasure", self._handle, timeout_ms)
+        return read_erasure_outcome(self._queue.run(operation))
 
     def delete_stream(
         self: Any,

@@ -111,6 +111,13 @@ class Invocation:
             raise TypeError(f"{name} must be a list of int, not {type(values).__name__}")
         self._record += _field(name, b"".join(_field("", u64(value, name)) for value in values))
 
+    def texts(self, name: str, values: Iterable[str]) -> None:
+        # Iterating over a string would give its characters.
+        if isinstance(values, (str, bytes)) or not isinstance(values, Iterable):
+            raise TypeError(f"{name} must be a list of str, not {type(values).__name__}")
+        encoded = (utf8(value, f"{name}[{index}]") for index, value in enumerate(values))
+        self._record += _field(name, b"".join(_field("", value) for value in encoded))
+
     def operation(
         self, name: str, client: int, timeout_ms: int | None, stream: int | None = None
     ) -> Operation[Reader]:

@@ -338,6 +338,92 @@ def read_erasure_receipt(r: Reader) -> ErasureReceipt:
     )
 
 
+@dataclasses.dataclass(frozen=True, init=False)
+class SubjectMatch:
+    """The events that an erasure has found for one subject."""
+
+    subject: str
+    """The subject, as the call gave it."""
+    events: int
+    """The number of its readable events that the call found, including protected ones."""
+    is_unmatched: bool
+    """Whether no event has matched it, in this call or an earlier one. It may be misspelled."""
+    similar: tuple[str, ...]
+    """If it is unmatched, existing subjects that differ only in case or spaces."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        subject: str,
+        events: int,
+        is_unmatched: bool,
+        similar: tuple[str, ...],
+    ) -> None:
+        vars(self).update(
+            subject=subject,
+            events=events,
+            is_unmatched=is_unmatched,
+            similar=similar,
+        )
+
+
+def read_subject_match(r: Reader) -> SubjectMatch:
+    return SubjectMatch(
+        subject=r.text(),
+        events=r.number(),
+        is_unmatched=bool(r.number()),
+        similar=r.nested().elements(lambda r: r.text()),
+    )
+
+
+@dataclasses.dataclass(frozen=True, init=False)
+class ErasureOutcome:
+    """The receipt of an erasure request, and the findings that need attention."""
+
+    receipt: ErasureReceipt
+    """The receipt of the whole request. Check whether any events were kept."""
+    subjects: tuple[SubjectMatch, ...]
+    """One entry for each of the call's subjects, in their order."""
+    held_mentions: tuple[EventRange, ...]
+    """In a dry run, the events to erase whose data mentions a subject under a legal hold. The hold
+    does not protect them."""
+    new_events: int
+    """The number of new events that the last search found, and that await a decision."""
+    unconfirmed: int
+    """The number of the request's unmatched subjects that await a confirmation."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        receipt: ErasureReceipt,
+        subjects: tuple[SubjectMatch, ...],
+        held_mentions: tuple[EventRange, ...],
+        new_events: int,
+        unconfirmed: int,
+    ) -> None:
+        vars(self).update(
+            receipt=receipt,
+            subjects=subjects,
+            held_mentions=held_mentions,
+            new_events=new_events,
+            unconfirmed=unconfirmed,
+        )
+
+
+def read_erasure_outcome(r: Reader) -> ErasureOutcome:
+    return ErasureOutcome(
+        receipt=read_erasure_receipt(r.nested()),
+        subjects=r.nested().elements(lambda r: read_subject_match(r.nested())),
+        held_mentions=r.nested().elements(lambda r: read_event_range(r.nested())),
+        new_events=r.number(),
+        unconfirmed=r.number(),
+    )
+
+
 @dataclasses.dataclass(frozen=True)
 class DeleteStreamResult:
     """The result of deleting a stream."""
@@ -1034,6 +1120,7 @@ __all__ = [
     "CreateViewResult",
     "DeleteStreamResult",
     "DropViewResult",
+    "ErasureOutcome",
     "ErasureReaders",
     "ErasureReceipt",
     "ErasureSettlement",
@@ -1054,6 +1141,7 @@ __all__ = [
     "RemovalStatus",
     "RewindResult",
     "SetPolicyResult",
+    "SubjectMatch",
     "TenantUsage",
     "TokenIdentity",
     "VerifiedCheckpoint",

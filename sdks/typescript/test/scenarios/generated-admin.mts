@@ -189,6 +189,34 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       );
       return result;
     }
+    case 'erase_subjects': {
+      const result = await client.eraseSubjects(
+        a.text('reference'),
+        a.texts('subjects'),
+        {
+          ...a.call,
+          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('prefix') && { prefix: a.text('prefix') }),
+          ...(a.has('offsets') && { offsets: a.numbers('offsets') }),
+          ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
+        },
+      );
+      return result;
+    }
+    case 'resolve_erasure': {
+      const result = await client.resolveErasure(
+        a.text('reference'),
+        {
+          ...a.call,
+          ...(a.has('erase_kept') && { eraseKept: a.flag('erase_kept') }),
+          ...(a.has('erase_new') && { eraseNew: a.flag('erase_new') }),
+          ...(a.has('keep_new') && { keepNew: a.flag('keep_new') }),
+          ...(a.has('accept_unmatched') && { acceptUnmatched: a.flag('accept_unmatched') }),
+          ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
+        },
+      );
+      return result;
+    }
     case 'delete_stream': {
       const result = await client.deleteStream(
         a.stream('stream'),

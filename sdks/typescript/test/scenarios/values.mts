@@ -35,6 +35,10 @@ export class Arguments {
     return this.all[key] as DataClass;
   }
 
+  texts(key: string): string[] {
+    return this.all[key] as string[];
+  }
+
   numbers(key: string): number[] {
     return this.all[key] as number[];
   }

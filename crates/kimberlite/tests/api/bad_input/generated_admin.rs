@@ -314,6 +314,118 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::settle_erasure", "reason", blocking.settle_erasure("x", ""));
     rejects(
         t,
+        "Client::erase_subjects",
+        "reference",
+        block_on(client.erase_subjects(
+            "",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default(),
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "reference",
+        blocking.erase_subjects(
+            "",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default(),
+        ),
+    );
+    rejects(
+        t,
+        "Client::erase_subjects",
+        "subjects",
+        block_on(client.erase_subjects(
+            "x",
+            Vec::<String>::new().as_slice(),
+            &EraseSubjectsOptions::default(),
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "subjects",
+        blocking.erase_subjects(
+            "x",
+            Vec::<String>::new().as_slice(),
+            &EraseSubjectsOptions::default(),
+        ),
+    );
+    rejects(
+        t,
+        "Client::erase_subjects",
+        "stream",
+        block_on(client.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().stream(StreamId(0)),
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "stream",
+        blocking.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().stream(StreamId(0)),
+        ),
+    );
+    rejects(
+        t,
+        "Client::erase_subjects",
+        "prefix",
+        block_on(client.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().prefix(""),
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "prefix",
+        blocking.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().prefix(""),
+        ),
+    );
+    rejects(
+        t,
+        "Client::erase_subjects",
+        "offsets",
+        block_on(client.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().offsets([0; 0].as_slice()),
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "offsets",
+        blocking.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().offsets([0; 0].as_slice()),
+        ),
+    );
+    rejects(
+        t,
+        "Client::resolve_erasure",
+        "reference",
+        block_on(client.resolve_erasure("", &ResolveErasureOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::resolve_erasure",
+        "reference",
+        blocking.resolve_erasure("", &ResolveErasureOptions::default()),
+    );
+    rejects(
+        t,
         "Client::delete_stream",
         "stream",
         block_on(client.delete_stream(StreamId(0), &DeleteStreamOptions::default())),
@@ -862,6 +974,128 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::erase_subjects",
+        "reference",
+        block_on(client.erase_subjects(
+            "",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default(),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "reference",
+        blocking.erase_subjects(
+            "",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default(),
+            &call,
+        ),
+    );
+    rejects(
+        t,
+        "Client::erase_subjects",
+        "subjects",
+        block_on(client.erase_subjects(
+            "x",
+            Vec::<String>::new().as_slice(),
+            &EraseSubjectsOptions::default(),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "subjects",
+        blocking.erase_subjects(
+            "x",
+            Vec::<String>::new().as_slice(),
+            &EraseSubjectsOptions::default(),
+            &call,
+        ),
+    );
+    rejects(
+        t,
+        "Client::erase_subjects",
+        "stream",
+        block_on(client.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().stream(StreamId(0)),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "stream",
+        blocking.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().stream(StreamId(0)),
+            &call,
+        ),
+    );
+    rejects(
+        t,
+        "Client::erase_subjects",
+        "prefix",
+        block_on(client.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().prefix(""),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "prefix",
+        blocking.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().prefix(""),
+            &call,
+        ),
+    );
+    rejects(
+        t,
+        "Client::erase_subjects",
+        "offsets",
+        block_on(client.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().offsets([0; 0].as_slice()),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "offsets",
+        blocking.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().offsets([0; 0].as_slice()),
+            &call,
+        ),
+    );
+    rejects(
+        t,
+        "Client::resolve_erasure",
+        "reference",
+        block_on(client.resolve_erasure("", &ResolveErasureOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::resolve_erasure",
+        "reference",
+        blocking.resolve_erasure("", &ResolveErasureOptions::default(), &call),
+    );
+    rejects(
+        t,
         "Client::delete_stream",
         "stream",
         block_on(client.delete_stream(StreamId(0), &DeleteStreamOptions::default(), &call)),
@@ -1175,6 +1409,33 @@ fn builders(t: &mut Table) {
     t.holds("RemovalStatusOptions::compact", "any value", || {
         RemovalStatusOptions::default().compact(true).compact
     });
+    t.holds("EraseSubjectsOptions::stream", "any value", || {
+        EraseSubjectsOptions::default().stream(StreamId(0)).stream.is_some()
+    });
+    t.holds("EraseSubjectsOptions::prefix", "any value", || {
+        EraseSubjectsOptions::default().prefix("").prefix.is_some()
+    });
+    t.holds("EraseSubjectsOptions::offsets", "any value", || {
+        EraseSubjectsOptions::default().offsets([0; 0].as_slice()).offsets.is_some()
+    });
+    t.holds("EraseSubjectsOptions::dry_run", "any value", || {
+        EraseSubjectsOptions::default().dry_run(true).dry_run
+    });
+    t.holds("ResolveErasureOptions::erase_kept", "any value", || {
+        ResolveErasureOptions::default().erase_kept(true).erase_kept
+    });
+    t.holds("ResolveErasureOptions::erase_new", "any value", || {
+        ResolveErasureOptions::default().erase_new(true).erase_new
+    });
+    t.holds("ResolveErasureOptions::keep_new", "any value", || {
+        ResolveErasureOptions::default().keep_new(true).keep_new
+    });
+    t.holds("ResolveErasureOptions::accept_unmatched", "any value", || {
+        ResolveErasureOptions::default().accept_unmatched(true).accept_unmatched
+    });
+    t.holds("ResolveErasureOptions::dry_run", "any value", || {
+        ResolveErasureOptions::default().dry_run(true).dry_run
+    });
     t.holds("DeleteStreamOptions::dry_run", "any value", || {
         DeleteStreamOptions::default().dry_run(true).dry_run
     });
@@ -1219,8 +1480,9 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 8, 1, 2, 15, 3, 4, 5, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32, 33,
-        34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+        6, 7, 8, 1, 2, 15, 3, 4, 5, 81, 9, 16, 17, 18, 10, 11, 19, 82, 83, 80, 41, 40, 12, 13, 14,
+        32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57,
+        58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

@@ -223,7 +223,8 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
 
     /**
      * Permanently erases a subject's events, unless a hold or retention period protects them.
-     * Repeating a call finishes its work.
+     * Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
+     * subject.
      *
      * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
      * it must not name a person.
@@ -394,6 +395,67 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         };
         return start(
                 call.operation("settle_erasure", 0, operations(), read));
+    }
+
+    /**
+     * Files an erasure request with all subjects of a person, and permanently erases their events,
+     * unless a hold or retention period protects them. The database finishes a filed request by
+     * itself, also after a crash. Until all servers are upgraded, the call fails with
+     * VERSION_MISMATCH and has no effect.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param subjects The exact subjects; at least one. A subject without any event keeps the
+     * request open until someone confirms it.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<ErasureOutcome> eraseSubjects(String reference, java.util.List<String> subjects, EraseSubjectsOptions options) {
+        Invocation call = new Invocation(82);
+        call.add("reference", reference);
+        call.addTexts("subjects", subjects);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureOutcome>() {
+            @Override
+            public ErasureOutcome apply(Invocation.Reader r) {
+                return ErasureOutcome.read(r);
+            }
+        };
+        return start(
+                call.operation("erase_subjects", 0, operations(), read));
+    }
+
+    /**
+     * Makes the decisions that an open erasure request waits for. At least one decision is
+     * required; one that has nothing to decide is no error.
+     *
+     * @param reference The erasure's reference.
+     * @return the result
+     */
+    public CompletableFuture<ErasureOutcome> resolveErasure(String reference) {
+        return resolveErasure(reference, ResolveErasureOptions.DEFAULT);
+    }
+
+    /**
+     * Makes the decisions that an open erasure request waits for. At least one decision is
+     * required; one that has nothing to decide is no error.
+     *
+     * @param reference The erasure's reference.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<ErasureOutcome> resolveErasure(String reference, ResolveErasureOptions options) {
+        Invocation call = new Invocation(83);
+        call.add("reference", reference);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureOutcome>() {
+            @Override
+            public ErasureOutcome apply(Invocation.Reader r) {
+                return ErasureOutcome.read(r);
+            }
+        };
+        return start(
+                call.operation("resolve_erasure", 0, operations(), read));
     }
 
     /**

@@ -58,6 +58,14 @@ final class Invocation {
         putBytes(name, list.arguments.toByteArray());
     }
 
+    void addTexts(String name, List<String> values) {
+        Invocation list = new Invocation(call);
+        for (String value : Objects.requireNonNull(values, name)) {
+            list.putBytes("", Text.utf8(Objects.requireNonNull(value, name), name));
+        }
+        putBytes(name, list.arguments.toByteArray());
+    }
+
     <T> Operation<T> operation(
             String name, long stream, Operations client, Function<Reader, T> read) {
         return new Request<>(client.connection(), name, stream) {

@@ -57,6 +57,10 @@ record ScenarioArguments(JsonObject json) {
         return json.getAsJsonArray(key).asList().stream().map(convert).toList();
     }
 
+    List<String> texts(String key) {
+        return list(key, JsonElement::getAsString);
+    }
+
     List<Long> numbers(String key) {
         return list(key, JsonElement::getAsLong);
     }

@@ -207,6 +207,48 @@ final class ScenarioGeneratedAdmin {
                 var result = scenario.of(c -> c.settleErasure(reference, reason), c -> c.settleErasure(reference, reason));
                 return result;
             }
+            case "erase_subjects" -> {
+                var reference = a.text("reference");
+                var subjects = a.texts("subjects");
+                var chosen = EraseSubjectsOptions.DEFAULT;
+                if (a.has("stream")) {
+                    chosen = chosen.withStream(a.stream("stream"));
+                }
+                if (a.has("prefix")) {
+                    chosen = chosen.withPrefix(a.text("prefix"));
+                }
+                if (a.has("offsets")) {
+                    chosen = chosen.withOffsets(a.numbers("offsets"));
+                }
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
+                }
+                var options = chosen;
+                var result = scenario.of(c -> c.eraseSubjects(reference, subjects, options), c -> c.eraseSubjects(reference, subjects, options));
+                return result;
+            }
+            case "resolve_erasure" -> {
+                var reference = a.text("reference");
+                var chosen = ResolveErasureOptions.DEFAULT;
+                if (a.has("erase_kept")) {
+                    chosen = chosen.withEraseKept(a.flag("erase_kept"));
+                }
+                if (a.has("erase_new")) {
+                    chosen = chosen.withEraseNew(a.flag("erase_new"));
+                }
+                if (a.has("keep_new")) {
+                    chosen = chosen.withKeepNew(a.flag("keep_new"));
+                }
+                if (a.has("accept_unmatched")) {
+                    chosen = chosen.withAcceptUnmatched(a.flag("accept_unmatched"));
+                }
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
+                }
+                var options = chosen;
+                var result = scenario.of(c -> c.resolveErasure(reference, options), c -> c.resolveErasure(reference, options));
+                return result;
+            }
             case "delete_stream" -> {
                 var stream = a.stream("stream");
                 var chosen = DeleteStreamOptions.DEFAULT;
@@ -438,6 +480,12 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof ErasureReceipt r) {
             return List.<Object>of(r.erased(), r.erasedEarlier(), r.kept(), r.shared(), r.unsalted(), r.auditRecords(), r.ranges(), r.keptRanges(), r.truncated(), r.position(), r.proof());
+        }
+        if (value instanceof SubjectMatch r) {
+            return List.<Object>of(r.subject(), r.events(), r.isUnmatched(), r.similar());
+        }
+        if (value instanceof ErasureOutcome r) {
+            return List.<Object>of(r.receipt(), r.subjects(), r.heldMentions(), r.newEvents(), r.unconfirmed());
         }
         if (value instanceof DeleteStreamResult r) {
             return List.<Object>of(r.deleted(), r.position());
