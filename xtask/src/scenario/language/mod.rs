@@ -507,6 +507,7 @@ impl Shape {
             return match kind {
                 Kind::Text => Some(Role::Contains(Kind::Text)),
                 Kind::List(inner) => Some(Role::Contains(*inner)),
+                Kind::Record => Some(Role::Contains(Kind::Record)),
                 _ => None,
             };
         }
