@@ -28,7 +28,8 @@ export const DECISIONS: readonly Decision[] = [
     blocker: 'new_events',
     title: 'Erase new events',
     meaning:
-      'Erases the events that were added after the request. Check that the person has not returned.',
+      'Erases the events that were added after the request. ' +
+      'Check that the person has not returned.',
     options: { eraseNew: true },
   },
   {
@@ -41,7 +42,8 @@ export const DECISIONS: readonly Decision[] = [
     blocker: 'unmatched',
     title: 'Accept unmatched subjects',
     meaning:
-      'Confirms that the subjects without any event need no erasure. If one was misspelled, first erase the correct subject under the same reference.',
+      'Confirms that the subjects without any event need no erasure. ' +
+      'If one was misspelled, first erase the correct subject under the same reference.',
     options: { acceptUnmatched: true },
   },
 ];

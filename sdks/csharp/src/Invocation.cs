@@ -39,8 +39,9 @@ namespace Kimberlite.Client
 
         internal void Add(string name, IReadOnlyList<string> values)
         {
+            _ = values ?? throw new InvalidArgumentException($"{name} is null");
             var list = new Invocation();
-            foreach (string value in values ?? throw new InvalidArgumentException($"{name} is null"))
+            foreach (string value in values)
             {
                 list.PutBytes("", Text.Utf8(value, $"an element of {name}"));
             }

@@ -11,8 +11,8 @@ use kimberlite::{
 use super::clock::print_warnings;
 use super::ranges::print_first_ranges;
 use super::removal_progress::{
-    Blockers, RemovalOptions, check_kept, conclude, is_table_unavailable, print_blockers,
-    print_unnotified, wait_while, with_spinner,
+    Blockers, OWN_WORK_SQL, RemovalOptions, check_kept, conclude, is_table_unavailable,
+    print_blockers, print_unnotified, wait_while, with_spinner,
 };
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure};
@@ -243,7 +243,7 @@ impl CommonOptions {
         out.flush()?;
         let unknown = |e: Failure| e.during("the erasure is committed, but its state is unknown");
         if self.removal.now {
-            wait_while(client, reference, Blockers::is_working).await.map_err(unknown)?;
+            wait_while(client, OWN_WORK_SQL, reference).await.map_err(unknown)?;
         }
         print_blockers(&mut out, client, reference).await.map_err(unknown)?;
         let readers = print_readers(&mut out, client, reference, &outcome.receipt).await;

@@ -12,11 +12,17 @@ use crate::output::{Output, escape, note, progress};
 const POLL_PAUSE: Duration = Duration::from_millis(250);
 
 /// Members are omitted, because `removal_status` reports on them.
-const BLOCKERS_SQL: &str = "SELECT coalesce('kept in ' || stream || ': ' || events || '; ', '') || \
-    detail FROM _erasures WHERE reference = ? AND blocker <> 'member'";
+const BLOCKERS_SQL: &str = "SELECT coalesce(CASE blocker WHEN 'new_events' THEN 'new events' \
+    ELSE 'kept in ' || stream END || ': ' || events || '; ', '') || detail \
+    FROM _erasures WHERE reference = ? AND blocker <> 'member'";
 
 const BLOCKER_NAMES_SQL: &str =
     "SELECT DISTINCT blocker FROM _erasures WHERE reference = ? AND blocker IS NOT NULL";
+
+/// The work that the database does without anyone's help. It lists `search` only when nothing else
+/// delays that search, and the detail differs while removal is disabled.
+pub(super) const OWN_WORK_SQL: &str = "SELECT blocker FROM _erasures WHERE reference = ? \
+    AND blocker IN ('erasing', 'search') AND detail LIKE '%by itself'";
 
 /// How a removal proceeds after its dry run.
 #[derive(Debug, clap::Args)]
@@ -115,20 +121,20 @@ pub(super) struct Blockers(Vec<String>);
 
 impl Blockers {
     pub(super) async fn load(client: &Client, reference: &str) -> CliResult<Blockers> {
-        match query_request(client, BLOCKER_NAMES_SQL, reference).await {
-            Err(error) if is_table_unavailable(&error) => Ok(Blockers(Vec::new())),
-            names => Ok(Blockers(names?)),
-        }
+        listed(client, BLOCKER_NAMES_SQL, reference).await.map(Blockers)
     }
 
     pub(super) fn has_any(&self, names: &[&str]) -> bool {
         self.0.iter().any(|name| names.contains(&name.as_str()))
     }
 
-    /// Whether the database has work left that needs nobody's help.
-    pub(super) fn is_working(&self) -> bool {
-        let delays = ["hold", "period", "suspension", "repeat", "reader"];
-        self.has_any(&["erasing"]) || (self.has_any(&["search"]) && !self.has_any(&delays))
+    /// Fails if the database has yet to erase or to search.
+    pub(super) fn check_searched(&self) -> CliResult<()> {
+        if !self.has_any(&["erasing", "search"]) {
+            return Ok(());
+        }
+        Err(Failure::new(exit::UNAVAILABLE, "the database has not finished the request")
+            .hint("it continues while removal is enabled, and --now waits for it"))
     }
 
     /// Fails if the request waits for a person's decision.
@@ -148,16 +154,22 @@ impl Blockers {
     }
 }
 
-/// Waits for as long as `is_pending` applies to a request's blockers.
-pub(super) async fn wait_while(
-    client: &Client,
-    reference: &str,
-    is_pending: impl Fn(&Blockers) -> bool,
-) -> CliResult<()> {
-    while is_pending(&Blockers::load(client, reference).await?) {
+/// Waits for as long as a query about a request has rows. Returns whether it had any.
+pub(super) async fn wait_while(client: &Client, sql: &str, reference: &str) -> CliResult<bool> {
+    let mut has_waited = false;
+    while !listed(client, sql, reference).await?.is_empty() {
+        has_waited = true;
         tokio::time::sleep(POLL_PAUSE).await;
     }
-    Ok(())
+    Ok(has_waited)
+}
+
+/// Like [`query_request`], but a table that is unavailable has no rows.
+async fn listed(client: &Client, sql: &str, reference: &str) -> CliResult<Vec<String>> {
+    match query_request(client, sql, reference).await {
+        Err(error) if is_table_unavailable(&error) => Ok(Vec::new()),
+        rows => Ok(rows?),
+    }
 }
 
 /// Reports whether the events of a committed removal have left the disks.

@@ -12,8 +12,8 @@ use super::clock::print_warnings;
 use super::erase::{ResolveArgs, resolve};
 use super::holds::ListArgs;
 use super::removal_progress::{
-    Blockers, check_kept, describe, is_table_unavailable, print_blockers, print_unnotified,
-    query_request, status, wait_while,
+    Blockers, OWN_WORK_SQL, check_kept, describe, is_table_unavailable, print_blockers,
+    print_unnotified, query_request, status, wait_while,
 };
 use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::connect::{ConnectionOptions, DatabaseMode};
@@ -38,6 +38,9 @@ fn open_sql(format: RowFormat) -> String {
         format.time_sql("until")
     )
 }
+
+/// Workers discard what they have prefetched within seconds.
+const WORKERS_SQL: &str = "SELECT name FROM _erasures WHERE reference = ? AND blocker = 'worker'";
 
 const UNNOTIFIED_SQL: &str = "SELECT unnotified FROM _erasures WHERE reference = ? LIMIT 1";
 
@@ -245,15 +248,34 @@ async fn print_request_readers(
     print_unnotified(out, client, UNNOTIFIED_SQL, vec![Value::String(reference.into())]).await
 }
 
-async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
-    let mut status = status(client, args.reference.as_deref(), args.now).await?;
-    if let Some(reference) = args.reference.as_ref().filter(|_| args.now) {
-        // Workers discard what they have prefetched within seconds, and need nobody's help.
-        wait_while(client, reference, |open| open.is_working() || open.has_any(&["worker"]))
-            .await?;
-        // The last search is followed by the erasure of the request's stored subjects.
-        status = self::status(client, Some(reference), true).await?;
+/// With `now`, first waits for everything that needs nobody's help.
+async fn request_status(client: &Client, reference: &str, now: bool) -> CliResult<RemovalStatus> {
+    if now {
+        wait_while(client, WORKERS_SQL, reference).await?;
+        wait_while(client, OWN_WORK_SQL, reference).await?;
     }
+    loop {
+        let result = status(client, Some(reference), now).await;
+        if result.is_err()
+            && let Ok(blockers) = Blockers::load(client, reference).await
+            && blockers.has_any(&["erasing"])
+        {
+            // The database reports no status until it has erased the events.
+            blockers.check_searched()?;
+        }
+        // A last search that became due meanwhile erases the stored subjects, which needs another
+        // compaction.
+        if result.is_err() || !now || !wait_while(client, OWN_WORK_SQL, reference).await? {
+            return result;
+        }
+    }
+}
+
+async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
+    let status = match &args.reference {
+        Some(reference) => request_status(client, reference, args.now).await?,
+        None => status(client, None, args.now).await?,
+    };
     let mut out = Output::stdout();
     if let Some(reference) = &args.reference {
         out.line(&format!("erased: {}, kept: {}", status.erased, status.kept))?;
@@ -300,9 +322,7 @@ async fn check_finished(
     let Some(reference) = reference else { return compacted };
     let blockers = Blockers::load(client, reference).await?;
     blockers.check_decided()?;
-    if blockers.is_working() {
-        return Err(pending("the database is still working on the request").hint("--now waits"));
-    }
+    blockers.check_searched()?;
     compacted?;
     check_kept(status.kept)?;
     match client.pending_readers(reference).await?.readers.len() {
