@@ -1178,6 +1178,11 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_KEEP_FOR_DAYS 73050
 
 /**
+ * Subjects in one call of `erase_subjects`.
+ */
+#define KMB_LIMIT_ERASURE_SUBJECTS 10000
+
+/**
  * Ranges in one list of an erase or expire result. The table `_removals` has all of them.
  */
 #define KMB_LIMIT_REMOVAL_RANGES 32768

@@ -428,6 +428,8 @@ const (
 	LimitViewBytes = 32768
 	// The longest retention period: 200 years.
 	LimitKeepForDays = 73050
+	// Subjects in one call of `erase_subjects`.
+	LimitErasureSubjects = 10000
 	// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
 	LimitRemovalRanges = 32768
 	// The location that a backup reports to a server.

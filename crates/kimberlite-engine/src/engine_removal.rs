@@ -48,6 +48,13 @@ impl Engine {
         Box::pin(removal::expire_automatically(self.removals().clone()))
     }
 
+    /// Continues interrupted erasures and makes the last searches that are due, as the job does
+    /// every second. Polling it may block on the disk.
+    #[doc(hidden)]
+    pub fn run_erasures(&self) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(removal::advance_requests(self.removals().clone()))
+    }
+
     /// The position of the newest removal; 0 if there is none.
     pub fn last_removal(&self) -> u64 {
         self.removals().last_removal()
@@ -132,6 +139,13 @@ impl Engine {
     /// CORRUPTION if a record belongs to another history.
     pub fn reapply_erasures(&self, records: &[RemovalRecord]) -> Result<Vec<u64>, Error> {
         block_on(removal::reapply(self.removals(), records))
+    }
+
+    /// Gives a restored database the subjects of the later requests that are still open. Call it
+    /// after [`Engine::reapply_erasures`], with the same entries as before that. It blocks.
+    #[doc(hidden)]
+    pub fn restore_erasure_subjects(&self, entries: &[LogEntry]) -> Result<(), Error> {
+        block_on(removal::restore_subjects(self.removals(), entries))
     }
 
     /// Repeats later holds and locked retention periods in a restored database that is not in use

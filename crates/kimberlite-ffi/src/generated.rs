@@ -821,6 +821,9 @@ pub const KMB_LIMIT_VIEW_BYTES: u64 = 32768;
 /// The longest retention period: 200 years.
 pub const KMB_LIMIT_KEEP_FOR_DAYS: u64 = 73050;
 
+/// Subjects in one call of `erase_subjects`.
+pub const KMB_LIMIT_ERASURE_SUBJECTS: u64 = 10000;
+
 /// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
 pub const KMB_LIMIT_REMOVAL_RANGES: u64 = 32768;
 

@@ -233,6 +233,10 @@ impl HistoryVerifier {
                 LedgerEntry::Policy(policy) | LedgerEntry::DeletingPolicy(policy) => {
                     policies.apply(index, &policy)?
                 }
+                // A stream that a head covers is the client's, whatever the record claims.
+                LedgerEntry::Erase(erase)
+                    if erase.is_of_requests(self.tenant_id)
+                        && !self.stream_indexes.contains_key(&erase.stream_id) => {}
                 LedgerEntry::Erase(erase) => {
                     self.check_erasure(index, &erase, &policies, now_ns)?;
                     let ranges = erase.ranges.iter();

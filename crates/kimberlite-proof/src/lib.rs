@@ -29,7 +29,7 @@ pub use history::{EventRange, HistoryInput, HistoryReport, HistoryVerifier};
 pub use keys::PublicKey;
 pub use kimberlite_wire::sha256::Hash;
 pub use original_record::LedgerRecord;
-pub use record::{Deletion, reference_hash};
+pub use record::{Deletion, REQUESTS_STREAM, reference_hash};
 pub use record::{Erase, ErasedRange, Expire, Head, LedgerEntry, Policy, Restore, SharedBlock};
 #[cfg(not(target_family = "wasm"))]
 pub use signer::Signer;

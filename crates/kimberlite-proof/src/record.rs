@@ -94,7 +94,19 @@ impl Erase {
     pub fn is_closing(&self) -> bool {
         self.ranges.is_empty()
     }
+
+    /// Whether it erases the subjects that its request had stored, instead of a client's events.
+    #[doc(hidden)]
+    pub fn is_of_requests(&self, tenant_id: u64) -> bool {
+        let (stream_id, class) = (self.stream_id, kimberlite_wire::DataClass::NonPhi);
+        self.genesis
+            == kimberlite_wire::block::genesis(tenant_id, stream_id, REQUESTS_STREAM, class)
+    }
 }
+
+/// The name of the stream in which the database stores the subjects of open erasure requests.
+#[doc(hidden)]
+pub const REQUESTS_STREAM: &str = "_requests";
 
 /// The oldest blocks of a stream have expired. The record has the chain inputs of the last one.
 /// For a deleted tenant, `genesis` and `previous` are zero.

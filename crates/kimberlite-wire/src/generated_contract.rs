@@ -418,6 +418,8 @@ pub mod limit {
     pub const VIEW_BYTES: u64 = 32768;
     /// The longest retention period: 200 years.
     pub const KEEP_FOR_DAYS: u64 = 73050;
+    /// Subjects in one call of `erase_subjects`.
+    pub const ERASURE_SUBJECTS: u64 = 10000;
     /// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
     pub const REMOVAL_RANGES: u64 = 32768;
     /// The location that a backup reports to a server.

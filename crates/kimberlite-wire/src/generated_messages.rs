@@ -913,6 +913,146 @@ impl Field for BlockingEntry {
     }
 }
 
+/// What an operator has decided about an open erasure request.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ErasureDecision {
+    /// Erases the events that were kept and are no longer protected.
+    pub erase_kept: bool,
+    /// Erases the events that the last search found.
+    pub erase_new: bool,
+    /// Keeps the events that the last search found.
+    pub keep_new: bool,
+    /// Confirms that the subjects without any event are spelled correctly.
+    pub accept_unmatched: bool,
+}
+
+impl ErasureDecision {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.erase_kept.put(out);
+        self.erase_new.put(out);
+        self.keep_new.put(out);
+        self.accept_unmatched.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<ErasureDecision, DecodeError> {
+        ErasureDecision::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ErasureDecision, DecodeError> {
+        Ok(ErasureDecision {
+            erase_kept: reader.required("erase_kept")?,
+            erase_new: reader.required("erase_new")?,
+            keep_new: reader.required("keep_new")?,
+            accept_unmatched: reader.required("accept_unmatched")?,
+        })
+    }
+}
+
+impl Field for ErasureDecision {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ErasureDecision, DecodeError> {
+        ErasureDecision::decode(reader.take_bytes()?)
+    }
+}
+
+/// What an erasure has found for one subject.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SubjectFinding {
+    /// The number of its readable events in the scope, including protected ones.
+    pub events: u64,
+    /// Whether no event has matched it, as far as the request knows.
+    pub is_unmatched: bool,
+    /// If it is unmatched, subjects that differ only in case or spaces.
+    pub similar: Vec<String>,
+}
+
+impl SubjectFinding {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.events.put(out);
+        self.is_unmatched.put(out);
+        self.similar.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<SubjectFinding, DecodeError> {
+        SubjectFinding::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<SubjectFinding, DecodeError> {
+        Ok(SubjectFinding {
+            events: reader.required("events")?,
+            is_unmatched: reader.required("is_unmatched")?,
+            similar: reader.required("similar")?,
+        })
+    }
+}
+
+impl Field for SubjectFinding {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<SubjectFinding, DecodeError> {
+        SubjectFinding::decode(reader.take_bytes()?)
+    }
+}
+
+/// What an erasure has found besides the events that it erases or keeps.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ErasureFindings {
+    /// One for each of the call's subjects, in their order.
+    pub subjects: Vec<SubjectFinding>,
+    /// In a dry run, the events to erase whose data mentions a held subject.
+    pub held_mentions: Vec<OffsetRange>,
+    /// The number of events that the last search found, and that await a decision.
+    pub new_events: u64,
+    /// The number of the request's unmatched subjects that await a confirmation.
+    pub unconfirmed: u64,
+}
+
+impl ErasureFindings {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.subjects.put(out);
+        self.held_mentions.put(out);
+        self.new_events.put(out);
+        self.unconfirmed.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<ErasureFindings, DecodeError> {
+        ErasureFindings::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ErasureFindings, DecodeError> {
+        Ok(ErasureFindings {
+            subjects: reader.required("subjects")?,
+            held_mentions: reader.required("held_mentions")?,
+            new_events: reader.required("new_events")?,
+            unconfirmed: reader.required("unconfirmed")?,
+        })
+    }
+}
+
+impl Field for ErasureFindings {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ErasureFindings, DecodeError> {
+        ErasureFindings::decode(reader.take_bytes()?)
+    }
+}
+
 /// The state of one partition of a worker group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PartitionProgress {

@@ -590,6 +590,12 @@ pub mod tag {
     pub const SEPARATE_BLOCKS: Tag<bool> = Tag::new(26, false);
     /// The query is audited whatever it reads, and cannot record an attestation.
     pub const AUDITED_READ_ONLY: Tag<bool> = Tag::new(27, true);
+    /// Replaces `subject`. A subject without any event blocks the request's statement.
+    pub const SUBJECTS: Tag<Vec<String>> = Tag::new(28, true);
+    /// Applies an operator's decision to the existing request. The request selects nothing itself.
+    pub const DECISION: Tag<ErasureDecision> = Tag::new(29, true);
+    /// What the call has found besides the events in the response.
+    pub const FINDINGS: Tag<ErasureFindings> = Tag::new(30, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -754,5 +760,23 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::AUDITED_READ_ONLY.number,
         requests: &[Operation::Query],
         is_valid: |bytes| is_valid(tag::AUDITED_READ_ONLY, bytes),
+    },
+    TaggedField {
+        name: "subjects",
+        number: tag::SUBJECTS.number,
+        requests: &[Operation::Erase],
+        is_valid: |bytes| is_valid(tag::SUBJECTS, bytes),
+    },
+    TaggedField {
+        name: "decision",
+        number: tag::DECISION.number,
+        requests: &[Operation::Erase],
+        is_valid: |bytes| is_valid(tag::DECISION, bytes),
+    },
+    TaggedField {
+        name: "findings",
+        number: tag::FINDINGS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::FINDINGS, bytes),
     },
 ];

@@ -867,6 +867,8 @@ export const Limit = {
   VIEW_BYTES: 32768,
   /** The longest retention period: 200 years. */
   KEEP_FOR_DAYS: 73050,
+  /** Subjects in one call of `erase_subjects`. */
+  ERASURE_SUBJECTS: 10000,
   /** Ranges in one list of an erase or expire result. The table `_removals` has all of them. */
   REMOVAL_RANGES: 32768,
   /** The location that a backup reports to a server. */

@@ -184,14 +184,15 @@ impl LaterRemovals {
         match LedgerEntry::decode(&record.record)? {
             _ if self.tenant_id.is_some_and(|restored| restored != tenant_id) => {}
             LedgerEntry::Erase(erase) if position > self.skip_after => {
-                if is_restored && !erase.is_closing() {
+                let has_events = !erase.is_closing() && !erase.is_of_requests(tenant_id);
+                if is_restored && has_events {
                     return Err(Error::invalid(format!(
                         "the erasure at position {position} is part of the restored log; to skip \
                          it, restore with --at-position {}",
                         position - 1
                     )));
                 }
-                *self.skipped.entry(tenant_id).or_default() += u64::from(!erase.is_closing());
+                *self.skipped.entry(tenant_id).or_default() += u64::from(has_events);
             }
             _ if is_restored => {}
             _ => self.records.push(record),
@@ -282,6 +283,7 @@ pub(crate) fn reapply(
 ) -> Result<Vec<ReappliedRemoval>, Error> {
     engine.reapply_erasure_notes(notes)?;
     let counts = engine.reapply_erasures(records)?;
+    engine.restore_erasure_subjects(notes)?;
     let effective = records.iter().zip(counts).filter(|(_, events)| *events > 0);
     let reapplied = effective.map(|(record, events)| {
         let RemovalRecord { tenant_id, position, timestamp_ns, .. } = *record;

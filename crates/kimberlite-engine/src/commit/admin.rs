@@ -90,7 +90,7 @@ impl CommitGroup<'_> {
         Err(Error::new(ErrorCode::StreamNotFound, detail))
     }
 
-    fn stage_stream(
+    pub(super) fn stage_stream(
         &mut self,
         tenant_id: u64,
         stream_id: u64,
@@ -100,13 +100,18 @@ impl CommitGroup<'_> {
     ) {
         let staged = StagedName { stream_id, data_class, position };
         self.staged.names.insert((tenant_id, stream_names::fold(&name)), staged);
-        let is_audit = name == stream_names::AUDIT_STREAM;
+        let is_internal = stream_names::is_internal(&name);
         // The genesis does not depend on when the stream was created.
         let (created_ns, created_at) = (0, position);
         let identity =
             StreamIdentity { stream_id, tenant_id, name, data_class, created_ns, created_at };
-        let stream =
-            StagedStream::new(tenant_id, stream_id, is_audit, data_class, (0, identity.genesis()));
+        let stream = StagedStream::new(
+            tenant_id,
+            stream_id,
+            is_internal,
+            data_class,
+            (0, identity.genesis()),
+        );
         self.staged.streams.insert(stream_id, stream);
     }
 

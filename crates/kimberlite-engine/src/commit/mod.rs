@@ -15,6 +15,7 @@ mod deduplication;
 mod failed_events;
 mod failures;
 mod field_indexes;
+mod filings;
 pub(crate) mod forwarding;
 mod group_settings;
 #[cfg(test)]

@@ -26,6 +26,7 @@ impl CommitGroup<'_> {
                 }
             }
             RemovalChange::Notes(notes) => self.push_notes(notes),
+            RemovalChange::File(batch) => self.file(tenant_id, batch)?,
             RemovalChange::Record(batch) => {
                 if batch.needs_notes && !self.allows_format_3 {
                     let detail = "this can be recorded only after every member is upgraded";
@@ -58,7 +59,7 @@ impl CommitGroup<'_> {
                 first_offset = self.stream(trail).map_or(0, |trail| trail.next_offset);
                 self.audit(batch.audit_tenant_id, &batch.audit)?;
                 self.finish_append_entry();
-                self.push_notes(batch.later_note.as_deref().map_or(&[], std::slice::from_ref));
+                self.push_notes(&batch.later_notes);
             }
         }
         let (timestamp_ns, position) = (self.timestamp_ns(), self.decided_position());

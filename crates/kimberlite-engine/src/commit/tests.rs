@@ -325,7 +325,7 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
         unchanged: vec![kimberlite_wire::StreamOffset { stream_id: 2, offset: 0 }],
         records: vec![kimberlite_proof::LedgerEntry::Delete(deletion)],
         notes: Vec::new(),
-        later_note: None,
+        later_notes: Vec::new(),
         needs_notes: false,
         released_bytes: None,
         bytes: 0,

@@ -18,7 +18,7 @@ use super::guards::WriteGuards;
 use super::reply::ReplySender;
 use crate::caller::Caller;
 use crate::clock::TimeDemand;
-use crate::state::{AppendRule, Command, FieldIndex, Requirements, View};
+use crate::state::{AppendRule, Command, FieldIndex, Filing, Requirements, View};
 
 /// The largest append, in bytes, that is copied about as quickly as one thread wakes another.
 const MAX_INLINE_APPEND_BYTES: usize = 256 << 10;
@@ -167,9 +167,24 @@ pub(crate) enum RemovalChange {
         audit: EventBatch,
         confirmed_ns: Option<u64>,
     },
+    File(Box<FilingBatch>),
     Record(RemovalBatch),
     /// Commands of format 3, which are dropped while a member does not support it.
     Notes(Vec<Command>),
+}
+
+/// New or changed filings of one erasure request. They need member format 5.
+#[derive(Debug)]
+pub(crate) struct FilingBatch {
+    pub(crate) reference: kimberlite_proof::Hash,
+    /// The notes that precede the filings.
+    pub(crate) notes: Vec<Command>,
+    pub(crate) filings: Vec<Filing>,
+    /// The event that stores the subjects of the only filing.
+    pub(crate) subjects: Option<EventBatch>,
+    pub(crate) audit: EventBatch,
+    /// The approximate stored size.
+    pub(crate) bytes: usize,
 }
 
 /// Ledger records and their audit record, which get an entry of their own.
@@ -185,8 +200,8 @@ pub(crate) struct RemovalBatch {
     pub(crate) records: Vec<LedgerEntry>,
     /// As in [`RemovalChange::Notes`]. They precede the records.
     pub(crate) notes: Vec<Command>,
-    /// Follows the records, so that it never survives a crash without them.
-    pub(crate) later_note: Option<Box<Command>>,
+    /// These follow the records, so that they never survive a crash without them.
+    pub(crate) later_notes: Vec<Command>,
     /// Whether to fail with VERSION_MISMATCH instead of omitting the notes.
     pub(crate) needs_notes: bool,
     /// The usage that the records free. They are rejected without it if the tenant has a quota.
@@ -442,6 +457,7 @@ impl CommitJob {
                 WriteOperation::Removal { change: RemovalChange::Record(batch), .. } => {
                     batch.bytes + batch.audit.payload().len()
                 }
+                WriteOperation::Removal { change: RemovalChange::File(batch), .. } => batch.bytes,
                 WriteOperation::Removal { change: RemovalChange::Notes(notes), .. } => {
                     notes.iter().map(|note| note.encode().len()).sum()
                 }

@@ -326,7 +326,7 @@ impl Snapshot for TenantSnapshot {
             let detail = "_erasures shows only the current state; _audit has the history";
             return Err(Error::invalid(detail));
         }
-        self.erasures.as_ref().map_or(Ok(Vec::new()), |source| source.rows(self.tenant_id, check))
+        self.erasures.clone().map_or(Ok(Vec::new()), |source| source.rows(self.tenant_id, check))
     }
 
     fn attest(
@@ -336,7 +336,9 @@ impl Snapshot for TenantSnapshot {
     ) -> Result<u64, Error> {
         permissions::check_retention_tables(self.role, self.grants.as_ref())?;
         match (self.as_of, &self.erasures, &self.attester) {
-            (AsOf::Now, Some(source), Some(caller)) => source.attest(caller, attestation, check),
+            (AsOf::Now, Some(source), Some(caller)) => {
+                source.clone().attest(caller, attestation, check)
+            }
             (AsOf::Now, ..) => Err(Error::invalid("a read-only query cannot use _attestations")),
             _ => Err(Error::invalid("_attestations cannot be queried as of the past")),
         }
@@ -359,6 +361,7 @@ impl Snapshot for TenantSnapshot {
                 return false;
             }
             let reference = match &removal.record {
+                LedgerEntry::Erase(erase) if erase.is_of_requests(self.tenant_id) => return true,
                 LedgerEntry::Erase(erase) => Some(erase.reference),
                 _ => None,
             };

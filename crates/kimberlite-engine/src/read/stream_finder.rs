@@ -57,7 +57,8 @@ impl<'a> StreamFinder<'a> {
             let catalogue = self.applied.catalogue();
             if !catalogue.is_deleted(stream_id) {
                 let found = catalogue.stream(stream_id);
-                return Ok(found.filter(|s| s.identity.tenant_id == self.tenant_id).cloned());
+                let is_own = |s: &&Arc<Stream>| s.identity.tenant_id == self.tenant_id;
+                return Ok(found.filter(|s| is_own(s) && !s.is_requests()).cloned());
             }
         }
         let is_wanted = &mut |deletion: &Deletion| deletion.stream_id == stream_id;

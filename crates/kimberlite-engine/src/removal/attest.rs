@@ -1,6 +1,7 @@
 //! Writes the audit records of `_attestations`. A proof of such a record is a signed statement, so
 //! the signing key never signs anything but checkpoints.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kimberlite_proof::reference_hash;
@@ -8,13 +9,14 @@ use kimberlite_wire::{Error, ErrorCode, EventBatch};
 use serde_json::{Value, json};
 
 use super::removal_path::RemovalPath;
-use super::unnotified::UNNOTIFIED;
+use super::scope::scope;
+use super::unnotified::{UNNOTIFIED, unnotified_readers};
 use crate::audit::records::encode_record;
 use crate::caller::{Caller, Requester};
 use crate::clock::format_seconds;
 use crate::queue::WriteOperation;
-use crate::sql::{Attestation, ErasureRow, ErasureSource};
-use crate::state::parse_block;
+use crate::sql::Attestation;
+use crate::state::{Filing, parse_block};
 use crate::wait::block_on;
 
 /// The longest wait for the commit, during which the query cannot be cancelled.
@@ -24,7 +26,7 @@ const SHA256_DIGITS: usize = 64;
 
 /// Commits the record in a block of its own, and returns its offset in `_audit`.
 pub(super) fn attest(
-    path: &RemovalPath,
+    path: &Arc<RemovalPath>,
     caller: &Caller,
     attestation: &Attestation,
     check: &dyn Fn() -> Result<(), Error>,
@@ -32,9 +34,7 @@ pub(super) fn attest(
     let (reads, tenant_id) = (&path.reads, caller.tenant_id());
     let fields = match attestation {
         Attestation::Manifest(sha256) => manifest_record(sha256)?,
-        Attestation::Erasure(reference) => {
-            erasure_record(reference, &path.rows(tenant_id, check)?)?
-        }
+        Attestation::Erasure(reference) => erasure_record(path, tenant_id, reference, check)?,
     };
     // The proof leaves the organization, so the record omits the token and the address.
     let events = encode_record(Requester::new(caller.origin(), None), fields)?;
@@ -74,24 +74,35 @@ fn manifest_record(sha256: &str) -> Result<Value, Error> {
     Ok(json!({ "event": "manifest_attested", "sha256": sha256 }))
 }
 
-fn erasure_record(reference: &str, rows: &[ErasureRow]) -> Result<Value, Error> {
-    let hash = reference_hash(reference);
-    let Some(ErasureRow { request, blocker }) =
-        rows.iter().find(|row| row.request.reference_hash == hash)
-    else {
+fn erasure_record(
+    path: &Arc<RemovalPath>,
+    tenant_id: u64,
+    reference: &str,
+    check: &dyn Fn() -> Result<(), Error>,
+) -> Result<Value, Error> {
+    let found = path.requests(tenant_id, Some(reference_hash(reference)), check)?.pop();
+    let Some((_, request, blockers)) = found else {
         return Err(Error::invalid(format!("the tenant has no erasure {reference:?}")));
     };
-    if !blocker.kind.is_empty() {
+    if let Some(blocker) = blockers.first() {
         let (kind, why) = (blocker.kind, &blocker.detail);
         let detail = format!("the erasure {reference:?} is still open (blocker {kind}): {why}");
         return Err(Error::new(ErrorCode::Retained, detail));
     }
-    Ok(json!({
+    let (scope, is_truncated) = scope(&path.reads, tenant_id, &request)?;
+    let mut record = json!({
         "event": "erasure_attested",
         "reference": reference,
         "state": "complete",
-        "requested": format_seconds(request.requested_ns),
-        "erased": request.erased,
-        UNNOTIFIED: request.unnotified,
-    }))
+        "requested": format_seconds(request.started_ns),
+        "scope": scope,
+        "erased": request.erased.events,
+        "kept": request.filings.iter().map(|filing| filing.new_events).sum::<u64>(),
+        "unmatched": request.filings.iter().map(Filing::unmatched).sum::<u64>(),
+        UNNOTIFIED: unnotified_readers(&path.reads, tenant_id, &request)?,
+    });
+    if is_truncated {
+        record["scope_truncated"] = json!(true);
+    }
+    Ok(record)
 }

@@ -3,33 +3,43 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use kimberlite_proof::Hash;
 use kimberlite_wire::{Attribute, BackupState, Error};
 
+use super::advance::{Effort, advance_all};
 use super::attest::attest;
 use super::backup_report::{known_backups, member_reports};
 use super::members::MemberProgress;
-use super::pending_readers::{NotifiedReaders, prefetching_groups};
+use super::pending_readers::{NotifiedReaders, busy_groups, prefetching_groups};
 use super::removal_path::RemovalPath;
 use super::request::{RequestState, audit_record};
 use super::rules::Rules;
+use super::stored_subjects;
 use super::unnotified::unnotified_readers;
 use crate::caller::Caller;
 use crate::clock::format_seconds;
 use crate::read::{ReadPath, StreamFinder};
 use crate::sql::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 use crate::state::{
-    OffsetSet, Selection, Stream, UNLISTED_BACKUPS, column_values, parse_block, stream_not_found,
+    Filing, OffsetSet, Selection, Stage, Stream, UNLISTED_BACKUPS, column_values, parse_block,
+    stream_not_found,
 };
 use crate::wait::block_on;
 
-impl ErasureSource for RemovalPath {
-    fn rows(
-        &self,
+impl RemovalPath {
+    /// The tenant's requests in order, or only the one with this hash, each with its blockers.
+    pub(super) fn requests(
+        self: &Arc<Self>,
         tenant_id: u64,
+        only: Option<Hash>,
         check: &dyn Fn() -> Result<(), Error>,
-    ) -> Result<Vec<ErasureRow>, Error> {
+    ) -> Result<Vec<(Hash, RequestState, Vec<Blocker>)>, Error> {
+        if let Err(error) = block_on(advance_all(self, Some(tenant_id), Effort::ForQuery)) {
+            tracing::debug!(%error, "an erasure request was not advanced");
+        }
         let reads = &*self.reads;
         let mut requests = Vec::from_iter(RequestState::load_all(reads, tenant_id)?);
+        requests.retain(|(hash, _)| only.is_none_or(|only| only == *hash));
         if requests.is_empty() {
             return Ok(Vec::new());
         }
@@ -53,14 +63,29 @@ impl ErasureSource for RemovalPath {
         let now_ns = self.read_clock().wall_ns;
         let situation =
             Situation { reads, tenant_id, now_ns, rules, holds, readers, members, backups, check };
-        let mut rows = Vec::new();
-        for (reference_hash, mut state) in requests {
+        let mut all = Vec::new();
+        for (hash, state) in requests {
+            check()?;
+            let blockers = situation.blockers(&state)?;
+            all.push((hash, state, blockers));
+        }
+        Ok(all)
+    }
+}
+
+impl ErasureSource for RemovalPath {
+    fn rows(
+        self: Arc<Self>,
+        tenant_id: u64,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<Vec<ErasureRow>, Error> {
+        let (reads, mut rows) = (&*self.reads, Vec::new());
+        for (reference_hash, mut state, mut blockers) in self.requests(tenant_id, None, check)? {
             check()?;
             if state.reference.is_empty() {
                 let record = audit_record(reads, tenant_id, state.first_position)?;
                 state.reference = record["reference"].as_str().unwrap_or("").to_string();
             }
-            let mut blockers = situation.blockers(&state)?;
             blockers.resize_with(blockers.len().max(1), Blocker::default);
             let request = Arc::new(ErasureSummary {
                 erased: state.erased.events,
@@ -77,12 +102,12 @@ impl ErasureSource for RemovalPath {
     }
 
     fn attest(
-        &self,
+        self: Arc<Self>,
         caller: &Caller,
         attestation: &Attestation,
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<u64, Error> {
-        attest(self, caller, attestation, check)
+        attest(&self, caller, attestation, check)
     }
 }
 
@@ -119,6 +144,9 @@ impl Situation<'_> {
         for call in &state.unfinished {
             all.push(self.interrupted(&call.selection)?);
         }
+        for filing in state.filings.iter().filter(|filing| filing.is_lost) {
+            all.push(self.interrupted(&filing.selection)?);
+        }
         if state.has_unnoted_interruption() {
             all.push(self.interrupted(&Selection::default())?);
         }
@@ -150,6 +178,7 @@ impl Situation<'_> {
             );
             all.push(Blocker { name, ..Blocker::new("worker", detail) });
         }
+        self.add_filings(state, &mut all)?;
         let pending = self.members.iter().filter(|m| m.compacted_through < state.position);
         for MemberProgress { name, obstacle, .. } in pending {
             let who = if name.is_empty() { "the database" } else { name };
@@ -164,6 +193,51 @@ impl Situation<'_> {
         Ok(all)
     }
 
+    /// Adds the work that the database or a person has yet to do. A blocker in `all` may already
+    /// explain why the last search waits.
+    fn add_filings(&self, state: &RequestState, all: &mut Vec<Blocker>) -> Result<(), Error> {
+        let has = |stage| state.filings.iter().any(|filing| filing.stage == stage);
+        let by_itself = match self.reads.applied.is_removal_enabled() {
+            true => "the database continues by itself",
+            false => "the database continues once removal is enabled",
+        };
+        if has(Stage::Erasing) {
+            all.push(Blocker::new("erasing", format!("events are being erased; {by_itself}")));
+        } else if has(Stage::Waiting) {
+            for name in busy_groups(self.reads, self.tenant_id, state)? {
+                if !all.iter().any(|it| matches!(it.kind, "reader" | "worker") && it.name == name) {
+                    let detail = format!(
+                        "the workers of group {name:?} may still be deriving events from the \
+                         erased ones; let them catch up, or stop them"
+                    );
+                    all.push(Blocker { name, ..Blocker::new("reader", detail) });
+                }
+            }
+        }
+        if all.is_empty() && (has(Stage::Waiting) || has(Stage::Searched) || state.is_changing) {
+            all.push(Blocker::new("search", format!("the last search is pending; {by_itself}")));
+        }
+        if let events @ 1.. = state.filings.iter().map(Filing::undecided).sum() {
+            let detail = "the subjects have new events, which were not erased; run `kimberlite \
+                          removals resolve` with --erase-new or --keep-new";
+            all.push(Blocker { events, ..Blocker::new("new_events", detail) });
+        }
+        for filing in state.filings.iter().filter(|filing| filing.unconfirmed() > 0) {
+            let unmatched = (0..filing.subjects).filter(|index| !filing.matched.contains(*index));
+            let numbers = Vec::from_iter(unmatched.take(10).map(|index| (index + 1).to_string()));
+            let detail = format!(
+                "no event matched {} of a call's {} subjects (number {}); erase any misspelled one \
+                 under this reference, then run `kimberlite removals resolve` with \
+                 --accept-unmatched",
+                filing.unconfirmed(),
+                filing.subjects,
+                numbers.join(", ")
+            );
+            all.push(Blocker::new("unmatched", detail));
+        }
+        Ok(())
+    }
+
     fn stream(&self, stream_id: u64) -> Result<Arc<Stream>, Error> {
         let mut finder = StreamFinder::new(&self.reads.applied, &self.reads.loader, self.tenant_id);
         finder.find(stream_id, 0)?.ok_or_else(|| stream_not_found(self.tenant_id, stream_id))
@@ -172,7 +246,10 @@ impl Situation<'_> {
     fn interrupted(&self, selection: &Selection) -> Result<Blocker, Error> {
         let stream = match selection.stream_id {
             0 => String::new(),
-            stream_id => self.stream(stream_id)?.identity.name.clone(),
+            // A restore may have left the call without its stream.
+            stream_id => {
+                self.stream(stream_id).map(|s| s.identity.name.clone()).unwrap_or_default()
+            }
         };
         let detail = "a call has not finished; repeat it with the same options, and run \
                       `kimberlite removals settle` if this remains";
@@ -239,6 +316,14 @@ impl Situation<'_> {
                         };
                     }
                 }
+                if let Some((lowest, position)) = state.removed_subjects
+                    && !may_contain
+                    && generation.clean_through < position
+                {
+                    let end = generation.position.min(newest);
+                    let stream = stored_subjects::stream(self.reads, self.tenant_id);
+                    may_contain = stream.map_or(Ok(u64::MAX), |it| it.end_at(index, end))? > lowest;
+                }
                 if may_contain && location == UNLISTED_BACKUPS {
                     let detail = "the database was restored or repaired, so it may not know all \
                                   earlier backups; delete those that are not listed, then run \
@@ -278,7 +363,9 @@ impl Reason<'_> {
                 Blocker::new("suspension", detail.unwrap_or_default())
             }
             Reason::NotRepeated => {
-                Blocker::new("repeat", "nothing protects them now; repeat the erasure")
+                let detail = "nothing protects them now; run `kimberlite removals resolve` with \
+                              --erase-kept";
+                Blocker::new("repeat", detail)
             }
         }
     }

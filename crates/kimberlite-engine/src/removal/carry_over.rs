@@ -155,8 +155,9 @@ impl Carrier<'_> {
 
     fn streams(&self, stream_id: u64, prefix: &str) -> String {
         let catalogue = self.path.reads.applied.catalogue();
-        // A ledger that the restore creates can take the id of a later stream.
-        let restored = catalogue.stream(stream_id).filter(|stream| !stream.is_ledger());
+        // An internal stream that the restore creates can take the id of a later stream.
+        let restored =
+            catalogue.stream(stream_id).filter(|stream| stream.is_audit() || !stream.is_internal());
         match self.later.streams.get(&stream_id).or(restored.map(|s| &s.identity.name)) {
             Some(name) => format!("stream {name:?}"),
             None if stream_id != 0 => format!("stream {stream_id}"),

@@ -1,36 +1,27 @@
-//! The operation `erase`.
-//!
-//! Invariant: a call is noted before it searches, and stays unfinished until its closing record.
-//! Between batches, its note names a selected event that is still readable, by which
-//! [`take_over`] recognizes a repeat.
+//! The operation `erase`, which files a selection under a request or applies a decision to it.
 
-use std::hash::BuildHasher;
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use kimberlite_proof::{Erase, LedgerEntry, reference_hash};
+use kimberlite_proof::reference_hash;
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
-    EraseRequest, EraseResponse, Error, ErrorCode, OffsetRange, Operation, Response, Tags,
+    EraseRequest, ErasureDecision, Error, Operation, Response, Tagged, Tags, limit, tag,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::erase_search::EraseSearch;
-use super::mentions::Mention;
+use super::advance::{Effort, advance};
+use super::erasure::{Erasure, Outcome, Part, new_note, opening_notes};
 use super::removal_path::RemovalPath;
-use super::request::{AUDITED_RANGES, RequestState};
+use super::request::{RequestState, filings};
 use super::resent::CallStart;
-use super::takeover::{call_id, take_over};
+use super::stored_subjects::load;
 use super::task::Task;
-use super::unnotified::{UNNOTIFIED, unnotified_readers};
 use crate::caller::Caller;
 use crate::ledger::cover_audit;
 use crate::queue::Deadline;
-use crate::read::ReadPath;
-use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{
-    CallProgress, Command, ErasureCall, ErasureNote, OffsetSet, Selection, Stream, StreamNote,
-    stream_names,
-};
+use crate::response::OperationResult;
+use crate::state::{Filing, OffsetSet, Selection, Stage, stream_names};
 
 pub(crate) async fn erase(
     path: Arc<RemovalPath>,
@@ -41,16 +32,23 @@ pub(crate) async fn erase(
 ) -> OperationResult {
     let mut task = Task::new(path, caller, deadline);
     task.authorize(Operation::Erase)?;
-    check(&request)?;
-    let start = CallStart::of(&tags);
-    let EraseRequest { reference, subject, stream_id, prefix, offsets, .. } = &request;
-    let call = (task.tenant_id, reference, subject, stream_id, prefix, offsets);
-    let (mut earlier, id) = (None, call_id(task.path.call_ids.hash_one(call), start.token));
-    let mut response = loop {
-        if let Some(response) = attempt(&mut task, &request, id, start, &mut earlier).await? {
-            break response;
-        }
-    };
+    check_name("reference", &request.reference)?;
+    let erasure = Erasure::new(&request.reference, CallStart::of(&tags), request.dry_run);
+    let Outcome { mut response, mut findings } =
+        match (tags.get(tag::DECISION), tags.get(tag::SUBJECTS)) {
+            (Some(decision), subjects) => {
+                check_decision(&request, &decision, subjects.is_some())?;
+                decide(&mut task, erasure, decision).await?
+            }
+            (None, subjects) => file(&mut task, erasure, &request, subjects).await?,
+        };
+    if !request.dry_run {
+        advance(&mut task, &request.reference, Effort::Everything).await?;
+    }
+    for filing in filings(&task.path.reads, task.tenant_id, &request.reference) {
+        findings.new_events += filing.undecided();
+        findings.unconfirmed += filing.unconfirmed();
+    }
     if !request.dry_run {
         if cover_audit(&task.path.ledgers, &task.caller, &mut task.deadline).await? {
             let catalogue = task.path.reads.applied.catalogue();
@@ -58,285 +56,172 @@ pub(crate) async fn erase(
         }
         task.finish().await?;
     }
-    Ok(TaggedResponse::new(Response::Erase(response)))
+    Ok(Tagged::from(Response::Erase(response)).with(tag::FINDINGS, findings).into())
 }
 
-fn check(request: &EraseRequest) -> Result<(), Error> {
-    let EraseRequest { reference, subject, prefix, stream_id, offsets, .. } = request;
-    check_name("reference", reference)?;
-    for (name, value) in [("subject", subject), ("prefix", prefix)] {
-        if !value.is_empty() {
-            check_name(name, value)?;
+/// `listed` has the subjects of a call that replaces the request's `subject` with a list.
+async fn file(
+    task: &mut Task,
+    mut erasure: Erasure,
+    request: &EraseRequest,
+    listed: Option<Vec<String>>,
+) -> Result<Outcome, Error> {
+    let must_match = listed.is_some();
+    let given = check_selection(request, listed)?;
+    let (mut indexes, mut subjects) = (HashMap::new(), Vec::new());
+    for subject in &given {
+        indexes.entry(subject).or_insert_with(|| {
+            subjects.push(subject.clone());
+            subjects.len() - 1
+        });
+    }
+    let offsets = match &request.offsets[..] {
+        [] => OffsetSet::all(),
+        offsets => offsets.iter().map(|&offset| offset..offset.saturating_add(1)).collect(),
+    };
+    let (stream_id, prefix) = (request.stream_id, stream_names::fold(&request.prefix));
+    let selection = Selection { stream_id, prefix, has_subject: !given.is_empty(), offsets };
+    let (id, count) = (erasure.start.id()?, subjects.len() as u64);
+    let new = Filing { id, selection, subjects: count, must_match, ..Filing::default() };
+
+    task.take_turn(task.tenant_id).await?;
+    let mut own = Part { filing: new, subjects, is_filed: false };
+    if !request.dry_run {
+        erasure.add_interrupted(task).await?;
+        erasure.parts.retain(|part| part.filing.id != id);
+        if let Some(filing) = earlier_attempt(task, &request.reference, &own).await? {
+            (own.filing, own.is_filed) = (filing, true);
         }
+    }
+    erasure.parts.push(own);
+    erasure.last_offset = request.offsets.iter().max().copied();
+    let mut outcome = erasure.run(task).await?;
+    let distinct = std::mem::take(&mut outcome.findings.subjects);
+    outcome.findings.subjects = given.iter().map(|s| distinct[indexes[s]].clone()).collect();
+    Ok(outcome)
+}
+
+/// The filing of a resent call, unless its subjects must be stored again.
+async fn earlier_attempt(
+    task: &mut Task,
+    reference: &str,
+    own: &Part,
+) -> Result<Option<Filing>, Error> {
+    let tenant_id = task.tenant_id;
+    let mut all = filings(&task.path.reads, tenant_id, reference).into_iter();
+    let Some(filing) = all.find(|other| other.id == own.filing.id && !other.is_lost) else {
+        return Ok(None);
+    };
+    let subjects = own.subjects.clone();
+    task.run(move |reads| {
+        let is_stored = filing.stage >= Stage::Searched
+            || load(reads, tenant_id, &filing)?.is_some_and(|stored| stored == subjects);
+        Ok(is_stored.then_some(filing))
+    })
+    .await
+}
+
+/// Returns the call's subjects.
+fn check_selection(
+    request: &EraseRequest,
+    listed: Option<Vec<String>>,
+) -> Result<Vec<String>, Error> {
+    let EraseRequest { reference, subject, prefix, stream_id, offsets, .. } = request;
+    let subjects = match listed {
+        None => Vec::from_iter((!subject.is_empty()).then(|| subject.clone())),
+        Some(listed) if listed.is_empty() || !subject.is_empty() => {
+            return Err(Error::invalid("subjects needs at least one subject, and no `subject`"));
+        }
+        Some(listed) => listed,
+    };
+    if subjects.len() as u64 > limit::ERASURE_SUBJECTS {
+        let count = subjects.len() as u64;
+        return Err(Error::limit("the number of subjects", count, limit::ERASURE_SUBJECTS));
+    }
+    subjects.iter().try_for_each(|subject| check_name("subject", subject))?;
+    if !prefix.is_empty() {
+        check_name("prefix", prefix)?;
     }
     Err(Error::invalid(match *stream_id {
         0 if !offsets.is_empty() => "offsets needs a stream",
-        0 if subject.is_empty() => "the erasure has neither a subject nor a stream; give one",
+        0 if subjects.is_empty() => "the erasure has neither a subject nor a stream; give one",
         1.. if !prefix.is_empty() => "the erasure has both a stream and a prefix; give only one",
-        _ if reference == subject => {
+        _ if subjects.contains(reference) => {
             "reference is the subject, but it is kept permanently; use a request number"
+        }
+        _ => return Ok(subjects),
+    }))
+}
+
+fn check_decision(
+    request: &EraseRequest,
+    decision: &ErasureDecision,
+    has_subjects: bool,
+) -> Result<(), Error> {
+    let (reference, dry_run) = (request.reference.clone(), request.dry_run);
+    Err(Error::invalid(match decision {
+        _ if has_subjects
+            || *request != (EraseRequest { reference, dry_run, ..Default::default() }) =>
+        {
+            "a decision concerns the request's own events, so it cannot select any"
+        }
+        ErasureDecision { erase_new: true, keep_new: true, .. } => {
+            "the decision has both erase_new and keep_new; give only one"
+        }
+        _ if *decision == ErasureDecision::default() => {
+            "nothing is decided; give erase_kept, erase_new, keep_new or accept_unmatched"
         }
         _ => return Ok(()),
     }))
 }
 
-/// Searches and erases; `None` if the tenant's rules changed meanwhile.
-async fn attempt(
+/// Records a decision, so that the database carries it out even if this call is interrupted.
+///
+/// It makes no search first, because that could find events which the person has not seen.
+async fn decide(
     task: &mut Task,
-    request: &EraseRequest,
-    id: u64,
-    start: CallStart,
-    earlier: &mut Option<u64>,
-) -> Result<Option<EraseResponse>, Error> {
-    let (tenant_id, reference) = (task.tenant_id, reference_hash(&request.reference));
-    let (rules, wanted) = (task.begin().await?, request.clone());
-    let position = rules.position;
-    let prepared = task.run(move |reads| {
-        let (streams, offsets) = select(reads, tenant_id, &wanted, position)?;
-        let only = streams.first().filter(|_| wanted.stream_id != 0);
-        let genesis = only.map(|stream| stream.identity.genesis()).unwrap_or_default();
-        let mut note = new_note(&wanted.reference, rules.time.now_ns)?;
-        let selection = Selection {
-            stream_id: wanted.stream_id,
-            prefix: stream_names::fold(&wanted.prefix),
-            has_subject: !wanted.subject.is_empty(),
-            offsets: offsets.clone(),
-        };
-        note.call = ErasureCall { id, selection, progress: CallProgress::Started };
-        let search = EraseSearch::new(reference, (streams, &wanted.subject, offsets), rules);
-        let mut state = RequestState::load(reads, tenant_id, reference)?;
-        let has_unnoted = state.has_unnoted_interruption();
-        take_over(reads, &mut state.unfinished, &mut note, &wanted.subject)?;
-        let before = state.erased.events.saturating_sub(start.erased(reads, tenant_id, reference)?);
-        Ok((search, state, note, genesis, has_unnoted, before))
-    });
-    let (search, state, note, genesis, has_unnoted, before) = prepared.await?;
-    let closing = Erase { reference, stream_id: request.stream_id, genesis, ..Erase::default() };
-    let mut call = Attempt { task, request, state, note, closing, keeps_more: false };
-    if has_unnoted && earlier.is_none() {
-        call.note_unknown_call();
-    }
-    let erased_earlier = *earlier.get_or_insert(before);
-    match call.erase(search).await? {
-        true => call.close(position, erased_earlier).await,
-        false => Ok(None),
-    }
-}
-
-pub(super) fn new_note(reference: &str, started_ns: u64) -> Result<ErasureNote, Error> {
-    let reference = reference.to_string();
-    Ok(ErasureNote { reference, started_ns, id_key: random()?, ..ErasureNote::default() })
-}
-
-fn random<const N: usize>() -> Result<[u8; N], Error> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes)
-        .map_err(|e| Error::new(ErrorCode::Internal, format!("no random bytes: {e}")))?;
-    Ok(bytes)
-}
-
-/// One attempt of a call.
-struct Attempt<'a> {
-    task: &'a mut Task,
-    request: &'a EraseRequest,
-    /// Includes what the call has found so far.
-    state: RequestState,
-    /// What all of its notes have in common.
-    note: ErasureNote,
-    closing: Erase,
-    /// Whether it has kept an event that no earlier call lists.
-    keeps_more: bool,
-}
-
-impl Attempt<'_> {
-    /// Preserves an interruption that this call's closing record would hide.
-    fn note_unknown_call(&mut self) {
-        let offsets = std::iter::once(0..u64::MAX).collect();
-        let selection = Selection { has_subject: true, offsets, ..Selection::default() };
-        let unknown = ErasureCall { id: !self.note.call.id, selection, ..ErasureCall::default() };
-        self.task
-            .notes
-            .extend(self.command(ErasureNote { call: unknown.clone(), ..self.note.clone() }));
-        self.state.unfinished.push(unknown);
-    }
-
-    /// Returns `false` if the search must restart.
-    async fn erase(&mut self, search: EraseSearch) -> Result<bool, Error> {
-        self.add_note(Vec::new());
-        self.task.commit_notes().await?;
-        let mut search = self.task.run(move |reads| Ok(search.narrow(&reads.loader))).await?;
-        let applied = &self.task.path.reads.applied;
-        search.id_key = applied.catalogue().removals.notes.keys.get(&self.task.tenant_id).copied();
-        self.note.id_key = search.id_key.unwrap_or(self.note.id_key);
-        let mut pending = Vec::new();
-        while !search.is_done() {
-            self.task.commit_notes().await?;
-            let step = self.task.run(move |reads| Ok((search.step(&reads.loader)?, search)));
-            let (records, rest) = step.await?;
-            search = rest;
-            if let Some(Erase { stream_id, ranges, .. }) = records.first() {
-                ranges.iter().take(1).for_each(|r| self.note_progress(*stream_id, r.first_offset));
-                if !self.commit(std::mem::replace(&mut pending, records)).await? {
-                    return Ok(false);
-                }
-            }
-            let mut found = std::mem::take(&mut search.notes);
-            if self.note.call.progress == CallProgress::Started
-                && let Some(stream) = found.first()
-                && let Some(kept) = stream.kept.ranges().next()
-            {
-                self.note_progress(stream.stream_id, kept.start);
-            }
-            let kept = found.iter().flat_map(|stream| stream.kept.ranges());
-            self.closing.survivors += kept.map(|range| range.end - range.start).sum::<u64>();
-            found.retain(|stream| {
-                let is_new = self.state.keep(stream.stream_id, &stream.kept);
-                self.keeps_more |= is_new;
-                is_new || !stream.ids.is_empty()
-            });
-            if !found.is_empty() {
-                self.add_note(found);
+    mut erasure: Erasure,
+    decision: ErasureDecision,
+) -> Result<Outcome, Error> {
+    let (tenant_id, reference) = (task.tenant_id, erasure.reference.clone());
+    let (id, position) = (erasure.start.id()?, task.begin().await?.position);
+    let state = task.run(move |reads| RequestState::find(reads, tenant_id, &reference)).await?;
+    let mut changed = Vec::new();
+    let (mut new_events, mut unmatched) = (0, 0);
+    for before in &state.filings {
+        let mut filing = before.clone();
+        if decision.accept_unmatched && filing.unconfirmed() > 0 {
+            (unmatched, filing.must_match) = (unmatched + filing.unconfirmed(), false);
+        }
+        // A resent call must not erase what the search after its first attempt has found.
+        if filing.stage == Stage::Found && filing.decision != id {
+            if decision.erase_new {
+                new_events += std::mem::take(&mut filing.new_events);
+                (filing.stage, filing.position) = (Stage::Erasing, filing.searched);
+                filing.decision = id;
+            } else if decision.keep_new {
+                (new_events, filing.stage) = (new_events + filing.new_events, Stage::Searched);
             }
         }
-        self.note.call.progress = CallProgress::Searched;
-        if pending.is_empty() {
-            self.add_note(Vec::new());
-            self.task.commit_notes().await?;
-        } else {
-            self.task.later_note = self.command(self.note.clone());
-        }
-        self.commit(pending).await
+        changed.extend((filing != *before).then_some(filing));
     }
-
-    fn command(&self, note: ErasureNote) -> Option<Command> {
-        let tenant_id = self.task.tenant_id;
-        (!self.request.dry_run).then_some(Command::NoteErasure { tenant_id, note })
+    if decision.erase_kept && state.has_kept() {
+        changed.push(Filing { id, is_of_kept: true, position, ..Filing::default() });
     }
-
-    fn add_note(&mut self, streams: Vec<StreamNote>) {
-        self.task.notes.extend(self.command(ErasureNote { streams, ..self.note.clone() }));
-    }
-
-    /// Also lists the event as kept, so that no settlement can hide it.
-    fn note_progress(&mut self, stream_id: u64, offset: u64) {
-        self.note.call.progress = CallProgress::At { stream_id, offset };
-        let kept = std::iter::once(offset..offset + 1).collect();
-        self.add_note(vec![StreamNote { stream_id, kept, ids: Vec::new() }]);
-    }
-
-    async fn commit(&mut self, records: Vec<Erase>) -> Result<bool, Error> {
-        let before = self.state.erased.events;
-        records.iter().for_each(|record| self.state.add(record));
-        if records.is_empty() || self.request.dry_run {
-            return Ok(true);
-        }
-        let (name, events) = (&self.request.reference, self.state.erased.events - before);
-        let audit = json!({ "event": "events_erased", "reference": name, "events": events });
-        let records = records.into_iter().map(LedgerEntry::Erase).collect();
-        Ok(self.task.record(records, vec![], audit).await?.is_some())
-    }
-
-    /// Includes the closing audit record, which can mention the subject too.
-    async fn count_audit_records(&mut self, mention: &Mention) -> Result<u64, Error> {
-        let (by, request) = (self.task.caller.origin(), self.request);
-        let own = [by.written_by, by.acting_for, by.purpose, &request.reference, &request.prefix];
-        let own = u64::from(mention.is_in_value(&json!(own)));
-        Ok(mention.count_audit_records(self.task).await? + own)
-    }
-
-    /// Commits the closing records, and returns the receipt for the whole request.
-    async fn close(
-        mut self,
-        position: u64,
-        erased_earlier: u64,
-    ) -> Result<Option<EraseResponse>, Error> {
-        let (tenant_id, mention) = (self.task.tenant_id, Mention::new(&self.request.subject));
-        let state = std::mem::take(&mut self.state);
-        let found = self.task.run(move |reads| {
-            let unnotified = unnotified_readers(reads, tenant_id, &state)?;
-            Ok((mention.count_names(reads, tenant_id)?, unnotified, mention, state))
+    if erasure.is_dry_run {
+        erasure.add(task, changed).await?;
+    } else {
+        let ErasureDecision { erase_kept, erase_new, keep_new, accept_unmatched } = decision;
+        let audit = json!({
+            "event": "erasure_resolved", "reference": erasure.reference,
+            "erase_kept": erase_kept, "erase_new": erase_new, "keep_new": keep_new,
+            "accept_unmatched": accept_unmatched, "new_events": new_events, "unmatched": unmatched,
         });
-        let (names, unnotified, mention, mut state) = found.await?;
-        let audit_records = state.audit_records.max(self.count_audit_records(&mention).await?);
-        let closes = !self.request.dry_run
-            && (self.keeps_more || state.needs_closing(self.task, &self.closing));
-        self.note.call.progress = CallProgress::Finished;
-        self.note.closing_kept = if closes { self.closing.survivors } else { 0 };
-        self.note.audit_records = audit_records;
-        self.add_note(Vec::new());
-        let Attempt { task, request, closing, .. } = self;
-        state.add(&closing);
-        let (kept, is_interrupted) = (state.kept_events(), state.is_interrupted());
-        let response = EraseResponse {
-            erased: state.erased.events,
-            erased_earlier,
-            kept: kept.events,
-            shared: state.shared,
-            unsalted: state.unsalted,
-            audit_records,
-            truncated: state.erased.is_truncated || kept.is_truncated || is_interrupted,
-            ranges: state.erased.ranges,
-            kept_ranges: kept.ranges,
-            position,
-            ..EraseResponse::default()
-        };
-        let mut audit = closing_audit(request, &response);
-        audit["other_mentions"] = if request.subject.is_empty() { Value::Null } else { names };
-        audit["has_unfinished_calls"] = json!(is_interrupted);
-        audit[UNNOTIFIED] = json!(unnotified);
-        let records = Vec::from_iter(closes.then_some(LedgerEntry::Erase(closing)));
-        let recorded = task.record(records, vec![], audit).await?;
-        Ok(recorded.map(|audit_offset| EraseResponse { audit_offset, ..response }))
+        let notes = opening_notes(task, &new_note(&erasure.reference, state.started_ns)?, &state)?;
+        task.file((reference_hash(&erasure.reference), notes), changed, None, audit).await?;
+        erasure.add_interrupted(task).await?;
     }
-}
-
-/// The streams to search, ordered by id, and the offsets.
-fn select(
-    reads: &ReadPath,
-    tenant_id: u64,
-    request: &EraseRequest,
-    position: u64,
-) -> Result<(Vec<Arc<Stream>>, OffsetSet), Error> {
-    let all = std::iter::once(0..u64::MAX).collect();
-    if request.stream_id == 0 {
-        let (prefix, catalogue) = (stream_names::fold(&request.prefix), reads.applied.catalogue());
-        let names = catalogue.live(tenant_id)?.names_from(&prefix);
-        let named = names.take_while(|(name, _)| name.starts_with(&prefix));
-        let mut streams: Vec<_> = named.map(|(_, stream)| stream.clone()).collect();
-        drop(catalogue);
-        streams.sort_by_key(|stream| stream.identity.stream_id);
-        return Ok((streams, all));
-    }
-    let stream = reads.applied.catalogue().client_stream(tenant_id, request.stream_id)?.clone();
-    let (name, end) = (&stream.identity.name, stream.end_at(reads.loader.index(), position)?);
-    if let Some(offset) = request.offsets.iter().find(|offset| **offset >= end) {
-        let detail = format!("offsets contains {offset}, but stream {name:?} has {end} events");
-        return Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(end));
-    }
-    let listed = request.offsets.iter().map(|&offset| offset..offset + 1);
-    Ok((vec![stream], if request.offsets.is_empty() { all } else { listed.collect() }))
-}
-
-/// The record that a receipt proves. It does not name the subject.
-fn closing_audit(request: &EraseRequest, done: &EraseResponse) -> Value {
-    let list = |ranges: &[OffsetRange]| {
-        let first = ranges.iter().take(AUDITED_RANGES);
-        Vec::from_iter(first.map(|r| [r.stream_id, r.first_offset, r.end_offset]))
-    };
-    json!({
-        "event": if request.dry_run { "erasure_previewed" } else { "erasure_completed" },
-        "reference": request.reference,
-        "scope": { "stream_id": request.stream_id, "prefix": request.prefix },
-        "position": done.position,
-        "erased": done.erased,
-        "erased_earlier": done.erased_earlier,
-        "kept": done.kept,
-        "shared": done.shared,
-        "unsalted": done.unsalted,
-        "audit_records": done.audit_records,
-        "ranges": list(&done.ranges),
-        "kept_ranges": list(&done.kept_ranges),
-        "truncated": done.truncated
-            || done.ranges.len().max(done.kept_ranges.len()) > AUDITED_RANGES,
-    })
+    let mut outcome = erasure.run(task).await?;
+    outcome.findings.subjects.clear();
+    Ok(outcome)
 }

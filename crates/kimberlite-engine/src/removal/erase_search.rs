@@ -1,6 +1,6 @@
 //! Selects the events of an erasure and builds its records, in bounded steps.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -9,8 +9,12 @@ use kimberlite_proof::{Erase, ErasedRange, Hash, SharedBlock};
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Attribute, Error, limit};
 
+use super::erasure::Part;
+use super::mentions::HeldMentions;
 use super::rules::Rules;
+use super::subject_matches::SubjectMatches;
 use crate::blocks::{BlockBatch, BlockLoader, BlockSearch, is_authentic, tombstone_hash};
+use crate::read::ReadPath;
 use crate::state::{
     ErasedId, IdKey, OffsetSet, Stream, StreamNote, column_values, id_hash, parse_block,
 };
@@ -29,10 +33,12 @@ const STREAMS_PER_LOOKUP: usize = 1 << 20;
 
 pub(super) struct EraseSearch {
     reference: Hash,
-    /// Empty for any subject.
-    subject: String,
+    pub(super) subjects: SubjectMatches,
     filter: AttributeFilter,
+    /// The selected offsets of the first stream.
     offsets: OffsetSet,
+    /// Replaces `offsets` in the streams that it has.
+    offsets_by_stream: BTreeMap<u64, OffsetSet>,
     rules: Rules,
     /// Ordered by id.
     streams: VecDeque<Arc<Stream>>,
@@ -45,20 +51,23 @@ pub(super) struct EraseSearch {
     pub(super) id_key: Option<IdKey>,
     /// The kept events and erased ids so far, which the caller may take.
     pub(super) notes: Vec<StreamNote>,
+    /// With it, `mentioning` collects the erased events whose data mentions a held subject.
+    pub(super) held: Option<HeldMentions>,
+    pub(super) mentioning: Vec<(u64, u64)>,
 }
 
 impl EraseSearch {
     pub(super) fn new(
         reference: Hash,
-        (streams, subject, offsets): (Vec<Arc<Stream>>, &str, OffsetSet),
+        (streams, subjects, offsets): (Vec<Arc<Stream>>, &[String], OffsetSet),
         rules: Rules,
     ) -> EraseSearch {
-        let subjects = Vec::from_iter(Some(subject).filter(|subject| !subject.is_empty()));
         EraseSearch {
             reference,
-            subject: subject.to_string(),
-            filter: AttributeFilter::new(&[""; 0], &subjects),
+            subjects: SubjectMatches::new(subjects),
+            filter: AttributeFilter::new(&[""; 0], subjects),
             offsets,
+            offsets_by_stream: BTreeMap::new(),
             rules,
             streams: streams.into(),
             next_offset: 0,
@@ -66,7 +75,48 @@ impl EraseSearch {
             restored_hashes: None,
             id_key: None,
             notes: Vec::new(),
+            held: None,
+            mentioning: Vec::new(),
         }
+    }
+
+    /// The search for a filing's events. `kept` has those that its request has kept. A stream that
+    /// has been deleted since the filing is left out.
+    pub(super) fn of_filing(
+        reads: &ReadPath,
+        (tenant_id, reference): (u64, Hash),
+        Part { filing, subjects, .. }: &Part,
+        kept: BTreeMap<u64, OffsetSet>,
+        rules: Rules,
+    ) -> Result<EraseSearch, Error> {
+        let (selection, catalogue) = (&filing.selection, reads.applied.catalogue());
+        let by_id = |id: &u64| catalogue.client_stream(tenant_id, *id).ok().cloned();
+        let mut streams = Vec::new();
+        if filing.is_of_kept {
+            streams.extend(kept.keys().filter_map(by_id));
+        } else if selection.stream_id != 0 {
+            streams.extend(by_id(&selection.stream_id));
+        } else {
+            let names = catalogue.live(tenant_id)?.names_from(&selection.prefix);
+            let named = names.take_while(|(name, _)| name.starts_with(&selection.prefix));
+            streams.extend(named.map(|(_, stream)| stream.clone()));
+        }
+        drop(catalogue);
+        streams.sort_by_key(|stream| stream.identity.stream_id);
+        let selected = (streams, &subjects[..], selection.offsets.clone());
+        let mut search = EraseSearch::new(reference, selected, rules);
+        if filing.is_of_kept {
+            search.offsets_by_stream = kept;
+        } else if filing.must_match {
+            search.filter = search.subjects.suggest(subjects);
+        }
+        Ok(search)
+    }
+
+    /// Drops the streams that have no events after a position.
+    pub(super) fn changed_after(mut self, position: u64) -> EraseSearch {
+        self.streams.retain(|stream| stream.last_index() > position);
+        self
     }
 
     /// Drops the streams in which the index rules out the subject.
@@ -111,6 +161,9 @@ impl EraseSearch {
             && let Some(stream) = self.streams.front().cloned()
         {
             let (reference, stream_id) = (self.reference, stream.identity.stream_id);
+            if let Some(offsets) = self.offsets_by_stream.remove(&stream_id) {
+                self.offsets = offsets;
+            }
             let mut record = Erase { reference, stream_id, ..Erase::default() };
             if self.search(loader, &stream, &mut record)? {
                 self.streams.pop_front();
@@ -169,17 +222,18 @@ impl EraseSearch {
             return Err(loader.damage().note(block, stream_id, "it does not match its hash"));
         }
         let visible = stored.tombstone(&[])?;
-        let (section, chain) = (parse_block(&visible)?.attributes(), stored.header.chain);
+        let view = parse_block(&visible)?;
+        let (section, chain) = (view.attributes(), stored.header.chain);
         let subjects = column_values(section, Attribute::Subject, block.count)?;
         let ids = column_values(section, Attribute::EventId, block.count)?;
         let window_start = stream.head().0.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
         let (mut added, mut survivors) = (0, 0);
-        for ((offset, subject), id) in offsets.clone().zip(subjects).zip(ids) {
+        let events = offsets.clone().zip(view.events());
+        for (((offset, data), subject), id) in events.zip(subjects).zip(ids) {
             if erased.contains(offset) {
                 continue;
             }
-            let is_selected = self.offsets.contains(offset)
-                && (self.subject.is_empty() || self.subject.as_bytes() == subject);
+            let is_selected = self.offsets.contains(offset) && self.subjects.add(subject);
             if !is_selected || is_kept || self.rules.is_held(stream, subject) {
                 survivors += 1;
                 if is_selected {
@@ -188,6 +242,9 @@ impl EraseSearch {
                 continue;
             }
             added += 1;
+            if self.held.as_ref().is_some_and(|held| held.is_in(data, subject)) {
+                self.mentioning.push((stream_id, offset));
+            }
             if let Some(key) = self.id_key.filter(|_| offset >= window_start && !id.is_empty()) {
                 let hash = id_hash(&key, stream_id, id);
                 self.note(stream_id).ids.push(ErasedId { hash, offset });

@@ -9,6 +9,7 @@ use kimberlite_wire::{BackupState, Error, RemovalRecord};
 use super::restore_notes::is_erasure_note;
 use crate::audit::LaterAccesses;
 use crate::state::chains::{ChainCheck, each_block, note_ancestor};
+use crate::state::stream_names::REQUESTS_STREAM;
 use crate::state::{Command, Hold, PolicyScope, decode_record, parse_block};
 
 /// The removals, holds, policies, restores and accesses in the entries that a restore leaves out.
@@ -25,6 +26,8 @@ pub struct LaterChanges {
     ancestors: Vec<Ancestor>,
     removals: Vec<RemovalRecord>,
     erasure_notes: Vec<LogEntry>,
+    /// The streams in which these entries store the subjects of erasure requests.
+    subject_streams: HashSet<u64>,
     /// The names of the streams that these entries create.
     pub(super) streams: HashMap<u64, String>,
     /// By tenant and name.
@@ -73,6 +76,10 @@ impl LaterChanges {
         }
         self.erasure_notes.extend(is_erasure_note(entry).then(|| entry.clone()));
         each_block(entry, |header, bytes| {
+            if self.subject_streams.contains(&header.stream_id) && !header.is_compacted() {
+                parse_block(bytes)?.verify_content()?;
+                self.erasure_notes.push(entry.clone());
+            }
             if self.ledgers.contains(&header.stream_id) {
                 let block = parse_block(bytes)?;
                 block.verify_content()?;
@@ -116,8 +123,12 @@ impl LaterChanges {
         match command {
             Command::CreateLedger { stream_id, .. } => _ = self.ledgers.insert(stream_id),
             Command::CreateStream { stream_id, name, .. } => {
-                _ = self.streams.insert(stream_id, name)
+                if name != REQUESTS_STREAM {
+                    self.subject_streams.remove(&stream_id);
+                }
+                self.streams.insert(stream_id, name);
             }
+            Command::SetFiling { filing, .. } => _ = self.subject_streams.insert(filing.stored_in),
             Command::SetHold { tenant_id, name, hold: Some(hold) } => {
                 self.holds
                     .insert((tenant_id, name), LaterHold { position, hold, released_at: None });

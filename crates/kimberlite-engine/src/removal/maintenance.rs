@@ -1,5 +1,5 @@
-//! The expiry job, which runs the daily expiry, requests compaction in time, and logs the reports
-//! that backups have left.
+//! The expiry job, which runs the daily expiry, continues erasure requests, requests compaction in
+//! time, and logs the reports that backups have left.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use kimberlite_log::{JobKind, JobStep};
 use kimberlite_wire::Error;
 
+use super::advance::advance_requests;
 use super::backup_report::log_report_files;
 use super::expire::{expire_automatically, expire_due};
 use super::removal_path::{REPORTS_TURN, RemovalPath, RemovalSettings, ledgers_after};
@@ -18,6 +19,9 @@ use crate::sync::{Ordering, lock};
 use crate::wait::block_on;
 
 const TICK: Duration = Duration::from_secs(1);
+
+/// The longest time between two passes over the open erasure requests.
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 /// Applies settings, and starts the job unless it is running.
 pub(crate) fn configure(path: &Arc<RemovalPath>, settings: RemovalSettings) -> Result<(), Error> {
@@ -37,6 +41,7 @@ pub(crate) fn configure(path: &Arc<RemovalPath>, settings: RemovalSettings) -> R
     let mut schedule = Schedule {
         next_check_ns,
         next_reports_ns: 0,
+        next_requests: Instant::now(),
         last_pass_ns: None,
         has_warned: false,
         seen: (0, 0),
@@ -60,6 +65,7 @@ struct Schedule {
     /// On the monotonic clock.
     next_check_ns: u64,
     next_reports_ns: u64,
+    next_requests: Instant,
     /// The time by which the last complete pass expired events.
     last_pass_ns: Option<u64>,
     /// Whether the clock's current problem has been logged.
@@ -73,6 +79,7 @@ struct Schedule {
 impl Schedule {
     fn tick(&mut self, path: &Arc<RemovalPath>) {
         let Some(settings) = path.settings().filter(|_| !path.ledgers.is_read_only) else { return };
+        self.advance_requests(path);
         let last = path.last_removal().min(path.reads.applied.position());
         let now = (path.compactor.status().compacted_through, last);
         if std::mem::replace(&mut self.seen, now) != now {
@@ -109,6 +116,22 @@ impl Schedule {
         }
     }
 
+    /// Requests that wait for readers are examined again and again, so this limits their share of
+    /// the job's time.
+    fn advance_requests(&mut self, path: &Arc<RemovalPath>) {
+        let started = Instant::now();
+        if started >= self.next_requests {
+            let pause = match guarded(|| block_on(advance_requests(path.clone()))) {
+                Ok(()) => (started.elapsed() * 20).min(LONGEST_PAUSE),
+                Err(error) => {
+                    tracing::warn!(%error, "an erasure request could not continue");
+                    LONGEST_PAUSE
+                }
+            };
+            self.next_requests = Instant::now() + pause;
+        }
+    }
+
     fn expire_daily(&mut self, path: &Arc<RemovalPath>) -> Result<(), Error> {
         let now_ns = path.maintenance_ns();
         if self.last_pass_ns.is_none_or(|last_ns| last_ns.abs_diff(now_ns) >= DAY_NS) {
@@ -125,11 +148,12 @@ pub(crate) fn finish_maintenance(path: &Arc<RemovalPath>) -> Result<(), Error> {
     if !may_maintain(path) || !path.is_used.load(Ordering::Relaxed) {
         return Ok(());
     }
+    let advanced = guarded(|| block_on(advance_requests(path.clone())));
     let expired = guarded(|| block_on(expire_due(path.clone(), HOUR_NS)));
     if awaits_compaction(path) {
         path.compact_now()?;
     }
-    expired
+    advanced.and(expired)
 }
 
 /// A failure loses nothing, because the files stay in effect.

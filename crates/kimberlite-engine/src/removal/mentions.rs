@@ -1,4 +1,8 @@
-//! Counts the places that still name a subject, because an erasure cannot change them.
+//! Finds subjects in text: in the places that an erasure cannot change, and in the events that it
+//! would erase although they concern a held subject.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 
 use kimberlite_log::unquoted_layers;
 use kimberlite_wire::Error;
@@ -7,7 +11,7 @@ use serde_json::{Value, json};
 use super::task::Task;
 use crate::blocks::WordSearch;
 use crate::read::ReadPath;
-use crate::state::parse_block;
+use crate::state::{Retention, parse_block};
 
 /// A block of audit records rarely exceeds 64 KiB, so this bounds a read to about 4 MiB.
 const BLOCKS_PER_READ: usize = 64;
@@ -16,7 +20,7 @@ const BLOCKS_PER_READ: usize = 64;
 ///
 /// The index must list whatever this finds: the subject's words in sequence, or a blob literal.
 #[derive(Clone)]
-pub(super) struct Mention {
+struct Mention {
     /// The subject in lower case, and in the hexadecimal form of an SQL blob.
     text: String,
     hex: String,
@@ -25,7 +29,7 @@ pub(super) struct Mention {
 }
 
 impl Mention {
-    pub(super) fn new(subject: &str) -> Mention {
+    fn new(subject: &str) -> Mention {
         let text = subject.to_ascii_lowercase();
         let parts = text.split(|c: char| !c.is_ascii_alphanumeric());
         let plain = parts.max_by_key(|part| part.len()).unwrap_or("").to_string();
@@ -40,7 +44,7 @@ impl Mention {
             && serde_json::from_slice(record).is_ok_and(|value| self.is_in_value(&value))
     }
 
-    pub(super) fn is_in_value(&self, value: &Value) -> bool {
+    fn is_in_value(&self, value: &Value) -> bool {
         match value {
             Value::String(text) => self.is_in(text),
             Value::Array(values) => values.iter().any(|value| self.is_in_value(value)),
@@ -67,44 +71,106 @@ impl Mention {
             !joins(&text[..at], found) && !joins(found, &text[at + found.len()..])
         })
     }
+}
 
-    /// Reads only the blocks that the index lists for the subject's words.
-    pub(super) async fn count_audit_records(&self, task: &mut Task) -> Result<u64, Error> {
-        let trail = task.path.reads.applied.catalogue().audit(task.tenant_id)?.clone();
-        let (mut search, mut count) = (WordSearch::new(&trail, &self.text), 0);
-        while !search.is_done() && !self.text.is_empty() {
-            let (trail, mention) = (trail.clone(), self.clone());
-            let step = task.run(move |ReadPath { loader, .. }| {
-                let mut count = count;
-                for blocks in search.step(loader, &trail)?.chunks(BLOCKS_PER_READ) {
-                    let (bytes, mut at) = (loader.load_checked(&trail, blocks)?, 0);
-                    for block in blocks {
-                        let records = parse_block(&bytes[at..])?.events();
-                        count += records.filter(|record| mention.is_in_record(record)).count();
-                        at += block.len();
-                    }
-                }
-                Ok((search, count))
-            });
-            (search, count) = step.await?;
-        }
-        Ok(count as u64)
+/// Finds any of several subjects.
+pub(super) struct Mentions(Arc<[Mention]>);
+
+impl Mentions {
+    pub(super) fn new<'a>(subjects: impl Iterator<Item = &'a String>) -> Mentions {
+        Mentions(subjects.map(|subject| Mention::new(subject)).collect())
     }
 
-    /// How many holds, policies, streams and named readers mention the subject.
+    pub(super) fn is_in_value(&self, value: &Value) -> bool {
+        self.0.iter().any(|mention| mention.is_in_value(value))
+    }
+
+    /// Reads only the blocks that the index lists for a subject's words.
+    pub(super) async fn count_audit_records(&self, task: &mut Task) -> Result<u64, Error> {
+        let trail = task.path.reads.applied.catalogue().audit(task.tenant_id)?.clone();
+        let mut offsets = HashSet::new();
+        for mention in self.0.iter() {
+            let mut search = WordSearch::new(&trail, &mention.text);
+            while !search.is_done() {
+                let (trail, mention) = (trail.clone(), mention.clone());
+                let step = task.run(move |ReadPath { loader, .. }| {
+                    for blocks in search.step(loader, &trail)?.chunks(BLOCKS_PER_READ) {
+                        let (bytes, mut at) = (loader.load_checked(&trail, blocks)?, 0);
+                        for block in blocks {
+                            let all =
+                                (block.first_offset..).zip(parse_block(&bytes[at..])?.events());
+                            let found = all.filter(|(_, record)| mention.is_in_record(record));
+                            offsets.extend(found.map(|(offset, _)| offset));
+                            at += block.len();
+                        }
+                    }
+                    Ok((search, offsets))
+                });
+                (search, offsets) = step.await?;
+            }
+        }
+        Ok(offsets.len() as u64)
+    }
+
+    /// How many holds, policies, streams and named readers mention a subject.
     pub(super) fn count_names(&self, reads: &ReadPath, tenant_id: u64) -> Result<Value, Error> {
         let catalogue = reads.applied.catalogue();
         let tenant = catalogue.live(tenant_id)?;
-        let readers = tenant.readers.keys().filter(|name| self.is_in(name)).count();
+        let readers = Vec::from_iter(tenant.readers.keys().cloned());
         let streams = Vec::from_iter(tenant.streams_after(0).cloned());
         let retention = tenant.retention.clone();
         drop(catalogue);
+        let all = MentionIndex::new(self.0.iter().cloned());
+        let is_in = |text: &str| all.is_in(text, "");
         let holds = retention.holds.iter().map(|(name, h)| [name, &h.subject, &h.placed_by]);
         Ok(json!({
-            "holds": holds.filter(|texts| texts.iter().any(|text| self.is_in(text))).count(),
-            "policies": retention.policies.keys().filter(|scope| self.is_in(&scope.prefix)).count(),
-            "streams": streams.iter().filter(|stream| self.is_in(&stream.identity.name)).count(),
-            "readers": readers,
+            "holds": holds.filter(|texts| texts.iter().any(|text| is_in(text))).count(),
+            "policies": retention.policies.keys().filter(|scope| is_in(&scope.prefix)).count(),
+            "streams": streams.iter().filter(|stream| is_in(&stream.identity.name)).count(),
+            "readers": readers.iter().filter(|name| is_in(name)).count(),
         }))
+    }
+}
+
+/// Subjects by their last word, so that a text is compared with only a few of them.
+struct MentionIndex(HashMap<String, Vec<Mention>>);
+
+fn words(text: &str) -> impl DoubleEndedIterator<Item = &str> {
+    text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty())
+}
+
+impl MentionIndex {
+    fn new(mentions: impl Iterator<Item = Mention>) -> MentionIndex {
+        let mut by_word = HashMap::<_, Vec<_>>::new();
+        for mention in mentions {
+            let word = words(&mention.text).next_back().unwrap_or("").to_string();
+            by_word.entry(word).or_default().push(mention);
+        }
+        MentionIndex(by_word)
+    }
+
+    /// Whether a text mentions any of the subjects but one, which is in lower case.
+    fn is_in(&self, text: &str, except: &str) -> bool {
+        !self.0.is_empty()
+            && unquoted_layers(text).any(|layer| {
+                let distinct: HashSet<&str> = words(&layer).chain([""]).collect();
+                let mut candidates = distinct.iter().filter_map(|word| self.0.get(*word)).flatten();
+                candidates.any(|mention| mention.text != except && mention.is_word_of(&layer))
+            })
+    }
+}
+
+/// Finds the subjects of a tenant's holds in the data of other subjects' events.
+pub(super) struct HeldMentions(MentionIndex);
+
+impl HeldMentions {
+    pub(super) fn new(retention: &Retention) -> HeldMentions {
+        let subjects = retention.holds.values().filter(|hold| !hold.subject.is_empty());
+        HeldMentions(MentionIndex::new(subjects.map(|hold| Mention::new(&hold.subject))))
+    }
+
+    pub(super) fn is_in(&self, data: &[u8], own_subject: &[u8]) -> bool {
+        let own = String::from_utf8_lossy(own_subject).to_ascii_lowercase();
+        !self.0.0.is_empty() && self.0.is_in(&String::from_utf8_lossy(data), &own)
     }
 }

@@ -4,6 +4,7 @@
 //! Invariant: a batch commits only if the tenant's holds, policies and removals are unchanged since
 //! its search began.
 
+mod advance;
 mod attest;
 mod backup_report;
 mod blockers;
@@ -11,10 +12,13 @@ mod carry_over;
 mod clock_calls;
 mod delete_stream;
 mod deleted_tenant;
+mod earlier_releases;
 mod erase;
 mod erase_search;
+mod erasure;
 mod expire;
 mod expire_search;
+mod last_search;
 mod later_changes;
 mod maintenance;
 mod members;
@@ -28,14 +32,17 @@ mod resent;
 mod restore;
 mod restore_notes;
 mod rules;
+mod scope;
 mod set_policy;
 mod settle;
 mod status;
-mod takeover;
+mod stored_subjects;
+mod subject_matches;
 mod task;
 mod unnotified;
 mod usage;
 
+pub(crate) use self::advance::advance_requests;
 pub(crate) use self::backup_report::{own_report_files, report_backup};
 pub use self::carry_over::LaterRule;
 pub(crate) use self::carry_over::carry_over;
@@ -51,7 +58,7 @@ pub(crate) use self::quotas::{set_quota, tenant_usage};
 pub(crate) use self::removal_path::RemovalPath;
 pub use self::removal_path::{RemovalSettings, RemovalStats};
 pub(crate) use self::restore::{copy_removals, reapply, record_skipped, removal_records};
-pub(crate) use self::restore_notes::reapply_notes;
+pub(crate) use self::restore_notes::{reapply_notes, restore_subjects};
 pub(crate) use self::set_policy::finish_policy;
 pub(crate) use self::settle::settle_erasure;
 pub(crate) use self::status::removal_status;

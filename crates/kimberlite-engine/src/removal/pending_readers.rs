@@ -1,4 +1,4 @@
-//! The named readers and worker groups that have yet to commit an erasure's removal notices.
+//! The named readers and worker groups that an erasure request waits for.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, StreamFinder, notice_place};
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::NANOS_PER_MILLI;
+use crate::state::{NANOS_PER_MILLI, NamedReader};
 
 /// The name, place and streams of each of a tenant's readers that receive notices.
 pub(super) struct NotifiedReaders {
@@ -69,23 +69,45 @@ pub(super) fn prefetching_groups(
     (tenant_id, now_ns): (u64, u64),
     request: &RequestState,
 ) -> Result<Vec<String>, Error> {
+    let names = groups_behind(reads, tenant_id, request, |reader| {
+        let mut partitions = reader.group.iter().flat_map(|group| &group.partitions);
+        !reader.record.removal_notices && partitions.any(|partition| partition.worker != 0)
+    })?;
+    let Some(last) = last_removal(request).filter(|_| !names.is_empty()) else { return Ok(names) };
+    let erased_ns = reads.applied.timestamp_at(reads.loader.index(), last)?;
+    Ok(if erased_ns + READER_LEASE_MS * NANOS_PER_MILLI > now_ns { names } else { Vec::new() })
+}
+
+/// The running groups whose handlers may still be working on a request's events.
+pub(super) fn busy_groups(
+    reads: &ReadPath,
+    tenant_id: u64,
+    request: &RequestState,
+) -> Result<Vec<String>, Error> {
+    groups_behind(reads, tenant_id, request, |reader| reader.group.is_some() && reader.is_active())
+}
+
+fn last_removal(request: &RequestState) -> Option<u64> {
+    request.removed.values().map(|(_, position)| *position).max()
+}
+
+/// The wanted groups that have yet to pass the events of an affected stream up to the erasure.
+fn groups_behind(
+    reads: &ReadPath,
+    tenant_id: u64,
+    request: &RequestState,
+    is_wanted: impl Fn(&NamedReader) -> bool,
+) -> Result<Vec<String>, Error> {
+    let Some(last) = last_removal(request) else { return Ok(Vec::new()) };
     let mut groups = Vec::new();
     for (name, reader) in
         reads.applied.catalogue().tenant(tenant_id).iter().flat_map(|t| &t.readers)
     {
-        let mut partitions = reader.group.iter().flat_map(|group| &group.partitions);
-        if !reader.record.removal_notices && partitions.any(|partition| partition.worker != 0) {
+        if is_wanted(reader) {
             groups.push((name.clone(), reader.place(), reader.record.streams.clone()));
         }
     }
-    let Some(last) = request.removed.values().map(|(_, position)| *position).max() else {
-        return Ok(Vec::new());
-    };
     let (index, mut names) = (reads.loader.index(), Vec::new());
-    let lease_ns = READER_LEASE_MS * NANOS_PER_MILLI;
-    if groups.is_empty() || reads.applied.timestamp_at(index, last)? + lease_ns <= now_ns {
-        return Ok(names);
-    }
     let mut finder = StreamFinder::new(&reads.applied, &reads.loader, tenant_id);
     for (name, place, filter) in groups {
         for stream_id in request.removed.keys() {

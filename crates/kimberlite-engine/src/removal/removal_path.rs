@@ -70,9 +70,6 @@ pub(crate) struct RemovalPath {
     pub(super) writes: Arc<WritePath>,
     pub(super) ledgers: Arc<LedgerPath>,
     pub(crate) log: LogReader,
-    /// Gives a repeated erasure the id of its first call. The key is never stored, so an id cannot
-    /// confirm a guessed subject.
-    pub(super) call_ids: std::hash::RandomState,
     /// Has the report files of backups.
     pub(super) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<CommitClock>,
@@ -110,7 +107,6 @@ impl RemovalPath {
             writes,
             ledgers: ledgers.clone(),
             log,
-            call_ids: Default::default(),
             disk: options.storage.disk(),
             clock,
             survey: OnceLock::new(),

@@ -11,7 +11,9 @@ use serde_json::Value;
 
 use super::task::{Tally, Task};
 use crate::read::{ReadPath, visit_removals};
-use crate::state::{ErasureCall, Ledger, ListedCount, OffsetSet, RequestNotes, parse_block};
+use crate::state::{
+    ErasureCall, Filing, Ledger, ListedCount, OffsetSet, RequestNotes, Stage, parse_block,
+};
 
 /// How many ranges the closing audit record lists. The ledger has all of them.
 pub(super) const AUDITED_RANGES: usize = 1_024;
@@ -20,7 +22,7 @@ pub(super) const AUDITED_RANGES: usize = 1_024;
 #[derive(Clone, Copy)]
 pub(super) struct Closing {
     pub(super) position: u64,
-    stream_id: u64,
+    pub(super) stream_id: u64,
     kept: u64,
 }
 
@@ -48,6 +50,14 @@ pub(super) struct RequestState {
     /// The newest expiry or other request's erasure before its last call, which could not search
     /// those events. Only [`RequestState::load_all`] sets it.
     pub(super) earlier_removal: u64,
+    pub(super) filings: Vec<Filing>,
+    /// The position of the first filing. Earlier calls have none.
+    pub(super) first_filing: Option<u64>,
+    /// Whether a filing changed while the state was loaded, so that its records may be missing.
+    pub(super) is_changing: bool,
+    /// As in `removed`, for the erased events that stored its subjects.
+    pub(super) removed_subjects: Option<(u64, u64)>,
+    /// The interrupted calls that have no filing.
     pub(super) unfinished: Vec<ErasureCall>,
     /// By stream, the lowest offset in the records that no closing record has followed.
     pub(super) unclosed: BTreeMap<u64, u64>,
@@ -79,7 +89,7 @@ impl RequestState {
         fold(reads, tenant_id, None)
     }
 
-    fn from_notes(notes: Arc<RequestNotes>) -> RequestState {
+    fn from_notes(notes: Arc<RequestNotes>, end: u64) -> RequestState {
         let notes = Arc::unwrap_or_clone(notes);
         RequestState {
             reference: notes.reference,
@@ -87,12 +97,22 @@ impl RequestState {
             first_position: notes.position,
             audit_records: notes.audit_records,
             kept: notes.kept,
+            filings: notes.filings,
+            first_filing: Some(notes.first_filed_at).filter(|position| *position > 0),
+            is_changing: notes.last_filed_at >= end,
             unfinished: notes.unfinished,
             listed: notes.listed,
             settled: notes.settled,
             first_note: Some(notes.position),
             ..RequestState::default()
         }
+    }
+
+    /// False if a failed call has left only the note that precedes its filing.
+    fn exists(&self) -> bool {
+        self.position > 0
+            || !(self.filings.is_empty() && self.unfinished.is_empty())
+            || self.has_kept()
     }
 
     /// Adds the calls that left no notes, from their closing records and audit records.
@@ -170,12 +190,26 @@ impl RequestState {
 
     /// The number of calls that may have left events which `kept` does not list.
     pub(super) fn unsettled_calls(&self) -> usize {
-        self.counted.len() + self.unfinished.len() + usize::from(self.has_unnoted_interruption())
+        let lost = self.filings.iter().filter(|filing| filing.is_lost).count();
+        let unnoted = usize::from(self.has_unnoted_interruption());
+        self.counted.len() + self.unfinished.len() + lost + unnoted
     }
 
     /// Whether only the ledger shows that a call was interrupted.
     pub(super) fn has_unnoted_interruption(&self) -> bool {
-        self.unfinished.is_empty() && !self.unclosed.is_empty()
+        let explains = |filing: &Filing| filing.stage == Stage::Erasing || filing.is_lost;
+        self.unfinished.is_empty()
+            && !self.unclosed.is_empty()
+            && !self.filings.iter().any(explains)
+    }
+
+    pub(super) fn is_erasing(&self) -> bool {
+        self.filings.iter().any(|filing| filing.stage == Stage::Erasing)
+    }
+
+    /// Whether any listed event is still kept.
+    pub(super) fn has_kept(&self) -> bool {
+        self.kept.values().any(|kept| !kept.is_empty())
     }
 
     /// All kept events. The ranges omit those that are only counted.
@@ -188,21 +222,34 @@ impl RequestState {
         tally
     }
 
-    /// Whether a call is running, or was interrupted and is not known to have been repeated.
-    pub(super) fn is_interrupted(&self) -> bool {
-        !self.unfinished.is_empty() || !self.unclosed.is_empty()
+    /// Whether a call was interrupted that the database cannot finish by itself.
+    pub(super) fn needs_repeat(&self) -> bool {
+        self.unsettled_calls() > self.counted.len()
+    }
+
+    /// Whether events of the tenant have expired since the newest closing record.
+    pub(super) fn precedes_expiry(&self, task: &Task) -> bool {
+        let last = task.path.reads.applied.catalogue().removals.last_of(task.tenant_id);
+        self.closings.last().is_none_or(|newest| newest.position < last.expiry)
     }
 
     /// Whether a call needs a closing record. That record makes compaction and restores cover
     /// earlier expiries, whose events the search could not see.
     pub(super) fn needs_closing(&self, task: &Task, closing: &Erase) -> bool {
-        let last = task.path.reads.applied.catalogue().removals.last_of(task.tenant_id);
-        let is_current = |newest: &Closing| {
+        let is_same = |newest: &Closing| {
             (newest.stream_id, newest.kept) == (closing.stream_id, closing.survivors)
-                && newest.position >= last.expiry
         };
-        !self.unclosed.is_empty() || !self.closings.last().is_some_and(is_current)
+        !self.unclosed.is_empty()
+            || !self.closings.last().is_some_and(is_same)
+            || self.precedes_expiry(task)
     }
+}
+
+/// A request's filings, without reading the ledger.
+pub(super) fn filings(reads: &ReadPath, tenant_id: u64, reference: &str) -> Vec<Filing> {
+    let catalogue = reads.applied.catalogue();
+    let request = catalogue.removals.notes.requests.get(&(tenant_id, reference_hash(reference)));
+    request.map(|request| request.filings.clone()).unwrap_or_default()
 }
 
 /// The tenant's requests, or only the one with this reference.
@@ -216,9 +263,14 @@ fn fold(reads: &ReadPath, tenant_id: u64, only: Option<Hash>) -> Result<Requests
         let notes = Vec::from_iter(notes.map(|((_, hash), notes)| (*hash, notes.clone())));
         (notes, catalogue.ledger(tenant_id).cloned())
     };
-    let mut requests: Requests =
-        notes.into_iter().map(|(hash, notes)| (hash, RequestState::from_notes(notes))).collect();
-    let Some(ledger) = ledger else { return Ok(requests) };
+    let mut requests: Requests = notes
+        .into_iter()
+        .map(|(hash, notes)| (hash, RequestState::from_notes(notes, end)))
+        .collect();
+    let Some(ledger) = ledger else {
+        requests.retain(|_, state| state.exists());
+        return Ok(requests);
+    };
     let (mut last_expiry, mut last_erasure) = (0, 0);
     visit_removals(&reads.loader, &ledger, 0..end, only, |removal| {
         let (position, LedgerEntry::Erase(record)) = (removal.position, &removal.record) else {
@@ -229,21 +281,30 @@ fn fold(reads: &ReadPath, tenant_id: u64, only: Option<Hash>) -> Result<Requests
         if !(1..=position).contains(&state.first_position) {
             (state.first_position, state.started_ns) = (position, removal.timestamp_ns);
         }
-        state.add(record);
         let by_others = if last_erasure > state.position { last_erasure } else { 0 };
         state.earlier_removal = state.earlier_removal.max(by_others).max(last_expiry);
+        state.position = position;
+        if let Some(first) = record.ranges.first().filter(|_| record.is_of_requests(tenant_id)) {
+            let lowest = state.removed_subjects.map_or(u64::MAX, |(lowest, _)| lowest);
+            state.removed_subjects = Some((lowest.min(first.first_offset), position));
+            return true;
+        }
+        state.add(record);
         if !record.is_closing() {
             last_erasure = position;
         }
-        state.position = position;
         match record.ranges.first() {
             Some(first) => state.note_removal(stream_id, first.first_offset, position),
             None => state.closings.push(Closing { position, stream_id, kept: record.survivors }),
         }
         true
     })?;
+    requests.retain(|_, state| state.exists());
     for state in requests.values_mut() {
         state.add_unnoted_calls(reads, tenant_id)?;
+        if state.filings.iter().any(|filing| filing.is_carried_over) {
+            state.earlier_removal = state.position;
+        }
     }
     release_removed(reads, &ledger, end, &mut requests)?;
     Ok(requests)

@@ -5,6 +5,7 @@ use kimberlite_wire::{Error, Tags, tag};
 
 use super::expire_search::ExpiryBatch;
 use super::request::audit_record;
+use super::stored_subjects::random;
 use crate::read::{LoggedRemoval, ReadPath, visit_removals};
 
 /// What the client sends with every attempt of a call.
@@ -13,12 +14,20 @@ pub(super) struct CallStart {
     /// The position before the first attempt.
     position: Option<u64>,
     /// A random number that tells the call from others.
-    pub(super) token: Option<u32>,
+    token: Option<u32>,
 }
 
 impl CallStart {
     pub(super) fn of(tags: &Tags) -> CallStart {
         CallStart { position: tags.get(tag::START_POSITION), token: tags.get(tag::CALL_TOKEN) }
+    }
+
+    /// The id of the call's filing, which is the same in every attempt if the client sends a token.
+    pub(super) fn id(self) -> Result<u64, Error> {
+        match self.position.zip(self.token) {
+            Some((position, token)) => Ok(position << 32 | u64::from(token)),
+            None => random().map(u64::from_le_bytes),
+        }
     }
 
     /// The number of events erased under a reference since then.
@@ -30,8 +39,8 @@ impl CallStart {
     ) -> Result<u64, Error> {
         let mut events = 0;
         self.visit(reads, tenant_id, Some(reference), &mut |removal| {
-            for (_, offsets) in removal.ranges() {
-                events += offsets.end - offsets.start;
+            if !matches!(&removal.record, LedgerEntry::Erase(e) if e.is_of_requests(tenant_id)) {
+                events += removal.ranges().iter().map(|(_, it)| it.end - it.start).sum::<u64>();
             }
         })?;
         Ok(events)

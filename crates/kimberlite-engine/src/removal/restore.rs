@@ -4,21 +4,21 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
-use kimberlite_proof::{Erase, Expire, Hash, LedgerEntry};
+use kimberlite_proof::{Erase, Expire, Hash, LedgerEntry, reference_hash};
 use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, RemovalRecord, Response};
 use serde_json::json;
 
 use super::erase_search::EraseSearch;
 use super::expire_search::{expire_record, header_before};
 use super::removal_path::{RemovalPath, ledgers_after};
-use super::request::RequestState;
+use super::request::{RequestState, filings};
 use super::rules::Rules;
 use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{OffsetSet, Stream};
+use crate::state::{OffsetSet, Stage, Stream};
 
 /// The size limit of a page, unless its first position has more.
 const PAGE_BYTES: usize = 512 << 10;
@@ -131,7 +131,7 @@ impl KeptEvents {
     fn load(reads: &ReadPath, tenant_id: u64) -> Result<KeptEvents, Error> {
         let mut kept = KeptEvents::default();
         for request in RequestState::load_all(reads, tenant_id)?.values() {
-            kept.has_unlisted |= request.unsettled_calls() > 0;
+            kept.has_unlisted |= request.unsettled_calls() > 0 || request.is_erasing();
             for (stream_id, offsets) in &request.kept {
                 let all = kept.by_stream.entry(*stream_id).or_default();
                 offsets.ranges().for_each(|range| all.insert(range));
@@ -151,7 +151,9 @@ impl Reapplied {
     /// The record's stream, if it existed at the restored position.
     fn stream(&self, stream_id: u64, genesis: &Hash) -> Result<Option<Arc<Stream>>, Error> {
         let catalogue = self.task.path.reads.applied.catalogue();
-        match catalogue.client_stream(self.task.tenant_id, stream_id) {
+        let requests = catalogue.tenant(self.task.tenant_id).and_then(|t| t.requests.as_ref());
+        let requests = requests.filter(|stream| stream.identity.stream_id == stream_id);
+        match requests.map_or_else(|| catalogue.client_stream(self.task.tenant_id, stream_id), Ok) {
             // The record removes a tenant that was deleted later, and so has no genesis hash.
             Ok(stream)
                 if *genesis == [0; 32] && stream.emptied_below() <= stream.first_offset() =>
@@ -186,8 +188,8 @@ impl Reapplied {
         let first = ends.start() - 1;
         let offsets =
             erase.ranges.iter().map(|r| r.first_offset.max(first)..r.end_offset).collect();
-        let rules = Rules::new(Arc::default(), reads.applied.position(), Default::default());
-        let mut search = EraseSearch::new(erase.reference, (vec![stream], "", offsets), rules);
+        let rules = Rules::none(reads.applied.position());
+        let mut search = EraseSearch::new(erase.reference, (vec![stream], &[], offsets), rules);
         search.restored_hashes = Some(hashes.clone());
         let mut receipt = RequestState::default();
         while !search.is_done() {
@@ -198,7 +200,7 @@ impl Reapplied {
                 self.records.push(LedgerEntry::Erase(record));
             }
         }
-        Ok(receipt.erased.events)
+        Ok(if erase.is_of_requests(tenant_id) { 0 } else { receipt.erased.events })
     }
 
     /// Whether an expiry covers events that an erasure kept, or blocks that are already compacted.
@@ -268,5 +270,14 @@ pub(crate) async fn record_skipped(
 ) -> Result<(), Error> {
     let audit =
         json!({ "event": "erasures_skipped", "position": after_position, "records": count });
-    Task::local(path, tenant_id).record(Vec::new(), Vec::new(), audit).await.map(drop)
+    let mut task = Task::local(path, tenant_id);
+    // Otherwise, the database would finish the erasure that the operator has chosen to undo.
+    let open = path.reads.applied.catalogue().removals.notes.open_requests(Some(tenant_id));
+    for (_, reference) in open {
+        let erasing = filings(&path.reads, tenant_id, &reference).into_iter();
+        for filing in erasing.filter(|filing| filing.stage == Stage::Erasing) {
+            task.notes.push(task.filing_note(reference_hash(&reference), filing.abandoned()));
+        }
+    }
+    task.record(Vec::new(), Vec::new(), audit).await.map(drop)
 }

@@ -1,13 +1,22 @@
 //! Carries the notes of later erasures over to a database that was restored to an earlier position.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use kimberlite_log::{EntryKind, LogEntry};
+use kimberlite_proof::reference_hash;
 use kimberlite_wire::Error;
+use serde_json::json;
 
 use super::removal_path::RemovalPath;
+use super::request::filings;
+use super::stored_subjects::{decode, encode};
 use super::task::Task;
-use crate::state::{CallProgress, Catalogue, Command, ErasureCall, ErasureNote};
+use crate::state::chains::each_block;
+use crate::state::{
+    CallProgress, Catalogue, Command, ErasureCall, ErasureNote, Filing, OffsetSet, Stage,
+    parse_block,
+};
 
 pub(super) fn is_erasure_note(entry: &LogEntry) -> bool {
     entry.draft.kind == EntryKind::Command && Command::is_erasure_note(&entry.draft.command)
@@ -20,18 +29,93 @@ pub(crate) async fn reapply_notes(
 ) -> Result<(), Error> {
     let restored = path.reads.applied.position();
     for entry in entries.iter().filter(|entry| is_erasure_note(entry)) {
-        if let Command::NoteErasure { tenant_id, mut note } = Command::decode(&entry.draft.command)?
-            && path.reads.applied.catalogue().tenant(tenant_id).is_some()
-        {
-            restrict(&mut note, &path.reads.applied.catalogue(), tenant_id);
-            // Later records get new positions.
-            note.settled.retain(|position| *position <= restored);
+        let mut command = Command::decode(&entry.draft.command)?;
+        let tenant_id = match (&mut command, &*path.reads.applied.catalogue()) {
+            (Command::NoteErasure { tenant_id, note }, catalogue) => {
+                restrict(note, catalogue, *tenant_id);
+                // Later records get new positions.
+                note.settled.retain(|position| *position <= restored);
+                *tenant_id
+            }
+            (Command::SetFiling { tenant_id, filing, .. }, catalogue) => {
+                restrict_filing(filing, catalogue, *tenant_id, restored);
+                *tenant_id
+            }
+            _ => continue,
+        };
+        if path.reads.applied.catalogue().tenant(tenant_id).is_some() {
             let mut task = Task::local(path, tenant_id);
-            task.notes.push(Command::NoteErasure { tenant_id, note });
+            task.notes.push(command);
             task.commit_notes().await?;
         }
     }
     Ok(())
+}
+
+/// See [`crate::Engine::restore_erasure_subjects`]. It must follow the later records, because they
+/// name the offsets that the stored subjects had in the original log.
+pub(crate) async fn restore_subjects(
+    path: &Arc<RemovalPath>,
+    entries: &[LogEntry],
+) -> Result<(), Error> {
+    let (mut places, mut events) = (HashMap::new(), HashMap::new());
+    for entry in entries {
+        if is_erasure_note(entry)
+            && let Command::SetFiling { tenant_id, reference, filing } =
+                Command::decode(&entry.draft.command)?
+        {
+            places.insert((filing.stored_in, filing.stored_at), (tenant_id, reference, filing.id));
+        }
+        each_block(entry, |header, bytes| {
+            if let Some(key) = places.get(&(header.stream_id, header.first_offset))
+                && !header.is_compacted()
+            {
+                let subjects = parse_block(bytes)?.events().next().and_then(|e| decode(key.2, e));
+                events.extend(subjects.map(|subjects| (*key, subjects)));
+            }
+            Ok(true)
+        })?;
+    }
+    let open = path.reads.applied.catalogue().removals.notes.open_requests(None);
+    for (tenant_id, reference) in open {
+        let hash = reference_hash(&reference);
+        for filing in filings(&path.reads, tenant_id, &reference) {
+            if let Some(subjects) = events.get(&(tenant_id, hash, filing.id))
+                && filing.stored_in == 0
+                && filing.stage < Stage::Searched
+            {
+                let audit = json!({ "event": "erasure_carried_over", "reference": reference });
+                let event = Some(encode(filing.id, subjects)?);
+                Task::local(path, tenant_id)
+                    .file((hash, Vec::new()), vec![filing], event, audit)
+                    .await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Limits a filing to the restored positions, streams and stored subjects.
+fn restrict_filing(filing: &mut Filing, catalogue: &Catalogue, tenant_id: u64, restored: u64) {
+    if filing.stage == Stage::Found && filing.searched > restored {
+        (filing.stage, filing.new_events) = (Stage::Waiting, 0);
+    }
+    filing.position = filing.position.min(restored);
+    filing.searched = filing.searched.min(restored);
+    let stored = catalogue.tenant(tenant_id).and_then(|tenant| tenant.requests.as_ref());
+    if !stored
+        .is_some_and(|s| s.identity.stream_id == filing.stored_in && filing.stored_at < s.head().0)
+    {
+        filing.is_carried_over |= std::mem::take(&mut filing.stored_in) != 0;
+    }
+    let selection = &mut filing.selection;
+    match catalogue.client_stream(tenant_id, selection.stream_id) {
+        Ok(stream) if selection.is_by_offset() => {
+            selection.offsets.remove(stream.head().0..u64::MAX)
+        }
+        Err(_) if selection.stream_id != 0 => selection.offsets = OffsetSet::default(),
+        _ => {}
+    }
 }
 
 /// Limits a note to the restored events, because later offsets and stream ids will be used again.

@@ -11,7 +11,7 @@ use crate::clock::ClockReading;
 use crate::state::{DAY_NS, PolicyScope, Retention, RetentionTime, Stream, Suspension, Views};
 
 /// The subjects that holds on one stream, or on all streams, name.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct HeldSubjects {
     /// The empty subject stands for every event.
     subjects: HashSet<Box<[u8]>>,
@@ -29,6 +29,7 @@ impl HeldSubjects {
     }
 }
 
+#[derive(Clone)]
 pub(super) struct Rules {
     pub(super) retention: Arc<Retention>,
     /// Searches cover the events up to this position.
@@ -53,6 +54,11 @@ impl Rules {
             held.filter = AttributeFilter::new(&[""; 0], &Vec::from_iter(&held.subjects));
         }
         Rules { retention, position, time, holds, views: Arc::default() }
+    }
+
+    /// The rules of a search in which nothing protects an event.
+    pub(super) fn none(position: u64) -> Rules {
+        Rules::new(Arc::default(), position, RetentionTime::default())
     }
 
     pub(super) fn holds_on(&self, stream_id: u64) -> impl Iterator<Item = &HeldSubjects> {

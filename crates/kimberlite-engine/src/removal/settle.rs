@@ -1,5 +1,5 @@
-//! The operation `settle_erasure`. It clears only what the database cannot know, so events that
-//! notes list as kept stay kept.
+//! The operation `settle_erasure`, for calls whose subjects the database does not have. It clears
+//! only what the database cannot know, so events that notes list as kept stay kept.
 
 use std::sync::Arc;
 
@@ -8,14 +8,14 @@ use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{Error, Operation, Response, SettleErasureRequest, SettleErasureResponse};
 use serde_json::json;
 
-use super::erase::new_note;
+use super::erasure::new_note;
 use super::removal_path::RemovalPath;
 use super::request::RequestState;
 use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{CallProgress, Command, ErasureCall, ErasureNote};
+use crate::state::{Command, ErasureNote, Filing};
 
 pub(crate) async fn settle_erasure(
     path: Arc<RemovalPath>,
@@ -50,12 +50,15 @@ async fn attempt(
     let mut records = Vec::new();
     if calls > 0 {
         let note = ErasureNote {
-            call: ErasureCall { progress: CallProgress::Finished, ..ErasureCall::default() },
             replaced: state.unfinished.iter().map(|call| call.id).collect(),
             settled: state.counted.iter().map(|closing| closing.position).collect(),
             ..new_note(reference, state.started_ns)?
         };
-        task.later_note = Some(Command::NoteErasure { tenant_id, note });
+        task.later_notes.push(Command::NoteErasure { tenant_id, note });
+        for lost in state.filings.into_iter().filter(|filing| filing.is_lost) {
+            let settled = Filing { is_lost: false, ..lost };
+            task.later_notes.push(task.filing_note(reference_hash(reference), settled));
+        }
         // The request then waits for the compaction of whatever has removed the events.
         let closing = Erase { reference: reference_hash(reference), ..Erase::default() };
         records.push(LedgerEntry::Erase(closing));

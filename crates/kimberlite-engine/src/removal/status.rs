@@ -5,14 +5,16 @@ use std::sync::Arc;
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{Error, Operation, RemovalStatusRequest, RemovalStatusResponse, Response};
 
+use super::advance::{Effort, advance, may_advance};
 use super::backup_report::known_backups;
 use super::removal_path::RemovalPath;
-use super::request::RequestState;
+use super::request::{RequestState, filings};
 use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::BackupProgress;
 use crate::response::{OperationResult, TaggedResponse};
+use crate::state::Stage;
 
 pub(crate) async fn removal_status(
     path: Arc<RemovalPath>,
@@ -30,13 +32,19 @@ pub(crate) async fn removal_status(
     let mut task = Task::new(path.clone(), caller, deadline);
     if !reference.is_empty() {
         check_name("reference", &reference)?;
+        catch_up(&task, &reference).await;
         let name = reference.clone();
         let state = task.run(move |reads| RequestState::find(reads, tenant_id, &name)).await?;
-        if state.is_interrupted() {
+        if state.needs_repeat() {
             return Err(Error::invalid(format!(
                 "a call of the erasure {reference:?} has not finished; repeat it with the same \
                  options, and if this error remains, call settle_erasure or run `kimberlite \
                  removals settle`"
+            )));
+        } else if state.is_erasing() {
+            return Err(Error::invalid(format!(
+                "the erasure {reference:?} has not finished; the database continues it while \
+                 removal is enabled, so ask again later"
             )));
         }
         (position, erased, kept) =
@@ -60,4 +68,25 @@ pub(crate) async fn removal_status(
         erased,
         kept,
     })))
+}
+
+/// Does the database's own work on a request. If that fails, as on a follower, the job does it.
+async fn catch_up(call: &Task, reference: &str) {
+    let mut task = call.as_database();
+    let all = filings(&task.path.reads, task.tenant_id, reference);
+    let work = async {
+        if all.iter().any(|filing| filing.stage == Stage::Erasing) {
+            task.take_turn(task.tenant_id).await?;
+        }
+        if may_advance(&task)
+            && task.try_turn()
+            && advance(&mut task, reference, Effort::Everything).await?
+        {
+            task.finish().await?;
+        }
+        Ok::<_, Error>(())
+    };
+    if let Err(error) = work.await {
+        tracing::debug!(%error, "an erasure request was not advanced");
+    }
 }

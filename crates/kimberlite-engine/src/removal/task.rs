@@ -1,10 +1,12 @@
 //! One running erasure or expiry: where its searches run, and how its batches commit.
 
 use std::sync::Arc;
+use std::time::Instant;
 
-use kimberlite_proof::LedgerEntry;
+use kimberlite_proof::{Hash, LedgerEntry};
 use kimberlite_wire::{
-    AppendResponse, Error, ErrorCode, OffsetRange, Operation, Response, Role, StreamOffset, limit,
+    AppendResponse, Error, ErrorCode, EventBatch, OffsetRange, Operation, Response, Role,
+    StreamOffset, limit,
 };
 use serde_json::Value;
 use tokio::sync::OwnedMutexGuard;
@@ -15,9 +17,9 @@ use super::usage::released_usage;
 use crate::audit::records::encode_record;
 use crate::caller::{Caller, LOCAL_PRINCIPAL, Requester};
 use crate::permissions;
-use crate::queue::{Deadline, RemovalBatch, RemovalChange, WriteOperation};
+use crate::queue::{Deadline, FilingBatch, RemovalBatch, RemovalChange, WriteOperation};
 use crate::read::ReadPath;
-use crate::state::Command;
+use crate::state::{Command, Filing};
 use crate::sync::lock;
 
 const ACTIVITY: &str = "the removal, which continues where it stopped if you repeat the call,";
@@ -36,7 +38,7 @@ pub(super) struct Task {
     /// See [`RemovalBatch::valid_at`].
     valid_at: u64,
     /// See [`RemovalBatch::time_ns`].
-    time_ns: u64,
+    pub(super) time_ns: u64,
     /// Whether no client has asked for it, so that it cannot move the log to the clock's time.
     pub(super) is_automatic: bool,
     /// Completes the TIMEOUT message.
@@ -44,8 +46,8 @@ pub(super) struct Task {
     turn: Option<OwnedMutexGuard<()>>,
     /// Commands for the next commit.
     pub(super) notes: Vec<Command>,
-    /// See [`RemovalBatch::later_note`].
-    pub(super) later_note: Option<Command>,
+    /// See [`RemovalBatch::later_notes`].
+    pub(super) later_notes: Vec<Command>,
     /// See [`RemovalBatch::needs_notes`].
     pub(super) needs_notes: bool,
 }
@@ -65,7 +67,7 @@ impl Task {
             activity: ACTIVITY,
             turn: None,
             notes: Vec::new(),
-            later_note: None,
+            later_notes: Vec::new(),
             needs_notes: false,
         }
     }
@@ -75,6 +77,14 @@ impl Task {
         let caller = Arc::new(Caller::new(LOCAL_PRINCIPAL, tenant_id, Role::Admin, false));
         let deadline = Deadline::after(None, &path.writes.queue);
         Task { is_inline: true, ..Task::new(path.clone(), caller, deadline) }
+    }
+
+    /// A task of the engine's own that runs like this call, and ends by its deadline.
+    pub(super) fn as_database(&self) -> Task {
+        let left = self.deadline.at().map(|at| at.saturating_duration_since(Instant::now()));
+        let deadline = Deadline::after(left, &self.path.writes.queue);
+        let local = Task::local(&self.path, self.tenant_id);
+        Task { deadline, is_inline: self.is_inline, is_automatic: true, ..local }
     }
 
     pub(super) fn authorize(&self, operation: Operation) -> Result<(), Error> {
@@ -107,6 +117,20 @@ impl Task {
         Ok(())
     }
 
+    /// Takes the tenant's turn unless another removal has it.
+    pub(super) fn try_turn(&mut self) -> bool {
+        if self.turn.is_none() {
+            let turn = lock(&self.path.turns).entry(self.tenant_id).or_default().clone();
+            self.turn = turn.try_lock_owned().ok();
+        }
+        self.turn.is_some()
+    }
+
+    /// Whether [`Task::begin`] has shown that this member leads.
+    pub(super) fn has_begun(&self) -> bool {
+        self.valid_at > 0
+    }
+
     /// Starts or restarts a search, as of a new entry.
     pub(super) async fn begin(&mut self) -> Result<Rules, Error> {
         self.take_turn(self.tenant_id).await?;
@@ -134,7 +158,7 @@ impl Task {
         let (records, released_bytes) = self.with_released_usage(records).await?;
         let notes = std::mem::take(&mut self.notes);
         let sizes = records.iter().map(|record| record.encode().len() + EVENT_OVERHEAD_BYTES);
-        let note_sizes = notes.iter().chain(&self.later_note).map(|note| note.encode().len());
+        let note_sizes = notes.iter().chain(&self.later_notes).map(|note| note.encode().len());
         // A receipt's proof goes to outsiders, who must not learn the token or the address.
         let source = self.caller.source().filter(|_| audit["event"] != "erasure_completed");
         let by = Requester::new(self.caller.origin(), source.map(|source| &**source));
@@ -144,7 +168,7 @@ impl Task {
             is_automatic: self.is_automatic,
             unchanged,
             bytes: sizes.chain(note_sizes).sum(),
-            later_note: self.later_note.take().map(Box::new),
+            later_notes: std::mem::take(&mut self.later_notes),
             needs_notes: self.needs_notes,
             released_bytes,
             notes,
@@ -157,6 +181,33 @@ impl Task {
             self.valid_at = done.position;
         }
         Ok(Some(done.first_offset))
+    }
+
+    pub(super) fn filing_note(&self, reference: Hash, filing: Filing) -> Command {
+        Command::SetFiling { tenant_id: self.tenant_id, reference, filing }
+    }
+
+    /// Commits a request's filings after its notes. With `subjects`, there is one filing, and the
+    /// result is that filing with the place of its event.
+    pub(super) async fn file(
+        &mut self,
+        (reference, notes): (Hash, Vec<Command>),
+        filings: Vec<Filing>,
+        subjects: Option<Vec<u8>>,
+        audit: Value,
+    ) -> Result<Option<Filing>, Error> {
+        let id = filings.first().map(|filing| filing.id);
+        let audit = encode_record(self.caller.requester(), audit)?;
+        let noted = filings.iter().map(|filing| self.filing_note(reference, filing.clone()));
+        let bytes = noted.chain(notes.clone()).map(|note| note.encode().len()).sum::<usize>()
+            + subjects.as_ref().map_or(0, Vec::len)
+            + audit.payload().len();
+        let subjects = subjects.map(|event| EventBatch::from_events([event])).transpose()?;
+        let batch = FilingBatch { reference, notes, filings, subjects, audit, bytes };
+        self.commit(RemovalChange::File(Box::new(batch))).await?;
+        let catalogue = self.path.reads.applied.catalogue();
+        let request = catalogue.removals.notes.requests.get(&(self.tenant_id, reference));
+        Ok(request.and_then(|it| it.filings.iter().rfind(|filing| Some(filing.id) == id)).cloned())
     }
 
     /// Adds the usage that records free, if the tenant has a quota.

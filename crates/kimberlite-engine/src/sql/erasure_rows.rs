@@ -9,14 +9,14 @@ use crate::caller::Caller;
 pub(crate) trait ErasureSource: Send + Sync {
     /// It may block. `check` fails once the query must stop.
     fn rows(
-        &self,
+        self: Arc<Self>,
         tenant_id: u64,
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<Vec<ErasureRow>, Error>;
 
     /// Writes an audit record, and returns its offset. It blocks until the record is durable.
     fn attest(
-        &self,
+        self: Arc<Self>,
         caller: &Caller,
         attestation: &Attestation,
         check: &dyn Fn() -> Result<(), Error>,

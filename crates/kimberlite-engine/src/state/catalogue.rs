@@ -91,6 +91,8 @@ pub(crate) struct Tenant {
     pub(crate) created_at: u64,
     /// Where reads and administrative commands are recorded. It is not among the streams below.
     pub(crate) audit: Arc<Stream>,
+    /// Stores the subjects of open erasure requests. It is not among those streams either.
+    pub(crate) requests: Option<Arc<Stream>>,
     /// The position at which its first PHI stream was created.
     pub(crate) first_phi_at: Option<u64>,
     by_name: BTreeMap<String, Arc<Stream>>,
@@ -222,10 +224,10 @@ impl Catalogue {
     /// STREAM_NOT_FOUND for any other.
     pub(crate) fn client_stream(&self, tenant_id: u64, id: u64) -> Result<&Arc<Stream>, Error> {
         match self.streams.get(&id) {
-            Some(stream) if stream.identity.tenant_id == tenant_id && !stream.is_ledger() => {
-                if !stream.is_audit() {
-                    return Ok(stream);
-                }
+            Some(stream) if stream.identity.tenant_id == tenant_id && !stream.is_internal() => {
+                Ok(stream)
+            }
+            Some(stream) if stream.identity.tenant_id == tenant_id && stream.is_audit() => {
                 let detail = format!(
                     "stream {id} is {AUDIT_STREAM}, which can only be queried, and verified by the \
                      server"
@@ -265,6 +267,7 @@ impl Catalogue {
         let tenant = Tenant {
             created_at: position,
             audit: audit.clone(),
+            requests: None,
             first_phi_at: None,
             by_name: BTreeMap::new(),
             by_id: BTreeMap::new(),
@@ -287,7 +290,7 @@ impl Catalogue {
     pub(crate) fn delete_tenant(&mut self, tenant_id: u64, position: u64) {
         let Some(TenantState::Live(tenant)) = self.tenants.remove(&tenant_id) else { return };
         let moved = self.moves.check(tenant_id).err().map(Arc::new);
-        for stream in tenant.by_id.values() {
+        for stream in tenant.by_id.values().chain(&tenant.requests) {
             self.streams.remove(&stream.identity.stream_id);
             stream.mark_deleted(moved.as_ref());
         }
@@ -324,6 +327,11 @@ impl Catalogue {
         let Some(TenantState::Live(tenant)) = self.tenants.get_mut(&tenant_id) else {
             return false;
         };
+        if stream.is_requests() {
+            let earlier = tenant.requests.replace(stream.clone());
+            self.add_stream(stream_id, stream);
+            return earlier.is_none();
+        }
         tenant.by_name.insert(stream_names::fold(&stream.identity.name), stream.clone());
         tenant.by_id.insert(stream_id, stream.clone());
         if stream.identity.data_class == DataClass::Phi {

@@ -38,6 +38,11 @@ const SECTIONS: &[Section] = &[
         decode: |catalogue, reader| catalogue.moves.decode(reader),
     },
     Section { tag: 40, encode: encode_format_5, decode: decode_format_5 },
+    Section {
+        tag: 41,
+        encode: |catalogue, out| catalogue.removals.notes.put_filings(out),
+        decode: |catalogue, reader| catalogue.removals.notes.take_filings(reader),
+    },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {

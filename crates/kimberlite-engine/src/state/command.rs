@@ -4,12 +4,14 @@
 //! of message bodies. An unknown version or number makes the log unreadable, because skipping a
 //! command would apply the following ones to a state that never existed.
 
+use kimberlite_proof::Hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{BackupState, DataClass, Error, ErrorCode};
 
 use super::append_rule::AppendRule;
 use super::erasure_notes::ErasureNote;
 use super::field_index::FieldIndex;
+use super::filing::Filing;
 use super::group_changes::{GroupAdvance, GroupChanges};
 use super::named_reader::ReaderRecord;
 use super::quota::QuotaChange;
@@ -20,6 +22,7 @@ const VERSION: u8 = 1;
 const LAST_NUMBER_OF_FORMAT_1: u8 = 8;
 const FIRST_NUMBER_OF_FORMAT_5: u8 = 40;
 const NOTE_ERASURE: u8 = 13;
+const SET_FILING: u8 = 40;
 
 /// A change of tenants, streams, producers, principals, named readers, holds, erasures or backups.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,6 +65,8 @@ pub(crate) enum Command {
     ChangeQuota { tenant_id: u64, change: QuotaChange },
     /// Records the progress of an erasure. It needs member format 3.
     NoteErasure { tenant_id: u64, note: ErasureNote },
+    /// Adds or replaces a filing of the request with this hash. It needs member format 5.
+    SetFiling { tenant_id: u64, reference: Hash, filing: Filing },
     /// Replaces what is known about a backup. It needs member format 3.
     SetBackup(BackupState),
 }
@@ -175,6 +180,12 @@ impl Command {
                 tenant_id.put(out_ref);
                 note.put(out_ref);
             }
+            Command::SetFiling { tenant_id, reference, filing } => {
+                SET_FILING.put(out_ref);
+                tenant_id.put(out_ref);
+                reference.put(out_ref);
+                filing.put(out_ref);
+            }
             Command::SetBackup(backup) => {
                 14u8.put(out_ref);
                 backup.put(out_ref);
@@ -217,6 +228,7 @@ impl Command {
             | Command::SetIndex { tenant_id, .. }
             | Command::SetAppendRule { tenant_id, .. }
             | Command::ChangeQuota { tenant_id, .. }
+            | Command::SetFiling { tenant_id, .. }
             | Command::NoteErasure { tenant_id, .. } => Some(*tenant_id),
             Command::ExpireProducers { .. }
             | Command::NumberPrincipal { .. }
@@ -236,7 +248,7 @@ impl Command {
     }
 
     pub(crate) fn is_erasure_note(body: &[u8]) -> bool {
-        body.get(1) == Some(&NOTE_ERASURE)
+        matches!(body.get(1), Some(&(NOTE_ERASURE | SET_FILING)))
     }
 
     /// `None` for an unknown number.
@@ -283,6 +295,11 @@ impl Command {
             NOTE_ERASURE => {
                 Command::NoteErasure { tenant_id: u64::take(reader)?, note: Field::take(reader)? }
             }
+            SET_FILING => Command::SetFiling {
+                tenant_id: u64::take(reader)?,
+                reference: Field::take(reader)?,
+                filing: Field::take(reader)?,
+            },
             14 => Command::SetBackup(Field::take(reader)?),
             15 => Command::ConfirmClock {
                 tenant_id: u64::take(reader)?,
@@ -347,6 +364,7 @@ mod tests {
             Command::NamePrincipal { number: 2, principal: "ann".to_string() },
             Command::SetIndex { tenant_id: 7, index: FieldIndex::default(), is_dropped: true },
             Command::SetAppendRule { tenant_id: 7, rule: AppendRule::default() },
+            Command::SetFiling { tenant_id: 7, reference: [3; 32], filing: Filing::default() },
             Command::ChangeQuota { tenant_id: 7, change: QuotaChange::Release { bytes: 9 } },
         ]
     }

@@ -10,6 +10,7 @@ use kimberlite_wire::limit;
 use kimberlite_wire::sha256::Sha256;
 
 use super::fields::{fields, put_list, take_list};
+use super::filing::{Filing, Stage};
 use super::offset_set::OffsetSet;
 
 /// The key of a tenant's [`IdHash`] values.
@@ -49,7 +50,7 @@ impl Selection {
     }
 }
 
-/// How far a call has come.
+/// How far a call without a filing has come. Only earlier releases write `At` and `Searched`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum CallProgress {
     /// It has selected no event yet.
@@ -65,10 +66,10 @@ pub(crate) enum CallProgress {
     Finished,
 }
 
-/// One call of a request.
+/// One call of a request. If it has a filing, its progress is always `Finished`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ErasureCall {
-    /// A repeat has the same upper or lower half. It is no position, because a restore changes those.
+    /// A resent call has the same lower half.
     pub(crate) id: u64,
     pub(crate) selection: Selection,
     pub(crate) progress: CallProgress,
@@ -130,6 +131,11 @@ pub(crate) struct RequestNotes {
     pub(crate) audit_records: u64,
     /// By stream. This includes events that have been removed since.
     pub(crate) kept: BTreeMap<u64, OffsetSet>,
+    /// These and the following positions have their own checkpoint section.
+    pub(crate) filings: Vec<Filing>,
+    /// The positions of the first and the last change to a filing; 0 without filings.
+    pub(crate) first_filed_at: u64,
+    pub(crate) last_filed_at: u64,
 }
 
 /// What conditional writes need to know about a stream's erased events.
@@ -169,9 +175,62 @@ pub(crate) struct ErasureNotes {
     /// By tenant.
     pub(crate) keys: BTreeMap<u64, IdKey>,
     pub(crate) streams: BTreeMap<u64, ErasedWrites>,
+    /// The requests with a filing that is not done.
+    open: BTreeSet<(u64, Hash)>,
 }
 
 impl ErasureNotes {
+    /// A note always creates the request first, unless a restore could not read that note.
+    pub(super) fn set_filing(&mut self, key: (u64, Hash), position: u64, filing: Filing) {
+        let Some(request) = self.requests.get_mut(&key).map(Arc::make_mut) else { return };
+        match request.filings.iter_mut().rfind(|other| other.id == filing.id) {
+            Some(other) => *other = filing,
+            None => request.filings.push(filing),
+        }
+        if request.first_filed_at == 0 {
+            request.first_filed_at = position;
+        }
+        request.last_filed_at = position;
+        self.update_open(key);
+    }
+
+    fn update_open(&mut self, key: (u64, Hash)) {
+        match self.requests[&key].filings.iter().rev().any(|filing| filing.stage != Stage::Done) {
+            true => self.open.insert(key),
+            false => self.open.remove(&key),
+        };
+    }
+
+    /// The tenants and references of the requests with a filing that is not done, by tenant.
+    pub(crate) fn open_requests(&self, only: Option<u64>) -> Vec<(u64, String)> {
+        let keys = self.open.iter().filter(|key| only.is_none_or(|tenant_id| tenant_id == key.0));
+        keys.map(|key| (key.0, self.requests[key].reference.clone())).collect()
+    }
+
+    pub(super) fn put_filings(&self, out: &mut Vec<u8>) {
+        for ((tenant_id, hash), request) in &self.requests {
+            if !request.filings.is_empty() {
+                tenant_id.put(out);
+                hash.put(out);
+                [request.first_filed_at, request.last_filed_at].iter().for_each(|at| at.put(out));
+                put_list(request.filings.iter(), out);
+            }
+        }
+    }
+
+    pub(super) fn take_filings(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        while !reader.is_empty() {
+            let key = (u64::take(reader)?, Field::take(reader)?);
+            let request = self.requests.get_mut(&key).map(Arc::make_mut);
+            let request = request.ok_or(DecodeError::new("has filings of an unknown erasure"))?;
+            (request.first_filed_at, request.last_filed_at) =
+                (u64::take(reader)?, u64::take(reader)?);
+            request.filings = take_list(reader)?;
+            self.update_open(key);
+        }
+        Ok(())
+    }
+
     pub(super) fn apply(&mut self, tenant_id: u64, position: u64, note: ErasureNote) {
         let ErasureNote { reference, started_ns, call, .. } = note;
         let key = *self.keys.entry(tenant_id).or_insert(note.id_key);
@@ -278,6 +337,7 @@ impl Field for RequestNotes {
             settled: take_list(reader)?,
             audit_records: Field::take(reader)?,
             kept: take_pairs(reader)?,
+            ..RequestNotes::default()
         })
     }
 }
@@ -295,6 +355,6 @@ impl Field for ErasureNotes {
             ((tenant_id, reference_hash(&notes.reference)), Arc::new(notes))
         });
         let (keys, streams) = (take_pairs(reader)?, take_pairs(reader)?);
-        Ok(ErasureNotes { requests: requests.collect(), keys, streams })
+        Ok(ErasureNotes { requests: requests.collect(), keys, streams, open: BTreeSet::new() })
     }
 }

@@ -237,7 +237,8 @@ impl EngineStateMachine {
                 catalogue.create_tenant(tenant_id, audit_stream_id, timestamp_ns, index);
             }
             Command::DeleteTenant { tenant_id } => {
-                let streams = catalogue.tenant(tenant_id).map(|tenant| tenant.streams_after(0));
+                let tenant = catalogue.tenant(tenant_id);
+                let streams = tenant.map(|it| it.streams_after(0).chain(&it.requests));
                 streams.into_iter().flatten().for_each(|s| self.history_digest ^= s.digest());
                 catalogue.delete_tenant(tenant_id, index);
                 self.producers.delete_tenant(tenant_id);
@@ -277,6 +278,9 @@ impl EngineStateMachine {
             }
             Command::NoteErasure { tenant_id, note } => {
                 catalogue.removals.notes.apply(tenant_id, index, note);
+            }
+            Command::SetFiling { tenant_id, reference, filing } => {
+                catalogue.removals.notes.set_filing((tenant_id, reference), index, filing);
             }
             Command::ChangeQuota { tenant_id, change } => {
                 catalogue.change_quota(tenant_id, change, index);

@@ -21,6 +21,7 @@ mod deletions;
 mod erasure_notes;
 mod field_index;
 mod fields;
+mod filing;
 mod former_streams;
 mod gap_search;
 mod group_changes;
@@ -75,6 +76,7 @@ pub(crate) use self::erasure_notes::{
     StreamNote, id_hash,
 };
 pub(crate) use self::field_index::FieldIndex;
+pub(crate) use self::filing::{Filing, Stage};
 pub(crate) use self::ledger::{DELETION_TYPE, Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};

@@ -10,6 +10,16 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 pub(crate) struct OffsetSet(BTreeMap<u64, u64>);
 
 impl OffsetSet {
+    /// Every offset.
+    pub(crate) fn all() -> OffsetSet {
+        OffsetSet(BTreeMap::from([(0, u64::MAX)]))
+    }
+
+    /// The number of offsets.
+    pub(crate) fn count(&self) -> u64 {
+        self.ranges().map(|range| range.end - range.start).sum()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -10,7 +10,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, ErrorReason};
 
 use super::recent_blocks::RecentBlocks;
 use super::removals::RemovedEvents;
-use super::stream_names::{AUDIT_STREAM, LEDGER_STREAM};
+use super::stream_names::{self, AUDIT_STREAM, LEDGER_STREAM, REQUESTS_STREAM};
 use crate::sync::{
     AtomicBool, AtomicU64, Mutex, MutexGuard, Ordering, RwLock, RwLockReadGuard, RwLockWriteGuard,
     lock,
@@ -153,10 +153,15 @@ impl Stream {
         self.identity.name == LEDGER_STREAM
     }
 
+    /// Whether it stores the subjects of its tenant's erasure requests.
+    pub(crate) fn is_requests(&self) -> bool {
+        self.identity.name == REQUESTS_STREAM
+    }
+
     /// Whether only the engine writes it.
     #[inline]
     pub(crate) fn is_internal(&self) -> bool {
-        self.is_audit() || self.is_ledger()
+        stream_names::is_internal(&self.identity.name)
     }
 
     /// Its end and recent blocks. The committer waits while this is held.

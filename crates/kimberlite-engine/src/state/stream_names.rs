@@ -6,6 +6,8 @@ use kimberlite_wire::{Error, limit};
 pub(crate) const AUDIT_STREAM: &str = "_audit";
 /// The name of a tenant's ledger, which only the engine writes.
 pub(crate) const LEDGER_STREAM: &str = "_ledger";
+/// The name of the stream with the subjects of open erasure requests, which no client can read.
+pub(crate) const REQUESTS_STREAM: &str = kimberlite_proof::REQUESTS_STREAM;
 
 const RESERVED_PREFIXES: [&str; 3] = ["_", "sqlite_", "pragma_"];
 /// SQL has table-valued functions with these names, which would hide streams of the same name.
@@ -20,6 +22,12 @@ pub(crate) fn fold(name: &str) -> String {
 /// Whether this is the name of the audit stream.
 pub(crate) fn is_audit(name: &str) -> bool {
     name.eq_ignore_ascii_case(AUDIT_STREAM)
+}
+
+/// Whether only the engine writes the stream with this name.
+#[inline]
+pub(crate) fn is_internal(name: &str) -> bool {
+    name.starts_with('_')
 }
 
 /// Whether a client may create a stream with this name. INVALID_ARGUMENT or LIMIT_EXCEEDED if not.
@@ -64,7 +72,7 @@ pub(crate) fn matches(pattern: &str, name: &str) -> bool {
         let start = name.as_bytes().get(..prefix.len());
         start.is_some_and(|start| start.eq_ignore_ascii_case(prefix.as_bytes()))
     };
-    !name.starts_with('_')
+    !is_internal(name)
         && pattern.strip_suffix('*').map_or_else(|| pattern.eq_ignore_ascii_case(name), has_prefix)
 }
 

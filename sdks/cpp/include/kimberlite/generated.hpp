@@ -385,6 +385,8 @@ inline constexpr std::uint64_t append_rules_per_tenant = 256;
 inline constexpr std::uint64_t view_bytes = 32768;
 /// The longest retention period: 200 years.
 inline constexpr std::uint64_t keep_for_days = 73050;
+/// Subjects in one call of `erase_subjects`.
+inline constexpr std::uint64_t erasure_subjects = 10000;
 /// Ranges in one list of an erase or expire result. The table `_removals` has all of them.
 inline constexpr std::uint64_t removal_ranges = 32768;
 /// The location that a backup reports to a server.

@@ -234,6 +234,9 @@ namespace Kimberlite.Client
         /// <summary>The longest retention period: 200 years.</summary>
         public const int KeepForDays = 73050;
 
+        /// <summary>Subjects in one call of <c>erase_subjects</c>.</summary>
+        public const int ErasureSubjects = 10000;
+
         /// <summary>Ranges in one list of an erase or expire result. The table <c>_removals</c> has
         /// all of them.</summary>
         public const int RemovalRanges = 32768;

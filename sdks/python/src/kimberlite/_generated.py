@@ -866,6 +866,9 @@ class Limit:
     KEEP_FOR_DAYS: Final = 73050
     """The longest retention period: 200 years."""
 
+    ERASURE_SUBJECTS: Final = 10000
+    """Subjects in one call of `erase_subjects`."""
+
     REMOVAL_RANGES: Final = 32768
     """Ranges in one list of an erase or expire result. The table `_removals` has all of them."""
 

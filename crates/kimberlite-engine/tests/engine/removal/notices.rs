@@ -198,6 +198,9 @@ fn readers_block_a_request() {
         let pending = call!(site, PendingReaders, PendingReadersRequest { reference: "r".into() });
         assert_eq!(pending.unwrap().readers, ["all"]);
         call!(site, DeleteReader, DeleteReaderRequest { name: "all".into() }).unwrap();
+        // The last search has erased the stored subject.
+        assert_eq!(blockers(&site), "member");
+        site.compact();
         assert_eq!(blockers(&site), "complete");
     }
 }
@@ -227,7 +230,7 @@ fn every_partition_must_pass_a_notice() {
         assert_eq!(blockers(&site), "reader g");
         heartbeat(vec![PartitionLease { place, ..lease }]);
     }
-    assert_eq!(blockers(&site), "complete");
+    assert_eq!(blockers(&site), "member");
 }
 
 /// Neither a narrower filter nor a withdrawn grant lets a reader or group pass notices unseen.

@@ -1,6 +1,6 @@
 //! The state of erasure requests: receipts, `removal_status` and `_erasures`.
 
-use kimberlite_log::{CommittedEntries, DiskFault, ReadOnlyLog, UnsyncedWrites};
+use kimberlite_log::{CommittedEntries, ReadOnlyLog};
 use kimberlite_wire::*;
 
 use super::site::*;
@@ -17,7 +17,7 @@ pub fn status(site: &Site) -> Result<RemovalStatusResponse, Error> {
 }
 
 /// The number of settled calls, and of the events that are still kept.
-fn settle(site: &Site) -> (u64, u64) {
+pub fn settle(site: &Site) -> (u64, u64) {
     let request = SettleErasureRequest { reference: "r".into(), reason: "repeated".into() };
     call!(site, SettleErasure, request).map(|done| (done.calls, done.kept)).unwrap()
 }
@@ -47,8 +47,10 @@ pub fn reapply(from: &Site, to: &Site, with_notes: bool) {
     {
         later.extend(reader.read(next..log.last_index + 1, 1 << 20).unwrap());
     }
-    to.engine.reapply_erasure_notes(if with_notes { &later } else { &[] }).unwrap();
+    let notes = if with_notes { &later[..] } else { &[] };
+    to.engine.reapply_erasure_notes(notes).unwrap();
     to.engine.reapply_erasures(&from.engine.removal_records(position).unwrap()).unwrap();
+    to.engine.restore_erasure_subjects(notes).unwrap();
     to.compact();
 }
 
@@ -130,118 +132,6 @@ fn the_table_is_restricted() {
     }
     let past = site.query_at(sql, AtKind::Position, done.position);
     assert_eq!(code(past), ErrorCode::InvalidArgument);
-}
-
-/// The database after a crash at each stage of erasing `a` in two batches, with how many of the
-/// 5,500 events are left. The stream `other` has one event of `c`.
-fn interrupted() -> Vec<(Site, i64)> {
-    let prepared = Site::new(1);
-    let large = prepared.packed_stream("large");
-    (0..5).for_each(|_| prepared.visit(large, &["a b"; 1_100].join(" ")));
-    prepared.visit(prepared.stream("other"), "c");
-    prepared.engine.close();
-    let (mut stages, mut seen) = (Vec::new(), std::collections::HashSet::from([String::new()]));
-    for operation in 0.. {
-        let before = prepared.on(prepared.disk.duplicate());
-        before.disk.fail_at(before.disk.operations() + operation, DiskFault::Crash);
-        drop(before.erase(as_r(of_subject("a"))));
-        let site = before.on(before.disk.power_cycle(UnsyncedWrites::Random));
-        let left = site.count("SELECT count(*) FROM large WHERE subject = 'a'");
-        if status(&site).is_ok() {
-            assert_eq!(left, 0);
-            break;
-        } else if left == 0 || seen.insert(blockers(&site)) {
-            stages.push((site, left));
-        }
-    }
-    stages
-}
-
-/// Only a proven repeat or an operator finishes an interrupted call: not another scope or subject,
-/// neither before its first match nor after its next event was removed separately.
-#[test] // slow
-fn an_interrupted_call_leaves_the_request_open() {
-    let stages = interrupted();
-    let left = Vec::from_iter(stages.iter().map(|(_, left)| *left));
-    assert!(matches!(left[..], [5_500, 5_500, .., 0]), "{left:?}");
-    assert!(left.iter().any(|left| (1..5_500).contains(left)), "{left:?}");
-    let mut finished_late = 0;
-    let stays_open = |site: &Site, request| {
-        let done = site.erase(as_r(request)).unwrap();
-        let signed = lossy(&site.proven(done.audit_stream_id, done.audit_offset).unwrap().data);
-        assert!(done.truncated && signed.contains(r#""has_unfinished_calls":true"#));
-        assert!(blockers(site).starts_with("interrupted") && status(site).is_err());
-    };
-    for (stage, (site, left)) in stages.into_iter().enumerate() {
-        stays_open(&site, at_offsets(site.id_of("other").unwrap(), &[0]));
-        if left > 0 {
-            stays_open(&site, of_subject("c"));
-            let copy = site.on(site.disk.duplicate());
-            let next = copy.count("SELECT min(id) FROM large WHERE subject = 'a'") as u64;
-            copy.erase(at_offsets(copy.id_of("large").unwrap(), &[next])).unwrap();
-            reopened(&copy).iter().for_each(|copy| stays_open(copy, of_subject("c")));
-        }
-        assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().erased, 5_501);
-        match left {
-            // A crash between the last batch and its note also leaves no evidence.
-            0 => finished_late += u64::from(settle(&site) == (0, 0)),
-            _ => assert_eq!(settle(&site), (u64::from(stage == 0), 0)),
-        }
-        assert_eq!(blockers(&site), "member");
-    }
-    assert!(finished_late > 0);
-}
-
-/// After a crash at any point, a call with the same token finishes its first attempt, and another
-/// subject's call does not.
-#[test] // slow
-fn a_resent_call_finishes_its_attempt_after_a_restart() {
-    let prepared = Site::new(1);
-    prepared.visit(prepared.stream("s"), "a b");
-    prepared.engine.close();
-    let send = |site: &Site, subject, token: u32| {
-        let start = [&0u64.to_le_bytes()[..], &token.to_le_bytes()].concat();
-        block_on(site.start(Request::Erase(as_r(of_subject(subject))), start.into())).is_ok()
-    };
-    let mut interruptions = 0;
-    for operation in 0.. {
-        let before = prepared.on(prepared.disk.duplicate());
-        before.disk.fail_at(before.disk.operations() + operation, DiskFault::Crash);
-        if send(&before, "a", 7) {
-            break;
-        }
-        let site = before.on(before.disk.power_cycle(UnsyncedWrites::Random));
-        if blockers(&site).starts_with("interrupted") && site.texts("s").contains("<a>") {
-            interruptions += 1;
-            assert!(send(&site, "b", 8));
-            assert!(blockers(&site).starts_with("interrupted"), "operation {operation}");
-        }
-        assert!(send(&site, "a", 7));
-        assert!(!blockers(&site).contains("interrupted"), "operation {operation}");
-    }
-    assert!(interruptions > 0);
-}
-
-/// Without a restart, a repeat finishes a call that was abandoned before its first match.
-#[test]
-fn a_repeat_finishes_an_abandoned_call() {
-    let abandon = |seed| {
-        let site = Site::new(seed);
-        site.visit(site.stream("s"), "a");
-        let request = Request::Erase(as_r(of_subject("a")));
-        let mut call = site.start(request, Default::default());
-        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-        while blockers(&site).is_empty() && call.as_mut().poll(&mut context).is_pending() {}
-        drop(call);
-        // This commit follows any that the call has queued.
-        site.stream("later");
-        (blockers(&site) == "interrupted").then_some(site)
-    };
-    let site = (1..200).find_map(abandon).unwrap();
-    site.erase(as_r(of_subject("b"))).unwrap();
-    assert_eq!(blockers(&site), "interrupted, member");
-    assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().erased, 1);
-    assert_eq!(blockers(&site), "member");
 }
 
 /// An operator must settle a call without notes, of which the ledger has only the first batch.
@@ -383,5 +273,5 @@ fn receipts_count_every_mention() {
     let done = Client { caller, ..root(&site.engine) }.erase(of_subject(subject)).unwrap();
     let signed = site.proven(done.audit_stream_id, done.audit_offset).unwrap().data;
     let signed: serde_json::Value = serde_json::from_slice(&signed).unwrap();
-    assert!(signed["audit_records"] == 7 && signed["other_mentions"]["holds"] == 1, "{signed}");
+    assert!(signed["audit_records"] == 8 && signed["other_mentions"]["holds"] == 1, "{signed}");
 }

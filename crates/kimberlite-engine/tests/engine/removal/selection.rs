@@ -107,7 +107,7 @@ fn large_erasures_are_bounded() {
         after = last.position;
         pages.push(page.len());
     }
-    assert!(pages.len() > 2 && pages.iter().sum::<usize>() == 71, "{pages:?}");
+    assert!(pages.len() > 2 && pages.iter().sum::<usize>() == 72, "{pages:?}");
 }
 
 /// Starts a call, and makes a change right after the entry from which the call searches. `None` if

@@ -200,6 +200,11 @@ public final class Limits {
     public static final int KEEP_FOR_DAYS = 73050;
 
     /**
+     * Subjects in one call of {@code erase_subjects}.
+     */
+    public static final int ERASURE_SUBJECTS = 10000;
+
+    /**
      * Ranges in one list of an erase or expire result. The table {@code _removals} has all of them.
      */
     public static final int REMOVAL_RANGES = 32768;

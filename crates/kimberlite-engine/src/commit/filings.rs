@@ -1,0 +1,50 @@
+//! Sequences the filings of erasure requests, and stores their subjects.
+
+use kimberlite_wire::block::BlockWriter;
+use kimberlite_wire::{DataClass, Error, ErrorCode};
+
+use super::sequencer::CommitGroup;
+use crate::queue::{AppendEvents, FilingBatch};
+use crate::state::stream_names::REQUESTS_STREAM;
+use crate::state::{Command, Filing};
+
+impl CommitGroup<'_> {
+    /// The filing precedes its subjects in the log, so that no stored subject lacks an owner.
+    pub(super) fn file(&mut self, tenant_id: u64, batch: &FilingBatch) -> Result<(), Error> {
+        if !self.allows_format_5 {
+            let detail =
+                "the database can own an erasure request only after every member is upgraded";
+            return Err(Error::new(ErrorCode::VersionMismatch, detail));
+        }
+        self.check_tenant(tenant_id)?;
+        batch.notes.iter().for_each(|note| _ = self.push_command(note));
+        let reference = batch.reference;
+        let Some((subjects, filing)) = batch.subjects.as_ref().zip(batch.filings.first()) else {
+            for filing in batch.filings.iter().cloned() {
+                self.push_command(&Command::SetFiling { tenant_id, reference, filing });
+            }
+            return self.audit(tenant_id, &batch.audit);
+        };
+        let applied = self.catalogue.tenant(tenant_id).and_then(|t| t.requests.as_ref());
+        let existing = applied.map(|stream| stream.identity.stream_id);
+        let existing =
+            existing.or(self.stream_named(tenant_id, REQUESTS_STREAM).map(|s| s.stream_id));
+        let stream_id = existing.unwrap_or_else(|| self.next_stream_id());
+        let stored_at = self.stream(stream_id).map_or(0, |stream| stream.next_offset);
+        let filing = Filing { stored_in: stream_id, stored_at, ..filing.clone() };
+        self.push_command(&Command::SetFiling { tenant_id, reference, filing });
+        if existing.is_none() {
+            let (name, data_class) = (REQUESTS_STREAM.to_string(), DataClass::NonPhi);
+            let command =
+                Command::CreateStream { tenant_id, stream_id, name: name.clone(), data_class };
+            let position = self.push_command(&command);
+            self.stage_stream(tenant_id, stream_id, name, data_class, position);
+        }
+        self.add_events(stream_id, &AppendEvents::Small(subjects.clone()), &BlockWriter::Number(0));
+        self.bytes += subjects.payload().len();
+        self.audit(tenant_id, &batch.audit)?;
+        // The event has a block of its own, so that its erasure affects no other filing.
+        self.finish_append_entry();
+        Ok(())
+    }
+}

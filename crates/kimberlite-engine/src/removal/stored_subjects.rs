@@ -1,0 +1,89 @@
+//! The subjects of open erasure requests, each filing's in one event of the stream `_requests`.
+//!
+//! Events are the only part of the log that compaction, backups and restores can remove. No client
+//! can read this stream, and no hold, policy, index or signed head covers it.
+
+use std::sync::Arc;
+
+use kimberlite_proof::{Erase, Hash};
+use kimberlite_wire::codec::{Field, Reader};
+use kimberlite_wire::{Error, ErrorCode};
+
+use super::erase_search::EraseSearch;
+use super::rules::Rules;
+use crate::read::ReadPath;
+use crate::state::{Filing, Stream, parse_block};
+
+const VERSION: u8 = 1;
+
+/// An erased event keeps its size, which must not reveal the length of a subject.
+const PADDED_BYTES: usize = 512;
+
+pub(super) fn random<const N: usize>() -> Result<[u8; N], Error> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes)
+        .map_err(|e| Error::new(ErrorCode::Internal, format!("no random bytes: {e}")))?;
+    Ok(bytes)
+}
+
+/// The event for a filing. Its salt keeps the hashes that remain from confirming a guess.
+pub(super) fn encode(filing_id: u64, subjects: &[String]) -> Result<Vec<u8>, Error> {
+    let mut event = vec![VERSION];
+    filing_id.put(&mut event);
+    random::<32>()?.put(&mut event);
+    subjects.to_vec().put(&mut event);
+    event.resize(event.len().next_multiple_of(PADDED_BYTES), 0);
+    Ok(event)
+}
+
+/// The subjects in an event, if it belongs to this filing.
+pub(super) fn decode(filing_id: u64, event: &[u8]) -> Option<Vec<String>> {
+    let reader = &mut Reader::new(event);
+    let header = (u8::take(reader).ok()?, u64::take(reader).ok()?);
+    <[u8; 32]>::take(reader).ok()?;
+    (header == (VERSION, filing_id)).then(|| Vec::take(reader).ok())?
+}
+
+pub(super) fn stream(reads: &ReadPath, tenant_id: u64) -> Option<Arc<Stream>> {
+    reads.applied.catalogue().tenant(tenant_id)?.requests.clone()
+}
+
+/// A filing's subjects; `None` if they are lost, as in a restore that lacks part of the log.
+pub(super) fn load(
+    reads: &ReadPath,
+    tenant_id: u64,
+    filing: &Filing,
+) -> Result<Option<Vec<String>>, Error> {
+    if filing.subjects == 0 {
+        return Ok(Some(Vec::new()));
+    }
+    let offsets = filing.stored_at..filing.stored_at + 1;
+    let Some(stream) = stream(reads, tenant_id).filter(|stream| {
+        stream.identity.stream_id == filing.stored_in
+            && offsets.end <= stream.head().0
+            && !stream.has_removed(offsets.clone())
+    }) else {
+        return Ok(None);
+    };
+    let blocks = reads.loader.find_blocks(&stream, &mut None, offsets, 0)?;
+    let bytes = reads.loader.load_checked(&stream, &blocks)?;
+    Ok(parse_block(&bytes)?.events().next().and_then(|event| decode(filing.id, event)))
+}
+
+/// The records that erase the subjects of these filings.
+pub(super) fn erase<'a>(
+    reads: &ReadPath,
+    (tenant_id, reference): (u64, Hash),
+    filings: impl Iterator<Item = &'a Filing>,
+) -> Result<Vec<Erase>, Error> {
+    let stored = filings.filter(|filing| filing.stored_in != 0);
+    let offsets = stored.map(|filing| filing.stored_at..filing.stored_at + 1).collect();
+    let streams = Vec::from_iter(stream(reads, tenant_id));
+    let rules = Rules::none(reads.applied.position());
+    let mut search = EraseSearch::new(reference, (streams, &[], offsets), rules);
+    let mut records = Vec::new();
+    while !search.is_done() {
+        records.extend(search.step(&reads.loader)?);
+    }
+    Ok(records.into_iter().map(|record| Erase { unsalted: 0, ..record }).collect())
+}
