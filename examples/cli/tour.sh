@@ -143,8 +143,9 @@ kimberlite holds release case-12
 
 # cut-begin erase
 kimberlite append letters 'Dear patient' --create phi --subject patient/12
-kimberlite erase --subject patient/12 --subject lab/12 --reference request-80 --yes
-kimberlite removals resolve request-80 --accept-unmatched --yes --now    # lab/12 has no events
+kimberlite erase --subject patient/12 --subject lab/12 --reference request-80 --yes 2>&1 |
+    grep 'no event has the subject "lab/12"'
+kimberlite removals resolve request-80 --accept-unmatched --yes --now
 kimberlite removals status request-80
 # cut-end
 

@@ -131,6 +131,7 @@ async fn erase(args: &Args, client: &Client, file: Option<Output>) -> CliResult<
     };
     let preview = with_spinner("searching", send(args, client, stream, true)).await?;
     print_subjects(&mut out, &preview)?;
+    out.line(&format!("dry run: events to erase: {}", new(&preview)))?;
     print_preview(&mut out, client, reference, &preview).await?;
     warn(args, &preview);
     if args.common.removal.dry_run {
@@ -182,9 +183,13 @@ async fn decide(args: &ResolveArgs, client: &Client, file: Option<Output>) -> Cl
         .accept_unmatched(args.accept_unmatched);
     let dry_run = options.clone().dry_run(true);
     let preview = with_spinner("searching", client.resolve_erasure(reference, &dry_run)).await?;
-    out.line("the request waits for:")?;
+    out.line("current blockers:")?;
     print_blockers(&mut out, client, reference).await?;
-    print_preview(&mut out, client, reference, &preview).await?;
+    out.line(&format!("dry run: events to erase: {}", new(&preview)))?;
+    if new(&preview) > 0 {
+        print_preview(&mut out, client, reference, &preview).await?;
+    }
+    out.flush()?;
     if args.common.removal.dry_run {
         return Ok(());
     }
@@ -331,7 +336,6 @@ async fn print_preview(
     outcome: &ErasureOutcome,
 ) -> CliResult<()> {
     let preview = &outcome.receipt;
-    out.line(&format!("dry run: events to erase: {}", new(outcome)))?;
     print_first_ranges(out, client, "  erase", &preview.ranges).await?;
     print_first_ranges(out, client, "  keep", &preview.kept_ranges).await?;
     print_first_ranges(out, client, "  mentions a held subject:", &outcome.held_mentions).await?;
