@@ -1903,10 +1903,13 @@ scenarios:
       - erase_subjects:
           {reference: r, subjects: [p7, zoë], stream: s, offsets: [1], dry_run: true,
            expected_receipt_contains: [[$s, 1, 2]], expected_held_mentions: [[$s, 1, 2]]}
+      - erase_subjects:
+          {reference: r, subjects: [p7, zoë, "P8 ", p7], dry_run: true,
+           expected_subjects: [[p7, 2, false, []], [zoë, 1, false, []], ["P8 ", 0, true, [p8]], [p7, 2, false, []]]}
       - read: {stream: s, expected_events: [a, twin of held/9, c, d]}
       - erase_subjects:
-          {reference: r, subjects: [p7, zoë, "P8 ", p7], expected_unconfirmed: 1, expected_new_events: 0,
-           expected_subjects: [[p7, 2, false, []], [zoë, 1, false, []], ["P8 ", 0, true, [p8]], [p7, 2, false, []]]}
+          {reference: r, subjects: [p7, zoë, "P8 "], expected_unconfirmed: 1, expected_new_events: 0,
+           expected_subjects_contains: ["P8 ", 0, true, [p8]]}
       - read: {stream: s, expected_events: ["", "", c, d]}
       - removal_status: {reference: r, expected_erased: 3}
       - resolve_erasure: {reference: r, accept_unmatched: true, dry_run: true}

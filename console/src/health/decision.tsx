@@ -40,7 +40,7 @@ export const DECISIONS: readonly Decision[] = [
   },
   {
     blocker: 'unmatched',
-    title: 'Accept unmatched subjects',
+    title: 'Accept unmatched',
     meaning:
       'Confirms that the subjects without any event need no erasure. ' +
       'If one was misspelled, first erase the correct subject under the same reference.',
@@ -66,7 +66,7 @@ export function DecisionDialog(props: {
   // No signal is passed, because closing the dialog must not interrupt an erasure.
   const apply = (): Promise<void> => client.resolveErasure(reference, options).then(onClose);
   return (
-    <Dialog title={`${decision.title} of ${visible(reference)}`} onClose={onClose}>
+    <Dialog title={`${visible(reference)}: ${decision.title}`} onClose={onClose}>
       <p>{decision.meaning}</p>
       <Loaded from={preview}>
         {(outcome) => (

@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { download } from '../download.js';
-import { count, time } from '../format.js';
+import { count, time, visible } from '../format.js';
 import { attest } from '../reports.js';
 import { useAction, useLoad } from '../ui/hooks.js';
 import { Badge, Failure, Loaded } from '../ui/parts.js';
@@ -42,7 +42,6 @@ const COLUMNS: Column<BlockerRow>[] = [
   ['Name', (row) => row.name, 'wrap'],
   ['Stream', (row) => row.stream],
   ['Events', (row) => row.events !== null && count(row.events), 'number'],
-  ['Details', (row) => row.detail, 'wrap'],
 ];
 
 /** The database issues a statement only for a complete request, and otherwise names a blocker. */
@@ -79,13 +78,21 @@ export function Erasures({ round }: { round: number }): VNode {
   const [chosen, choose] = useState<{ reference: string; decision: Decision }>();
   const blockers = useLoad((signal) => client.query<BlockerRow>(REQUESTS, [], { signal }), [round]);
   const complete = blockers.value?.filter((row) => row.blocker === null).reverse() ?? [];
-  const decisions: Column<BlockerRow> = [
-    'Decision',
-    ({ reference, blocker }) =>
-      reference &&
-      DECISIONS.filter((decision) => decision.blocker === blocker).map((decision) => (
-        <button onClick={() => choose({ reference, decision })}>{decision.title}…</button>
-      )),
+  const details: Column<BlockerRow> = [
+    'Details',
+    ({ reference, blocker, detail }) => {
+      const offered = DECISIONS.filter((decision) => decision.blocker === blocker);
+      if (!rights.may.erase || !reference || offered.length === 0) return detail;
+      return (
+        <div class="stack">
+          {visible(detail ?? '')}
+          {offered.map((decision) => (
+            <button onClick={() => choose({ reference, decision })}>{decision.title}…</button>
+          ))}
+        </div>
+      );
+    },
+    'wrap',
   ];
   const close = (): void => {
     choose(undefined);
@@ -99,7 +106,7 @@ export function Erasures({ round }: { round: number }): VNode {
         {(rows) => (
           <ListTable
             label="Open erasure requests"
-            columns={rights.may.erase ? [...COLUMNS, decisions] : COLUMNS}
+            columns={[...COLUMNS, details]}
             rows={rows.filter((row) => row.blocker !== null)}
             empty="No erasure request is open."
           />

@@ -90,9 +90,9 @@ test('the preview shows misspelled and held subjects, and only an officer decide
   await using auditor = await User.signIn({ url: server.url, token });
   await auditor.press('Health');
   assert.match((await auditor.rows('Open erasure requests')).join('|'), /,unmatched,/);
-  assert.equal(await auditor.page.getByText('Accept unmatched subjects').count(), 0);
+  assert.equal(await auditor.page.getByText('Accept unmatched').count(), 0);
   await user.press('Health');
-  await decide(user, 'Accept unmatched subjects', 'ticket-1', '0 events');
+  await decide(user, 'Accept unmatched', 'ticket-1', '0 events');
   const open = await client.query("SELECT 1 FROM _erasures WHERE blocker = 'unmatched'");
   assert.deepEqual(open.tuples, []);
 });
