@@ -1601,7 +1601,8 @@ type SubjectMatch struct {
 	_ [0]func() // Prevents ==, so that a later version can add a slice.
 	// The subject, as the call gave it.
 	Subject string
-	// The number of its readable events that the call found, including protected ones.
+	// The number of its readable events that the call found, including protected ones. A resent
+	// call counts only its last attempt.
 	Events uint64
 	// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
 	IsUnmatched bool

@@ -717,7 +717,8 @@ export interface SubjectMatch {
    */
   readonly subject: string;
   /**
-   * The number of its readable events that the call found, including protected ones.
+   * The number of its readable events that the call found, including protected ones. A resent call
+   * counts only its last attempt.
    */
   readonly events: number;
   /**

@@ -818,7 +818,8 @@ pub struct ErasureReceipt {
 pub struct SubjectMatch {
     /// The subject, as the call gave it.
     pub subject: String,
-    /// The number of its readable events that the call found, including protected ones.
+    /// The number of its readable events that the call found, including protected ones. A resent
+    /// call counts only its last attempt.
     pub events: u64,
     /// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
     pub is_unmatched: bool,

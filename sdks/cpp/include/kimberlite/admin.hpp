@@ -396,7 +396,8 @@ struct ErasureReceipt {
 struct SubjectMatch : private internal::Extensible {
   /// The subject, as the call gave it.
   std::string subject{};
-  /// The number of its readable events that the call found, including protected ones.
+  /// The number of its readable events that the call found, including protected ones. A resent call
+  /// counts only its last attempt.
   std::uint64_t events{};
   /// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
   bool is_unmatched{};

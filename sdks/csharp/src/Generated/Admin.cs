@@ -1979,7 +1979,7 @@ namespace Kimberlite.Client
         public string Subject { get; init; } = "";
 
         /// <summary>The number of its readable events that the call found, including protected
-        /// ones.</summary>
+        /// ones. A resent call counts only its last attempt.</summary>
         public long Events { get; init; }
 
         /// <summary>Whether no event has matched it, in this call or an earlier one. It may be

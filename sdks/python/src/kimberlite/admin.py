@@ -345,7 +345,8 @@ class SubjectMatch:
     subject: str
     """The subject, as the call gave it."""
     events: int
-    """The number of its readable events that the call found, including protected ones."""
+    """The number of its readable events that the call found, including protected ones. A resent
+    call counts only its last attempt."""
     is_unmatched: bool
     """Whether no event has matched it, in this call or an earlier one. It may be misspelled."""
     similar: tuple[str, ...]

@@ -52,7 +52,8 @@ public final class SubjectMatch {
     }
 
     /**
-     * The number of its readable events that the call found, including protected ones.
+     * The number of its readable events that the call found, including protected ones. A resent
+     * call counts only its last attempt.
      *
      * @return the value
      */
