@@ -1,5 +1,7 @@
 //! The named readers and worker groups that an erasure request waits for.
 
+use std::cell::RefCell;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use kimberlite_wire::attributes::check_name;
@@ -13,7 +15,7 @@ use super::request::RequestState;
 use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
-use crate::read::{ReadPath, StreamFinder, notice_place};
+use crate::read::{ReadPath, StreamFinder, notice_place, visit_removals};
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{NANOS_PER_MILLI, NamedReader};
 
@@ -21,6 +23,8 @@ use crate::state::{NANOS_PER_MILLI, NamedReader};
 pub(super) struct NotifiedReaders {
     tenant_id: u64,
     readers: Vec<(String, Place, EventFilter)>,
+    /// By reader, once it is needed: the position of its first notice that it has not committed.
+    first_notices: RefCell<HashMap<String, Option<u64>>>,
 }
 
 impl NotifiedReaders {
@@ -33,7 +37,7 @@ impl NotifiedReaders {
             let missed = owed.filter(|owed| owed.are_missed).map(|owed| owed.from);
             (name.clone(), missed.fold(reader.place(), Place::min), reader.record.streams.clone())
         });
-        NotifiedReaders { tenant_id, readers: copied.collect() }
+        NotifiedReaders { tenant_id, readers: copied.collect(), first_notices: RefCell::default() }
     }
 
     /// The names of those that have not passed all of a request's notices.
@@ -44,7 +48,14 @@ impl NotifiedReaders {
     ) -> Result<Vec<String>, Error> {
         let mut names = Vec::new();
         let mut finder = StreamFinder::new(&reads.applied, &reads.loader, self.tenant_id);
-        for (name, place, filter) in &self.readers {
+        for reader @ (name, place, filter) in &self.readers {
+            // The request could not search the events that had already been removed.
+            if place.position <= request.earlier_removal
+                && self.first_notice(reads, reader)?.is_some_and(|at| at <= request.earlier_removal)
+            {
+                names.push(name.clone());
+                continue;
+            }
             for (stream_id, &(_, position)) in &request.removed {
                 if position < place.position {
                     continue;
@@ -59,6 +70,36 @@ impl NotifiedReaders {
             }
         }
         Ok(names)
+    }
+
+    fn first_notice(
+        &self,
+        reads: &ReadPath,
+        (name, place, filter): &(String, Place, EventFilter),
+    ) -> Result<Option<u64>, Error> {
+        if let Some(known) = self.first_notices.borrow().get(name) {
+            return Ok(*known);
+        }
+        let mut finder = StreamFinder::new(&reads.applied, &reads.loader, self.tenant_id);
+        let mut is_pending = |stream_id, position| {
+            let Some(stream) = finder.find(stream_id, 0)? else { return Ok(false) };
+            Ok(!stream.is_internal()
+                && filter.passes_stream(&stream.identity.name, stream.identity.data_class)
+                && *place <= notice_place(reads, &stream, position)?)
+        };
+        let (ledger, mut first) =
+            (reads.applied.catalogue().ledger(self.tenant_id).cloned(), Ok(None));
+        if let Some(ledger) = ledger {
+            let positions = place.position..reads.applied.position() + 1;
+            visit_removals(&reads.loader, &ledger, positions, None, |removal| {
+                if let Some((stream_id, _)) = removal.ranges().iter().find(|it| !it.1.is_empty()) {
+                    let found: Result<bool, Error> = is_pending(*stream_id, removal.position);
+                    first = found.map(|is_pending| is_pending.then_some(removal.position));
+                }
+                matches!(first, Ok(None))
+            })?;
+        }
+        first.inspect(|first| _ = self.first_notices.borrow_mut().insert(name.clone(), *first))
     }
 }
 
