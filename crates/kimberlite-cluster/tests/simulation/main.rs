@@ -50,12 +50,13 @@ const REACHED: [&str; 7] = [
     "votes granted",
 ];
 
-const REACHED_BY_REMOVAL: [&str; 6] = [
+const REACHED_BY_REMOVAL: [&str; 7] = [
     "commits of a named reader",
     "events expired",
     "old appends repeated",
     "packed segments",
     "shared blocks redacted",
+    "stored subjects erased",
     "streams fully expired",
 ];
 

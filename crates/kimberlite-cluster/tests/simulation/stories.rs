@@ -27,7 +27,7 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 51] = [
+pub const ALL: [(&str, Story); 52] = [
     ("a replacement copies files", join_stories::a_replacement_copies_files),
     ("a copy resumes", join_stories::a_copy_resumes),
     ("a voter survives a crash in its copy", join_stories::a_voter_survives_a_crash_in_its_copy),
@@ -51,6 +51,7 @@ pub const ALL: [(&str, Story); 51] = [
     ),
     ("no log ends before a removal record", removal::stories::no_log_ends_before_a_removal_record),
     ("expiry frees full disks", removal::stories::expiry_frees_full_disks),
+    ("a new leader finishes a request", removal::stories::a_new_leader_finishes_a_request),
     ("the status covers every member", removal::stories::the_status_covers_every_member),
     ("catching up copies no erased event", removal::stories::catching_up_copies_no_erased_event),
     ("a packed first segment heals", removal::stories::a_packed_first_segment_heals),

@@ -7,6 +7,7 @@ mod model;
 mod node;
 mod operations;
 mod restores;
+mod statements;
 
 use fastrand::Rng;
 use kimberlite_log::FaultyDisk;

@@ -1,10 +1,13 @@
 //! An engine on a simulated disk, with a clock that only the test moves.
 
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 use bytes::Bytes;
 use kimberlite::core::block_on;
+use kimberlite_backup::{Source, Store, back_up};
 use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Caller, Clock, Engine, EngineOptions, Storage};
 use kimberlite_log::{Disk, FaultyDisk};
@@ -14,7 +17,7 @@ use kimberlite_wire::runs::RunView;
 use kimberlite_wire::*;
 
 use super::model::{Event, Stream};
-use crate::common::keys;
+use crate::common::{self, files, keys};
 
 const SIGNING_KEY: &str = include_str!("../../../../../test-fixtures/proofs/sign.key");
 pub const PUBLIC_KEY: &str = include_str!("../../../../../test-fixtures/proofs/sign.pub");
@@ -56,6 +59,10 @@ pub struct Node {
 
 impl Node {
     pub fn open(disk: FaultyDisk, wall_ns: u64, list: &str) -> Result<Node, Error> {
+        Node::start(disk, wall_ns, list).inspect(|node| node.engine.enable_removal())
+    }
+
+    fn start(disk: FaultyDisk, wall_ns: u64, list: &str) -> Result<Node, Error> {
         let clock = Arc::new(TestClock { wall_ns: wall_ns.into(), ..TestClock::default() });
         let options = EngineOptions {
             storage: Storage::Disk(Arc::new(disk.clone())),
@@ -68,7 +75,6 @@ impl Node {
         let engine = Engine::open(options.with_keys(ring.as_ref())?)?;
         assert_eq!(engine.rejected_checkpoints(), 0, "recovery rejects a checkpoint");
         engine.ensure_tenant(1)?;
-        engine.enable_removal();
         engine.set_signing_keys(Signer::parse_list(SIGNING_KEY)?);
         Ok(Node { engine, disk, keys: list.into(), clock })
     }
@@ -76,6 +82,42 @@ impl Node {
     /// Another process with the same keys and wall clock.
     pub fn on(&self, disk: FaultyDisk) -> Result<Node, Error> {
         Node::open(disk, self.clock.wall_ns(), &self.keys)
+    }
+
+    pub fn without_removal(&self, disk: FaultyDisk) -> Node {
+        Node::start(disk, self.clock.wall_ns(), &self.keys).unwrap()
+    }
+
+    /// Another process on a simulated disk with the files of a real directory.
+    pub fn on_copy_of(&self, directory: &Path, seed: u64) -> Node {
+        let disk = FaultyDisk::new(seed).with_torn_sectors();
+        for path in files(directory).iter().filter(|path| !path.ends_with("reserve")) {
+            let name = path.file_name().unwrap().to_str().unwrap();
+            disk.set_content(name, &fs::read(path).unwrap());
+        }
+        self.on(disk).unwrap()
+    }
+
+    /// Backs up a copy of the disk in a real directory, and takes the backup's report from there.
+    pub fn back_up(&self, place: &common::Place, store: &Store) {
+        let (directory, disk) = (place.path("db"), self.disk.duplicate());
+        // A directory's reader needs evidence that the newest entries are durable.
+        drop(self.on(disk.clone()).unwrap());
+        _ = fs::remove_dir_all(&directory);
+        fs::create_dir(&directory).unwrap();
+        for name in disk.list().unwrap().iter().filter(|name| *name != "reserve") {
+            fs::write(directory.join(name), disk.content(name).unwrap()).unwrap();
+        }
+        common::block_on(async {
+            let mut source = Source::folder_with(&directory, self.key_ring()).await.unwrap();
+            back_up(&mut source, store, common::small(), &mut |_, _| {}).await.unwrap();
+        });
+        let is_report = |name: &&str| name.starts_with(".backup-");
+        for path in files(&directory) {
+            if let Some(name) = path.file_name().unwrap().to_str().filter(is_report) {
+                self.disk.set_content(name, &fs::read(&path).unwrap());
+            }
+        }
     }
 
     pub fn key_ring(&self) -> Option<KeyRing> {
@@ -112,6 +154,12 @@ impl Node {
         Ok((response.body, bytes.into()))
     }
 
+    /// Sends an officer's request that has tagged fields.
+    pub fn execute(&self, request: Tagged<Request>) -> Result<(), Error> {
+        let caller = self.engine.caller("officer", 1, Role::Admin, true).allowing_removal(true);
+        block_on(self.engine.execute(&caller.into(), request, Bytes::new(), None, true)).map(drop)
+    }
+
     pub fn create(&self, stream: &mut Stream) -> Result<(), Error> {
         let (name, data_class) = (stream.name.into(), DataClass::Phi.number());
         stream.id = call!(self, CreateStream, CreateStreamRequest { name, data_class })?.stream_id;
@@ -128,7 +176,15 @@ impl Node {
 
     /// Appends idempotently, and returns the first offset and the commit time.
     pub fn append(&self, stream_id: u64, events: &[Event]) -> Result<(usize, u64), Error> {
-        let batch = EventBatch::from_events(events.iter().map(Event::to_append))?;
+        self.append_events(stream_id, &Vec::from_iter(events.iter().map(Event::to_append)))
+    }
+
+    pub fn append_events(
+        &self,
+        stream_id: u64,
+        events: &[NewEvent],
+    ) -> Result<(usize, u64), Error> {
+        let batch = EventBatch::from_events(events)?;
         let (count, payload_crc) = (batch.count(), batch.crc());
         let appends = vec![StreamAppend { stream_id, expected_offset: u64::MAX, count }];
         let request =

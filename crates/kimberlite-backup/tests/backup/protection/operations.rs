@@ -1,7 +1,5 @@
 //! What applications and operators do. Every call can be repeated after a crash.
 
-use std::sync::Arc;
-
 use kimberlite_wire::*;
 
 use super::World;
@@ -79,18 +77,10 @@ impl World {
                 [(); 2].map(|()| self.random.u64(..stream.events.len() as u64)).into();
         }
         println!("  {request:?}");
-        let process = self.node.clock.clone();
         self.model.erase(&request, self.node.status("").unwrap().is_expiry_suspended);
         self.under_faults(|node, model| {
             check_receipt(node, model, &request.reference, &call!(node, Erase, request.clone())?)
         });
-        // Only the operator knows that this repeated a call which failed before its first match.
-        if self.node.status(&request.reference).is_err() {
-            assert!(!Arc::ptr_eq(&process, &self.node.clock), "no call was interrupted");
-            let request =
-                SettleErasureRequest { reference: request.reference, reason: "repeated".into() };
-            self.under_faults(|node, _| call!(node, SettleErasure, request.clone()));
-        }
     }
 
     pub(super) fn expire(&mut self) {

@@ -4,15 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use kimberlite::{Error, ErrorCode};
-use kimberlite_backup::{
-    Encryption, RestoreOptions, RestorePoint, Source, Store, back_up, restore_with,
-};
-use kimberlite_log::{Disk, FaultyDisk};
+use kimberlite_backup::{Encryption, RestoreOptions, RestorePoint, Store, restore_with};
 
 use super::World;
 use super::model::Model;
 use super::node::PUBLIC_KEY;
-use crate::common::{Place, block_on, contains, embedded, files, renewing, small};
+use crate::common::{Place, block_on, contains, embedded, renewing};
 
 impl World {
     fn store(&self) -> Store {
@@ -21,26 +18,9 @@ impl World {
 
     /// Extends the backup, or replaces its generations with one that has no erased data.
     pub(super) fn back_up(&mut self) {
-        let (directory, disk) = (self.place.path("db"), self.node.disk.duplicate());
-        // A directory's reader needs evidence that the newest entries are durable.
-        drop(self.node.on(disk.clone()).unwrap());
-        _ = fs::remove_dir_all(&directory);
-        fs::create_dir(&directory).unwrap();
-        for name in disk.list().unwrap().iter().filter(|name| *name != "reserve") {
-            fs::write(directory.join(name), disk.content(name).unwrap()).unwrap();
-        }
         let renews = self.random.u8(..3) == 0;
         let store = if renews { renewing(self.store()) } else { self.store() };
-        block_on(async {
-            let mut source = Source::folder_with(&directory, self.node.key_ring()).await.unwrap();
-            back_up(&mut source, &store, small(), &mut |_, _| {}).await.unwrap();
-        });
-        let is_report = |name: &&str| name.starts_with(".backup-");
-        for path in files(&directory) {
-            if let Some(name) = path.file_name().unwrap().to_str().filter(is_report) {
-                self.node.disk.set_content(name, &fs::read(&path).unwrap());
-            }
-        }
+        self.node.back_up(&self.place, &store);
         for stream in &mut self.model.streams {
             for (offset, event) in stream.events.iter_mut().enumerate() {
                 let is_copied = event.erased_by.is_none() && offset >= stream.first;
@@ -97,12 +77,7 @@ impl World {
             block_on(restore_with(&store, &place.path(name), point, &options, &mut |_, _| {}))
         };
         restore("new", encryption)?;
-        let disk = FaultyDisk::new(self.random.u64(..)).with_torn_sectors();
-        for path in files(&place.path("new")).iter().filter(|path| !path.ends_with("reserve")) {
-            let name = path.file_name().unwrap().to_str().unwrap();
-            disk.set_content(name, &fs::read(path).unwrap());
-        }
-        self.node = self.node.on(disk).unwrap();
+        self.node = self.node.on_copy_of(&place.path("new"), self.random.u64(..));
         if !self.checkpoints.is_empty() {
             restore("plain", Encryption::Plaintext).unwrap();
             let client = embedded(&place.path("plain"));

@@ -121,6 +121,9 @@ impl Model {
     /// Applies a record of the ledger, which a request or a policy must justify.
     pub fn apply(&mut self, stored: &RemovalRecord) {
         match LedgerEntry::decode(&stored.record).unwrap() {
+            LedgerEntry::Erase(erase) if erase.is_of_requests(stored.tenant_id) => {
+                count("stored subjects erased");
+            }
             LedgerEntry::Erase(erase) => {
                 let mut requests = self.erasures.iter();
                 let request = requests.find(|(name, ..)| reference_hash(name) == erase.reference);

@@ -89,6 +89,55 @@ fn status(world: &mut World, machine: usize, compact: bool) -> Vec<MemberCompact
     }
 }
 
+/// The leader and its client fail once the followers have a request's subject. The next leader
+/// erases the event and then the stored subject, and no member keeps either.
+pub fn a_new_leader_finishes_a_request(world: &mut World, [leader, one, other]: [usize; 3]) {
+    const SUBJECT: &str = "patient/of-the-story";
+    let copies = |machine: &Machine| {
+        let (disk, mut count) = (&machine.disk.faulty, 0);
+        for name in disk.list().unwrap() {
+            let bytes = kimberlite_testbed::with_decompressed(&disk.content(&name).unwrap());
+            count += bytes.windows(SUBJECT.len()).filter(|it| *it == SUBJECT.as_bytes()).count();
+        }
+        count
+    };
+    [leader, one, other].into_iter().for_each(|machine| enable_removal(world, machine));
+    let events = EventBatch::from_events([NewEvent::new("x").subject(SUBJECT)]).unwrap();
+    let append = AppendRequest {
+        stream_id: world.clients.stream_id(CHARTS),
+        expected_offset: u64::MAX,
+        count: 1,
+        payload_crc: events.crc(),
+        ..Default::default()
+    };
+    let connection = Connection::new(world.machines[leader].server().unwrap(), "officer");
+    world.finish(connection.send(Request::Append(append), events.payload().clone())).unwrap();
+    let (reference, subject) = ("request".into(), SUBJECT.into());
+    drop(connection.call(Request::Erase(EraseRequest {
+        reference,
+        subject,
+        ..Default::default()
+    })));
+    wait(world, "it is filed", |world| {
+        [one, other].iter().all(|m| copies(&world.machines[*m]) == 2)
+    });
+    world.machines[leader].cut_power();
+    world.machines[leader].starts_at = u64::MAX;
+    wait(world, "another leads", |world| leads(world, one) || leads(world, other));
+    let next = if leads(world, one) { one } else { other };
+    wait_for_append(world);
+    let server = world.machines[next].server().unwrap();
+    let before = engine(world, next).last_removal();
+    let finished = server.runtime.spawn(engine(world, next).run_erasures());
+    world.finish(finished).unwrap().unwrap();
+    assert!(engine(world, next).last_removal() > before, "the old leader had finished");
+    world.machines[leader].starts_at = 0;
+    wait(world, "all are up", World::is_whole);
+    compact_all(world, engine(world, next).last_removal());
+    assert!(status(world, next, false).iter().all(|member| member.is_removed));
+    assert!(world.machines.iter().all(|machine| copies(machine) == 0));
+}
+
 /// Nothing is compacted early, a member that is down is named, and its replacement never receives
 /// the events, although the leader had them in memory.
 pub fn the_status_covers_every_member(world: &mut World, [leader, follower, down]: [usize; 3]) {

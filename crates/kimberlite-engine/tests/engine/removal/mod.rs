@@ -7,6 +7,7 @@ mod costs;
 mod crashes;
 mod deletion;
 mod expiry;
+mod filings;
 mod full_disk;
 mod mentions;
 mod model;

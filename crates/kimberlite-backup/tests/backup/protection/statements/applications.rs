@@ -1,0 +1,140 @@
+//! What writers, the worker, the reader and analysts do.
+
+use kimberlite_wire::*;
+
+use super::super::node::{Node, call};
+use super::{PERSONS, Row, World};
+
+/// A person's subjects. Only the first is ever supplied to a hold, which keeps it permanently.
+pub fn subjects_of(person: u8) -> [String; 2] {
+    [format!("patient/{person}"), format!("lab/{person}-of-the-model")]
+}
+
+pub fn marker(serial: u64) -> String {
+    format!("<secret {serial:05}>")
+}
+
+/// The readable events, found without the index.
+pub fn readable(node: &Node) -> Vec<Row> {
+    let sql = "SELECT concat_ws(' ', data ->> 'n', s.id, e.id, position, subject) \
+               FROM _events e JOIN _streams s ON s.name = stream WHERE length(data) > 0";
+    let row = |text: &String| {
+        let fields = Vec::from_iter(text.split(' '));
+        let [serial, stream_id, offset, position] =
+            [0, 1, 2, 3].map(|at| fields[at].parse().unwrap());
+        Row { serial, stream_id, offset, position, subject: fields[4].into() }
+    };
+    node.column(sql).unwrap().iter().map(row).collect()
+}
+
+impl World {
+    pub(super) fn append(&mut self) {
+        let stream_id = self.streams[[0, 0, 1, 2][self.random.usize(..4)]];
+        let count = self.random.usize(1..4);
+        let subject = |_| subjects_of(self.random.u8(..PERSONS))[self.random.usize(..2)].clone();
+        let subjects = Vec::from_iter((0..count).map(subject));
+        self.write(stream_id, &subjects);
+    }
+
+    fn write(&mut self, stream_id: u64, subjects: &[String]) {
+        let mut events = Vec::new();
+        for subject in subjects {
+            self.serial += 1;
+            self.subjects.insert(self.serial, subject.clone());
+            // Large events complete segments, which then get index files.
+            let padding = if self.random.u8(..6) == 0 { 30_000 } else { 0 };
+            let (n, text, flag) = (self.serial, marker(self.serial), self.random.u8(..2));
+            let data = format!(r#"{{"n":{n},"text":"{text}","flag":{flag}}}{:padding$}"#, "");
+            events.push(NewEvent::new(data).subject(subject).event_id(text));
+        }
+        self.insist(|node| node.append_events(stream_id, &events));
+        self.events.extend(readable(&self.node).into_iter().map(|row| (row.serial, row)));
+    }
+
+    /// Renews the worker's lease, commits a place, and returns where its partition resumes.
+    pub(super) fn heartbeat(&mut self, commit: Option<Place>) -> Option<Place> {
+        let send = |commits| {
+            let request = GroupHeartbeatRequest {
+                name: "letters".into(),
+                worker: 1,
+                partition_count: 1,
+                filter: EventFilter::default().stream_prefix("charts"),
+                commits,
+                ..Default::default()
+            };
+            call!(self.node, GroupHeartbeat, request).unwrap().owned.remove(0)
+        };
+        let lease = self.has_worker.then(|| send(Vec::new()))?;
+        Some(
+            commit.map_or(lease.place, |place| send(vec![PartitionLease { place, ..lease }]).place),
+        )
+    }
+
+    pub(super) fn work(&mut self) {
+        for _ in 0..self.random.u8(1..4) {
+            self.work_once();
+        }
+    }
+
+    /// Turns the event in memory into a letter, and fetches the next. Returns whether there is one.
+    pub(super) fn work_once(&mut self) -> bool {
+        let mut done = None;
+        if let Some((visit, _)) = self.in_flight.take() {
+            self.write(self.streams[3], std::slice::from_ref(&visit.subject));
+            for call in self.calls.iter_mut().filter(|call| call.sources.contains(&visit.serial)) {
+                call.derived.insert(self.serial);
+            }
+            let Row { position, stream_id, offset, .. } = visit;
+            done = Some(Place { position, stream_id, offset: offset + 1 });
+        }
+        let Some(place) = self.heartbeat(done) else { return false };
+        let is_next = |&Row { position, stream_id, offset, .. }: &Row| {
+            stream_id == self.streams[0] && Place { position, stream_id, offset } >= place
+        };
+        let next = readable(&self.node).into_iter().filter(is_next).min_by_key(|row| row.offset);
+        if next.is_none() {
+            self.heartbeat(Some(Place::before(self.node.engine.position() + 1)));
+        }
+        self.in_flight = next.map(|row| (row, None));
+        self.in_flight.is_some()
+    }
+
+    /// The reader handles all events and notices so far.
+    pub(super) fn update_read_model(&mut self) {
+        if self.read_model.is_some() {
+            self.read_model = Some(readable(&self.node).iter().map(|row| row.serial).collect());
+            let place = Place::before(self.node.engine.position() + 1);
+            self.insist(|node| {
+                let (name, owner) = ("search-index".to_string(), 1);
+                let claim = ClaimWithRequest {
+                    name: name.clone(),
+                    owner,
+                    removal_notices: true,
+                    ..Default::default()
+                };
+                call!(node, ClaimWith, claim)?;
+                call!(node, CommitReader, CommitReaderRequest { name, owner, place, release: true })
+            });
+        }
+    }
+
+    /// Both statements find subjects that their caller has not supplied.
+    pub(super) fn query(&mut self) {
+        let flagged = "FROM charts WHERE data ->> 'flag' = 1";
+        let joined = format!("FROM orders WHERE subject IN (SELECT subject {flagged})");
+        for from in [flagged, &joined] {
+            self.insist(|node| node.column(&format!("SELECT count(*) {from}")));
+        }
+    }
+
+    /// A suspension after a restore stays, so that it can protect events.
+    pub(super) fn expire(&mut self) {
+        if !self.node.status("").unwrap().is_expiry_suspended {
+            self.insist(|node| call!(node, Expire, ExpireRequest::default()));
+        }
+    }
+
+    pub(super) fn compact(&mut self) {
+        self.insist(|node| node.engine.compact_now());
+    }
+}

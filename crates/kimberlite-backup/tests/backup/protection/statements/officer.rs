@@ -1,0 +1,168 @@
+//! What the privacy officer does: requests, holds, and what the blockers ask for.
+
+use std::collections::BTreeSet;
+
+use kimberlite_wire::*;
+
+use super::super::node::{Node, call};
+use super::applications::{readable, subjects_of};
+use super::invariant::blockers;
+use super::{PERSONS, World};
+
+/// A call that the database has accepted, and what its officer expects of it.
+#[derive(Clone, Debug)]
+pub struct Call {
+    pub request: EraseRequest,
+    /// The subjects as sent. A misspelled one has a trailing space.
+    pub subjects: Vec<String>,
+    /// The position before the call.
+    pub position: u64,
+    /// The events that it was meant to select, including removed ones.
+    pub selected: BTreeSet<u64>,
+    /// Those from which a worker must not derive an event unnoticed.
+    pub sources: BTreeSet<u64>,
+    /// The events that were derived from those, unless the officer has kept them.
+    pub derived: BTreeSet<u64>,
+}
+
+impl Call {
+    pub fn has_typo(&self) -> bool {
+        self.subjects.iter().any(|subject| subject.ends_with(' '))
+    }
+
+    fn corrected(&self) -> Vec<String> {
+        self.subjects.iter().map(|subject| subject.trim().to_string()).collect()
+    }
+}
+
+fn send(node: &Node, request: &EraseRequest, subjects: &[String]) -> Result<(), Error> {
+    let mut tagged = Tagged::from(Request::Erase(request.clone()));
+    if request.subject.is_empty() {
+        tagged.tags.set_unless_default(tag::SUBJECTS, subjects.to_vec());
+    }
+    node.execute(tagged)
+}
+
+impl World {
+    /// Each person has one reference, under which any number of calls are made.
+    pub(super) fn erase_subjects(&mut self) {
+        let person = self.random.u8(..PERSONS);
+        let mut subjects = subjects_of(person).to_vec();
+        let reference = format!("request-{person}");
+        let mut request = EraseRequest { reference, ..Default::default() };
+        match self.random.u8(..8) {
+            0 | 1 => {
+                subjects.remove(self.random.usize(..2));
+                request.subject = subjects[0].clone();
+            }
+            2 => subjects[1].push(' '),
+            3 => request.stream_id = self.streams[self.random.usize(..3)],
+            _ => {}
+        }
+        self.file(request, subjects, false);
+    }
+
+    pub(super) fn erase_offsets(&mut self) {
+        let in_flight = self.in_flight.clone().filter(|_| self.random.bool()).map(|(row, _)| row);
+        let Some(row) = in_flight.or(self.random.choice(readable(&self.node))) else { return };
+        let (reference, offsets) = (format!("incident-{}", self.random.u8(..2)), vec![row.offset]);
+        let request =
+            EraseRequest { reference, stream_id: row.stream_id, offsets, ..Default::default() };
+        self.file(request, Vec::new(), false);
+    }
+
+    /// After a power failure, the officer does not repeat the call unless `insists` is set.
+    fn file(&mut self, request: EraseRequest, subjects: Vec<String>, insists: bool) {
+        println!("  {request:?} {subjects:?}");
+        let position = self.node.engine.position();
+        let (selected, sources, derived) = Default::default();
+        let mut call = Call { request, subjects, position, selected, sources, derived };
+        let (intended, request) = (call.corrected(), &call.request);
+        let selected = self.events.values().filter(|row| {
+            [0, row.stream_id].contains(&request.stream_id)
+                && (intended.contains(&row.subject) || request.offsets.contains(&row.offset))
+        });
+        call.selected = selected.map(|row| row.serial).collect();
+        if request.stream_id == 0 {
+            let sent =
+                readable(&self.node).into_iter().filter(|it| call.subjects.contains(&it.subject));
+            call.sources = sent.map(|row| row.serial).collect();
+        }
+        let run = |node: &Node| send(node, request, &call.subjects);
+        let filed =
+            |node: &Node| node.column("SELECT id FROM _audit WHERE event = 'erasure_filed'");
+        let before = filed(&self.node);
+        if insists {
+            self.insist(run);
+        } else if self.attempt(run).is_none() && filed(&self.node) == before {
+            return println!("  not filed");
+        }
+        self.calls.push(call);
+    }
+
+    pub(super) fn toggle_hold(&mut self) {
+        let [name, _] = subjects_of(self.random.u8(..PERSONS));
+        if self.node.column("SELECT name FROM _holds").unwrap().contains(&name) {
+            self.insist(|node| call!(node, ReleaseHold, ReleaseHoldRequest { name: name.clone() }));
+        } else {
+            let request = PlaceHoldRequest { subject: name.clone(), name, stream_id: 0 };
+            self.insist(|node| call!(node, PlaceHold, request.clone()));
+        }
+    }
+
+    pub(super) fn release_protections(&mut self) {
+        for name in self.node.column("SELECT name FROM _holds").unwrap() {
+            call!(self.node, ReleaseHold, ReleaseHoldRequest { name }).unwrap();
+        }
+        let now = chrono::DateTime::from_timestamp_nanos(self.now_ns.cast_signed());
+        let date = now.date_naive().to_string();
+        // The first rounds leave a suspension in place until the periods have ended.
+        if self.random.bool() {
+            call!(self.node, ConfirmClock, ConfirmClockRequest { date }).unwrap();
+        }
+    }
+
+    /// Follows the advice of every blocker that needs a person.
+    pub(super) fn resolve(&mut self) {
+        let references =
+            BTreeSet::from_iter(self.calls.iter().map(|it| it.request.reference.clone()));
+        for reference in references {
+            let blockers = blockers(&self.node, &reference);
+            let has = |kind: &str| blockers.contains(kind);
+            let needs_settling = has("interrupted") || has("unknown");
+            let own = self.calls.iter().filter(|call| call.request.reference == reference);
+            let repeats =
+                own.filter(|call| needs_settling || (has("unmatched") && call.has_typo()));
+            for call in Vec::from_iter(repeats.cloned()) {
+                self.file(call.request.clone(), call.corrected(), true);
+            }
+            if needs_settling {
+                let (reference, reason) = (reference.clone(), "repeated".into());
+                let request = SettleErasureRequest { reference, reason };
+                self.insist(|node| call!(node, SettleErasure, request.clone()));
+            }
+            let keep_new = has("new_events") && self.random.u8(..3) == 0;
+            let decision = ErasureDecision {
+                erase_kept: has("repeat"),
+                erase_new: has("new_events") && !keep_new,
+                keep_new,
+                accept_unmatched: has("unmatched"),
+            };
+            if decision != ErasureDecision::default() {
+                self.decide(&reference, &decision);
+            }
+        }
+        self.attempt(|node| kimberlite::core::block_on(node.engine.run_erasures()));
+    }
+
+    fn decide(&mut self, reference: &str, decision: &ErasureDecision) {
+        println!("  {reference}: {decision:?}");
+        let request = EraseRequest { reference: reference.into(), ..Default::default() };
+        let tagged = Tagged::from(Request::Erase(request)).with(tag::DECISION, decision.clone());
+        self.attempt(|node| node.execute(tagged.clone()));
+        if decision.keep_new {
+            let own = self.calls.iter_mut().filter(|call| call.request.reference == reference);
+            own.for_each(|call| call.derived.clear());
+        }
+    }
+}
