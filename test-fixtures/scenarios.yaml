@@ -1656,6 +1656,23 @@ scenarios:
     steps:
       - verify_cluster: {stream: s, expected_count: 2, expected_head: $head}
 
+  - name: holds_count_their_events
+    doc: A hold reports how many events it protects, and is placed even if there are none.
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - create_stream: {name: t, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c], subjects: [p7, p8, p7]}
+      - append: {stream: t, events: [d], subjects: [p7], save_position: p}
+    steps:
+      - hold_events: {name: a, subject: p7, expected_created: true, expected_events: 3, expected_is_counted: true, expected_position_at_least: $p+1}
+      - hold_events: {name: a, subject: p7, expected_created: false, expected_events: 3}
+      - hold_events: {name: b, subject: p7, stream: s, expected_events: 2}
+      - hold_events: {name: c, stream: s, expected_events: 3}
+      - hold_events: {name: d, expected_events: 4}
+      - hold_events: {name: e, subject: P7, expected_created: true, expected_events: 0, expected_is_counted: true}
+      - hold_events: {name: e, subject: p7, expected_error: INVALID_ARGUMENT}
+      - query: {sql: "SELECT count(*) FROM _holds", expected_values: [[5]]}
+
   - name: legal_holds
     doc: A hold keeps its scope, can be repeated, and blocks deleting the tenant until it is released.
     setup:

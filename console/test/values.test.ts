@@ -20,16 +20,16 @@ import {
   referenceAt,
 } from '../src/sql/statement.js';
 
-test('CSV quotes text, disables formulas and keeps numbers exact', () => {
+test('CSV keeps text as text, disables formulas and keeps numbers exact', () => {
   const path = new URL('../../test-fixtures/spreadsheet-cells.json', import.meta.url);
-  const examples = JSON.parse(readFileSync(path, 'utf8')) as [string, string][];
+  const examples = JSON.parse(readFileSync(path, 'utf8')) as [string, string, string][];
   assert.notEqual(examples.length, 0);
-  for (const [text, cell] of examples) {
+  for (const [text, , cell] of examples) {
     assert.equal(csv([[text]]), `\ufeff"${cell.replaceAll('"', '""')}"\r\n`);
   }
   assert.equal(
-    csv([['a","b\n', '', null, -1.5, 2n ** 62n]]),
-    '\ufeff"a"",""b\n","",,-1.5,4611686018427387904\r\n',
+    csv([['a","b\n', '', null, -1.5, 10 ** 15 - 1, -(10 ** 15), 2n ** 62n]]),
+    '\ufeff"a"",""b\n","",,-1.5,999999999999999,"\t-1000000000000000","\t4611686018427387904"\r\n',
   );
 });
 
@@ -162,13 +162,18 @@ test('results are sorted by value, with NULL last', () => {
   }
 });
 
-test('decimals are numbers in tables, charts and CSV, and other strings are not', () => {
+test('decimals and dates are values in CSV, and other strings are not', () => {
   const exported = (type: string, text: string): unknown => {
     const column = resultColumn('x', 0, type, [[text], [null]]);
     return [column.isNumeric, csv([[cell([text], column), cell([null], column)]]).trim()];
   };
   assert.deepEqual(exported('DECIMAL(10,2)', '-12.50'), [true, '-12.50,']);
-  assert.deepEqual(exported('text', '-12.50'), [false, '"-12.50",']);
+  assert.deepEqual(exported('text', '-12.50'), [false, '"\t-12.50",']);
+  assert.deepEqual(exported('decimal', '12345678901234.56'), [true, '"\t12345678901234.56",']);
+  assert.deepEqual(exported('decimal', '0.3333333333333333'), [true, '0.3333333333333333,']);
+  assert.deepEqual(exported('date', '2026-01-05'), [false, '2026-01-05,']);
+  assert.deepEqual(exported('text', '2026-01-05'), [false, '"\t2026-01-05",']);
+  assert.deepEqual(exported('date', '1,=2'), [false, '"\t1,=2",']);
   assert.deepEqual(exported('decimal', '=1+1'), [false, `"'=1+1",`]);
 });
 

@@ -154,7 +154,7 @@ struct ArrowArrayStream {
 #define KMB_REASON_EVENTS_EXPIRED 5
 
 /**
- * REMOVED: the event to prove or verify was erased.
+ * REMOVED: the event to prove, verify or import was erased.
  */
 #define KMB_REASON_EVENT_ERASED 6
 
@@ -725,6 +725,12 @@ struct ArrowArrayStream {
  * events cannot be removed.
  */
 #define KMB_INVOKE_PLACE_HOLD 7
+
+/**
+ * Places the same legal hold as place_hold, and counts the events that it protects. A count of 0
+ * often means a misspelled subject.
+ */
+#define KMB_INVOKE_HOLD_EVENTS 90
 
 /**
  * Releases a legal hold, if it exists.

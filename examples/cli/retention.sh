@@ -62,7 +62,6 @@ kimberlite read trial || echo "exit code $?"
 # cut-begin hold
 kimberlite holds place case-12 --subject patient/7
 kimberlite holds
-kimberlite query 'SELECT count(*) AS held FROM _events WHERE subject = ?' --param patient/7
 # cut-end
 
 # cut-begin held

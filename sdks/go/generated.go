@@ -77,7 +77,7 @@ const (
 	ErrorReasonRemovalNotAllowed ErrorReason = 4
 	// REMOVED: the offset is before the first retained one.
 	ErrorReasonEventsExpired ErrorReason = 5
-	// REMOVED: the event to prove or verify was erased.
+	// REMOVED: the event to prove, verify or import was erased.
 	ErrorReasonEventErased ErrorReason = 6
 	// TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
 	ErrorReasonQueryTimeLimit ErrorReason = 7

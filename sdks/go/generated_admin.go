@@ -112,6 +112,41 @@ func (c *Client) PlaceHold(
 	return readPlaceHoldResult(r), nil
 }
 
+// HoldEventsOptions are the options of [Client.HoldEvents].
+type HoldEventsOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Holds only events of this stream. Set it with [Ptr].
+	Stream *StreamID
+	// Holds only events with this subject. Set it with [Ptr].
+	Subject *string
+}
+
+// HoldEvents places the same legal hold as place_hold, and counts the events that it protects. A
+// count of 0 often means a misspelled subject.
+//
+// name: the hold's name, such as a case number.
+func (c *Client) HoldEvents(
+	ctx context.Context,
+	name string,
+	options HoldEventsOptions,
+) (HoldEventsResult, error) {
+	var args record
+	args.putText("name", name)
+	if options.Stream != nil {
+		args.putNumber("stream", uint64(*options.Stream))
+	}
+	if options.Subject != nil {
+		args.putText("subject", *options.Subject)
+	}
+	traced := TracedCall{Operation: "hold_events"}
+	r, err := c.invoke(ctx, traced, 90, args, true)
+	if err != nil {
+		return HoldEventsResult{}, err
+	}
+	return readHoldEventsResult(r), nil
+}
+
 // ReleaseHold releases a legal hold, if it exists.
 //
 // name: the hold's name.
@@ -1215,6 +1250,30 @@ type PlaceHoldResult struct {
 func readPlaceHoldResult(r record) (result PlaceHoldResult) {
 	result.Created = r.number() != 0
 	result.Position = Position(r.number())
+	return result
+}
+
+// HoldEventsResult is a legal hold that is in force, and the number of events that it protects.
+type HoldEventsResult struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Whether this call created the hold.
+	Created bool
+	// The position that the result reflects.
+	Position Position
+	// The number of existing events that the hold protects, without audit records. It also protects
+	// later events.
+	Events uint64
+	// False if the server is too old to count, or counting failed or took too long. `events` is
+	// then 0.
+	IsCounted bool
+}
+
+func readHoldEventsResult(r record) (result HoldEventsResult) {
+	result.Created = r.number() != 0
+	result.Position = Position(r.number())
+	result.Events = r.number()
+	result.IsCounted = r.number() != 0
 	return result
 }
 

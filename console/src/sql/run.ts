@@ -7,7 +7,7 @@ import {
   QuerySyntaxError,
   type Value,
 } from '@kimberlite/wasm';
-import { type CsvValue, Decimal } from '../download.js';
+import { type CsvValue, Decimal, calendarValue } from '../download.js';
 import { bytesText, exactTime, time } from '../format.js';
 import { limited } from './statement.js';
 
@@ -76,14 +76,16 @@ export async function run(
   return { columns, rows, isTruncated: result.length > MAX_ROWS, position: result.position };
 }
 
-/** Returns a cell, with bytes, booleans and times as strings. */
+/** Returns a cell, with bytes as a string, and booleans and times as their type says. */
 export function cell(row: Value[], column: ResultColumn, maxBytes?: number): CsvValue {
   const { index, type, scale } = column;
   const value = row[index] ?? null;
   if (value instanceof Uint8Array) return bytesText(value, maxBytes);
   if (scale !== undefined && value !== null) return new Decimal(String(value));
+  const isCalendar = /^(date|time|datetime|calendar_date)$/.test(type ?? '');
+  if (typeof value === 'string' && isCalendar) return calendarValue(value);
   if (!isNumber(value)) return value;
-  if (type === 'boolean') return String(Boolean(value));
-  if (type === 'timestamp') return time(Number(value));
+  if (type === 'boolean') return Boolean(value);
+  if (type === 'timestamp') return calendarValue(time(Number(value)));
   return type === 'timestamp_ns' && Number.isInteger(Number(value)) ? exactTime(value) : value;
 }

@@ -1,7 +1,7 @@
 import type { Client } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useSession } from '../auth/session.js';
-import { type CsvValue, csv, download } from '../download.js';
+import { type CsvValue, calendarValue, csv, download } from '../download.js';
 import { count, quoted, time } from '../format.js';
 import { INVENTORY, forSubjects } from '../reports.js';
 import { useAction, useLoad } from '../ui/hooks.js';
@@ -77,9 +77,12 @@ export function SaveAccessReport({ subjects }: { subjects: readonly string[] }):
     const { columns, tuples } = await client.query(forSubjects(REPORT, subjects), subjects, {
       signal,
     });
-    download('access-report.csv', [
-      csv([columns.map(({ name }) => name), ...(tuples as CsvValue[][])]),
+    const rows = (tuples as [number, string, ...CsvValue[]][]).map(([id, utc, ...rest]) => [
+      id,
+      calendarValue(utc),
+      ...rest,
     ]);
+    download('access-report.csv', [csv([columns.map(({ name }) => name), ...rows])]);
   };
   return (
     <>

@@ -19,8 +19,6 @@ const HOLDS = `SELECT name, stream, subject, placed_by, placed FROM _holds
   WHERE (subject IN ({subjects}) OR subject IS NULL) AND name > ?
   ORDER BY name LIMIT ${PAGE_ROWS + 1}`;
 
-const ANY_EVENT = 'SELECT 1 FROM _events WHERE subject = ? LIMIT 1';
-
 function scope({ stream, subject }: HoldRow, subjects: readonly string[]): string {
   const who = subject !== null && subjects.length === 1 ? 'this subject' : subject;
   return `${who ?? 'every subject'} in ${stream ?? 'all streams'}`;
@@ -46,11 +44,22 @@ function releaseColumn(onRelease: (hold: HoldRow) => void): Column<HoldRow> {
   ];
 }
 
-function Unmatched({ subject }: { subject: string }): VNode {
-  return (
+interface Placed {
+  name: string;
+  subject: string;
+  /** Undefined if the server did not count. */
+  events: number | undefined;
+}
+
+function Outcome({ name, subject, events }: Placed): VNode {
+  return events === 0 ? (
     <p class="notice warn" role="alert">
       The hold matches no events. It protects only future events with exactly the subject{' '}
       <code>{quoted(subject)}</code>. Check its case and spaces.
+    </p>
+  ) : (
+    <p class="notice" role="status">
+      The hold {visible(name)} is in place. Events that it protects: {events ?? 'not counted'}.
     </p>
   );
 }
@@ -60,16 +69,17 @@ export function Holds({ subjects }: { subjects: readonly string[] }): VNode {
   const [name, setName] = useState('');
   const [releasing, setReleasing] = useState<HoldRow>();
   const [changes, setChanges] = useState(0);
-  const [unmatched, setUnmatched] = useState<string[]>([]);
+  const [placed, setPlaced] = useState<Placed[]>([]);
   const change = useAction();
   const place = async (): Promise<void> => {
-    setUnmatched([]);
+    setPlaced([]);
     for (const [index, subject] of subjects.entries()) {
       // A hold has one subject, so several are numbered as by `kimberlite holds place`.
-      await client.placeHold(subjects.length > 1 ? `${name}/${index + 1}` : name, { subject });
+      const own = subjects.length > 1 ? `${name}/${index + 1}` : name;
+      const hold = await client.holdEvents(own, { subject });
+      const events = hold.isCounted ? hold.events : undefined;
       setChanges((last) => last + 1);
-      const found = await client.query(ANY_EVENT, [subject]);
-      if (found.length === 0) setUnmatched((last) => [...last, subject]);
+      setPlaced((last) => [...last, { name: own, subject, events }]);
     }
     setName('');
   };
@@ -78,7 +88,7 @@ export function Holds({ subjects }: { subjects: readonly string[] }): VNode {
   const release = async (hold: HoldRow): Promise<void> => {
     setReleasing(undefined);
     await client.releaseHold(hold.name);
-    setUnmatched([]);
+    setPlaced([]);
     setChanges(changes + 1);
   };
   return (
@@ -98,8 +108,8 @@ export function Holds({ subjects }: { subjects: readonly string[] }): VNode {
           <span class="muted hint">Held events cannot be erased and do not expire.</span>
         </Form>
       )}
-      {unmatched.map((subject) => (
-        <Unmatched subject={subject} />
+      {placed.map((hold) => (
+        <Outcome {...hold} />
       ))}
       <Failure error={change.error} />
       <PagedTable

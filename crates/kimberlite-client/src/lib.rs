@@ -29,6 +29,9 @@ mod flow_control;
 mod generated_blocking;
 #[cfg(target_family = "wasm")]
 pub mod host;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod import;
 pub mod process;
 mod query;
 mod read;

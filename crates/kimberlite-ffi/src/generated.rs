@@ -175,7 +175,7 @@ pub const KMB_REASON_REMOVAL_NOT_ALLOWED: u32 = 4;
 /// REMOVED: the offset is before the first retained one.
 pub const KMB_REASON_EVENTS_EXPIRED: u32 = 5;
 
-/// REMOVED: the event to prove or verify was erased.
+/// REMOVED: the event to prove, verify or import was erased.
 pub const KMB_REASON_EVENT_ERASED: u32 = 6;
 
 /// TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
@@ -535,6 +535,10 @@ pub const KMB_INVOKE_SET_POLICY: u32 = 6;
 /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
 /// events cannot be removed.
 pub const KMB_INVOKE_PLACE_HOLD: u32 = 7;
+
+/// Places the same legal hold as place_hold, and counts the events that it protects. A count of 0
+/// often means a misspelled subject.
+pub const KMB_INVOKE_HOLD_EVENTS: u32 = 90;
 
 /// Releases a legal hold, if it exists.
 pub const KMB_INVOKE_RELEASE_HOLD: u32 = 8;

@@ -58,6 +58,17 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             let result = client.place_hold(a["name"].text(), &options, &call_options(a))?;
             Ok(result.to_json())
         }
+        "hold_events" => {
+            let mut options = kimberlite_client::HoldEventsOptions::default();
+            if a.get("stream").is_some() {
+                options = options.stream(a["stream"].stream());
+            }
+            if a.get("subject").is_some() {
+                options = options.subject(a["subject"].text());
+            }
+            let result = client.hold_events(a["name"].text(), &options, &call_options(a))?;
+            Ok(result.to_json())
+        }
         "release_hold" => {
             let result = client.release_hold(a["name"].text(), &call_options(a))?;
             Ok(result.to_json())
@@ -476,6 +487,17 @@ impl ToJson for kimberlite_client::SetPolicyResult {
 impl ToJson for kimberlite_client::PlaceHoldResult {
     fn to_json(&self) -> Json {
         Json::from([self.created.to_json(), self.position.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::HoldEventsResult {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.created.to_json(),
+            self.position.to_json(),
+            self.events.to_json(),
+            self.is_counted.to_json(),
+        ])
     }
 }
 

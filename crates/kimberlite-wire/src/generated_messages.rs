@@ -685,6 +685,54 @@ impl Field for WaitingEvent {
     }
 }
 
+/// Identifies an event of an export. The checksums distinguish it from the events of other streams that have the same offset and commit time.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ExportedEvent {
+    /// Its offset in the exported stream.
+    pub offset: u64,
+    /// Its commit time.
+    pub timestamp_ns: u64,
+    /// CRC-32C of its data.
+    pub data_crc: u32,
+    /// CRC-32C of its subject; 0 if it has none.
+    pub subject_crc: u32,
+}
+
+impl ExportedEvent {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.offset.put(out);
+        self.timestamp_ns.put(out);
+        self.data_crc.put(out);
+        self.subject_crc.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<ExportedEvent, DecodeError> {
+        ExportedEvent::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<ExportedEvent, DecodeError> {
+        Ok(ExportedEvent {
+            offset: reader.required("offset")?,
+            timestamp_ns: reader.required("timestamp_ns")?,
+            data_crc: reader.required("data_crc")?,
+            subject_crc: reader.required("subject_crc")?,
+        })
+    }
+}
+
+impl Field for ExportedEvent {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ExportedEvent, DecodeError> {
+        ExportedEvent::decode(reader.take_bytes()?)
+    }
+}
+
 /// A parked event, and the later events of its subject.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ParkedQueue {

@@ -590,6 +590,14 @@ pub mod tag {
     pub const SEPARATE_BLOCKS: Tag<bool> = Tag::new(26, false);
     /// The query is audited whatever it reads, and cannot record an attestation.
     pub const AUDITED_READ_ONLY: Tag<bool> = Tag::new(27, true);
+    /// Events that the caller is about to import; at most `batch_events`. They were checked if the response has `erased_events`.
+    pub const EXPORTED_EVENTS: Tag<Vec<ExportedEvent>> = Tag::new(40, false);
+    /// The ascending indexes of the `exported_events` that were erased from any of the tenant's streams.
+    pub const ERASED_EVENTS: Tag<Vec<u32>> = Tag::new(41, false);
+    /// Asks for `held_events`.
+    pub const COUNT_HELD: Tag<bool> = Tag::new(42, false);
+    /// The number of events that the hold protects at the response's position. It is absent if counting failed.
+    pub const HELD_EVENTS: Tag<u64> = Tag::new(43, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -754,5 +762,29 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::AUDITED_READ_ONLY.number,
         requests: &[Operation::Query],
         is_valid: |bytes| is_valid(tag::AUDITED_READ_ONLY, bytes),
+    },
+    TaggedField {
+        name: "exported_events",
+        number: tag::EXPORTED_EVENTS.number,
+        requests: &[Operation::DescribePermissions],
+        is_valid: |bytes| is_valid(tag::EXPORTED_EVENTS, bytes),
+    },
+    TaggedField {
+        name: "erased_events",
+        number: tag::ERASED_EVENTS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::ERASED_EVENTS, bytes),
+    },
+    TaggedField {
+        name: "count_held",
+        number: tag::COUNT_HELD.number,
+        requests: &[Operation::PlaceHold],
+        is_valid: |bytes| is_valid(tag::COUNT_HELD, bytes),
+    },
+    TaggedField {
+        name: "held_events",
+        number: tag::HELD_EVENTS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::HELD_EVENTS, bytes),
     },
 ];

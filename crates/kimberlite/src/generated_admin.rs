@@ -8,12 +8,12 @@ pub use kimberlite_client::{
     CreateViewOptions, CreateViewResult, DeleteStreamOptions, DeleteStreamResult,
     DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseOptions, EraseStreamOptions,
     EraseSubjectOptions, ErasureReaders, ErasureReceipt, ErasureSettlement, EventRange,
-    ExpireOptions, ExpireResult, GroupStatus, HistoryReport, IndexChange, IssueProofOptions,
-    IssuedProof, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions,
-    PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus,
-    RemovalStatusOptions, ReplayParkedOptions, RewindReaderOptions, RewindResult,
-    SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, TenantUsage,
-    TokenIdentity, VerifiedCheckpoint, VerifiedStream, ViewInfo, ViewList, WaitResult,
+    ExpireOptions, ExpireResult, GroupStatus, HistoryReport, HoldEventsOptions, HoldEventsResult,
+    IndexChange, IssueProofOptions, IssuedProof, MemberRemoval, ParkedEvent, ParkedResult,
+    PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProvenEvent, ReleaseHoldResult,
+    RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions, RewindReaderOptions,
+    RewindResult, SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions,
+    TenantUsage, TokenIdentity, VerifiedCheckpoint, VerifiedStream, ViewInfo, ViewList, WaitResult,
     parse_removal_notice, verify_checkpoint, verify_proof,
 };
 
@@ -36,6 +36,18 @@ impl Client {
         options: &PlaceHoldOptions,
     ) -> Result<PlaceHoldResult, Error> {
         self.as_core().place_hold(name, options, &self.options).await
+    }
+
+    /// Places the same legal hold as place_hold, and counts the events that it protects. A count of
+    /// 0 often means a misspelled subject.
+    ///
+    /// `name`: The hold's name, such as a case number.
+    pub async fn hold_events(
+        &self,
+        name: &str,
+        options: &HoldEventsOptions,
+    ) -> Result<HoldEventsResult, Error> {
+        self.as_core().hold_events(name, options, &self.options).await
     }
 
     /// Releases a legal hold, if it exists.
@@ -415,6 +427,15 @@ mod blocking {
             options: &PlaceHoldOptions,
         ) -> Result<PlaceHoldResult, Error> {
             block_on(self.to_async().place_hold(name, options))
+        }
+
+        /// See [`crate::Client::hold_events`].
+        pub fn hold_events(
+            &self,
+            name: &str,
+            options: &HoldEventsOptions,
+        ) -> Result<HoldEventsResult, Error> {
+            block_on(self.to_async().hold_events(name, options))
         }
 
         /// See [`crate::Client::release_hold`].

@@ -26,6 +26,14 @@ inline Json fields_of(const kimberlite::PlaceHoldResult &r) {
       r.position);
 }
 
+inline Json fields_of(const kimberlite::HoldEventsResult &r) {
+  return row(
+      r.created,
+      r.position,
+      r.events,
+      r.is_counted);
+}
+
 inline Json fields_of(const kimberlite::ReleaseHoldResult &r) {
   return row(
       r.released,
@@ -323,6 +331,14 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("stream")) options.stream = stream(a["stream"]);
     if (a.contains("subject")) options.subject = text(a["subject"]);
     const auto result = client.place_hold(text(a["name"]), options);
+    return fields_of(result);
+  }
+  if (op == "hold_events") {
+    kimberlite::HoldEventsOptions options;
+    options.timeout = timeout(a);
+    if (a.contains("stream")) options.stream = stream(a["stream"]);
+    if (a.contains("subject")) options.subject = text(a["subject"]);
+    const auto result = client.hold_events(text(a["name"]), options);
     return fields_of(result);
   }
   if (op == "release_hold") {

@@ -20,6 +20,11 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"name": "name", "stream": "stream", "subject": "subject", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
+    "hold_events": (
+        "hold_events",
+        {"name": "name", "stream": "stream", "subject": "subject", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
     "release_hold": (
         "release_hold",
         {"name": "name", "timeout_ms": "timeout_ms"},

@@ -54,17 +54,16 @@ def events(count: int, start: int = 0) -> list[bytes]:
     return [b"event %d" % n for n in range(start, start + count)]
 
 
-def test_lines_equal_those_of_the_command() -> None:
+def test_lines_equal_those_of_the_command(client: Client, stream: StreamId) -> None:
     """Events are written exactly as in the fixture. `kimberlite export` is tested with it too, so
     that either can continue a file of the other."""
     fixture = FIXTURE.read_bytes().splitlines(keepends=True)
     assert len(fixture) == 6
     moments = [0, 1772366400123456789, 1709251199999999999, 4102444800000000001]
     moments += [1772366401000000000, 2**64 - 1]
-    for line, moment in zip(fixture, moments):
+    client.import_events(stream, FIXTURE)
+    for line, moment, data in zip(fixture, moments, payloads(client, stream)):
         offset = json.loads(line)["offset"]
-        data = _ndjson.LineReader().event_of(line, "here")
-        assert isinstance(data, bytes)
         assert _ndjson.line_of(Event(offset, data, moment)) == line
 
 

@@ -68,6 +68,18 @@ export interface PlaceHoldOptions extends CallOptions {
   subject?: string;
 }
 
+/** The options of {@link Client.holdEvents}. */
+export interface HoldEventsOptions extends CallOptions {
+  /**
+   * Holds only events of this stream. It may be omitted, but not `undefined`.
+   */
+  stream?: StreamId;
+  /**
+   * Holds only events with this subject. It may be omitted, but not `undefined`.
+   */
+  subject?: string;
+}
+
 /** The options of {@link Client.signedCheckpoint}. */
 export interface SignedCheckpointOptions extends CallOptions {
   /**
@@ -282,6 +294,39 @@ function readPlaceHoldResult(r: RecordReader): PlaceHoldResult {
   return withJson({
     created: r.number() === 1,
     position: r.number(),
+  });
+}
+
+/**
+ * A legal hold that is in force, and the number of events that it protects.
+ */
+export interface HoldEventsResult {
+  /**
+   * Whether this call created the hold.
+   */
+  readonly created: boolean;
+  /**
+   * The position that the result reflects.
+   */
+  readonly position: Position;
+  /**
+   * The number of existing events that the hold protects, without audit records. It also protects
+   * later events.
+   */
+  readonly events: number;
+  /**
+   * False if the server is too old to count, or counting failed or took too long. `events` is then
+   * 0.
+   */
+  readonly isCounted: boolean;
+}
+
+function readHoldEventsResult(r: RecordReader): HoldEventsResult {
+  return withJson({
+    created: r.number() === 1,
+    position: r.number(),
+    events: r.number(),
+    isCounted: r.number() === 1,
   });
 }
 
@@ -1496,6 +1541,28 @@ export abstract class AdminMethods extends CompatibilityMethods {
     }
     const r = await this[INVOKE]('place_hold', call, options);
     return readPlaceHoldResult(r);
+  }
+
+  /**
+   * Places the same legal hold as place_hold, and counts the events that it protects. A count of 0
+   * often means a misspelled subject.
+   * @param name The hold's name, such as a case number.
+   */
+  async holdEvents(
+    name: string,
+    options: HoldEventsOptions = {},
+  ): Promise<HoldEventsResult> {
+    checkKnown(options, 'options', ['stream', 'subject', ...OPTIONS.call]);
+    const call = new Invocation(90);
+    call.text('name', name);
+    if ('stream' in options) {
+      call.number('stream', options.stream);
+    }
+    if ('subject' in options) {
+      call.text('subject', options.subject);
+    }
+    const r = await this[INVOKE]('hold_events', call, options);
+    return readHoldEventsResult(r);
   }
 
   /**

@@ -14,7 +14,7 @@ export const ErrorReason = {
   RemovalNotAllowed: 4,
   /** REMOVED: the offset is before the first retained one. */
   EventsExpired: 5,
-  /** REMOVED: the event to prove or verify was erased. */
+  /** REMOVED: the event to prove, verify or import was erased. */
   EventErased: 6,
   /** TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help. */
   QueryTimeLimit: 7,

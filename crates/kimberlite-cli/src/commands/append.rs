@@ -15,6 +15,7 @@ use crate::output::{Output, note};
 use crate::signals::Signals;
 use crate::time;
 use crate::transfer::attributes;
+use crate::transfer::batches::{check_erased, warn_if_unchecked};
 use crate::transfer::check::check_in_background;
 use crate::transfer::chunks::{self, Chunk};
 use crate::transfer::mapping::MappedAttribute;
@@ -133,14 +134,19 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let input = EventInput::of(args, &template)?;
     // Before a stream or a database is created: whatever is written stays forever.
     let mut authorities = AuthorityCheck::new(&args.stream, &args.files.confirm_authority);
-    let is_dry_run = input.check(args, &template, &mut authorities, signals).await?;
-    if is_dry_run {
+    let exports = input.check(args, &template, &mut authorities, signals).await?;
+    if args.files.dry_run {
         return Ok(());
     }
     let database =
         if args.create.is_some() { DatabaseMode::CreateIfMissing } else { DatabaseMode::MustExist };
-    let work =
-        async |client: Client| append(args, input, &template, authorities, &client, signals).await;
+    let work = async |client: Client| {
+        for (source, settings) in exports {
+            let checked = check_erased(&client, EventReader::open(&source, &settings)?);
+            warn_if_unchecked(&signals.interruptible(checked).await?);
+        }
+        append(args, input, &template, authorities, &client, signals).await
+    };
     args.connection.with_client(database, signals, work).await
 }
 
@@ -224,14 +230,15 @@ impl EventInput {
     }
 
     /// Checks everything that can be read twice, so that a mistake leaves nothing behind. Returns
-    /// whether this was a dry run.
+    /// the files that have exported events.
     async fn check(
         &self,
         args: &Args,
         template: &NewEvent,
         authorities: &mut AuthorityCheck<'_>,
         signals: &Signals,
-    ) -> CliResult<bool> {
+    ) -> CliResult<Vec<(Source, ReadSettings)>> {
+        let mut exports = Vec::new();
         let mut out = Output::stdout();
         let dry_run = args.files.dry_run;
         match self {
@@ -248,10 +255,15 @@ impl EventInput {
                         continue;
                     }
                     let name = source.name();
-                    let (source, settings) = (source.clone(), settings.clone());
-                    let open = move || EventReader::open(&source, &settings);
+                    let file = (source.clone(), settings.clone());
+                    let open = move || EventReader::open(&file.0, &file.1);
                     let checked = signals.interruptible(check_in_background(open, false)).await?;
                     authorities.add(&checked.numberings).map_err(|e| e.during(name))?;
+                    exports.extend(
+                        checked
+                            .has_exported
+                            .then(|| (source.clone(), ReadSettings::clone(settings))),
+                    );
                     events += checked.events;
                     check_count(template, events)?;
                     if dry_run {
@@ -266,7 +278,7 @@ impl EventInput {
             out.line("nothing was written")?;
         }
         out.flush()?;
-        Ok(dry_run)
+        Ok(exports)
     }
 
     /// The arguments as one chunk each, or the chunks of the reading thread.

@@ -1,7 +1,8 @@
 //! Opens a stream and appends batches to it, for the commands that write events.
 
 use clap::ValueEnum;
-use kimberlite::core::Stop;
+use kimberlite::core::Appended;
+use kimberlite::core::import::append_settled;
 use kimberlite::{
     AppendOptions, CallOptions, Client, DataClass, Error, ErrorCode, ErrorReason, EventBatch,
     NewEvent, StreamId,
@@ -57,8 +58,6 @@ pub(crate) struct Appender<'a> {
     pub(crate) appended: u64,
     /// The number of the input's events that earlier runs appended.
     pub(crate) appended_before: u64,
-    /// Whether each event of a PHI stream gets its own block.
-    pub(crate) separates_blocks: bool,
     first_offset: u64,
     next_offset: u64,
     position: u64,
@@ -72,29 +71,24 @@ impl<'a> Appender<'a> {
             expected,
             appended: 0,
             appended_before: 0,
-            separates_blocks: false,
             first_offset: 0,
             next_offset: 0,
             position: 0,
         }
     }
 
-    /// Appends one batch. If its deadline passes, it is settled by another attempt with the same
-    /// key.
+    /// Appends one batch.
     pub(crate) async fn append(&mut self, events: &[NewEvent]) -> CliResult<()> {
         let batch = EventBatch::from_events(events)?;
-        let count = u64::from(batch.count());
         let mut append = AppendOptions::default();
         append.expected_offset = self.expected;
-        append.separate_blocks = self.separates_blocks;
-        let (core, stop, call) = (self.client.as_core(), Stop::default(), CallOptions::default());
-        let mut result = core.append_with(&stop, self.stream, batch.clone(), &append, &call).await;
-        if let Some(key) = result.as_ref().err().and_then(|e| e.outcome_unknown) {
-            let settled =
-                core.append_with(&stop, self.stream, batch, &append.key(key), &call).await;
-            // If that fails too, the outcome remains unknown.
-            result = settled.or(result);
-        }
+        let (core, call) = (self.client.as_core(), CallOptions::default());
+        let result = append_settled(core, self.stream, batch, append, &call).await;
+        self.record(result, events.len() as u64)
+    }
+
+    /// Records the result of appending `count` events.
+    pub(crate) fn record(&mut self, result: Result<Appended, Error>, count: u64) -> CliResult<()> {
         let done = result.map_err(|e| self.explain(e))?;
         if self.appended == 0 {
             self.first_offset = done.first_offset;

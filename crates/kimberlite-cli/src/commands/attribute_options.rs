@@ -1,10 +1,10 @@
 //! The options of `append` and `transact` that give their events attributes.
 
-use kimberlite::{AsEvent, NewEvent};
+use kimberlite::NewEvent;
+use kimberlite::core::import::check_attributes;
 
 use crate::failure::{CliResult, Failure};
 use crate::time;
-use crate::transfer::attributes;
 
 /// The help of `--time`, which `append` also takes for the name of a field.
 pub(super) const TIME_HELP: &str = "When the events happened, such as 2026-03-01T12:00:00Z (RFC \
@@ -46,8 +46,7 @@ impl AttributeOptions {
         event.metadata.clone_from(&self.metadata);
         let parse = |text| time::parse_signed(text).map_err(|e| Failure::usage(e).during("--time"));
         event.time_ns = time.map(parse).transpose()?;
-        attributes::remove_empty(&mut event);
-        attributes::check(event.event_attributes(), "the given").map_err(Failure::usage)?;
+        check_attributes(&mut event, "the given").map_err(|error| Failure::usage(error.detail))?;
         Ok(event)
     }
 }

@@ -1,9 +1,8 @@
 //! The command `kimberlite holds`: lists, places and releases legal holds.
 
 use clap::Subcommand;
-use kimberlite::{At, Client, PlaceHoldOptions, Value};
+use kimberlite::{At, Client, HoldEventsOptions};
 
-use super::read::table_name;
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note};
@@ -134,11 +133,9 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn place(client: &Client, args: &PlaceArgs, lines: &mut Vec<String>) -> CliResult<()> {
-    let mut options = PlaceHoldOptions::default();
-    let mut table = String::from("_events");
+    let mut options = HoldEventsOptions::default();
     if let Some(name) = &args.stream {
-        let info = find_stream(client, name).await?;
-        (options.stream, table) = (Some(info.stream_id.into()), table_name(&info));
+        options.stream = Some(find_stream(client, name).await?.stream_id.into());
     }
     let subjects = distinct(&args.subject);
     for index in 0..subjects.len().max(1) {
@@ -147,30 +144,25 @@ async fn place(client: &Client, args: &PlaceArgs, lines: &mut Vec<String>) -> Cl
             _ => format!("{}/{}", args.name, index + 1),
         };
         options.subject = subjects.get(index).map(ToString::to_string);
-        lines.push(match client.place_hold(&name, &options).await?.created {
+        let hold = client.hold_events(&name, &options).await?;
+        let mut line = match hold.created {
             true => format!("placed hold {name}"),
             false => format!("hold {name} is already in place"),
-        });
-        if let Some(subject) = &options.subject {
-            warn_if_unmatched(client, &table, subject).await;
-        }
+        };
+        line.extend(hold.is_counted.then(|| format!("; events that it protects: {}", hold.events)));
+        lines.push(line);
+        // This is not an error, because a hold also covers future events.
+        let warning = match (hold.is_counted, hold.events, &options.subject) {
+            (false, ..) => "the server did not count the events that it protects".to_string(),
+            (_, 1.., _) => continue,
+            (_, _, None) => "it matches no events".to_string(),
+            (_, _, Some(subject)) => {
+                format!("it matches no events; check the case and spaces of {subject:?}")
+            }
+        };
+        note(&escape::text(&format!("warning: hold {name}: {warning}")));
     }
     Ok(())
-}
-
-/// A mistyped subject protects nothing. It is not an error, because holds also cover future events.
-async fn warn_if_unmatched(client: &Client, table: &str, subject: &str) {
-    // A token with require_actor may place a hold without a person, but its query would be refused.
-    if client.as_core().describe_permissions().await.is_ok_and(|allowed| !allowed.may_query) {
-        return note("warning: checking whether the hold matches any events needs --acting-for");
-    }
-    let sql = format!("SELECT 1 FROM {table} WHERE subject = ? LIMIT 1");
-    let warning = match client.query(&sql, [Value::String(subject.into())]).await {
-        Ok(found) if found.row_count() > 0 => return,
-        Ok(_) => format!("the hold matches no events; check the case and spaces of {subject:?}"),
-        Err(error) => format!("cannot check whether the hold matches any events: {error}"),
-    };
-    note(&format!("warning: {}", escape::text(&warning)));
 }
 
 async fn release(client: &Client, names: &[String], lines: &mut Vec<String>) -> CliResult<()> {

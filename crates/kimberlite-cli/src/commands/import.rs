@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
 use indicatif::ProgressBar;
-use kimberlite::system_event_type::ERASED;
-use kimberlite::{AsEvent, Client, NewEvent, Page, StreamId, limit};
+use kimberlite::core::import::{ImportEvent, Importer};
+use kimberlite::system_event_type::{ERASED, PLACEHOLDER};
+use kimberlite::{AsEvent, CallOptions, Client, Page, StreamId, limit};
 
 use super::appender::{Appender, Class, open_stream};
 use super::attribute_options::AttributeOptions;
@@ -19,9 +20,8 @@ use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, add_hint, escape, note, progress};
 use crate::signals::Signals;
-use crate::transfer::attributes::{event_bytes, is_stored};
+use crate::transfer::batches::{check_erased, explain_erased, read_batch, warn_if_unchecked};
 use crate::transfer::check::{FileSummary, check_in_background, in_background};
-use crate::transfer::json;
 use crate::transfer::options::{FileOptions, shell_word};
 use crate::transfer::progress_file::{ImportProgress, PrefixDigest};
 use crate::transfer::reader::EventReader;
@@ -29,8 +29,6 @@ use crate::transfer::settings::{EventFileFormat, ReadSettings};
 use crate::transfer::source::Source;
 use crate::view_proposal::{EventShapes, ViewDefinition};
 
-/// Size of one append, with attributes.
-const APPEND_BYTES: usize = 4 << 20;
 /// How often the progress is saved. Later appends are found in the stream.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -76,6 +74,11 @@ pub(crate) struct Args {
     #[arg(long, value_name = "COUNT", default_value_t = 5_000,
           value_parser = clap::value_parser!(u64).range(1..=limit::BATCH_EVENTS))]
     batch: u64,
+
+    /// Imports an empty placeholder for each event that was exported from this database and then
+    /// erased, instead of failing
+    #[arg(long)]
+    skip_erased: bool,
 
     /// The type of every event, such as visit.created
     #[arg(long = "type", value_name = "TYPE", help_heading = "Attributes")]
@@ -179,7 +182,9 @@ impl ImportFile {
                 (EventReader::open(&source, &settings)?, EventShapes::new(settings.cells.clone()));
             loop {
                 match reader.next() {
-                    Ok(Some(event)) => shapes.add(&event.data, &event.event_attributes()),
+                    Ok(Some(ImportEvent { event, .. })) => {
+                        shapes.add(&event.data, &event.event_attributes())
+                    }
                     Err(failure) if !reader.is_cut || reader.last_place().is_none() => {
                         return Err(failure);
                     }
@@ -194,9 +199,14 @@ impl ImportFile {
 
     /// Checks everything that is still to be imported, so that a mistake leaves nothing behind.
     async fn check(&self, signals: &Signals) -> CliResult<FileSummary> {
+        signals.interruptible(check_in_background(self.rest(), self.path.is_some())).await
+    }
+
+    /// Returns a function that opens the file after the events of earlier runs.
+    fn rest(&self) -> impl FnOnce() -> CliResult<EventReader> + use<> {
         let (source, settings) = (self.source.clone(), self.settings.clone());
         let done = self.progress.clone();
-        let open = move || match done {
+        move || match done {
             Some(done) if done.events > 0 => {
                 let (at, before) = (done.last_start, done.events - 1);
                 let mut reader =
@@ -209,8 +219,7 @@ impl ImportFile {
                 Ok(reader)
             }
             _ => EventReader::open(&source, &settings),
-        };
-        signals.interruptible(check_in_background(open, self.path.is_some())).await
+        }
     }
 }
 
@@ -231,19 +240,23 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             checked.note.iter().for_each(|text| note(text));
         }
         checked.line_notes.iter().for_each(|text| note(text));
-        authorities.add(&checked.numberings)
+        authorities.add(&checked.numberings).map(|()| checked.has_exported)
     };
     let database =
         if args.create.is_some() { DatabaseMode::CreateIfMissing } else { DatabaseMode::MustExist };
     // A mistake in the file must not leave a new database behind. An existing stream is looked up
     // first, because checking the file may take long.
+    let mut has_exported = false;
     if is_regular && database == DatabaseMode::CreateIfMissing {
-        check(&mut authorities).await?;
+        has_exported = check(&mut authorities).await?;
     }
     let work = async |client: Client| {
         if is_regular && database == DatabaseMode::MustExist {
             open_stream(&client, &args.stream, None).await?;
-            check(&mut authorities).await?;
+            has_exported = check(&mut authorities).await?;
+        }
+        if has_exported && !args.skip_erased {
+            signals.interruptible(check_erased(&client, file.rest()()?)).await?;
         }
         import(args, &file, view.as_ref(), authorities, &client, signals).await
     };
@@ -325,6 +338,12 @@ async fn import(
     let result = import.run(&mut authorities, signals).await;
     progress::end(&import.bar);
     import.progress.met_others = result.as_ref().is_err_and(|e| e.code() == exit::CONFLICT);
+    warn_if_unchecked(&import.importer);
+    if let skipped @ 1.. = import.importer.skipped {
+        note(&format!(
+            "erased events were skipped, and became empty {PLACEHOLDER} events: {skipped}"
+        ));
+    }
     let saved = import.save();
     if let Err(failure) = result {
         saved?;
@@ -451,7 +470,7 @@ async fn continued(
         return Ok(Some(reader));
     }
     let stored = page.as_ref().and_then(|page| page.event(0));
-    if is_place && last.zip(stored).is_some_and(|(line, event)| json::has_data(&line.data, event)) {
+    if is_place && last.zip(stored).is_some_and(|(line, event)| has_data(&line.event.data, event)) {
         if progress.finished && reader.next()?.is_none() {
             return Ok(None);
         }
@@ -463,6 +482,14 @@ async fn continued(
             .hint("write the new lines to a separate file and import that"));
     }
     Err(other_file(&reader, progress.options.as_deref(), &file.options))
+}
+
+/// Whether the event is the `data` field of a line with other fields: early imports of version 0.1
+/// stored only that.
+fn has_data(line: &[u8], event: &[u8]) -> bool {
+    let line: Option<serde_json::Value> = serde_json::from_slice(line).ok();
+    let data = line.as_ref().and_then(|line| line.get("data")?.as_str());
+    data.is_some_and(|data| data.as_bytes() == event)
 }
 
 /// A page with one event; `None` if that has expired or was erased.
@@ -481,11 +508,11 @@ async fn unremoved_event(
 }
 
 /// Whether both exist, and the page begins with this event of the file.
-fn is_first_of(page: Option<&Page>, event: Option<&NewEvent>) -> bool {
+fn is_first_of(page: Option<&Page>, event: Option<&ImportEvent>) -> bool {
     let stored = page.and_then(|page| page.events_with_attributes().next());
     stored
         .zip(event)
-        .is_some_and(|((stored, attributes), event)| is_stored(event, stored.data, attributes))
+        .is_some_and(|((stored, attributes), event)| event.is_stored(stored.data, attributes))
 }
 
 /// The error if the file does not yield the events that were imported. `before` are the options of
@@ -532,12 +559,13 @@ fn before_incomplete(
 struct Import<'a> {
     reader: EventReader,
     appender: Appender<'a>,
+    importer: Importer,
     client: &'a Client,
     stream: StreamId,
     batch: usize,
     progress: ImportProgress,
     /// The event that was read before the stream was created.
-    first: Option<NewEvent>,
+    first: Option<ImportEvent>,
     /// The number of events when an earlier run finished.
     events_before: Option<u64>,
     /// Where the progress is kept; `None` for standard input.
@@ -559,12 +587,10 @@ impl<'a> Import<'a> {
         progress.options = Some(args.reading_options());
         let expected = progress.next_offset();
         let bar = progress::bytes_bar("import", reader.input.plain_length());
-        let mut appender = Appender::new(client, stream, Some(expected));
-        // A proof discloses its whole block, and a file's rows are usually about different people.
-        appender.separates_blocks = true;
         Import {
             reader,
-            appender,
+            appender: Appender::new(client, stream, Some(expected)),
+            importer: Importer { skips_erased: args.skip_erased, ..Importer::default() },
             client,
             stream,
             batch: usize::try_from(args.batch).unwrap_or(usize::MAX),
@@ -584,11 +610,11 @@ impl<'a> Import<'a> {
         let from = self.progress.next_offset();
         let mut pages = Pages::new(self.client, self.stream, from..next_offset);
         // The file's next event, once another one was found in its place.
-        let mut held: Option<NewEvent> = None;
+        let mut held: Option<ImportEvent> = None;
         while let Some(page) = pages.next().await? {
             for (event, attributes) in page.events_with_attributes() {
                 if let Some(wanted) = &held {
-                    if !is_stored(wanted, event.data, attributes) {
+                    if !wanted.is_stored(event.data, attributes) {
                         continue;
                     }
                     // Another import of the file may run, or somebody else has the same event.
@@ -603,7 +629,7 @@ impl<'a> Import<'a> {
                     self.progress.finished = true;
                     return self.save();
                 };
-                if is_stored(&wanted, event.data, attributes) {
+                if wanted.is_stored(event.data, attributes) {
                     self.advance(1);
                 } else if attributes.event_type == Some(ERASED) {
                     // Continuing could append the erased event again.
@@ -658,10 +684,13 @@ impl<'a> Import<'a> {
             if let Some(signal) = signals.received() {
                 return Err(Failure::Signal(signal));
             }
-            let (events, end) = self.read_batch()?;
+            let (mut events, end) = read_batch(&mut self.reader, self.first.take(), self.batch);
             if !events.is_empty() {
                 authorities.admit(self.client, self.reader.numberings()).await?;
-                self.appender.append(&events).await?;
+                let place = (self.stream, self.appender.expected.unwrap_or_default());
+                let (core, call) = (self.client.as_core(), CallOptions::default());
+                let result = self.importer.append(core, place, &mut events, &call).await;
+                self.appender.record(explain_erased(result, &self.reader)?, events.len() as u64)?;
                 self.advance(events.len() as u64);
             }
             end?;
@@ -677,24 +706,6 @@ impl<'a> Import<'a> {
                 self.save()?;
             }
         }
-    }
-
-    /// The next events, and the error that ended the batch early, if any.
-    fn read_batch(&mut self) -> CliResult<(Vec<NewEvent>, CliResult<()>)> {
-        let mut events: Vec<NewEvent> = self.first.take().into_iter().collect();
-        let mut bytes = events.first().map_or(0, event_bytes);
-        while events.len() < self.batch && bytes < APPEND_BYTES {
-            match self.reader.next() {
-                Ok(Some(event)) => {
-                    bytes += event_bytes(&event);
-                    events.push(event);
-                }
-                Ok(None) => break,
-                // Continuing after it would leave a gap.
-                Err(failure) => return Ok((events, Err(failure))),
-            }
-        }
-        Ok((events, Ok(())))
     }
 
     fn save(&mut self) -> CliResult<()> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::builder::NonEmptyStringValueParser;
+use kimberlite::core::import::COMMIT_EXTENSION;
 use kimberlite::{Attributes, Event, EventSource};
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -13,13 +14,14 @@ use crate::failure::{CliResult, Failure};
 
 /// The extensions that say where an event is and who wrote it. Only the database is believed about
 /// that, so they are never taken from metadata, nor stored there.
-const ORIGIN_EXTENSIONS: [&str; 6] = [
+const ORIGIN_EXTENSIONS: [&str; 7] = [
     "kimberliteposition",
     "kimberlitestream",
     "kimberliteoffset",
     "kimberlitewrittenby",
     "kimberliteactingfor",
     "kimberlitepurpose",
+    COMMIT_EXTENSION,
 ];
 
 /// The option of the commands that write CloudEvents.
@@ -137,6 +139,11 @@ fn convert(
     let mut line = event
         .to_cloud_event(&attributes, source)
         .map_err(|error| Failure::from(error).during(format!("offset {}", event.offset)))?;
+    if attributes.event_id.is_some() && event.timestamp_ns > 0 {
+        // An import needs these to recognize an erased event. A generated id has them already.
+        line.pop();
+        line += &format!(",\"{COMMIT_EXTENSION}\":\"{}-{}\"}}", event.offset, event.timestamp_ns);
+    }
     if let Some(origin) = origin {
         // The integers of CloudEvents have only 32 bits, so these are strings.
         let (position, offset) = (origin.position.to_string(), event.offset.to_string());
@@ -151,6 +158,13 @@ fn convert(
         line.push('}');
     }
     Ok(line)
+}
+
+/// A line as earlier releases wrote it, without the extension that has the commit time.
+pub(crate) fn without_commit(line: &[u8]) -> Option<Vec<u8>> {
+    let (before, rest) =
+        str::from_utf8(line).ok()?.rsplit_once(&format!(",\"{COMMIT_EXTENSION}\":\""))?;
+    Some(format!("{before}{}", rest.split_once('"')?.1).into_bytes())
 }
 
 /// The name of a member of a JSON object.

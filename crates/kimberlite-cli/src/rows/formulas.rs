@@ -1,5 +1,4 @@
-//! Keeps a spreadsheet from evaluating a string in a CSV file. The console applies the same rule,
-//! and both are tested with test-fixtures/spreadsheet-cells.json.
+//! Keeps a spreadsheet from evaluating a string in a CSV file.
 
 use std::borrow::Cow;
 
@@ -53,21 +52,4 @@ fn is_signed_number(text: &str) -> bool {
         && digits.chars().all(|c| c.is_ascii_digit() || ".,\u{a0}\u{202f}".contains(c))
         && !exponent.is_empty()
         && exponent.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The CLI writes every shared example as the console does.
-    #[test]
-    fn shared_examples() {
-        let path = "/../../test-fixtures/spreadsheet-cells.json";
-        let text = std::fs::read(format!("{}{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        let examples: Vec<(String, String)> = serde_json::from_slice(&text).unwrap();
-        assert!(!examples.is_empty());
-        for (text, cell) in examples {
-            assert_eq!(guarded(&text), cell);
-        }
-    }
 }

@@ -2,6 +2,7 @@
 //!
 //! Quotes do not help: Excel and LibreOffice read `"007"` as 7. Both keep a text after a tab, which
 //! they do not show. They show an apostrophe, and LibreOffice also shows `="007"` as it stands.
+//! The console has the same rules, and both are tested with test-fixtures/spreadsheet-cells.json.
 
 use std::borrow::Cow;
 
@@ -66,62 +67,16 @@ fn is_value_word(before: &str, word: &str, after: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// What a spreadsheet would change gets a tab, what it would run an apostrophe, and everything
-    /// else stays as it is.
+    /// The CLI writes every shared example as the fixture says, for reports and for spreadsheets.
     #[test]
-    fn texts_are_shown_as_they_are() {
-        let values = [
-            "007",
-            "12",
-            "1e5",
-            "1.5E+3",
-            "12345678901234567890",
-            "1,5",
-            "-5",
-            "+49 30 1234-5",
-            "2026-01-05",
-            "5.1.2026",
-            "1/2",
-            "1 1/2",
-            "5-Jan",
-            "March 2026",
-            "5. März",
-            "SEPT2",
-            "9:00",
-            "9 a",
-            "9:00 PM",
-            "2026-01-05T09:00",
-            "5%",
-            "$5",
-            "(5)",
-            " 5",
-            "true",
-            "FALSE",
-            "-",
-            "-1e5",
-        ];
-        for text in values {
-            assert_eq!(protected(text), format!("\t{text}"));
-        }
-        for text in ["=1+1", "@SUM(1)", "+A1", "-cmd|' /C calc'!A0", "-x", "\tx", " =1", "＝1"] {
-            assert_eq!(protected(text), format!("'{text}"));
-        }
-        let others = [
-            "",
-            "Zoë",
-            "A12",
-            "E11.9",
-            "1a",
-            "3E",
-            "12 kg",
-            "Room 12",
-            "2026-01-05T09:00:00Z",
-            "9ebc49b9-c651-41a3-a2c1-7f8a55374fbe",
-            "true story",
-            "a-b",
-        ];
-        for text in others {
-            assert_eq!(protected(text), text);
+    fn shared_examples() {
+        let path = "/../../test-fixtures/spreadsheet-cells.json";
+        let text = std::fs::read(format!("{}{path}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let examples: Vec<[String; 3]> = serde_json::from_slice(&text).unwrap();
+        assert!(!examples.is_empty());
+        for [text, in_report, in_spreadsheet] in examples {
+            assert_eq!(formulas::guarded(&text), in_report);
+            assert_eq!(protected(&text), in_spreadsheet);
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Checks a file completely before anything is written, because nothing can be deleted.
 
+use kimberlite::core::import::event_bytes;
 use kimberlite::{AsEvent, NewEvent};
 
-use super::attributes;
 use super::numbering::Numbering;
 use super::reader::EventReader;
 use crate::failure::{CliResult, Failure};
@@ -21,6 +21,8 @@ pub(crate) struct FileSummary {
     format: String,
     pub(crate) events: u64,
     bytes: u64,
+    /// Whether any event was exported, and may have been erased since.
+    pub(crate) has_exported: bool,
     /// The first events with their positions.
     first: Vec<(String, NewEvent)>,
     /// What a user may not expect.
@@ -35,6 +37,7 @@ pub(crate) struct FileSummary {
 pub(crate) fn check(mut reader: EventReader, may_grow: bool) -> CliResult<FileSummary> {
     let bar = progress::bytes_bar("check", reader.input.plain_length());
     let (mut events, mut bytes, mut first, mut unended) = (0, 0, Vec::new(), None);
+    let mut has_exported = false;
     loop {
         let found = match reader.next_event() {
             Ok(Some(found)) => found,
@@ -50,7 +53,8 @@ pub(crate) fn check(mut reader: EventReader, may_grow: bool) -> CliResult<FileSu
             }
         };
         events += 1;
-        bytes += attributes::event_bytes(&found.event) as u64;
+        has_exported |= reader.last_exported.is_some();
+        bytes += event_bytes(&found.event) as u64;
         if events % 4096 == 0 {
             bar.set_position(reader.last_end);
         }
@@ -64,6 +68,7 @@ pub(crate) fn check(mut reader: EventReader, may_grow: bool) -> CliResult<FileSu
         format: reader.format_description(),
         events,
         bytes,
+        has_exported,
         first,
         note: reader.note(),
         line_notes: reader.line_notes().into_iter().chain(unended).collect(),

@@ -4,11 +4,11 @@
 use std::io::{self, IsTerminal};
 
 use kimberlite::NewEvent;
+use kimberlite::core::import::event_bytes;
 use tokio::sync::mpsc;
 
 use crate::failure::{CliResult, Failure};
 use crate::output::note;
-use crate::transfer::attributes;
 use crate::transfer::numbering::Numbering;
 use crate::transfer::reader::EventReader;
 use crate::transfer::settings::ReadSettings;
@@ -34,7 +34,7 @@ pub(crate) struct Chunk {
 
 impl Chunk {
     pub(crate) fn push(&mut self, event: NewEvent) {
-        self.bytes += attributes::event_bytes(&event);
+        self.bytes += event_bytes(&event);
         self.events.push(event);
     }
 

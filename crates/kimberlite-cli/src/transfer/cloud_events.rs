@@ -3,6 +3,7 @@
 
 use kimberlite::NewEvent;
 use kimberlite::core::from_cloud_event;
+use kimberlite::core::import::{ExportedEvent, identify};
 use memchr::{memchr, memchr3};
 use serde::de::IgnoredAny;
 
@@ -52,8 +53,12 @@ impl CloudEvents {
         Ok(())
     }
 
-    /// The event of the object that was found last.
-    pub(super) fn event(&self, found: &FileEvent, name: &str) -> CliResult<NewEvent> {
+    /// The event of the object that was found last, with its identity if it was exported.
+    pub(super) fn event(
+        &self,
+        found: &FileEvent,
+        name: &str,
+    ) -> CliResult<(NewEvent, Option<ExportedEvent>)> {
         let refuse = |line, why: &str| Failure::usage(format!("{}: {why}", self.at(name, line)));
         let json = std::str::from_utf8(&found.event.data)
             .map_err(|_| refuse(found.line, "it is not UTF-8"))?;
@@ -63,8 +68,9 @@ impl CloudEvents {
                 Ok(_) => refuse(found.line, &error.detail),
             }
         })?;
+        let exported = identify(&event);
         event.metadata = event.metadata.as_deref().and_then(without_origin).or(event.metadata);
-        Ok(event)
+        Ok((event, exported))
     }
 
     /// Names the last object by the line after `lines` others. An array may be a single line.

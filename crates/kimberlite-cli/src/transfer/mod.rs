@@ -3,6 +3,7 @@
 //! deleted.
 
 pub(crate) mod attributes;
+pub(crate) mod batches;
 pub(crate) mod cells;
 pub(crate) mod check;
 pub(crate) mod chunks;
@@ -21,7 +22,6 @@ mod hl7;
 mod hl7_batches;
 mod hl7_fields;
 pub(crate) mod identity;
-pub(crate) mod json;
 pub(crate) mod json_members;
 mod line_list;
 pub(crate) mod mapping;

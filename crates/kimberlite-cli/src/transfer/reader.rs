@@ -1,7 +1,10 @@
 //! Reads events one by one in every format, and tracks their positions in the file.
 
+use kimberlite::core::import::{
+    ExportedEvent, ImportEvent, JsonLines, check_attributes, check_json, identity,
+};
 use kimberlite::system_event_type::{ERASED, PLACEHOLDER};
-use kimberlite::{AsEvent, NewEvent, limit};
+use kimberlite::{NewEvent, limit};
 
 use super::cloud_events::CloudEvents;
 use super::csv::TableReader;
@@ -10,13 +13,12 @@ use super::encoding::Encoding;
 use super::export_file::{CLOUD_EVENT_START, LINE_START};
 use super::file_event::FileEvent;
 use super::hl7::{self, Hl7Messages};
-use super::json::{self, JsonLines};
 use super::mapping::MappingNotes;
 use super::numbering::Numbering;
 use super::settings::{EventFileFormat, ReadSettings};
 use super::source::{self, Source};
 use super::text::{InputLine, Preparation, PreparedInput};
-use super::{MAX_LINE_BYTES, attributes, cells, raw};
+use super::{MAX_LINE_BYTES, cells, raw};
 use crate::failure::{CliResult, Failure};
 
 /// The extensions of tables.
@@ -48,6 +50,8 @@ pub(crate) struct EventReader {
     pub(crate) last_text_end: u64,
     /// The number of lines before it, if the format has lines.
     pub(crate) last_line: Option<u64>,
+    /// Its identity, if it was exported.
+    pub(crate) last_exported: Option<ExportedEvent>,
     /// Number of events read so far.
     events: u64,
     /// Whether the last line had no line end, so that it may still be incomplete.
@@ -111,6 +115,7 @@ impl EventReader {
             last_end: position,
             last_text_end: position,
             last_line: None,
+            last_exported: None,
             events: 0,
             is_cut: false,
             has_line_ends: false,
@@ -161,12 +166,15 @@ impl EventReader {
     }
 
     /// The next event; `None` at the end.
-    pub(crate) fn next(&mut self) -> CliResult<Option<NewEvent>> {
-        Ok(self.next_event()?.map(|found| found.event))
+    pub(crate) fn next(&mut self) -> CliResult<Option<ImportEvent>> {
+        let found = self.next_event()?;
+        let exported = self.last_exported.clone();
+        Ok(found.map(|found| ImportEvent { event: found.event, exported, number: found.line + 1 }))
     }
 
     /// The next event with its position; `None` at the end.
     pub(crate) fn next_event(&mut self) -> CliResult<Option<FileEvent>> {
+        self.last_exported = None;
         let found = match &mut self.state {
             FormatState::Csv(table) => {
                 let found = table.next(&mut self.input);
@@ -190,25 +198,21 @@ impl EventReader {
         ) {
             self.check_text(&found)?;
         }
-        if found.event.data.len() as u64 > limit::EVENT_BYTES {
-            let message = format!(
-                "{}: the event has {} bytes; the limit is {}",
-                self.place_of(&found),
-                found.event.data.len(),
-                limit::EVENT_BYTES
-            );
-            return Err(Failure::usage(message).hint("remove it from the file, or split it"));
-        }
-        if found.event.data.is_empty() && found.event.event_type.as_deref() == Some(ERASED) {
-            found.event.event_type = Some(PLACEHOLDER.into());
+        let was_erased = found.event.event_type.as_deref() == Some(ERASED);
+        let record = std::mem::take(&mut found.event);
+        ImportEvent { event: found.event, exported: self.last_exported, .. } =
+            ImportEvent::new(record, self.last_exported.take(), 0).map_err(|error| {
+                let message = format!("{}: {}", self.place_of(&found), error.detail);
+                Failure::usage(message).hint("remove it from the file, or split it")
+            })?;
+        if was_erased && found.event.data.is_empty() {
             self.placeholders += 1;
         } else {
             // Even in an unterminated last line, an error must stop the import before it starts.
             self.set_attributes(&mut found).inspect_err(|_| self.is_cut = false)?;
         }
-        attributes::remove_empty(&mut found.event);
-        attributes::check(found.event.event_attributes(), "its")
-            .map_err(|why| Failure::usage(format!("{}: {why}", self.place_of(&found))))?;
+        check_attributes(&mut found.event, "its")
+            .map_err(|e| Failure::usage(format!("{}: {}", self.place_of(&found), e.detail)))?;
         (self.last_start, self.last_text_end) = (found.start, found.text_end);
         let has_lines = !matches!(self.format, EventFileFormat::Raw | EventFileFormat::Whole);
         (self.last_end, self.last_line) = (found.end, has_lines.then_some(found.line));
@@ -247,6 +251,14 @@ impl EventReader {
             Some(line) => Some(format!("{name}, line {}", line + 1)),
             None if self.format == EventFileFormat::Whole => Some(name.to_string()),
             None => Some(format!("{name}, event {}", self.events)),
+        }
+    }
+
+    /// The position of the event with this [`ImportEvent::number`], for messages.
+    pub(crate) fn place_at(&self, number: u64) -> String {
+        match self.format {
+            EventFileFormat::Raw => format!("{}, event {}", self.input.name, number - 1),
+            _ => format!("{}, line {number}", self.input.name),
         }
     }
 
@@ -426,8 +438,12 @@ impl EventReader {
             cells::check_time(&line, field)?;
         }
         match &mut self.state {
-            FormatState::Exported(lines) => lines.event(line),
-            _ => json::check(&line).map(|()| NewEvent::new(line)),
+            FormatState::Exported(lines) => {
+                let event;
+                (event, self.last_exported) = lines.event(line)?;
+                Ok(event)
+            }
+            _ => check_json(&line).map(|()| NewEvent::new(line)),
         }
     }
 
@@ -435,7 +451,7 @@ impl EventReader {
     fn cloud_event(&mut self, mut found: FileEvent) -> CliResult<FileEvent> {
         self.check_text(&found)?;
         if let FormatState::CloudEvents(objects) = &self.state {
-            found.event = objects.event(&found, &self.input.name)?;
+            (found.event, self.last_exported) = objects.event(&found, &self.input.name)?;
         }
         Ok(found)
     }
@@ -460,7 +476,8 @@ impl EventReader {
         let start = self.input.position;
         let name = self.input.name.clone();
         match raw::read_next(&mut self.input, *offset, &name)? {
-            raw::RawItem::Event { event, .. } => {
+            raw::RawItem::Event { event, timestamp_ns, .. } => {
+                self.last_exported = Some(identity(*offset, timestamp_ns, &event));
                 *offset += 1;
                 let end = self.input.position;
                 // Notes count records as lines.

@@ -7,15 +7,14 @@ use std::marker::PhantomData;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kimberlite::{AsEvent, NewEvent, limit};
+use kimberlite::core::import::{check_attributes, never_null};
+use kimberlite::{NewEvent, limit};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::attributes;
 use super::encoding::decode_text;
-use super::json::never_null;
 use super::source::Source;
 use crate::failure::{CliResult, Failure};
 use crate::time;
@@ -152,8 +151,7 @@ impl EventJson {
         event.event_id = self.event_id;
         event.metadata = self.metadata.as_deref().map(text_of).transpose()?;
         event.time_ns = self.time.as_deref().map(time::parse_signed).transpose()?;
-        attributes::remove_empty(&mut event);
-        attributes::check(event.event_attributes(), "its")?;
+        check_attributes(&mut event, "its").map_err(|error| error.detail)?;
         Ok(event)
     }
 }

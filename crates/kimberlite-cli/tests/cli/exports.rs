@@ -158,7 +158,7 @@ fn exports_resume_across_erasure() {
     append(&home, "s", 2);
     for file in FILES {
         assert!(notes(&home, &format!("export s {file} --resume")).contains("been erased"));
-        assert_eq!(imported(&home, file), "012");
+        assert_eq!(imported(&home, &format!("{file} --skip-erased")), "02");
     }
     ok(&home, "export s torn -f cloudevents --resume");
     assert_eq!(imported(&home, "torn -f cloudevents"), "02");

@@ -102,15 +102,38 @@ fn a_hold_that_matches_nothing_warns() {
     assert_eq!(home.ok(&words("audit --subject p9 --format ndjson")), "");
 }
 
-/// A token that needs a person can place a hold without one, and the check causes no refusal.
+/// A hold counts its subject's remaining events in many streams, without reading them for the caller.
 #[test]
-fn a_hold_is_checked_only_if_the_token_may_query() {
+fn a_hold_counts_its_events() {
+    let home = Home { address: "embedded:db?allow_removal=true".into(), ..Home::new() };
+    let appends = String::from_iter((0..70).map(|n| format!(" --append s{n} x")));
+    home.ok(&words(&format!("transact --create phi --subject p7{appends}")));
+    home.ok(&words("append s0 y z --subject p9"));
+    home.run(&words("erase --stream s0 --offsets 0,1 --reference r --yes"));
+    let reads = "SELECT id FROM _audit WHERE event <> 'hold_placed' AND text LIKE '%p7%' \
+                 AND text NOT LIKE '%SELECT id FROM%'";
+    for (scope, events) in [
+        ("a --subject p7", 69),
+        ("b --subject p9", 1),
+        ("c --subject p7 --stream s1", 1),
+        ("d --stream s0", 1),
+        ("e", 70),
+    ] {
+        let placed = format!("placed hold {}; events that it protects: {events}\n", &scope[..1]);
+        assert_eq!(home.ok(&words(&format!("holds place {scope}"))), placed);
+    }
+    assert_eq!(home.ok(&["query", reads, "-f", "ndjson"]), "");
+}
+
+/// A token that needs a person can place a hold without one, and is warned without a refusal.
+#[test]
+fn a_hold_is_counted_without_a_query() {
     let mut config = ServerConfig::development(TOKEN);
     config.tokens[0].require_actor = true;
     let server = Server::start(config).expect("a server starts");
     let home = Home::of(&server);
     let ran = home.run(&words("holds place a --subject p7"));
-    assert!(ran.code == 0 && ran.err.contains("needs --acting-for"), "{ran:?}");
+    assert!(ran.code == 0 && ran.err.contains("matches no events"), "{ran:?}");
     let sql = "SELECT detail FROM _audit WHERE event = 'access_refused'";
     assert_eq!(home.ok(&["query", sql, "-f", "ndjson", "--acting-for", "ann"]), "");
 }

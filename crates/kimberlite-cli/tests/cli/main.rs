@@ -20,6 +20,7 @@ mod compression;
 mod copies;
 mod downgrade;
 mod encryption;
+mod erased_imports;
 mod exports;
 mod files;
 mod filters;

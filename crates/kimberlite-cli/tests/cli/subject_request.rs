@@ -217,7 +217,8 @@ fn an_attestation_discloses_no_neighbour() {
 fn a_completed_erasure_gets_a_statement() {
     let home = clinic();
     let placed = home.ok(&words("holds place case --subject p7 --subject lab7 --subject p7"));
-    assert_eq!(placed, "placed hold case/1\nplaced hold case/2\n");
+    let names = placed.lines().map(|line| line.split(';').next().unwrap());
+    assert_eq!(Vec::from_iter(names), ["placed hold case/1", "placed hold case/2"]);
     let erase = words("erase --subject p7 --subject lab7 --reference r1 --yes");
     failed(&home.run(&erase), 6, &["were not erased: 2"]);
     let statement = words("removals statement r1 --output statement");

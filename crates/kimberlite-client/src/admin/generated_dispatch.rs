@@ -21,6 +21,7 @@ pub async fn invoke(
     match number {
         6 => Box::pin(set_policy(client, record, call)).await,
         7 => Box::pin(place_hold(client, record, call)).await,
+        90 => Box::pin(hold_events(client, record, call)).await,
         8 => Box::pin(release_hold(client, record, call)).await,
         1 => Box::pin(signed_checkpoint(client, record, call)).await,
         2 => Box::pin(prove(client, record, call)).await,
@@ -75,8 +76,8 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         40 => parse_removal_notice(record),
         kimberlite_wire::constant::AGGREGATE_RELAY_CALL => crate::aggregate::relay::step(record),
         _ if [
-            6, 7, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33, 34,
-            35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            6, 7, 90, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 12, 13, 14, 32, 33,
+            34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -126,6 +127,17 @@ async fn place_hold(client: &Client, record: &[u8], call: &CallOptions) -> Resul
     let options =
         PlaceHoldOptions { stream: given.optional("stream")?, subject: given.optional("subject")? };
     let result = client.place_hold(&name, &options, call).await?;
+    result.to_record()
+}
+
+async fn hold_events(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["name", "stream", "subject"])?;
+    let name: String = given.required("name")?;
+    let options = HoldEventsOptions {
+        stream: given.optional("stream")?,
+        subject: given.optional("subject")?,
+    };
+    let result = client.hold_events(&name, &options, call).await?;
     result.to_record()
 }
 
@@ -634,6 +646,17 @@ impl ToRecord for SetPolicyResult {
 impl ToRecord for PlaceHoldResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("created", &self.created), ("position", &self.position)])
+    }
+}
+
+impl ToRecord for HoldEventsResult {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("created", &self.created),
+            ("position", &self.position),
+            ("events", &self.events),
+            ("is_counted", &self.is_counted),
+        ])
     }
 }
 

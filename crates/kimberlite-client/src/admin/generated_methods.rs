@@ -88,6 +88,26 @@ impl Client {
         super::retention::place_hold(self, name, options, call).await
     }
 
+    /// Places the same legal hold as place_hold, and counts the events that it protects. A count of
+    /// 0 often means a misspelled subject.
+    ///
+    /// `name`: The hold's name, such as a case number.
+    pub async fn hold_events(
+        &self,
+        name: &str,
+        options: &HoldEventsOptions,
+        call: &CallOptions,
+    ) -> Result<HoldEventsResult, Error> {
+        name.check("name")?;
+        if let Some(value) = &options.stream {
+            value.check("stream")?;
+        }
+        if let Some(value) = &options.subject {
+            value.check("subject")?;
+        }
+        super::retention::hold_events(self, name, options, call).await
+    }
+
     /// Releases a legal hold, if it exists.
     ///
     /// `name`: The hold's name.
@@ -610,6 +630,16 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<PlaceHoldResult, Error> {
             block_on(self.to_async().place_hold(name, options, call))
+        }
+
+        /// See [`crate::Client::hold_events`].
+        pub fn hold_events(
+            &self,
+            name: &str,
+            options: &HoldEventsOptions,
+            call: &CallOptions,
+        ) -> Result<HoldEventsResult, Error> {
+            block_on(self.to_async().hold_events(name, options, call))
         }
 
         /// See [`crate::Client::release_hold`].

@@ -128,6 +128,32 @@ impl PlaceHoldOptions {
     }
 }
 
+/// The options of [`Client::hold_events`](crate::Client::hold_events).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HoldEventsOptions {
+    /// Holds only events of this stream.
+    pub stream: Option<crate::types::StreamId>,
+    /// Holds only events with this subject.
+    pub subject: Option<String>,
+}
+
+impl HoldEventsOptions {
+    /// Holds only events of this stream.
+    #[must_use]
+    pub fn stream(mut self, stream: crate::types::StreamId) -> Self {
+        self.stream = Some(stream);
+        self
+    }
+
+    /// Holds only events with this subject.
+    #[must_use]
+    pub fn subject(mut self, subject: impl Into<String>) -> Self {
+        self.subject = Some(subject.into());
+        self
+    }
+}
+
 /// The options of [`Client::signed_checkpoint`](crate::Client::signed_checkpoint).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -496,6 +522,22 @@ pub struct PlaceHoldResult {
     pub created: bool,
     /// The position that the result reflects.
     pub position: u64,
+}
+
+/// A legal hold that is in force, and the number of events that it protects.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HoldEventsResult {
+    /// Whether this call created the hold.
+    pub created: bool,
+    /// The position that the result reflects.
+    pub position: u64,
+    /// The number of existing events that the hold protects, without audit records. It also
+    /// protects later events.
+    pub events: u64,
+    /// False if the server is too old to count, or counting failed or took too long. `events` is
+    /// then 0.
+    pub is_counted: bool,
 }
 
 /// The result of releasing a legal hold.

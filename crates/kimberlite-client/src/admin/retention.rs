@@ -1,16 +1,18 @@
 //! Retention policies and legal holds.
 
+use bytes::Bytes;
 use kimberlite_wire::{
     Error, PlaceHoldRequest, ReleaseHoldRequest, Request, Response, SetPolicyRequest, Tagged, tag,
 };
 
 use super::generated_types::{
-    PlaceHoldOptions, PlaceHoldResult, ReleaseHoldResult, SetPolicyOptions, SetPolicyResult,
+    HoldEventsOptions, HoldEventsResult, PlaceHoldOptions, PlaceHoldResult, ReleaseHoldResult,
+    SetPolicyOptions, SetPolicyResult,
 };
 use super::values::milliseconds;
 use crate::client::Client;
 use crate::config::CallOptions;
-use crate::types::unexpected_response;
+use crate::types::{StreamId, unexpected_response};
 
 pub(super) async fn set_policy(
     client: &Client,
@@ -59,17 +61,41 @@ pub(super) async fn place_hold(
     options: &PlaceHoldOptions,
     call: &CallOptions,
 ) -> Result<PlaceHoldResult, Error> {
-    let request = PlaceHoldRequest {
+    let request = hold_request(name, options.stream, options.subject.as_deref());
+    let HoldEventsResult { created, position, .. } = place(client, request, call).await?;
+    Ok(PlaceHoldResult { created, position })
+}
+
+pub(super) async fn hold_events(
+    client: &Client,
+    name: &str,
+    options: &HoldEventsOptions,
+    call: &CallOptions,
+) -> Result<HoldEventsResult, Error> {
+    let request = hold_request(name, options.stream, options.subject.as_deref());
+    place(client, request.with(tag::COUNT_HELD, true), call).await
+}
+
+fn hold_request(name: &str, stream: Option<StreamId>, subject: Option<&str>) -> Tagged<Request> {
+    Tagged::from(Request::PlaceHold(PlaceHoldRequest {
         name: name.to_string(),
-        stream_id: options.stream.map_or(0, u64::from),
-        subject: options.subject.clone().unwrap_or_default(),
+        stream_id: stream.map_or(0, u64::from),
+        subject: subject.unwrap_or_default().to_string(),
+    }))
+}
+
+async fn place(
+    client: &Client,
+    request: Tagged<Request>,
+    call: &CallOptions,
+) -> Result<HoldEventsResult, Error> {
+    let answer = client.backend.call(request, Bytes::new(), call, None).await?;
+    let Response::PlaceHold(body) = answer.body else {
+        return Err(unexpected_response(&answer.body));
     };
-    match client.request(Request::PlaceHold(request), call).await? {
-        Response::PlaceHold(body) => {
-            Ok(PlaceHoldResult { created: body.created, position: body.position })
-        }
-        other => Err(unexpected_response(&other)),
-    }
+    let counted = answer.tags.get(tag::HELD_EVENTS);
+    let (events, is_counted) = (counted.unwrap_or(0), counted.is_some());
+    Ok(HoldEventsResult { created: body.created, position: body.position, events, is_counted })
 }
 
 pub(super) async fn release_hold(

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use chrono::DateTime;
+use chrono::{DateTime, FixedOffset};
 use kimberlite_wire::{Error, NewEvent, limit};
 use serde_json::value::RawValue;
 
@@ -104,7 +104,8 @@ fn take_data(members: &mut Members<'_>) -> Result<Vec<u8>, String> {
     }
 }
 
-fn time_ns(text: &str) -> Result<i64, String> {
+/// Parses a time in RFC 3339.
+pub(crate) fn parse_time(text: &str) -> Option<DateTime<FixedOffset>> {
     // PostgreSQL writes the offset +01, and strftime +0100.
     let mut text = text.to_string();
     match text.as_bytes() {
@@ -112,8 +113,11 @@ fn time_ns(text: &str) -> Result<i64, String> {
         [.., b'+' | b'-', _, _, b'0'..=b'9', _] => text.insert(text.len() - 2, ':'),
         _ => {}
     }
-    let time = DateTime::parse_from_rfc3339(&text).map_err(
-        |_| "its time must exist and have an offset, like 2026-03-01T12:00:00Z (RFC 3339)",
-    )?;
+    DateTime::parse_from_rfc3339(&text).ok()
+}
+
+fn time_ns(text: &str) -> Result<i64, String> {
+    let time = parse_time(text)
+        .ok_or("its time must exist and have an offset, like 2026-03-01T12:00:00Z (RFC 3339)")?;
     time.timestamp_nanos_opt().ok_or_else(|| "its time must be in the years 1678 to 2261".into())
 }

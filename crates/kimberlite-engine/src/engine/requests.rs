@@ -173,6 +173,12 @@ impl Engine {
             Request::TenantUsage(request) => {
                 Box::pin(removal::tenant_usage(removals(), caller.clone(), request, deadline))
             }
+            Request::PlaceHold(hold) if tags.or_default(tag::COUNT_HELD) => {
+                // The response must reach the caller in time even if the count does not.
+                let limit = Deadline::after(timeout.map(|timeout| timeout / 2), &writes.queue);
+                let placed = retain(RetentionChange::PlaceHold(hold.clone()));
+                Box::pin(read::with_held_events(reads.clone(), caller.clone(), hold, placed, limit))
+            }
             Request::PlaceHold(request) => retain(RetentionChange::PlaceHold(request)),
             Request::ReleaseHold(request) => retain(RetentionChange::ReleaseHold(request)),
             Request::ListReaders(_) | Request::DescribeGroup(_) | Request::WaitForReader(_) => {
@@ -247,7 +253,15 @@ impl Engine {
             }
             Request::ListStreams(request) => ready(read::list_streams(reads, caller, &request)),
             Request::StreamInfo(request) => ready(read::stream_info(reads, caller, &request)),
-            Request::DescribePermissions(_) => ready(read::describe_permissions(reads, caller)),
+            Request::DescribePermissions(_) => match tags.get(tag::EXPORTED_EVENTS) {
+                Some(events) => Box::pin(read::with_erased_events(
+                    reads.clone(),
+                    caller.clone(),
+                    events,
+                    deadline,
+                )),
+                None => ready(read::describe_permissions(reads, caller)),
+            },
             Request::ListTenants(_) => ready(read::list_tenants(reads, caller)),
             Request::ReadLog(request) => self.read_log(caller, (request, tags), deadline),
             Request::ClusterStatus(_) | Request::ChangeCluster(_) => {

@@ -7,13 +7,14 @@
 //!
 //! The exports are private to the SDK's `_accelerator.py` and are not part of the C ABI. After a
 //! release, change their version with any function's arguments, constants or result. A package that
-//! does not find its version uses its Python implementations.
+//! does not find its version uses its Python implementations. Only `imports` has none.
 
 mod api;
 mod batches;
 mod calls;
 mod events;
 mod generated_options;
+mod imports;
 mod object;
 mod pages;
 mod rows;

@@ -22,6 +22,15 @@ static void put_PlaceHoldResult_fields(cJSON *list, KmbField record) {
 
 __attribute__((unused)) static void convert_PlaceHoldResult(cJSON *list, KmbField record) { put_PlaceHoldResult_fields(put_list(list), record); }
 
+static void put_HoldEventsResult_fields(cJSON *list, KmbField record) {
+  convert_bool(list, field_of(record, "created", NULL));
+  convert_number(list, field_of(record, "position", NULL));
+  convert_number(list, field_of(record, "events", NULL));
+  convert_bool(list, field_of(record, "is_counted", NULL));
+}
+
+__attribute__((unused)) static void convert_HoldEventsResult(cJSON *list, KmbField record) { put_HoldEventsResult_fields(put_list(list), record); }
+
 static void put_ReleaseHoldResult_fields(cJSON *list, KmbField record) {
   convert_bool(list, field_of(record, "released", NULL));
   convert_number(list, field_of(record, "position", NULL));
@@ -341,6 +350,12 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", NULL };
     TRY(invoke(KMB_INVOKE_PLACE_HOLD, false, names, a, &out));
     put_PlaceHoldResult_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "hold_events") == 0) {
+    const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", NULL };
+    TRY(invoke(KMB_INVOKE_HOLD_EVENTS, false, names, a, &out));
+    put_HoldEventsResult_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "release_hold") == 0) {

@@ -55,6 +55,16 @@ struct PlaceHoldOptions {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `hold_events`. Set them by name, because later versions may add more.
+struct HoldEventsOptions : private internal::Extensible {
+  /// Holds only events of this stream.
+  std::optional<StreamId> stream = std::nullopt;
+  /// Holds only events with this subject.
+  std::optional<std::string> subject = std::nullopt;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The options of `signed_checkpoint`. Set them by name, because later versions may add more.
 struct SignedCheckpointOptions {
   /// An earlier signed checkpoint that the new one must extend.
@@ -209,6 +219,20 @@ struct PlaceHoldResult {
   bool created{};
   /// The position that the result reflects.
   Position position{};
+};
+
+/// A legal hold that is in force, and the number of events that it protects.
+struct HoldEventsResult : private internal::Extensible {
+  /// Whether this call created the hold.
+  bool created{};
+  /// The position that the result reflects.
+  Position position{};
+  /// The number of existing events that the hold protects, without audit records. It also protects
+  /// later events.
+  std::uint64_t events{};
+  /// False if the server is too old to count, or counting failed or took too long. `events` is then
+  /// 0.
+  bool is_counted{};
 };
 
 /// The result of releasing a legal hold.
@@ -658,6 +682,15 @@ inline PlaceHoldResult read_place_hold_result(RecordReader r) {
   return result;
 }
 
+inline HoldEventsResult read_hold_events_result(RecordReader r) {
+  HoldEventsResult result;
+  result.created = r.number() != 0;
+  result.position = r.number();
+  result.events = r.number();
+  result.is_counted = r.number() != 0;
+  return result;
+}
+
 inline ReleaseHoldResult read_release_hold_result(RecordReader r) {
   ReleaseHoldResult result;
   result.released = r.number() != 0;
@@ -1050,6 +1083,20 @@ class AdminCalls {
     if (options.subject) arguments.add("subject", *options.subject);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_PLACE_HOLD, arguments, options.timeout, internal::read_place_hold_result);
+  }
+
+  /// Places the same legal hold as place_hold, and counts the events that it protects. A count of 0
+  /// often means a misspelled subject.
+  /// @param name The hold's name, such as a case number.
+  /// @param options The options.
+  /// @return `HoldEventsResult`
+  auto hold_events(std::string_view name, const HoldEventsOptions &options) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    if (options.stream) arguments.add("stream", *options.stream);
+    if (options.subject) arguments.add("subject", *options.subject);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_HOLD_EVENTS, arguments, options.timeout, internal::read_hold_events_result);
   }
 
   /// Releases a legal hold, if it exists.

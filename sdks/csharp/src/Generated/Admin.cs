@@ -49,6 +49,27 @@ namespace Kimberlite.Client
                 r => PlaceHoldResult.Read(r),
                 cancellationToken);
 
+        /// <summary>Places the same legal hold as place_hold, and counts the events that it
+        /// protects. A count of 0 often means a misspelled subject.</summary>
+        /// <param name="name">The hold's name, such as a case number.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<HoldEventsResult> HoldEventsAsync(
+            string name,
+            HoldEventsOptions options,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("hold_events"),
+                90,
+                call =>
+                {
+                    call.Add("name", name);
+                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
+                },
+                r => HoldEventsResult.Read(r),
+                cancellationToken);
+
         /// <summary>Releases a legal hold, if it exists.</summary>
         /// <param name="name">The hold's name.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -1074,6 +1095,44 @@ namespace Kimberlite.Client
         }
     }
 
+    /// <summary>The options of <see cref="KimberliteClient.HoldEventsAsync"/>.</summary>
+    public sealed class HoldEventsOptions
+    {
+        private StreamId? stream;
+
+        /// <summary>Holds only events of this stream. It may be left unset, but not set to
+        /// null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public StreamId? Stream
+        {
+            get => stream;
+            set => stream = value ?? throw new InvalidArgumentException("Stream is null");
+        }
+
+        private string? subject;
+
+        /// <summary>Holds only events with this subject. It may be left unset, but not set to
+        /// null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? Subject
+        {
+            get => subject;
+            set => subject = value ?? throw new InvalidArgumentException("Subject is null");
+        }
+
+        internal void AddTo(Invocation call)
+        {
+            if (Stream is { } givenStream)
+            {
+                call.Add("stream", givenStream);
+            }
+            if (Subject is { } givenSubject)
+            {
+                call.Add("subject", givenSubject);
+            }
+        }
+    }
+
     /// <summary>The options of <see cref="KimberliteClient.SignedCheckpointAsync"/>.</summary>
     public sealed class SignedCheckpointOptions
     {
@@ -1502,6 +1561,32 @@ namespace Kimberlite.Client
         {
             Created = r.Number() != 0,
             Position = r.Number(),
+        };
+    }
+
+    /// <summary>A legal hold that is in force, and the number of events that it protects.</summary>
+    public sealed class HoldEventsResult
+    {
+        /// <summary>Whether this call created the hold.</summary>
+        public bool Created { get; init; }
+
+        /// <summary>The position that the result reflects.</summary>
+        public long Position { get; init; }
+
+        /// <summary>The number of existing events that the hold protects, without audit records. It
+        /// also protects later events.</summary>
+        public long Events { get; init; }
+
+        /// <summary>False if the server is too old to count, or counting failed or took too long.
+        /// <c>events</c> is then 0.</summary>
+        public bool IsCounted { get; init; }
+
+        internal static HoldEventsResult Read(RecordReader r) => new HoldEventsResult
+        {
+            Created = r.Number() != 0,
+            Position = r.Number(),
+            Events = r.Number(),
+            IsCounted = r.Number() != 0,
         };
     }
 

@@ -271,7 +271,7 @@ namespace Kimberlite.Client
         /// <summary>REMOVED: the offset is before the first retained one.</summary>
         internal const uint ReasonEventsExpired = 5;
 
-        /// <summary>REMOVED: the event to prove or verify was erased.</summary>
+        /// <summary>REMOVED: the event to prove, verify or import was erased.</summary>
         internal const uint ReasonEventErased = 6;
 
         /// <summary>TIMEOUT: the query exceeded the database's limit, so a longer timeout does not

@@ -44,7 +44,7 @@ namespace Kimberlite.Client
         RemovalNotAllowed = 4,
         /// <summary>REMOVED: the offset is before the first retained one.</summary>
         EventsExpired = 5,
-        /// <summary>REMOVED: the event to prove or verify was erased.</summary>
+        /// <summary>REMOVED: the event to prove, verify or import was erased.</summary>
         EventErased = 6,
         /// <summary>TIMEOUT: the query exceeded the database's limit, so a longer timeout does not
         /// help.</summary>

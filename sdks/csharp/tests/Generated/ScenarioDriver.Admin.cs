@@ -14,6 +14,7 @@ namespace Kimberlite.Client.Tests.Scenarios
         {
             "SetPolicyAsync",
             "PlaceHoldAsync",
+            "HoldEventsAsync",
             "ReleaseHoldAsync",
             "SignedCheckpointAsync",
             "ProveAsync",
@@ -73,6 +74,14 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("stream")) options.Stream = a.Stream("stream");
                 if (a.Has("subject")) options.Subject = a.Text("subject");
                 var result = await client.PlaceHoldAsync(a.Text("name"), options);
+                return result;
+            }
+            if (op == "hold_events")
+            {
+                var options = new HoldEventsOptions();
+                if (a.Has("stream")) options.Stream = a.Stream("stream");
+                if (a.Has("subject")) options.Subject = a.Text("subject");
+                var result = await client.HoldEventsAsync(a.Text("name"), options);
                 return result;
             }
             if (op == "release_hold")
@@ -348,6 +357,7 @@ namespace Kimberlite.Client.Tests.Scenarios
         {
             SetPolicyResult r => new object[] { r.Streams, r.Position, r.Expiring, r.ShortensRetention },
             PlaceHoldResult r => new object[] { r.Created, r.Position },
+            HoldEventsResult r => new object[] { r.Created, r.Position, r.Events, r.IsCounted },
             ReleaseHoldResult r => new object[] { r.Released, r.Position },
             EventRange r => new object[] { r.StreamId, r.FirstOffset, r.EndOffset },
             HistoryReport r => new object[] { r.Origin, r.CheckpointSize, r.Streams, r.Events, r.Restores, r.Erased, r.Rewritten, r.Unverifiable, r.Expired },

@@ -163,7 +163,7 @@ const (
 	ReasonRemovalNotAllowed = 4
 	// REMOVED: the offset is before the first retained one.
 	ReasonEventsExpired = 5
-	// REMOVED: the event to prove or verify was erased.
+	// REMOVED: the event to prove, verify or import was erased.
 	ReasonEventErased = 6
 	// TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help.
 	ReasonQueryTimeLimit = 7

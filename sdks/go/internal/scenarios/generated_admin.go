@@ -54,6 +54,16 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		result, err := client.PlaceHold(ctx, a.text("name"), options)
 		return result, err
+	case "hold_events":
+		var options kimberlite.HoldEventsOptions
+		if a.has("stream") {
+			options.Stream = kimberlite.Ptr(a.stream("stream"))
+		}
+		if a.has("subject") {
+			options.Subject = kimberlite.Ptr(a.text("subject"))
+		}
+		result, err := client.HoldEvents(ctx, a.text("name"), options)
+		return result, err
 	case "release_hold":
 		result, err := client.ReleaseHold(ctx, a.text("name"))
 		return result, err

@@ -107,6 +107,7 @@ if TYPE_CHECKING:
         ExpireResult,
         GroupStatus,
         HistoryReport,
+        HoldEventsResult,
         IndexChange,
         IssuedProof,
         MemberRemoval,
@@ -150,11 +151,11 @@ else:
         "admin": """
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
             CreateViewResult DeleteStreamResult DropViewResult ErasureReaders ErasureReceipt
-            ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport IndexChange
-            IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus PlaceHoldResult
-            ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult SetPolicyResult
-            TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult
-            parse_removal_notice verify_checkpoint verify_proof
+            ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport HoldEventsResult
+            IndexChange IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus
+            PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult
+            SetPolicyResult TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream ViewInfo
+            ViewList WaitResult parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -221,6 +222,7 @@ __all__ = [
     "ForkedError",
     "GroupStatus",
     "HistoryReport",
+    "HoldEventsResult",
     "IndexChange",
     "InternalError",
     "InvalidArgumentError",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import ctypes
 from typing import Callable
 
-from kimberlite._attributes import NewEvent, new_event_of, values_of
+from kimberlite._attributes import NewEvent
 from kimberlite._batches import packed
 from kimberlite._events import Event
 from kimberlite._memory import OwnedPage
@@ -37,17 +37,9 @@ def to_cloud_event(event: Event, source: str) -> str:
     if not isinstance(event, Event):
         raise TypeError(f"event must be an Event that was read, not {type(event).__name__}")
     offset, time = u64(event.offset, "event.offset"), u64(event.timestamp_ns, "event.timestamp_ns")
-    return _line_of(event.to_new_event(), offset, time, utf8(source, "source"))
-
-
-def check_attributes(event: NewEvent) -> None:
-    """Raises the error that an append would raise for an event's attributes, without a client."""
-    _line_of(new_event_of(b"", values_of(event)), 0, 0, b"/")
-
-
-def _line_of(event: NewEvent, offset: int, timestamp_ns: int, source: bytes) -> str:
-    data, lens, count, attributes = packed([event])
-    arguments = data, len(data), lens, count, attributes, offset, timestamp_ns, source, len(source)
+    data, lens, count, attributes = packed([event.to_new_event()])
+    uri = utf8(source, "source")
+    arguments = data, len(data), lens, count, attributes, offset, time, uri, len(uri)
     return str(_page_from(quick.kmb_to_cloud_events_at, *arguments).data, "utf-8")
 
 
@@ -58,4 +50,4 @@ def _page_from(function: Callable[..., int], *arguments: object) -> Page:
     return decode_page(page.value, False, None)
 
 
-__all__ = ["check_attributes", "from_cloud_events", "to_cloud_event"]
+__all__ = ["from_cloud_events", "to_cloud_event"]

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
         ExpireResult,
         GroupStatus,
         HistoryReport,
+        HoldEventsResult,
         IndexChange,
         IssuedProof,
         ParkedResult,
@@ -143,6 +144,36 @@ class AdminMethods:
             call.text("subject", subject)
         operation = call.operation("place_hold", self._handle, timeout_ms)
         return read_place_hold_result(self._queue.run(operation))
+
+    def hold_events(
+        self: Any,
+        name: str,
+        *,
+        stream: StreamId = _OMITTED,
+        subject: str = _OMITTED,
+        timeout_ms: int | None = None,
+    ) -> HoldEventsResult:
+        """Places the same legal hold as place_hold, and counts the events that it protects. A count
+        of 0 often means a misspelled subject.
+
+        :param name:
+            The hold's name, such as a case number.
+        :param stream:
+            Holds only events of this stream.
+        :param subject:
+            Holds only events with this subject.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_hold_events_result
+
+        call = Invocation(90)
+        call.text("name", name)
+        if stream is not _OMITTED:
+            call.number("stream", stream)
+        if subject is not _OMITTED:
+            call.text("subject", subject)
+        operation = call.operation("hold_events", self._handle, timeout_ms)
+        return read_hold_events_result(self._queue.run(operation))
 
     def release_hold(
         self: Any,

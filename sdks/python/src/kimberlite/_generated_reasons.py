@@ -26,7 +26,7 @@ class ErrorReason(enum.IntEnum):
     """REMOVED: the offset is before the first retained one."""
 
     EVENT_ERASED = 6
-    """REMOVED: the event to prove or verify was erased."""
+    """REMOVED: the event to prove, verify or import was erased."""
 
     QUERY_TIME_LIMIT = 7
     """TIMEOUT: the query exceeded the database's limit, so a longer timeout does not help."""

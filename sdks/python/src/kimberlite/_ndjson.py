@@ -1,24 +1,20 @@
 """Events as lines of JSON, exactly as the command ``kimberlite export`` writes them.
 
 Each line is an object with ``offset``, ``timestamp``, and ``data``, or ``data_base64`` if the data
-is not UTF-8, and then the attributes that the event has. A line of any other JSON is an event
-itself.
+is not UTF-8, and then the attributes that the event has. The library reads such lines.
 """
 
 from __future__ import annotations
 
 import base64
 import datetime
-import enum
 import json
 import os
 import re
-from typing import Any, BinaryIO, Final, cast
+from typing import BinaryIO, Final
 
-from kimberlite._attributes import NO_VALUES, NewEvent, values_of
-from kimberlite._cloud_events import check_attributes
-from kimberlite._error_base import KimberliteError
-from kimberlite._generated import InvalidArgumentError, Limit, SystemEventType
+from kimberlite._attributes import NO_VALUES, values_of
+from kimberlite._generated import InvalidArgumentError, Limit
 from kimberlite.types import Event
 
 _MAX_TEXT_BYTES: Final = Limit.EVENT_BYTES + 3 * Limit.ATTRIBUTE_BYTES + Limit.METADATA_BYTES
@@ -32,7 +28,6 @@ _EPOCH: Final = datetime.datetime(1970, 1, 1)
 
 # The beginning of every line of an export.
 _LINE_BEGINS: Final = b'{"offset":'
-_FIELDS: Final = frozenset({"offset", "timestamp", "data", "data_base64"})
 _ATTRIBUTES: Final = ("type", "subject", "event_id", "time", "metadata")
 _MOMENT: Final = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(?:Z|([+-]\d\d:\d\d))")
 _FIRST: Final = re.compile(rb'\{"offset":(\d+),')
@@ -84,106 +79,6 @@ def _time_ns(text: object) -> int | None:
         return None
 
 
-class LineReader:
-    """Extracts the events from a file's lines.
-
-    A line with exactly the fields of an export becomes its event again; any other JSON value is an
-    event itself, so that nothing of it is lost. ``{"data": …}`` alone could be either: the first
-    line decides, and an ambiguous mixture is refused.
-    """
-
-    def __init__(self) -> None:
-        self._first: _Kind | None = None
-
-    def event_of(self, line: bytes, location: str) -> bytes | NewEvent:
-        """Returns the line's event. An error names the location, but does not repeat the line."""
-        if self._first is None:
-            # Windows programs put a byte order mark before the first line.
-            line = line[3:] if line.startswith(b"\xef\xbb\xbf") else line
-        try:
-            kind, data = _kind_of(line)
-        except KimberliteError as error:
-            raise type(error)(f"{location}: {error.detail}", value=error.value) from None
-        except (ValueError, RecursionError):
-            raise InvalidArgumentError(
-                f"{location}: the line is not an event. Each line must be a JSON value, or an"
-                " object whose data is text, or whose data_base64 is base64"
-            ) from None
-        self._first = self._first or kind
-        if kind is _Kind.OTHER and self._first is _Kind.DATA_ALONE:
-            raise InvalidArgumentError(
-                f"{location}: the line has more fields than the lines before it, which only have"
-                " data or data_base64, so it is unclear whether the events are the lines or their"
-                " data"
-            )
-        if kind is _Kind.DATA_ALONE and self._first is _Kind.OTHER:
-            return line.rstrip(b"\r\n")
-        return data
-
-
-class _Kind(enum.Enum):
-    """The kind of a line."""
-
-    EXPORT = "export"
-    DATA_ALONE = "data alone"
-    OTHER = "other"
-
-
-def _kind_of(line: bytes) -> tuple[_Kind, bytes | NewEvent]:
-    """Returns a line's kind and event; raises ValueError if it is not valid."""
-    value: Any = json.loads(line, parse_constant=_refuse)
-    other = (_Kind.OTHER, line.rstrip(b"\r\n"))
-    if not isinstance(value, dict):
-        return other
-    fields = cast("dict[str, Any]", value)
-    further = fields.keys() - _FIELDS
-    if further and not _are_attributes(further, fields):
-        return other
-    text, encoded = fields.get("data"), fields.get("data_base64")
-    offset, moment = fields.get("offset"), fields.get("timestamp")
-    if type(offset) is int and isinstance(moment, str) and _MOMENT.fullmatch(moment):
-        kind = _Kind.EXPORT
-    elif offset is None and moment is None and not further:
-        kind = _Kind.DATA_ALONE
-    else:
-        return other
-    if isinstance(text, str) and encoded is None:
-        data = text.encode()
-    elif isinstance(encoded, str) and text is None:
-        data = base64.b64decode(encoded, validate=True)
-    elif text is not None and encoded is not None:
-        raise ValueError("two kinds of data")
-    else:
-        return other
-    return kind, _with_attributes(data, fields) if further else data
-
-
-def _are_attributes(names: set[str], fields: dict[str, Any]) -> bool:
-    """Other programs write ``type`` and ``time`` too, but not in just the form of an export."""
-    are_texts = all(name in _ATTRIBUTES and isinstance(fields[name], str) for name in names)
-    times = [fields.get("timestamp"), *(fields[name] for name in names & {"time"})]
-    return are_texts and all(_time_ns(time) is not None for time in times)
-
-
-def _with_attributes(data: bytes, fields: dict[str, Any]) -> NewEvent:
-    """Returns the event of an exported line. It is checked now, before anything is appended."""
-    kind, subject, event_id, time, metadata = map(fields.get, _ATTRIBUTES)
-    if kind == SystemEventType.ERASED and not data:
-        # Only an erasure may write that type. The placeholder preserves the offsets.
-        kind = SystemEventType.PLACEHOLDER
-    time_ns = _time_ns(time)
-    event = NewEvent(
-        data, type=kind, subject=subject, event_id=event_id, time_ns=time_ns, metadata=metadata
-    )
-    check_attributes(event)
-    return event
-
-
-def _refuse(constant: str) -> None:
-    """Refuses NaN and Infinity, which Python accepts, but JSON does not have."""
-    raise ValueError(constant)
-
-
 def last_line(file: BinaryIO, name: str) -> tuple[int, bytes]:
     """Returns the end of a file's last complete line, and the line; empty if there is none."""
     start = file.seek(0, os.SEEK_END)
@@ -233,7 +128,6 @@ def commit_ns(line: bytes) -> int | None:
 
 
 __all__ = [
-    "LineReader",
     "commit_ns",
     "first_offset",
     "last_line",

@@ -55,7 +55,8 @@ class Reader:
         return tuple(elements)
 
 
-def _copy(address: int) -> Reader:
+def copy_record(address: int) -> Reader:
+    """Returns a reader of a copy of the KmbRecord at an address."""
     return Reader(string_at(*RECORD.unpack(string_at(address, RECORD.size))))
 
 
@@ -116,7 +117,7 @@ class Invocation:
     ) -> Operation[Reader]:
         arguments = self._number, self._record, len(self._record), call_options(timeout_ms)
         operation = AdminOperation(
-            quick.kmb_submit_invoke, client, arguments, lambda done: _copy(done.result)
+            quick.kmb_submit_invoke, client, arguments, lambda done: copy_record(done.result)
         )
         operation.name, operation.stream = name, stream
         return operation
@@ -126,4 +127,4 @@ class Invocation:
         outputs = ctypes.byref(result), ctypes.byref(detail)
         code = waiting.kmb_invoke_offline(self._number, self._record, len(self._record), *outputs)
         check(code, detail)
-        return _copy(result.value)
+        return copy_record(result.value)

@@ -7,18 +7,18 @@ import dataclasses
 import gzip
 import io
 import os
-import stat
+import warnings
 from collections.abc import AsyncIterable, Callable, Iterable, Iterator, Sized
 from functools import partial
 from io import BufferedIOBase
 from itertools import islice
 from typing import Any, BinaryIO, Final, Union, cast
 
-from kimberlite import _appends as appending
 from kimberlite import _operations as operations
 from kimberlite import _reads as reads
-from kimberlite._attributes import NO_VALUES, Appendable, NewEvent, values_of
+from kimberlite._attributes import Appendable, NewEvent, values_of
 from kimberlite._batches import BATCH_EVENTS
+from kimberlite._error_base import KimberliteError
 from kimberlite._generated import (
     DataClass,
     InvalidArgumentError,
@@ -29,11 +29,10 @@ from kimberlite._generated import (
     RemovedError,
     SystemEventType,
 )
-from kimberlite._generated_options import APPEND_DEFAULTS
+from kimberlite._imports import ImportState, import_batch
 from kimberlite._native import u64
 from kimberlite._ndjson import (
     MAX_LINE_BYTES,
-    LineReader,
     commit_ns,
     first_offset,
     last_line,
@@ -55,7 +54,7 @@ AsyncSource = Union[Source, AsyncIterable[Appendable]]
 
 _SourceEvent = Union[bytes, NewEvent]
 
-# A batch ends with the event that reaches this many bytes.
+# An import reads this far ahead, which is the size of the CLI's batches.
 _APPEND_BYTES: Final = 4 << 20
 _FILE_BUFFER: Final = 1 << 20
 
@@ -70,6 +69,8 @@ class Transferred:
     """The number of events in the source or the file."""
     new_events: int
     """How many of them this call transferred; the others were there from an earlier run."""
+    skipped_events: int = 0
+    """How many of the new events are placeholders, because of an import's ``skip_erased``."""
 
 
 @dataclasses.dataclass
@@ -90,18 +91,11 @@ class TransferStream:
         call = operations.call_options(self.timeout_ms)
         return await self.step(reads.Read(self.client, self.stream_id, offset, count, call))
 
-    async def append(self, events: list[_SourceEvent], offset: int) -> None:
-        """Appends events at the stream's end, which must be this offset."""
-        options = offset, None, (), APPEND_DEFAULTS
-        await self.step(
-            appending.StreamAppend(
-                self.client, self.stream_id, events, options, self.timeout_ms, tuple
-            )
-        )
 
-
-def _size(event: NewEvent) -> int:
-    """Returns how many bytes of an append an event with attributes takes."""
+def _size(event: _SourceEvent) -> int:
+    """Returns how many bytes of an append an event takes."""
+    if isinstance(event, bytes):
+        return len(event)
     return len(event.data) + sum(map(len, values_of(event)))
 
 
@@ -110,6 +104,8 @@ class _Batches:
 
     total_events: int | None = None
     total_bytes: int | None = None
+    file_name: str | None = None
+    """Set if the batches are the lines of a file instead of events."""
 
     def __init__(self) -> None:
         self.batch_events = BATCH_EVENTS
@@ -120,6 +116,10 @@ class _Batches:
     async def next(self, step: RunStep) -> list[_SourceEvent]:
         """Returns the next events; an empty list at the end."""
         raise NotImplementedError
+
+    def rewind(self) -> bool:
+        """Starts again at the first event; returns False if the source can be read only once."""
+        return False
 
     def close(self) -> None:
         """Releases resources; no more events are read."""
@@ -137,7 +137,7 @@ class _Batches:
         try:
             for event in islice(events, self.batch_events):
                 batch.append(event)
-                size += len(event) if isinstance(event, bytes) else _size(event)
+                size += _size(event)
                 if size >= _APPEND_BYTES:
                     break
         except Exception as error:
@@ -149,9 +149,7 @@ class _Batches:
     def _checked(self, event: object) -> _SourceEvent:
         """Checks an event from the caller, and copies it if it could change later."""
         location = f"event {self.events} of the source"
-        if not isinstance(event, bytes):
-            if isinstance(event, NewEvent):
-                return self._count(event, _size(event), location)
+        if not isinstance(event, (bytes, NewEvent)):
             try:
                 event = bytes(memoryview(cast("Any", event)))
             except TypeError:
@@ -159,9 +157,6 @@ class _Batches:
                 raise TypeError(
                     f"{location} must be bytes, bytearray, memoryview or NewEvent, not {kind}"
                 ) from None
-        return self._count(event, len(event), location)
-
-    def _count(self, event: _SourceEvent, size: int, location: str) -> _SourceEvent:
         data = event if isinstance(event, bytes) else event.data
         if len(data) > Limit.EVENT_BYTES:
             raise LimitExceededError(
@@ -169,60 +164,54 @@ class _Batches:
                 value=Limit.EVENT_BYTES,
             )
         self.events += 1
-        self.bytes += size
+        self.bytes += _size(event)
         return event
 
 
 class _Lines(_Batches):
-    """Reads events from an NDJSON file."""
+    """Reads the lines of an NDJSON file."""
 
     def __init__(self, source: PathOrFile) -> None:
         super().__init__()
-        self._source = source
-        file, self._name, self._owned = _opened(source, "rb")
+        file, self.file_name, self.is_owned = _opened(source, "rb")
         self._compressed = file
-        self._file = _decoded(file, self._name) if self._owned else file
-        if self._file is file and self._owned:
+        self._file = _decoded(file, self.file_name) if self.is_owned else file
+        if self._file is file and self.is_owned:
             self.total_bytes = os.fstat(self._file.fileno()).st_size
+        # A GzipFile claims to be seekable even if it reads a pipe.
+        inner = file.fileobj if isinstance(file, gzip.GzipFile) else file
+        is_seekable = isinstance(inner, (io.BufferedReader, io.BytesIO)) and inner.seekable()
+        self._start = (0 if self.is_owned else file.tell()) if is_seekable else None
         self._events = self._lines()
-
-    def check(self) -> None:
-        """Reads a file to its end to check it.
-
-        An error in it is found before any of its events is appended, so that the corrected file can
-        be imported as a whole.
-        """
-        if self._owned and stat.S_ISREG(os.stat(cast("str", self._source)).st_mode):
-            lines = _Lines(self._source)
-            try:
-                for _ in lines._events:
-                    pass
-            finally:
-                lines.close()
 
     async def next(self, step: RunStep) -> list[_SourceEvent]:
         return await step(lambda: self._take(self._events))
 
+    def rewind(self) -> bool:
+        if self._start is not None:
+            self._file.seek(self._start)
+            self._events, self.bytes, self._failure = self._lines(), 0, None
+        return self._start is not None
+
     def close(self) -> None:
-        if self._owned:
+        if self.is_owned:
             self._file.close()
             self._compressed.close()
 
     def _lines(self) -> Iterator[_SourceEvent]:
-        number, reader = 0, LineReader()
+        number = 0
         while line := self._file.readline(MAX_LINE_BYTES + 1):
             number += 1
-            location = f"{self._name}, line {number}"
             if not isinstance(line, bytes):
-                raise TypeError(f"{self._name} is open in text mode; open it in binary mode")
+                raise TypeError(f"{self.file_name} is open in text mode; open it in binary mode")
             if len(line) > MAX_LINE_BYTES:
-                raise LimitExceededError(f"{location} is longer than {MAX_LINE_BYTES} bytes, the"
-                                         " limit for an event", value=MAX_LINE_BYTES)  # fmt: skip
-            if line.isspace():
-                self.bytes += len(line)
-            else:
-                event = reader.event_of(line, location)
-                yield self._count(event, len(line), f"the event of {location}")
+                raise LimitExceededError(
+                    f"{self.file_name}, line {number} is longer than {MAX_LINE_BYTES} bytes, the"
+                    " limit for an event",
+                    value=MAX_LINE_BYTES,
+                )
+            self.bytes += len(line)
+            yield line
 
 
 class _Events(_Batches):
@@ -232,11 +221,17 @@ class _Events(_Batches):
         super().__init__()
         if isinstance(source, Sized):
             self.total_events = len(source)
-        self._events = map(self._checked, source)
+        self._source, self._events = source, map(self._checked, source)
 
     async def next(self, step: RunStep) -> list[_SourceEvent]:
         # This runs on the caller's thread, because the caller's generator may depend on it.
         return self._take(self._events)
+
+    def rewind(self) -> bool:
+        if isinstance(self._source, (list, tuple)):
+            self._events = map(self._checked, self._source)
+            self.events, self.bytes, self._failure = 0, 0, None
+        return isinstance(self._source, (list, tuple))
 
 
 class _AsyncEvents(_Batches):
@@ -258,7 +253,7 @@ class _AsyncEvents(_Batches):
                 self._failure = self._failure or error
                 break
             gathered.append(event)
-            size += len(event) if isinstance(event, bytes) else _size(event)
+            size += _size(event)
         if not gathered and self._failure is not None:
             raise self._failure
         return gathered
@@ -313,71 +308,59 @@ async def import_events(
     stream: TransferStream,
     source: AsyncSource,
     first_offset: int | None,
+    skip_erased: bool,
     batch_events: int,
     progress: ProgressChoice,
 ) -> Transferred:
     """Appends the events that the stream does not have yet."""
     if first_offset is not None:
         u64(first_offset, "first_offset")
+    skips = operations.flag(skip_erased, "skip_erased", 1)
     reporter = Reporter(progress, "import")
     batches = _batches(source, batch_events)
     try:
-        end: int = (await stream.info()).next_offset
-        if isinstance(batches, _Lines):
-            await stream.step(batches.check)
+        info = await stream.info()
+        end: int = info.next_offset
         first = end if first_offset is None else first_offset
         if first > end:
             raise OffsetMismatchError(
                 f"the stream ends at offset {end}, before first_offset, {first}", value=end
             )
-        offset, new = first, 0
+        may_resume = int(first_offset is not None)
+        state = ImportState(first, end, 0, 0, 0, 0, info.stream_id, may_resume, skips, is_check=0)
+        if batches.rewind():
+            await _check(stream, batches, state._replace(is_check=1))
+        warning = ""
         while batch := await batches.next(stream.step):
-            while batch:
-                known = batch[: max(end - offset, 0)]
-                if known:
-                    await _recognise(stream, offset, known, end)
-                    offset += len(known)
-                    batch = batch[len(known) :]
-                    continue
-                try:
-                    await stream.append(batch, offset)
-                except OffsetMismatchError as error:
-                    # An append from an earlier, interrupted import may arrive late.
-                    if first_offset is None or error.value <= offset:
-                        raise
-                    end = error.value
-                    continue
-                new += len(batch)
-                offset += len(batch)
-                batch = []
-            reporter.report(
-                Progress(offset - first, batches.total_events, batches.bytes, batches.total_bytes)
+            result = await stream.step(
+                import_batch(stream.client, state, batches.file_name, batch, stream.timeout_ms)
             )
-        return Transferred(Offset(first), offset - first, new)
+            state = state.after(result)
+            if not warning and (warning := result.text()):
+                warnings.warn(warning, RuntimeWarning, stacklevel=2)
+            done = state.offset - first
+            reporter.report(
+                Progress(done, batches.total_events, batches.bytes, batches.total_bytes)
+            )
+        return Transferred(Offset(first), state.offset - first, state.new_events, state.skipped)
     finally:
         reporter.close()
         batches.close()
 
 
-async def _recognise(
-    stream: TransferStream, offset: int, events: list[_SourceEvent], end: int
-) -> None:
-    """Checks that events of the source equal those that the stream has."""
-    while events:
-        stored = await stream.read(offset, len(events))
-        for index, (event, given) in enumerate(zip(stored, events)):
-            if isinstance(given, bytes):
-                is_same = event.data == given and values_of(event) == NO_VALUES
-            else:
-                is_same = event.to_new_event() == given
-            if not is_same:
-                raise OffsetMismatchError(
-                    f"the stream's event at offset {offset + index} differs from the source's:"
-                    " another client has appended or erased events, or the source has changed",
-                    value=end,
-                )
-        offset += len(stored)
-        events = events[len(stored) :]
+async def _check(stream: TransferStream, batches: _Batches, state: ImportState) -> None:
+    """Reads a source to its end and rewinds it, so that an error in it leaves nothing behind."""
+    try:
+        while batch := await batches.next(stream.step):
+            step = import_batch(stream.client, state, batches.file_name, batch, stream.timeout_ms)
+            state = state.after(await stream.step(step))
+    except Exception as error:
+        # Except from a named file, the events before an invalid one are imported.
+        is_invalid = isinstance(error, (InvalidArgumentError, LimitExceededError))
+        is_named = isinstance(batches, _Lines) and batches.is_owned
+        if is_named or (isinstance(error, KimberliteError) and not is_invalid):
+            raise
+    batches.rewind()
 
 
 class _Sink:

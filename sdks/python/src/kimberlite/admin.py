@@ -51,6 +51,48 @@ def read_place_hold_result(r: Reader) -> PlaceHoldResult:
     )
 
 
+@dataclasses.dataclass(frozen=True, init=False)
+class HoldEventsResult:
+    """A legal hold that is in force, and the number of events that it protects."""
+
+    created: bool
+    """Whether this call created the hold."""
+    position: Position
+    """The position that the result reflects."""
+    events: int
+    """The number of existing events that the hold protects, without audit records. It also protects
+    later events."""
+    is_counted: bool
+    """False if the server is too old to count, or counting failed or took too long. `events` is
+    then 0."""
+
+    __match_args__ = ()
+
+    def __init__(
+        self,
+        *,
+        created: bool,
+        position: Position,
+        events: int,
+        is_counted: bool,
+    ) -> None:
+        vars(self).update(
+            created=created,
+            position=position,
+            events=events,
+            is_counted=is_counted,
+        )
+
+
+def read_hold_events_result(r: Reader) -> HoldEventsResult:
+    return HoldEventsResult(
+        created=bool(r.number()),
+        position=Position(r.number()),
+        events=r.number(),
+        is_counted=bool(r.number()),
+    )
+
+
 @dataclasses.dataclass(frozen=True)
 class ReleaseHoldResult:
     """The result of releasing a legal hold."""
@@ -1041,6 +1083,7 @@ __all__ = [
     "ExpireResult",
     "GroupStatus",
     "HistoryReport",
+    "HoldEventsResult",
     "IndexChange",
     "IssuedProof",
     "MemberRemoval",

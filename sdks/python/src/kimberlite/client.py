@@ -253,6 +253,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         source: Source,
         *,
         first_offset: int | None = None,
+        skip_erased: bool = False,
         batch_events: int = BATCH_EVENTS,
         progress: ProgressChoice = None,
         timeout_ms: int | None = None,
@@ -266,7 +267,12 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         needed. If another client appends to the stream meanwhile, the import fails with
         OffsetMismatchError. A file given by name is first read to its end, so that an error in it
         leaves nothing behind; it may be compressed with gzip or encoded as UTF-16. With any other
-        source, the events before an error are appended.
+        source, the events before an error are appended. In a PHI stream, each event gets its own
+        block, so that its proof discloses no other event.
+
+        An event that was exported from this database and then erased raises RemovedError, which
+        names its line. Nothing is appended from a list or a seekable file, and otherwise only the
+        earlier batches. With ``skip_erased``, such an event becomes an empty placeholder instead.
 
         With ``first_offset``, the offset at which the source's first event belongs, an import can
         be interrupted at any point and started again: events that the stream already has are
@@ -282,8 +288,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
 
         stream = transfers.TransferStream(self._queue.step, self._handle, stream_id, timeout_ms)
         self._check_source(source)
-        work = transfers.import_events(stream, source, first_offset, batch_events, progress)
-        return self._queue.finish(work)
+        options = first_offset, skip_erased, batch_events, progress
+        return self._queue.finish(transfers.import_events(stream, source, *options))
 
     # Reading.
 

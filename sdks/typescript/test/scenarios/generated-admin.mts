@@ -35,6 +35,17 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       );
       return result;
     }
+    case 'hold_events': {
+      const result = await client.holdEvents(
+        a.text('name'),
+        {
+          ...a.call,
+          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('subject') && { subject: a.text('subject') }),
+        },
+      );
+      return result;
+    }
     case 'release_hold': {
       const result = await client.releaseHold(
         a.text('name'),

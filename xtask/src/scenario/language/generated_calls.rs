@@ -37,6 +37,18 @@ pub const CALLS: &[Shape] = &[
         results: &[("created", Bool), ("position", Number)],
     },
     Shape {
+        name: "hold_events",
+        shows: "",
+        required: 1,
+        arguments: &[("name", Text), ("stream", Stream), ("subject", Text)],
+        results: &[
+            ("created", Bool),
+            ("position", Number),
+            ("events", Number),
+            ("is_counted", Bool),
+        ],
+    },
+    Shape {
         name: "release_hold",
         shows: "",
         required: 1,

@@ -10,6 +10,7 @@ use kimberlite::{Client, Page, StreamId, StreamInfo};
 
 use crate::commands::read::{Pages, offset_at};
 use crate::failure::{CliResult, Failure, exit};
+use crate::output::cloud_events::without_commit;
 use crate::output::note;
 use crate::transfer::ExportFormat;
 use crate::transfer::export_file::{self, ExportEncoder, LastEvent};
@@ -86,7 +87,7 @@ impl Selection<'_> {
         if !last.rest.is_empty() && offset >= self.retained.start {
             let page = self.read(offset).await?;
             completed = encoder.encode(page.as_ref())?;
-            if !completed.starts_with(&last.rest) && !page.as_ref().is_some_and(is_erased) {
+            if !starts_with(&completed, &last.rest) && !page.as_ref().is_some_and(is_erased) {
                 return Err(conflict(path, encoder.format, offset));
             }
             next = Some(offset + 1);
@@ -130,7 +131,7 @@ impl Selection<'_> {
         }
         let page = self.read(offset).await?;
         if page.as_ref().is_some_and(|page| !is_erased(page)) {
-            return Ok(encoder.encode(page.as_ref())? == bytes);
+            return Ok(starts_with(&encoder.encode(page.as_ref())?, bytes));
         }
         encoder.keep(bytes)?;
         if let Some(time_ns) = export_file::commit_time(encoder.format, bytes) {
@@ -153,6 +154,11 @@ impl Selection<'_> {
         }
         Pages::new(self.client, StreamId(self.info.stream_id), offset..offset + 1).next().await
     }
+}
+
+/// Whether the bytes of a file are all or the start of an encoded event, as any release wrote it.
+fn starts_with(encoded: &[u8], written: &[u8]) -> bool {
+    encoded.starts_with(written) || without_commit(encoded).is_some_and(|e| e.starts_with(written))
 }
 
 fn is_erased(page: &Page) -> bool {

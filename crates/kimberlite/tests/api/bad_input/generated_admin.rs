@@ -75,6 +75,42 @@ pub fn of_friendly(t: &mut Table) {
         "subject",
         blocking.place_hold("x", &PlaceHoldOptions::default().subject("")),
     );
+    rejects(
+        t,
+        "Client::hold_events",
+        "name",
+        block_on(client.hold_events("", &HoldEventsOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::hold_events",
+        "name",
+        blocking.hold_events("", &HoldEventsOptions::default()),
+    );
+    rejects(
+        t,
+        "Client::hold_events",
+        "stream",
+        block_on(client.hold_events("x", &HoldEventsOptions::default().stream(StreamId(0)))),
+    );
+    rejects(
+        t,
+        "blocking::Client::hold_events",
+        "stream",
+        blocking.hold_events("x", &HoldEventsOptions::default().stream(StreamId(0))),
+    );
+    rejects(
+        t,
+        "Client::hold_events",
+        "subject",
+        block_on(client.hold_events("x", &HoldEventsOptions::default().subject(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::hold_events",
+        "subject",
+        blocking.hold_events("x", &HoldEventsOptions::default().subject("")),
+    );
     rejects(t, "Client::release_hold", "name", block_on(client.release_hold("")));
     rejects(t, "blocking::Client::release_hold", "name", blocking.release_hold(""));
     rejects(
@@ -550,6 +586,42 @@ pub fn of_client(t: &mut Table) {
         "blocking::Client::place_hold",
         "subject",
         blocking.place_hold("x", &PlaceHoldOptions::default().subject(""), &call),
+    );
+    rejects(
+        t,
+        "Client::hold_events",
+        "name",
+        block_on(client.hold_events("", &HoldEventsOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::hold_events",
+        "name",
+        blocking.hold_events("", &HoldEventsOptions::default(), &call),
+    );
+    rejects(
+        t,
+        "Client::hold_events",
+        "stream",
+        block_on(client.hold_events("x", &HoldEventsOptions::default().stream(StreamId(0)), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::hold_events",
+        "stream",
+        blocking.hold_events("x", &HoldEventsOptions::default().stream(StreamId(0)), &call),
+    );
+    rejects(
+        t,
+        "Client::hold_events",
+        "subject",
+        block_on(client.hold_events("x", &HoldEventsOptions::default().subject(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::hold_events",
+        "subject",
+        blocking.hold_events("x", &HoldEventsOptions::default().subject(""), &call),
     );
     rejects(t, "Client::release_hold", "name", block_on(client.release_hold("", &call)));
     rejects(t, "blocking::Client::release_hold", "name", blocking.release_hold("", &call));
@@ -1129,6 +1201,12 @@ fn builders(t: &mut Table) {
     t.holds("PlaceHoldOptions::subject", "any value", || {
         PlaceHoldOptions::default().subject("").subject.is_some()
     });
+    t.holds("HoldEventsOptions::stream", "any value", || {
+        HoldEventsOptions::default().stream(StreamId(0)).stream.is_some()
+    });
+    t.holds("HoldEventsOptions::subject", "any value", || {
+        HoldEventsOptions::default().subject("").subject.is_some()
+    });
     t.holds("SignedCheckpointOptions::since", "any value", || {
         SignedCheckpointOptions::default().since("").since.is_some()
     });
@@ -1219,8 +1297,8 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 8, 1, 2, 15, 3, 4, 5, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32, 33,
-        34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+        6, 7, 90, 8, 1, 2, 15, 3, 4, 5, 81, 9, 16, 17, 18, 10, 11, 19, 80, 41, 40, 12, 13, 14, 32,
+        33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

@@ -388,7 +388,7 @@ final class Abi {
     static final int REASON_EVENTS_EXPIRED = 5;
 
     /**
-     * REMOVED: the event to prove or verify was erased.
+     * REMOVED: the event to prove, verify or import was erased.
      */
     static final int REASON_EVENT_ERASED = 6;
 

@@ -49,6 +49,28 @@ abstract class AdminMethods extends LegacyClient {
     }
 
     /**
+     * Places the same legal hold as place_hold, and counts the events that it protects. A count of
+     * 0 often means a misspelled subject.
+     *
+     * @param name The hold's name, such as a case number.
+     * @param options the options
+     * @return the result
+     */
+    public HoldEventsResult holdEvents(String name, HoldEventsOptions options) {
+        Invocation call = new Invocation(90);
+        call.add("name", name);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, HoldEventsResult>() {
+            @Override
+            public HoldEventsResult apply(Invocation.Reader r) {
+                return HoldEventsResult.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("hold_events", 0, operations(), read));
+    }
+
+    /**
      * Releases a legal hold, if it exists.
      *
      * @param name The hold's name.

@@ -36,7 +36,7 @@ public enum ErrorReason {
     EVENTS_EXPIRED,
 
     /**
-     * REMOVED: the event to prove or verify was erased.
+     * REMOVED: the event to prove, verify or import was erased.
      */
     EVENT_ERASED,
 

@@ -59,6 +59,19 @@ final class ScenarioGeneratedAdmin {
                 var result = scenario.of(c -> c.placeHold(name, options), c -> c.placeHold(name, options));
                 return result;
             }
+            case "hold_events" -> {
+                var name = a.text("name");
+                var chosen = HoldEventsOptions.DEFAULT;
+                if (a.has("stream")) {
+                    chosen = chosen.withStream(a.stream("stream"));
+                }
+                if (a.has("subject")) {
+                    chosen = chosen.withSubject(a.text("subject"));
+                }
+                var options = chosen;
+                var result = scenario.of(c -> c.holdEvents(name, options), c -> c.holdEvents(name, options));
+                return result;
+            }
             case "release_hold" -> {
                 var name = a.text("name");
                 var result = scenario.of(c -> c.releaseHold(name), c -> c.releaseHold(name));
@@ -411,6 +424,9 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof PlaceHoldResult r) {
             return List.<Object>of(r.created(), r.position());
+        }
+        if (value instanceof HoldEventsResult r) {
+            return List.<Object>of(r.created(), r.position(), r.events(), r.isCounted());
         }
         if (value instanceof ReleaseHoldResult r) {
             return List.<Object>of(r.released(), r.position());

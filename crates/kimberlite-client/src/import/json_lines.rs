@@ -3,10 +3,12 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use kimberlite::NewEvent;
+use chrono::{DateTime, SecondsFormat};
+use kimberlite_wire::{ExportedEvent, NewEvent};
 use serde::{Deserialize, Deserializer};
 
-use crate::time;
+use super::exports::{commit_ns, identity};
+use crate::cloud_events::parse::parse_time;
 
 /// The fields of an exported event, and no others. Hand-written lines may have only the data.
 #[derive(Deserialize)]
@@ -30,7 +32,7 @@ struct ExportedLine {
 
 /// Reads a field that may be absent, but not null. An export leaves absent attributes out, so a
 /// line with a null is somebody's own.
-pub(super) fn never_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+pub fn never_null<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     value: D,
 ) -> Result<Option<T>, D::Error> {
     T::deserialize(value).map(Some)
@@ -42,7 +44,9 @@ impl ExportedLine {
     fn take_attributes(&mut self) -> Option<NewEvent> {
         let mut event = NewEvent::default();
         let exact = |text: &str| {
-            time::parse_signed(text).ok().filter(|ns| time::rfc3339_signed(*ns) == text)
+            let ns = parse_time(text)?.timestamp_nanos_opt()?;
+            let time = DateTime::from_timestamp_nanos(ns);
+            (time.to_rfc3339_opts(SecondsFormat::Nanos, true) == text).then_some(ns)
         };
         if let Some(text) = &self.time {
             event.time_ns = Some(exact(text)?);
@@ -55,10 +59,10 @@ impl ExportedLine {
 }
 
 /// The kind of a line.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq)]
 enum LineKind {
     /// It has all fields of an export.
-    Export(NewEvent),
+    Export(NewEvent, ExportedEvent),
     /// It has only the data.
     DataAlone(NewEvent),
     Other,
@@ -73,10 +77,9 @@ fn kind_of(line: &[u8]) -> Result<LineKind, &'static str> {
         return Ok(LineKind::Other);
     };
     let Some(mut event) = fields.take_attributes() else { return Ok(LineKind::Other) };
-    let is_time = |text: &str| text.contains('T') && time::parse(text).is_ok();
-    let make = match (fields.offset, fields.timestamp) {
-        (None, None) => LineKind::DataAlone,
-        (Some(_), Some(timestamp)) if is_time(&timestamp) => LineKind::Export,
+    let commit = match (fields.offset, fields.timestamp.as_deref().map(commit_ns)) {
+        (None, None) => None,
+        (Some(offset), Some(Some(timestamp_ns))) => Some((offset, timestamp_ns)),
         _ => return Ok(LineKind::Other),
     };
     event.data = match (fields.data, fields.data_base64) {
@@ -85,13 +88,17 @@ fn kind_of(line: &[u8]) -> Result<LineKind, &'static str> {
         (Some(_), Some(_)) => return Err("has both data and data_base64"),
         (None, None) => return Ok(LineKind::Other),
     };
-    Ok(make(event))
+    Ok(match commit.map(|(offset, timestamp_ns)| identity(offset, timestamp_ns, &event)) {
+        Some(exported) => LineKind::Export(event, exported),
+        None => LineKind::DataAlone(event),
+    })
 }
 
 /// Distinguishes exported lines from others. Lines with only `data` are ambiguous, so the first
 /// line decides.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum JsonLines {
+pub enum JsonLines {
+    /// No line has been read.
     #[default]
     Unknown,
     /// The first line is an exported one.
@@ -103,43 +110,38 @@ pub(crate) enum JsonLines {
 }
 
 impl JsonLines {
-    /// The event of a line, or an error that does not repeat its content.
-    pub(crate) fn event(&mut self, line: Vec<u8>) -> Result<NewEvent, String> {
+    /// The event of a line, with its identity if it was exported. The error completes "the line",
+    /// and does not repeat its content.
+    pub fn event(&mut self, line: Vec<u8>) -> Result<(NewEvent, Option<ExportedEvent>), String> {
         let kind = kind_of(&line)?;
         if kind == LineKind::Other {
-            check(&line)?;
+            check_json(&line)?;
         }
         if *self == JsonLines::Unknown {
             *self = match kind {
-                LineKind::Export(_) => JsonLines::Export,
+                LineKind::Export(..) => JsonLines::Export,
                 LineKind::DataAlone(_) => JsonLines::DataAlone,
                 LineKind::Other => JsonLines::Other,
             };
         }
         match (kind, *self) {
-            (LineKind::Export(event), _) => Ok(event),
-            (LineKind::DataAlone(event), JsonLines::Export | JsonLines::DataAlone) => Ok(event),
+            (LineKind::Export(event, exported), _) => Ok((event, Some(exported))),
+            (LineKind::DataAlone(event), JsonLines::Export | JsonLines::DataAlone) => {
+                Ok((event, None))
+            }
             (LineKind::Other, JsonLines::DataAlone) => {
                 Err("has other fields than the lines before \
                  it, which have only data: it is unclear whether the lines or their data are the \
                  events"
                     .to_string())
             }
-            _ => Ok(NewEvent::new(line)),
+            _ => Ok((NewEvent::new(line), None)),
         }
     }
 }
 
-/// Whether the event is the `data` field of a line with other fields: early imports of version 0.1
-/// stored only that.
-pub(crate) fn has_data(line: &[u8], event: &[u8]) -> bool {
-    let line: Option<serde_json::Value> = serde_json::from_slice(line).ok();
-    let data = line.as_ref().and_then(|line| line.get("data")?.as_str());
-    data.is_some_and(|data| data.as_bytes() == event)
-}
-
 /// Refuses a line that is not one JSON value, without repeating its content.
-pub(crate) fn check(line: &[u8]) -> Result<(), String> {
+pub fn check_json(line: &[u8]) -> Result<(), String> {
     serde_json::from_slice::<serde::de::IgnoredAny>(line)
         .map(|_| ())
         .map_err(|e| format!("is not one JSON value (column {})", e.column()))
@@ -155,7 +157,7 @@ mod tests {
         lines
             .iter()
             .map(event)
-            .map(|e| Ok(String::from_utf8_lossy(&e?.data).into_owned()))
+            .map(|e| Ok(String::from_utf8_lossy(&e?.0.data).into_owned()))
             .collect()
     }
 
