@@ -67,7 +67,8 @@ function guardFor(text: string): string {
 /** Spreadsheets keep 15 digits. The 16 places of a quotient are rounded already. */
 function isRounded(value: CsvValue): boolean {
   if (!(value instanceof Decimal)) {
-    return (typeof value === 'bigint' || Number.isSafeInteger(value)) && /\d{16}/.test(`${value}`);
+    const isInteger = typeof value === 'bigint' || Number.isSafeInteger(value);
+    return isInteger && /\d{16}/.test(String(value));
   }
   const digits = value.toString().replace(/\.\d{16}$/, '');
   return /[1-9]\d{14,}[1-9]/.test(digits.replace('.', ''));

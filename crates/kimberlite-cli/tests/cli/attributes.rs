@@ -23,8 +23,14 @@ fn assert_refused(ran: &CommandResult, code: i32, words: &str) {
     assert!(ran.code == code && ran.err.contains(words), "{words}: {ran:?}");
 }
 
+/// The objects of JSON lines, without the extension that differs between copies of an event.
 fn parsed(lines: &str) -> Vec<Value> {
-    lines.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+    let parse = |line| {
+        let mut object: Value = serde_json::from_str(line).expect("JSON");
+        object.as_object_mut().expect("an object").remove("kimberlitecommit");
+        object
+    };
+    lines.lines().map(parse).collect()
 }
 
 /// A stream's events, without what the database assigns.

@@ -80,7 +80,9 @@ fn only_this_database_and_its_copies_refuse() {
     run(&home, "streams delete visits --yes");
     run(&home, "backup offsite");
     run(&home, "restore offsite restored");
-    for address in ["db", "restored"] {
+    // A moved tenant's database starts as such a restore.
+    run(&home, "restore offsite moved --tenant 1");
+    for address in ["db", "restored", "moved"] {
         let import = format!("import visits n --create phi --address embedded:{address}");
         failed(&home.run(&words(&import)), 2, &["n, line 1:", REFUSAL[0]]);
     }

@@ -92,7 +92,10 @@ fn formats_name_the_origin() {
         "kimberlitewrittenby": "development", "kimberliteactingfor": user,
         "kimberlitepurpose": "care",
     });
-    assert_eq!(json_lines(&show("cloudevents")), [expected]);
+    let mut shown = json_lines(&show("cloudevents"));
+    let commit = shown[0].as_object_mut().unwrap().remove("kimberlitecommit").unwrap();
+    assert!(commit.as_str().unwrap().starts_with("1-"));
+    assert_eq!(shown, [expected]);
 }
 
 /// `--from now` shows only what is committed after it has begun.

@@ -32,7 +32,8 @@ class ImportState(NamedTuple):
 
     def after(self, result: Reader) -> ImportState:
         """Returns the state after the batch that had this result."""
-        return self._make([*(result.number() for _ in range(6)), *self[6:]])
+        fields = [*(result.number() for _ in range(6)), *self[6:]]
+        return ImportState(*fields)
 
 
 @cache
