@@ -102,7 +102,7 @@ fn a_hold_that_matches_nothing_warns() {
     assert_eq!(home.ok(&words("audit --subject p9 --format ndjson")), "");
 }
 
-/// A hold counts its subject's remaining events in many streams, without reading them for the caller.
+/// A hold counts its subject's remaining events in many streams, without an audited read.
 #[test]
 fn a_hold_counts_its_events() {
     let home = Home { address: "embedded:db?allow_removal=true".into(), ..Home::new() };

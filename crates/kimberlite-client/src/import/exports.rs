@@ -7,7 +7,7 @@ use kimberlite_wire::{ExportedEvent, NewEvent};
 use crate::cloud_events::members::{members_of, text};
 use crate::cloud_events::parse::{from_cloud_event, parse_time};
 
-/// The CloudEvents extension with `OFFSET-TIME`, for an event whose `id` is not generated from them.
+/// The CloudEvents extension with `OFFSET-TIME`, for an event that has its own `id`.
 pub const COMMIT_EXTENSION: &str = "kimberlitecommit";
 
 /// A smaller number in an id is not a commit time. This is in the year 2001.

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use bytes::Bytes;
 use kimberlite_wire::{
     DescribePermissionsRequest, Error, ErrorCode, ErrorReason, EventBatch, ExportedEvent, Request,
-    Tagged, Value, tag,
+    Tagged, Value, limit, tag,
 };
 
 use super::event::{ImportEvent, placeholder};
@@ -35,14 +35,18 @@ pub struct Importer {
 }
 
 impl Importer {
-    /// Returns the indexes of the events to skip. Without `skips_erased`, an erased event fails with
-    /// the reason `EventErased`, and its number as the value.
+    /// Returns the indexes of the events to skip. Without `skips_erased`, an erased event fails
+    /// with the reason `EventErased`, and its number as the value.
     pub async fn check(
         &mut self,
         client: &Client,
         events: &[ImportEvent],
         call: &CallOptions,
     ) -> Result<Vec<usize>, Error> {
+        let count = events.len() as u64;
+        if count > limit::BATCH_EVENTS {
+            return Err(Error::limit("the number of events", count, limit::BATCH_EVENTS));
+        }
         let exported =
             events.iter().enumerate().filter_map(|(at, e)| Some((at, e.exported.clone()?)));
         let (indexes, exported): (Vec<usize>, Vec<ExportedEvent>) = exported.unzip();

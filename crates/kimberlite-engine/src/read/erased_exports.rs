@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crc32c::crc32c;
 use kimberlite_log::BlockLocation;
 use kimberlite_proof::LedgerEntry;
-use kimberlite_wire::{Attribute, Error, ExportedEvent, limit, tag};
+use kimberlite_wire::{Attribute, Error, ExportedEvent, tag};
 
 use super::caller_permissions::describe_permissions;
 use super::read_path::ReadPath;
@@ -43,10 +43,6 @@ pub(crate) async fn with_erased_events(
     mut deadline: Deadline,
 ) -> OperationResult {
     let mut response = describe_permissions(&reads, &caller)?;
-    let count = events.len() as u64;
-    if count > limit::BATCH_EVENTS {
-        return Err(Error::limit("the number of exported_events", count, limit::BATCH_EVENTS));
-    }
     if reads.applied.catalogue().removals.last_of(caller.tenant_id()).any == 0 {
         response.tags.set(tag::ERASED_EVENTS, Vec::new());
         return Ok(response);

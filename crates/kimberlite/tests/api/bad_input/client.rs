@@ -45,6 +45,7 @@ fn client() {
         reads(&mut table, &clients, stream);
         queries(&mut table, &clients);
         results(&mut table, &client);
+        super::imports::of_client(&mut table, &client);
         pages_and_subscriptions(&mut table, &clients, stream);
         closing(&mut table, config);
     }
@@ -78,6 +79,10 @@ fn client() {
         ("*::skip_expired", "takes both values"),
         ("*::removal_notices", "takes both values"),
         ("is_embedded_address", "answers for every text"),
+        ("import::ImportEvent::is_stored", "compares every event"),
+        ("import::event_bytes", "measures every event"),
+        ("import::identity", "accepts every event and number"),
+        ("import::never_null", "is called by serde, which reports the error"),
         ("block_on", "runs every future"),
         ("block_on_for", "accepts every future and duration"),
         ("Poller::for_event_loop", "returns None for an invalid descriptor"),

@@ -8,6 +8,7 @@ mod engine;
 mod following;
 mod friendly;
 mod generated_admin;
+mod imports;
 mod log;
 mod server;
 mod surface;

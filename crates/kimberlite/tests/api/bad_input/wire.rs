@@ -172,6 +172,7 @@ fn messages(table: &mut Table) {
         BlockingEntry: [1; 7], "event";
         EventAttempts: [1; 7], "epoch";
         WaitingEvent: [1; 7], "epoch";
+        ExportedEvent: [1; 7], "offset";
         ParkedQueue: [1; 7], "id";
         GroupState: [1; 7], "queues";
         WorkerReport: [1; 7], "attempts";
