@@ -20,6 +20,7 @@ mod compression;
 mod copies;
 mod downgrade;
 mod encryption;
+mod erased_imports;
 mod erasure_decisions;
 mod exports;
 mod files;

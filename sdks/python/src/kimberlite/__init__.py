@@ -108,6 +108,7 @@ if TYPE_CHECKING:
         ExpireResult,
         GroupStatus,
         HistoryReport,
+        HoldEventsResult,
         IndexChange,
         IssuedProof,
         MemberRemoval,
@@ -153,10 +154,11 @@ else:
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
             CreateViewResult DeleteStreamResult DropViewResult ErasureOutcome ErasureReaders
             ErasureReceipt ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport
-            IndexChange IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus
-            PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult
-            SetPolicyResult SubjectMatch TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream
-            ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint verify_proof
+            HoldEventsResult IndexChange IssuedProof MemberRemoval ParkedEvent ParkedResult
+            PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
+            RemovalStatus RewindResult SetPolicyResult SubjectMatch TenantUsage TokenIdentity
+            VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult parse_removal_notice
+            verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -224,6 +226,7 @@ __all__ = [
     "ForkedError",
     "GroupStatus",
     "HistoryReport",
+    "HoldEventsResult",
     "IndexChange",
     "InternalError",
     "InvalidArgumentError",
