@@ -1,11 +1,11 @@
-/** Lists the subjects that a principal, a token or a person accessed in a period. */
+/** Lists the subjects that a principal, a token or a person read or wrote about in a period. */
 
 import type { QueryResult } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { type CsvValue, csv, download } from '../download.js';
-import { count, quoted } from '../format.js';
+import { count, quoted, time } from '../format.js';
 import { SUBJECTS } from '../reports.js';
 import { useAction } from '../ui/hooks.js';
 import { Field, Form, Link, Loaded, Select } from '../ui/parts.js';
@@ -67,6 +67,56 @@ function Report({ name, report }: { name: string; report: QueryResult<SubjectRow
   );
 }
 
+interface TokenRow {
+  fingerprint: string;
+  first_recorded: number;
+  last_recorded: number;
+  removed: number | null;
+}
+
+/** In a record about a token, `principal` is the operator and `token` is that token's name. */
+const TOKENS = `SELECT fingerprint, min(timestamp) AS first_recorded, max(timestamp) AS last_recorded,
+  max(timestamp) FILTER (WHERE event = 'token_removed') AS removed
+  FROM _audit WHERE coalesce(token, principal) = ? AND fingerprint <> ''
+  GROUP BY fingerprint ORDER BY max(id) DESC`;
+
+function FingerprintFinder({ onChoose }: { onChoose: (fingerprint: string) => void }): VNode {
+  const { client } = useSession();
+  const [name, setName] = useState('');
+  const search = useAction<QueryResult<TokenRow>>();
+  const edit = (value: string): void => {
+    search.reset();
+    setName(value);
+  };
+  const columns: Column<TokenRow>[] = [
+    [
+      'Fingerprint',
+      ({ fingerprint }) => <button onClick={() => onChoose(fingerprint)}>{fingerprint}</button>,
+    ],
+    ['First record (UTC)', (row) => time(row.first_recorded)],
+    ['Last record (UTC)', (row) => time(row.last_recorded)],
+    ['Removed (UTC)', (row) => (row.removed === null ? '' : time(row.removed))],
+  ];
+  return (
+    <>
+      <Form onSubmit={() => search.run((signal) => client.query(TOKENS, [name], { signal }))}>
+        <Field label="Token name" value={name} onValue={edit} required />
+        <button aria-busy={search.busy}>Find fingerprints</button>
+      </Form>
+      <Loaded from={search}>
+        {(rows) => (
+          <ListTable
+            label="Fingerprints"
+            columns={columns}
+            rows={rows}
+            empty={`The trail has no token named exactly ${quoted(name)}.`}
+          />
+        )}
+      </Loaded>
+    </>
+  );
+}
+
 export function Investigation(): VNode {
   const { client } = useSession();
   const [form, setForm] = useState({ kind: 'Principal' as Kind, name: '', ...ALL_TIMES });
@@ -77,7 +127,7 @@ export function Investigation(): VNode {
   };
   const find = (signal: AbortSignal): Promise<QueryResult<SubjectRow>> => {
     const sql = SUBJECTS.replace('{caller}', CALLERS[form.kind]);
-    return client.query<SubjectRow>(sql, [form.name, ...bounds(form)], { signal });
+    return client.query<SubjectRow>(sql, [form.name, ...bounds(form), true], { signal });
   };
   return (
     <section class="card stack">
@@ -98,6 +148,9 @@ export function Investigation(): VNode {
         <PeriodFields value={form} onChange={edit} />
         <button aria-busy={search.busy}>List subjects</button>
       </Form>
+      {form.kind === 'Token fingerprint' && (
+        <FingerprintFinder onChoose={(name) => edit({ name })} />
+      )}
       <Loaded from={search}>{(report) => <Report name={form.name} report={report} />}</Loaded>
     </section>
   );

@@ -59,9 +59,21 @@ test('an auditor lists the subjects of a caller, and is warned of a mistyped sub
     (await user.rows('Accessed subjects')).map((row) => row.slice(0, 2).join());
   await user.press('Subjects');
   await user.enter('Name or fingerprint', 'clinic-app');
-  assert.deepEqual(await listed(), ['patient/7,certain', 'patient/8,certain']);
+  const withWrites = (seen: string): string[] => [
+    'patient/7,certain',
+    `patient/7,${seen}`,
+    'patient/8,certain',
+    `patient/8,${seen}`,
+    `patient/9,${seen}`,
+  ];
+  assert.deepEqual(await listed(), withWrites('written'));
   assert.match(await user.download('Download subjects'), /"patient\/8","certain",1,/);
   await user.screenshot('investigation');
+  await user.page.getByLabel('Caller').selectOption('Token fingerprint');
+  await user.enter('Token name', 'clinic-app');
+  const fingerprint = (await user.rows('Fingerprints'))[0]?.[0] ?? '';
+  await user.press(fingerprint, 'List subjects');
+  assert.deepEqual(await listed(), withWrites('possibly written'));
   await user.page.getByLabel('Caller').selectOption('Person');
   await user.enter('Name or fingerprint', 'doctor-1');
   assert.deepEqual(await listed(), ['patient/7,certain']);

@@ -11,6 +11,10 @@ use crate::scalar::Scalar;
 /// prefix, and their own aliases and columns take precedence.
 pub const ATTRIBUTE_PREFIX: &str = "kimberlite$";
 
+/// Directly follows a parameter whose value a program has found in data, such as a join key. The
+/// audit trail does not record such a value. Earlier servers ignore the comment.
+pub const FOUND_MARK: &str = "/*found*/";
+
 /// The tables that a statement may read.
 pub trait Catalog: Send {
     /// The `CREATE TABLE` statement of the table named at byte `at`, if it exists. Columns `X` and
@@ -130,8 +134,11 @@ pub struct Plan {
     pub sql: String,
     /// The functions that it calls.
     pub functions: BTreeSet<String>,
-    /// The string literals of the user's statement and its views.
-    pub strings: BTreeSet<String>,
+    /// A statement that scans each audited table with only the conditions whose values the caller
+    /// has supplied; empty if there is no such table. It is meant to run without any rows.
+    pub selections: String,
+    /// Whether it has one audited scan, which ends at a place that no event's contents decide.
+    pub is_positional: bool,
     /// Whether it has a COLLATE clause, so that `=` may accept strings that differ.
     pub has_collation: bool,
     /// For each of the user's calls, its byte in `sql` and in the user's statement.

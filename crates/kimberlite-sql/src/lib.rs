@@ -23,8 +23,8 @@ pub use column_type::{ColumnType, Converted, Notation};
 pub use decimal::{Decimal, DecimalError, DecimalSum, DecimalType};
 pub use errors::not_allowed;
 pub use interface::{
-    ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, Index, JoinKey, Lookup, Plan,
-    SortType, ViewDefinition,
+    ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, FOUND_MARK, Index, JoinKey, Lookup,
+    Plan, SortType, ViewDefinition,
 };
 pub use rewrite::{StringForm, plan};
 pub use scalar::Scalar;

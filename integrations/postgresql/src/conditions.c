@@ -6,6 +6,7 @@
 #include "kimberlite_fdw.h"
 
 #include "access/stratnum.h"
+#include "access/transam.h"
 #include "catalog/pg_type.h"
 #include "common/jsonapi.h"
 #include "executor/executor.h"
@@ -103,6 +104,16 @@ static Oid compared_type(const Condition *condition) {
   return condition->column->type == JSONBOID ? TEXTOID : condition->column->type;
 }
 
+static bool is_user_function(Oid function, void *unused) { return function >= FirstNormalObjectId; }
+
+// Joins and subqueries pass their values as executor parameters. A user's function may read tables.
+static bool reads_rows(Node *node, void *unused) {
+  if (!node) return false;
+  return IsA(node, Var) || (IsA(node, Param) && ((Param *)node)->paramkind != PARAM_EXTERN) ||
+         check_functions_in_node(node, is_user_function, NULL) ||
+         expression_tree_walker(node, reads_rows, NULL);
+}
+
 // Completes a condition, if its operator is built in and its value is the same for all rows.
 static bool set_comparison(Condition *condition, Index relid, Oid opno, Oid collation,
                            Node *value) {
@@ -120,6 +131,7 @@ static bool set_comparison(Condition *condition, Index relid, Oid opno, Oid coll
   Bitmapset *own_columns = NULL;
   pull_varattnos(value, relid, &own_columns);
   if (own_columns || contain_volatile_functions(value) || contain_subplans(value)) return false;
+  condition->is_found = reads_rows(value, NULL);
   // Implicit casts lose nothing: they widen integers, and convert dates as the operators do.
   condition->value = (Expr *)coerce_to_target_type(
       NULL, value, exprType(value), condition->is_array ? get_array_type(type) : type, -1,
@@ -257,20 +269,22 @@ Binding kfdw_append_condition(Statement *statement, const Condition *condition,
   } else {
     kfdw_bind_integer(statement, 0);
   }
+  // The mark keeps the value out of the audit trail. Earlier servers ignore it.
+  const char *param = condition->is_found ? "?/*found*/" : "?";
   appendStringInfo(sql, " %s %s ", keyword, condition->target);
   if (!condition->is_exact) {
     // Unlike `=`, this form does not fail when a date meets an ambiguous time in another event.
-    appendStringInfoString(sql, "IN (SELECT value FROM json_each(?))");
+    appendStringInfo(sql, "IN (SELECT value FROM json_each(%s))", param);
   } else if (condition->is_array) {
-    appendStringInfoString(sql, "IN (?");
-    for (int i = 1; i < count; i++) appendStringInfoString(sql, ", ?");
+    appendStringInfo(sql, "IN (%s", param);
+    for (int i = 1; i < count; i++) appendStringInfo(sql, ", %s", param);
     appendStringInfoString(sql, context ? ")" : ", ...)");
   } else if (is_time(condition->column) && condition->strategy == BTEqualStrategyNumber) {
-    appendStringInfo(sql, ">= ? AND %s < ?", condition->target);
+    appendStringInfo(sql, ">= %s AND %s < %s", param, condition->target, param);
   } else if (is_time(condition->column)) {
-    appendStringInfoString(sql, condition->strategy < BTEqualStrategyNumber ? "< ?" : ">= ?");
+    appendStringInfo(sql, "%s %s", condition->strategy < BTEqualStrategyNumber ? "<" : ">=", param);
   } else {
-    appendStringInfo(sql, "%s ?", OPERATORS[condition->strategy]);
+    appendStringInfo(sql, "%s %s", OPERATORS[condition->strategy], param);
   }
   return BOUND;
 }

@@ -131,6 +131,8 @@ typedef struct Condition {
   // A B-tree strategy, such as BTLessStrategyNumber, with the target on the left.
   int strategy;
   bool is_array;
+  // Whether the value comes from rows, as a join key does, rather than from the user.
+  bool is_found;
   Expr *value;
   ExprState *state;
 } Condition;

@@ -247,33 +247,41 @@ def test_generic_plans_take_new_parameters(box: Sandbox) -> None:
 
 
 @pytest.mark.parametrize(
-    "sql",
+    ("sql", "is_supplied"),
     [
-        "SELECT * FROM visits WHERE subject = 'p3'",
-        "SELECT * FROM visits WHERE subject = ANY ('{p3}') AND timestamp < now() + '1 day'",
-        "SELECT * FROM visits WHERE id = 14",
-        "SELECT * FROM visits WHERE data ->> 'mrn' = 'M-3'",
-        "SELECT * FROM _events WHERE subject = 'p3'",
-        "SELECT * FROM visit_rows WHERE patient = 'p3'",
-        "SELECT * FROM visit_rows WHERE mrn = 'M-3'",
-        "SELECT * FROM recalls JOIN visits ON subject = recalls.patient",
-        "SELECT * FROM recalls LEFT JOIN visits ON data ->> 'mrn' = mrn",
-        "SELECT * FROM recalls JOIN visit_rows USING (patient)",
-        "SELECT * FROM recalls JOIN visit_rows USING (mrn)",
-        "SELECT * FROM visits WHERE subject IN (SELECT patient FROM recalls)",
-        "SELECT * FROM visit_rows JOIN _events ON subject = patient WHERE mrn = 'M-3'",
+        ("SELECT * FROM visits WHERE subject = 'p3'", True),
+        ("SELECT * FROM visits WHERE subject = ANY ('{p3}') AND timestamp < now() + '1 day'", True),
+        ("SELECT * FROM visits WHERE id = 14", True),
+        ("SELECT * FROM _events WHERE subject = 'p3'", True),
+        ("SELECT * FROM visit_rows WHERE patient = 'p3'", True),
+        ("SELECT * FROM visits WHERE subject = 'p3' AND id > (SELECT count(*) FROM recalls)", True),
+        ("SELECT * FROM visits WHERE data ->> 'mrn' = 'M-3'", False),
+        ("SELECT * FROM visit_rows WHERE mrn = 'M-3'", False),
+        ("SELECT * FROM recalls JOIN visits ON subject = recalls.patient", False),
+        ("SELECT * FROM recalls LEFT JOIN visits ON data ->> 'mrn' = mrn", False),
+        ("SELECT * FROM recalls JOIN visit_rows USING (patient)", False),
+        ("SELECT * FROM recalls JOIN visit_rows USING (mrn)", False),
+        ("SELECT * FROM visits WHERE subject IN (SELECT patient FROM recalls)", False),
+        ("SELECT * FROM visits WHERE subject = ANY (ARRAY(SELECT patient FROM recalls))", False),
+        ("SELECT * FROM visits WHERE id = (SELECT count(*) + 13 FROM recalls)", False),
+        ("SELECT * FROM visits WHERE subject = recalled()", False),
+        ("SELECT * FROM visit_rows JOIN _events ON subject = patient WHERE mrn = 'M-3'", False),
     ],
 )
-def test_a_lookup_is_audited_as_one_patient(box: Sandbox, sql: str) -> None:
+def test_only_supplied_values_narrow_the_audit(box: Sandbox, sql: str, is_supplied: bool) -> None:
     box.append("visits", b"{}")
     view = "SELECT subject AS patient, data ->> 'mrn' AS mrn FROM visits"
     box.client.create_view("visit_rows", view, columns="mrn text")
     box.add_visits(200)
     create_index(box, "visits", "mrn")
     box.db.execute("CREATE TABLE recalls AS SELECT 'p3'::varchar AS patient, 'M-3' AS mrn")
+    body = "'SELECT min(patient) FROM recalls'"
+    box.db.execute(f"CREATE FUNCTION recalled() RETURNS text STABLE LANGUAGE sql AS {body}")
     user = box.add_user("doctor", "reader")
     assert rows(box.connect(user), sql)
-    assert box.subjects_seen_by(user) == {"p3"}
+    seen = box.subjects_seen_by(user)
+    trail = column(box.db, "SELECT data::text FROM _audit WHERE event = 'query_started'")
+    assert seen == {"p3"} if is_supplied else seen > {"p3"} and '"p3"' not in "".join(trail)
 
 
 def test_a_join_scans_once_if_there_is_no_index(box: Sandbox) -> None:

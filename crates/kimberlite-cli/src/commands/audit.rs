@@ -5,13 +5,13 @@ use std::path::PathBuf;
 
 use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{At, Client, QueryResult, Value};
+use kimberlite::{At, Client, ErrorCode, QueryResult, Value};
 
 use super::query::{check_destination, output_format};
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};
 use crate::output::{Output, escape, note};
-use crate::reports::{INVENTORY_SQL, SUBJECTS_SQL, bind_subjects, distinct};
+use crate::reports::{INVENTORY_SQL, SUBJECTS_SQL, UNMERGED_SUBJECTS_SQL, bind_subjects, distinct};
 use crate::rows::{RowFormat, integer};
 use crate::signals::Signals;
 use crate::statements::{QueryStyle, inspect_statement_rows};
@@ -23,7 +23,8 @@ use crate::time;
 /// events were requested and delivered, possible if the audit trail cannot rule that out (as for
 /// SQL), and same_block if they were only sent together with other requested events. A row with
 /// seen = incomplete means that an erasure, expiry, restore or repair may hide accesses up to its
-/// time.
+/// time. A caller's report also lists its writes, as written or, because events do not store a
+/// fingerprint, as possibly_written for all writes under the token's name.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite audit --subject patient/7
@@ -52,6 +53,10 @@ pub(crate) struct Args {
     /// Lists each access with its token and address
     #[arg(long)]
     details: bool,
+
+    /// Omits a caller's writes, whose search reads all PHI events of the period
+    #[arg(long, conflicts_with_all = ["subject", "details"])]
+    reads_only: bool,
 
     /// Reports accesses that may have happened since this time: RFC 3339, Unix seconds, or an age
     /// such as 30d
@@ -83,7 +88,12 @@ impl Args {
     }
 
     /// The report's statement and its parameters.
-    fn statement(&self, subjects: &[&str], format: RowFormat) -> (String, Vec<Value>) {
+    async fn statement(
+        &self,
+        client: &Client,
+        subjects: &[&str],
+        format: RowFormat,
+    ) -> (String, Vec<Value>) {
         let period = [self.since.unwrap_or(0), self.until.unwrap_or(u64::MAX)].map(integer);
         let (condition, mut params) = match self.caller() {
             Some((column, value)) => (format!("{column} = ?"), vec![Value::String(value.clone())]),
@@ -91,6 +101,13 @@ impl Args {
         };
         params.extend(period);
         if let Some((column, _)) = self.caller().filter(|_| !self.details) {
+            let probe =
+                client.query("DESCRIBE SELECT merged FROM _access", Vec::<Value>::new()).await;
+            if probe.is_err_and(|error| error.code == ErrorCode::QuerySyntax) {
+                note("warning: the report omits writes, which this server is too old to list");
+                return (UNMERGED_SUBJECTS_SQL.replace("{caller}", column), params);
+            }
+            params.push(Value::Bool(!self.reads_only));
             return (SUBJECTS_SQL.replace("{caller}", column), params);
         }
         // A record also covers the repeats until `until_ns`. Older servers lack that column, so
@@ -115,9 +132,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         return Err(Failure::usage("--until is earlier than --since"));
     }
     let subjects = distinct(&args.subject);
-    let (sql, params) = args.statement(&subjects, format);
-    let style = QueryStyle { at: At::Now, format, raw: false, params, named_params: Vec::new() };
     let report = async |client: Client| {
+        let (sql, params) = args.statement(&client, &subjects, format).await;
+        let style =
+            QueryStyle { at: At::Now, format, raw: false, params, named_params: Vec::new() };
         let out = match &args.output {
             None => Output::stdout(),
             Some(path) => Output::create(path, true)?,

@@ -85,6 +85,31 @@ fn accesses_are_reported_by_caller() {
     failed(&home.run(&words("audit --principal own --subject p7")), 2, &["--subject"]);
 }
 
+/// A caller's writes are listed next to its reads, as exactly as the log knows their writer.
+#[test]
+fn writes_are_reported_by_caller() {
+    let (_server, home) = crate::subject_request::signing_server("writer", "");
+    home.ok(&words("append visits seen --subject p7 --create phi"));
+    home.ok(&words("append visits forged --subject p8 --token own --acting-for nurse"));
+    home.ok(&words("query --token own")
+        .into_iter()
+        .chain(["SELECT text FROM visits"])
+        .collect::<Vec<_>>());
+    let rows = |options: &str| json_lines(&home.ok(&words(&format!("audit -f ndjson {options}"))));
+    let report = |options: &str| {
+        let row =
+            |it: &serde_json::Value| format!("{} {} {}", it["subject"], it["seen"], it["records"]);
+        Vec::from_iter(rows(options).iter().map(row)).join(", ").replace('"', "")
+    };
+    let reads = "p7 possible 1, p8 possible 1";
+    assert_eq!(report("--principal own"), format!("{reads}, p8 written 0"));
+    assert_eq!(report("--principal own --reads-only"), reads);
+    assert_eq!(report("--person nurse"), "p8 written 0");
+    let details = rows("--principal own --details");
+    let options = format!("--fingerprint {}", details[0]["fingerprint"].as_str().unwrap());
+    assert_eq!(report(&options), format!("{reads}, p8 possibly_written 0"));
+}
+
 /// A read that an earlier record covers is reported for a period that starts after that record.
 #[test]
 fn a_period_includes_repeats() {

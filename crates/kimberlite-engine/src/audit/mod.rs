@@ -21,6 +21,6 @@ pub(crate) use self::later_accesses::LaterAccesses;
 pub use self::later_accesses::TrailGap;
 pub(crate) use self::outcomes::AuditedCall;
 pub(crate) use self::recorder::{AuditRecorder, AuditTicket, InlineCommitter};
-pub(crate) use self::records::{RecordedFilter, StreamAccess};
+pub(crate) use self::records::{RecordedFilter, StreamAccess, TypeSearch};
 pub(crate) use self::refusals::Attempt;
 pub(crate) use self::statement_records::StatementAccess;

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 
 use super::deliveries::{Deliveries, Delivery};
 use super::denial::Denial;
-use super::records::{self, AccessTotals, StartTerms, StreamAccess};
+use super::records::{self, AccessTotals, StartTerms, StreamAccess, TypeSearch};
 use super::refusals::{Attempt, Refusal, RefusalWindows};
 use super::statement_records::{self, AuditedStatement, StatementAccess};
 use super::windows::{
@@ -75,7 +75,7 @@ pub(crate) struct AuditTicket {
     window_id: u64,
     window_name: Arc<str>,
     record_id: u64,
-    until_ns: u64,
+    pub(crate) until_ns: u64,
     /// The delivery for which it was requested.
     first: Delivery,
 }
@@ -141,6 +141,8 @@ enum Extent {
     Delivery,
     /// To the end of the window, including events that are not appended yet.
     Window,
+    /// The same, without a list of its deliveries.
+    Search,
     /// To the newest event that a statement can see.
     Snapshot { newest_ns: u64 },
 }
@@ -205,6 +207,21 @@ impl AuditRecorder {
         let new = NewAccess { stream, delivery: access.delivery.clone(), extent, may_block };
         self.request(key, new, |terms| records::access_started(caller.requester(), access, terms))
             .await
+    }
+
+    /// Lets a caller receive the matches of a search by type. Its window counts them from offset 0.
+    pub(crate) async fn search(
+        self: &Arc<AuditRecorder>,
+        caller: &Caller,
+        search: &TypeSearch<'_>,
+    ) -> Result<AuditTicket, Error> {
+        let TypeSearch { operation, start, filter, rows, may_block, .. } = *search;
+        let ((id, stream), filter) = (search.stream.unwrap_or_default(), Some(filter.clone()));
+        let key = WindowKey::new(caller, WindowSubject::Stream { id, operation, filter });
+        let delivery = Delivery { requested: start..u64::MAX, sent: 0..rows };
+        let new = NewAccess { stream, delivery, extent: Extent::Search, may_block };
+        let ticket = self.request(key, new, |terms| records::search_started(caller, search, terms));
+        ticket.await.inspect(|ticket| ticket.add(0, rows))
     }
 
     /// Lets a caller receive a statement's results once its scans are recorded.
@@ -360,7 +377,7 @@ impl AuditRecorder {
             Extent::Delivery => u64::MAX,
             // Most statements run once. One that polls a growing stream needs two records a window.
             Extent::Snapshot { newest_ns } if !is_repeat => newest_ns,
-            Extent::Snapshot { .. } | Extent::Window => {
+            Extent::Snapshot { .. } | Extent::Window | Extent::Search => {
                 self.clock.now_ns(log_ns).saturating_add(window_ns)
             }
         }
@@ -377,7 +394,7 @@ impl AuditRecorder {
         let (log_ns, position) = (self.applied.last_timestamp_ns(), self.applied.position());
         let newest_ns = match new.extent {
             Extent::Snapshot { newest_ns } => newest_ns,
-            Extent::Delivery | Extent::Window => log_ns,
+            Extent::Delivery | Extent::Window | Extent::Search => log_ns,
         };
         let mut windows = lock(&self.windows);
         if let Some(joined) = windows.join(key, &new.offsets(), &new.delivery, newest_ns) {

@@ -8,7 +8,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::deliveries::{Deliveries, Delivery};
-use crate::caller::Requester;
+use crate::caller::{Caller, Requester};
+use crate::grants::Grants;
 
 pub(crate) fn encode_record(by: Requester<'_>, mut fields: Value) -> Result<EventBatch, Error> {
     let Requester { origin, fingerprint, peer } = by;
@@ -161,6 +162,8 @@ pub(crate) struct RecordedFilter {
     is_partial: bool,
     /// For each partition, `1` if it is read and otherwise `0`; empty if all are read.
     pub(crate) partitions: String,
+    /// A search by type covers no older events.
+    pub(crate) from_ns: u64,
 }
 
 impl RecordedFilter {
@@ -169,7 +172,12 @@ impl RecordedFilter {
         let lacks_subjects = subjects.len() < filter.subjects.len();
         let types = if lacks_subjects { Vec::new() } else { recorded(&filter.types).to_vec() };
         let is_partial = lacks_subjects || !filter.types.is_empty();
-        RecordedFilter { subjects, types, is_partial, partitions: String::new() }
+        RecordedFilter { subjects, types, is_partial, partitions: String::new(), from_ns: 0 }
+    }
+
+    /// Whether the offsets of its matches would tell the types of those events.
+    pub(crate) fn is_by_type(&self) -> bool {
+        !self.types.is_empty()
     }
 }
 
@@ -260,6 +268,52 @@ pub(super) fn access_started(
     EventBatch::from_events([json]).map_err(|error| not_encoded(&error.detail))
 }
 
+/// A read or subscription by type, which is about to send events.
+pub(crate) struct TypeSearch<'a> {
+    pub(crate) operation: &'static str,
+    /// The id and name; `None` for all streams that the caller may read.
+    pub(crate) stream: Option<(u64, &'a str)>,
+    /// The requested offset or, for all streams, position.
+    pub(crate) start: u64,
+    pub(crate) filter: &'a RecordedFilter,
+    pub(crate) rows: u64,
+    pub(crate) may_block: bool,
+}
+
+/// Records where a search may look until its window ends, and not where it finds events.
+pub(super) fn search_started(
+    caller: &Caller,
+    search: &TypeSearch<'_>,
+    terms: &StartTerms<'_>,
+) -> Result<EventBatch, Error> {
+    let RecordedFilter { subjects, types, partitions, from_ns, .. } = search.filter;
+    let mut fields = json!({
+        "event": "access_started",
+        "operation": search.operation,
+        "data_class": DataClass::Phi.name(),
+        "searched": true,
+        "partial": true,
+        "types": types,
+        "rows": search.rows,
+        "from_ns": from_ns,
+        "until_ns": terms.until_ns,
+        "window_ms": terms.window_ms,
+    });
+    if let Some((stream_id, name)) = search.stream {
+        (fields["stream_id"], fields["stream"]) = (json!(stream_id), json!(name));
+        fields["from_offset"] = json!(search.start);
+    } else {
+        (fields["all_streams"], fields["from_position"]) = (json!(true), json!(search.start));
+        let grants = caller.grants().map(Grants::to_strings).unwrap_or_default();
+        add_list(&mut fields, "grants", recorded(&grants));
+    }
+    add_list(&mut fields, "subjects", subjects);
+    if !partitions.is_empty() {
+        fields["partitions"] = json!(partitions);
+    }
+    encode_record(caller.requester(), fields)
+}
+
 /// What was read within a window.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct AccessTotals {
@@ -281,14 +335,17 @@ pub(super) fn access_ended(
     let mut fields = json!({
         "event": "access_ended",
         "operation": operation,
-        "stream_id": stream_id,
-        "stream": stream,
         "calls": totals.calls,
         "events": totals.events,
-        "first_offset": totals.first_offset,
-        "end_offset": totals.end_offset,
         "window_ms": window_ms,
     });
+    if stream_id != 0 {
+        (fields["stream_id"], fields["stream"]) = (json!(stream_id), json!(stream));
+    }
+    if !filter.is_some_and(RecordedFilter::is_by_type) {
+        fields["first_offset"] = json!(totals.first_offset);
+        fields["end_offset"] = json!(totals.end_offset);
+    }
     if let Some(deliveries) = deliveries {
         fields["deliveries"] = deliveries;
         // A search by subject then finds this record together with its start records.

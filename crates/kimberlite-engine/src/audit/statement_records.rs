@@ -1,11 +1,12 @@
 //! The audit records of SQL statements.
 //!
 //! A start record's `subjects`, `types` and offsets are an upper bound for all its streams, which
-//! is all that released versions read. Unless that bound is exact, `scans` lists what was read.
+//! is all that released versions read. Unless that bound is exact, `scans` lists what was searched.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use kimberlite_sql::FOUND_MARK;
 use kimberlite_wire::block::{Hash as Sha256, content_hash};
 use kimberlite_wire::codec::{Field, put_bytes};
 use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch};
@@ -14,7 +15,7 @@ use serde_json::{Value, json};
 use super::records::{AccessTotals, MAX_SQL_BYTES, StartTerms, add_list, encode_record, recorded};
 use crate::caller::Requester;
 use crate::grants::Grants;
-use crate::sql::{ACCESS_TABLE, ALL_EVENTS, ScanKind, ScannedEvents, TableRead};
+use crate::sql::{ACCESS_TABLE, ALL_EVENTS, ScannedEvents, TableRead};
 use crate::state::View;
 
 /// A statement whose rows or error are about to be sent.
@@ -86,11 +87,12 @@ impl AuditedStatement {
         // A replaced view may read other streams, so it needs a new record.
         (access.views.len() as u64).put(&mut input);
         access.views.iter().for_each(|view| view.version.put(&mut input));
-        (access.params.len() as u64).put(&mut input);
-        access.params.iter().for_each(|value| value.put(&mut input));
+        // The lookups of one join share a record, because their keys narrow nothing in it.
+        let params = if access.sql.contains(FOUND_MARK) { &[] } else { access.params };
+        (params.len() as u64).put(&mut input);
+        params.iter().for_each(|value| value.put(&mut input));
         for scan in access.scans {
             put_bytes(&mut input, scan.table.as_bytes());
-            (scan.kind as u8).put(&mut input);
             scan.types.put(&mut input);
             scan.subjects.put(&mut input);
             scan.offsets.put(&mut input);
@@ -159,7 +161,13 @@ pub(super) fn query_started(
     for view in access.views {
         fields["views"][view.name.as_str()] = json!(view.version);
     }
-    for (name, is_set) in [("count_only", access.is_count), ("continued", access.is_continued)] {
+    // Earlier releases recorded what a statement found, and `searched` tells their records apart.
+    let is_search = reads_phi || !reports.is_empty();
+    for (name, is_set) in [
+        ("count_only", access.is_count),
+        ("continued", access.is_continued),
+        ("searched", is_search),
+    ] {
         if is_set {
             fields[name] = json!(true);
         }
@@ -195,14 +203,11 @@ fn add_scans(fields: &mut Value, access: &StatementAccess<'_>, scans: &[&Scanned
     let is_same = |a: &ScannedEvents, b: &ScannedEvents| {
         (&a.subjects, &a.types, &a.offsets) == (&b.subjects, &b.types, &b.offsets)
     };
-    let is_exact = match access.all_streams {
-        true => is_scanned(ALL_EVENTS),
-        false => audited.all(|stream| is_scanned(&stream.name)),
-    } && scans.iter().all(|scan| {
-        scan.kind != ScanKind::Field
-            && scan.offsets.ranges().count() == 1
-            && is_same(scan, scans[0])
-    });
+    let is_exact =
+        match access.all_streams {
+            true => is_scanned(ALL_EVENTS),
+            false => audited.all(|stream| is_scanned(&stream.name)),
+        } && scans.iter().all(|scan| scan.offsets.ranges().count() == 1 && is_same(scan, scans[0]));
     let subjects = union(scans, |scan| &scan.subjects);
     add_list(fields, "subjects", if is_exact { &subjects } else { recorded(&subjects) });
     add_list(fields, "types", &union(scans, |scan| &scan.types));
@@ -227,9 +232,6 @@ fn scan_fields(scan: &ScannedEvents) -> Value {
     let mut fields = json!({ "stream": *scan.table, "offsets": offsets });
     add_list(&mut fields, "about", &scan.subjects);
     add_list(&mut fields, "types", &scan.types);
-    if scan.kind == ScanKind::Field {
-        fields["by_field"] = json!(true);
-    }
     fields
 }
 

@@ -40,7 +40,12 @@ impl WindowKey {
             source: caller.source().cloned(),
             grants: caller
                 .grants()
-                .filter(|_| matches!(subject, WindowSubject::Statement(_)))
+                .filter(|_| {
+                    matches!(
+                        subject,
+                        WindowSubject::Statement(_) | WindowSubject::Stream { id: 0, .. }
+                    )
+                })
                 .cloned(),
             subject,
         }
@@ -58,6 +63,7 @@ impl WindowKey {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum WindowSubject {
     Stream {
+        /// 0 for a search of all streams.
         id: u64,
         operation: &'static str,
         filter: Option<RecordedFilter>,

@@ -1,7 +1,7 @@
-//! Records what a query has read, before its caller gets a row or an error.
+//! Records what a query may read, before its caller gets a row or an error.
 //!
-//! A statement that ends within its first batch of rows has one record. A longer one has another
-//! before each batch that depends on events which no earlier record covers.
+//! A statement has one record. A long one gets another only if a later scan exceeds what its
+//! selections have declared.
 
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ impl<'a> QueryAudit<'a> {
             all_streams,
             reads_phi,
             is_count: prepared.is_count(),
-            footprint: prepared.track_scans(&request.params),
+            footprint: prepared.track_scans(&request.params)?,
             first: None,
         }))
     }

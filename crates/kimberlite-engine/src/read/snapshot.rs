@@ -260,9 +260,10 @@ impl Snapshot for TenantSnapshot {
             tenant.streams_after(0).filter(is_listed).map(|s| s.identity.stream_id).collect();
         let with_removals = audited().filter(|s| s.has_removed(0..u64::MAX)).cloned().collect();
         let last_deletion_ns = tenant.deletions.last_phi_ns;
-        let last_removal = catalogue.removals.last_of(tenant_id).any.min(self.applied.position());
+        let position = self.applied.position();
+        let last_expiry = catalogue.removals.last_of(tenant_id).expiry.min(position);
         drop(catalogue);
-        let last_removal_ns = match last_removal {
+        let last_expiry_ns = match last_expiry {
             0 => 0,
             position => self.applied.timestamp_at(self.loader.index(), position)?,
         };
@@ -274,7 +275,8 @@ impl Snapshot for TenantSnapshot {
             listed_ids,
             window_ms: self.audit_window_ms.max(DEFAULT_AUDIT_WINDOW_MS),
             with_removals,
-            last_removal_ns,
+            last_expiry_ns,
+            present: Arc::new(TenantSnapshot { grants: None, position, ..self.clone() }),
             last_deletion_ns,
             applied: self.applied.clone(),
             directory,

@@ -27,7 +27,7 @@ pub use resources::limits::QueryLimits;
 pub(crate) use resources::shared_memory::QueryMemory;
 pub use resources::shared_memory::SharedMemory;
 pub use resources::temporary_space::TemporarySpace;
-pub(crate) use running::{Footprint, ScanKind, ScannedEvents};
+pub(crate) use running::{Footprint, ScannedEvents};
 pub use snapshot::{AuditedStreams, EventTable, RetentionRows, Snapshot, TableRead};
 pub(crate) use snapshot::{
     BlockVisitor, FEW_STREAMS, HoldRow, IndexRow, NameRange, PolicyRow, PositionedTable,

@@ -132,10 +132,12 @@ pub struct AuditedStreams {
     pub(crate) listed_ids: Vec<u64>,
     /// The assumed window of records that do not state theirs.
     pub(crate) window_ms: u64,
-    /// Those with erased or expired events, and the time of the tenant's newest removal. Removals
+    /// Those with erased or expired events, and the time of the tenant's newest expiry. Removals
     /// also apply to a snapshot of the past.
     pub(crate) with_removals: Vec<Arc<Stream>>,
-    pub(crate) last_removal_ns: u64,
+    pub(crate) last_expiry_ns: u64,
+    /// The tenant as it is now, whatever the caller's grants.
+    pub(crate) present: Arc<dyn Snapshot>,
     /// When the last one that had events was deleted; 0 if none was.
     pub(crate) last_deletion_ns: u64,
     pub(crate) applied: Arc<AppliedState>,

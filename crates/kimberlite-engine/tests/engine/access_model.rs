@@ -58,6 +58,8 @@ struct History {
     received: BTreeMap<String, Received>,
     subscribers: Vec<Subscriber>,
     is_restored: bool,
+    /// The principals whose records cover the range that they searched, rather than its matches.
+    searchers: BTreeSet<String>,
 }
 
 /// Some subjects need escape sequences in JSON, and some differ only in case.
@@ -82,8 +84,11 @@ impl History {
         (stream, self.below(self.events[stream].len() as u64 + 1))
     }
 
+    /// Only the last of four users with one kind of name filters by type.
     fn filter(&mut self, name: &str) -> EventFilter {
-        let types = (0..self.below(2)).map(|_| format!("t{}", self.below(3))).collect();
+        let is_by_type = name.ends_with("-3");
+        self.searchers.extend(is_by_type.then(|| name.to_string()));
+        let types = (0..u64::from(is_by_type)).map(|_| format!("t{}", self.below(3))).collect();
         let subjects =
             Vec::from_iter((0..self.below(2) * 6).map(|_| subject(self.below(SUBJECTS))));
         self.received.entry(name.to_string()).or_default().known_subjects.extend(subjects.clone());
@@ -96,8 +101,6 @@ impl History {
         received.sent.insert((stream, offset));
         let event = &self.events[stream][offset as usize];
         received.known_subjects.insert(event.subject.clone());
-        // Only a join follows an event to its relative.
-        received.known_subjects.extend(name.starts_with("analyst").then(|| event.relative.clone()));
         received.requested.extend(is_requested.then_some((stream, offset)));
     }
 
@@ -270,6 +273,8 @@ impl History {
         user.verify(self.stream_ids[stream]).unwrap();
         let sql = format!("SELECT id, data FROM \"{table}\" WHERE {condition}");
         self.note_statement(&name, &sql);
+        let is_search = sql.contains("'key'") || sql.ends_with("LIMIT 2");
+        self.searchers.extend(is_search.then(|| name.clone()));
         for row in user.query_at(&sql, kind, at).unwrap().rows {
             self.note(&name, self.stream_ids[stream], number(&row[0]), true);
         }
@@ -305,6 +310,7 @@ impl History {
         let sql = &statements[self.below(statements.len() as u64) as usize];
         let (name, user) = self.user("analyst", u64::MAX);
         self.note_statement(&name, sql);
+        self.searchers.extend(sql.contains("->>").then(|| name.clone()));
         for row in user.query(sql).unwrap() {
             for pair in row.chunks(2).filter(|pair| pair[1] != Value::Null) {
                 let stream = STREAMS.iter().position(|known| *known == text(&pair[0])).unwrap();
@@ -391,7 +397,7 @@ impl History {
         expected
     }
 
-    /// Only a repeated statement and an open window may be less exact than the model. Returns
+    /// Only a search, a repeated statement and an open window may be less exact than the model. Returns
     /// whether the report has all three certainties.
     fn check(&self, are_windows_closed: bool, seed: u32) -> bool {
         let auditor = client(&self.engine, "eve", 1, Role::Auditor);
@@ -409,6 +415,7 @@ impl History {
             rows.iter().map(|row| text(&row[0])).chain(self.received.keys().map(String::as_str)),
         );
         assert_eq!(rows, report(format!("_access WHERE principal IN ('{}')", names.join("', '"))));
+        BTreeSet::from_iter(names).into_iter().for_each(|name| check_merged(&auditor, name, seed));
         let (mut found, expected) = (BTreeMap::new(), self.expected());
         for row in &rows {
             let [name, subject, stream, seen] = [0, 1, 2, 3].map(|at| text(&row[at]));
@@ -426,8 +433,9 @@ impl History {
         }
         for key in expected.keys().chain(found.keys()) {
             let is_open_ended = key[0].starts_with("subscriber") || key[0].starts_with("backup");
-            let may_be_wider =
-                key[0].starts_with("poller") || (is_open_ended && !are_windows_closed);
+            let may_be_wider = key[0].starts_with("poller")
+                || self.searchers.contains(key[0])
+                || (is_open_ended && !are_windows_closed);
             match (found.get(key).copied(), expected.get(key).copied()) {
                 (Some("possible"), _) | (Some("same_block"), None) if may_be_wider => {}
                 (found, expected) => assert_eq!(found, expected, "seed {seed}: {key:?}"),
@@ -435,6 +443,29 @@ impl History {
         }
         BTreeSet::from_iter(found.values()).len() == 3
     }
+}
+
+/// Merged rows sum up the rows of a principal's single records, also within a period.
+fn check_merged(auditor: &Client, name: &str, seed: u32) {
+    let own = format!("FROM _access WHERE principal = '{name}'");
+    let middle = format!("(SELECT CAST(avg(timestamp) AS INTEGER) * 1000000000 {own})");
+    for period in ["1".into(), format!("until_ns >= {middle}"), format!("first_ns <= {middle}")] {
+        let [single, merged] = [0, 1].map(|merged| {
+            let sums =
+                "subject, stream, seen, sum(records), min(first_ns), max(timestamp_ns), max(id)";
+            let condition = if merged == 1 { "merged = 1" } else { "1" };
+            let sql = format!("SELECT {sums} {own} AND {condition} AND {period} GROUP BY 1, 2, 3");
+            auditor.query(&sql).unwrap()
+        });
+        assert_eq!(single, merged, "seed {seed}: {name}, {period}");
+    }
+    let [distinct, grouped] =
+        [("DISTINCT", ""), ("", "GROUP BY 1, 2")].map(|(distinct, groups)| {
+            auditor
+                .query(&format!("SELECT {distinct} subject, seen {own} {groups} ORDER BY 1, 2"))
+                .unwrap()
+        });
+    assert_eq!(distinct, grouped, "seed {seed}: {name}");
 }
 
 fn text(value: &Value) -> &str {
@@ -474,6 +505,7 @@ fn the_report_matches_what_was_received() {
             received: BTreeMap::new(),
             subscribers: Vec::new(),
             is_restored: false,
+            searchers: BTreeSet::new(),
         };
         let admin = root(&history.engine);
         admin.set_index("*", "key", false).unwrap();

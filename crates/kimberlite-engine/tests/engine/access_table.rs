@@ -233,3 +233,48 @@ fn released_queries_cover_no_later_events() {
         );
     }
 }
+
+/// Scans of overlapping ranges become one row for each subject, unless a column tells them apart.
+#[test]
+fn a_callers_records_are_merged() {
+    let engine = memory();
+    import(&writer(&engine), "visits");
+    for first in 0..20 {
+        let sql = format!("SELECT data FROM visits WHERE id BETWEEN {first} AND {first} + 9");
+        client(&engine, "board", 1, Role::Reader).query(&sql).unwrap();
+    }
+    for (column, expected) in [("stream", "29 200 10"), ("sql", "200 200 1")] {
+        let sql = format!(
+            "SELECT count({column}), sum(records), max(records) FROM _access \
+             WHERE principal = 'board' AND merged = 1"
+        );
+        assert_eq!(run(&auditor(&engine), &sql, &[]), [expected]);
+    }
+}
+
+/// Writes have rows only on request. A fingerprint gets those of every token with its name.
+#[test]
+fn writes_are_reported_by_name() {
+    let engine = memory();
+    let ward = client(&engine, "ward", 1, Role::Writer);
+    let stream = import(&ward, "visits");
+    ward.append(stream, &[b"no subject"]).unwrap();
+    import(&client(&engine, "lab", 1, Role::Writer), "labs");
+    let caller = std::sync::Arc::new(ward.caller.connected_with("f1", "::1"));
+    Client { caller, ..ward.clone() }.query("SELECT data FROM labs WHERE id = 0").unwrap();
+    for (condition, expected) in [
+        ("principal = 'ward'", "possible query labs 1 1"),
+        ("principal = 'ward' AND writes = 1", "written append visits 101 100"),
+        ("fingerprint = 'f1' AND writes = 1", "possibly_written append visits 101 100"),
+        ("fingerprint = 'f2' AND writes = 1", ""),
+        ("principal = 'ward' AND writes = 1 AND first_ns <= '2020-01-01'", ""),
+    ] {
+        let sql = format!(
+            "SELECT seen, operation, stream, sum(events), count(subject) FROM _access \
+             WHERE {condition} GROUP BY 1, 2, 3"
+        );
+        assert_eq!(run(&auditor(&engine), &sql, &[]).concat(), expected, "{condition}");
+    }
+    let of_subject = "SELECT * FROM _access WHERE subject = 'p/7' AND writes = 1";
+    assert_eq!(code(auditor(&engine).query(of_subject)), ErrorCode::QueryExecution);
+}

@@ -58,7 +58,7 @@ impl Clinic {
     }
 }
 
-fn statement(beginning: &str) -> &'static str {
+pub fn statement(beginning: &str) -> &'static str {
     let mut blocks = PAGE.split("```sql\n").filter_map(|rest| rest.split("```").next());
     blocks.find(|sql| sql.starts_with(beginning)).expect("the guide has the statement")
 }
@@ -153,7 +153,7 @@ fn readers_are_found() {
         "portal dr-lee care read certain",
         "portal kim care read certain",
         "asked read certain",
-        "typed read certain",
+        "typed read possible",
         "typed read certain",
     ];
     assert_eq!(clinic.who_saw("p/7"), wanted);

@@ -5,6 +5,7 @@ mod access_table;
 mod append_read;
 mod append_rules;
 mod audit;
+mod audit_findings;
 mod audit_refusals;
 mod audit_subjects;
 mod auditor;

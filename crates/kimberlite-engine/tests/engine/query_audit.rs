@@ -39,8 +39,8 @@ fn seen_by(engine: &Engine, principal: &str) -> String {
     run(&root(engine), sql, &[principal]).join(" ")
 }
 
-/// A report names every subject whose events reached SQLite, however the statement hides that, and
-/// no others.
+/// A report names every subject whose events reached SQLite, however the statement hides that. Only
+/// the caller's own values narrow it.
 #[test]
 fn reports_follow_the_scans() {
     let (engine, all) = (clinic(small()), "v:ann v:ANN v:bob v:cyd v:7 v:007");
@@ -59,7 +59,7 @@ fn reports_follow_the_scans() {
         ("1 LIMIT 2", "v:ann v:ANN"),
         ("1 ORDER BY id DESC LIMIT 1", "v:007"),
         ("1 ORDER BY data LIMIT 1", all),
-        ("data ->> 'mrn' = 2", "v:bob"),
+        ("data ->> 'mrn' = 2", all),
         ("data ->> 'mother' = 'bob'", all),
         ("NOT subject = 'ann'", all),
         ("subject = 'ann' OR length(data) > 999", all),
@@ -78,7 +78,7 @@ fn reports_follow_the_scans() {
         (
             "SELECT l.data FROM visits v JOIN labs l ON l.subject = v.data ->> 'mother' \
              WHERE v.data ->> 'mrn' = 2",
-            "v:bob l:cyd",
+            "v:ann v:ANN v:bob v:cyd v:7 v:007 l:ann l:ANN l:bob l:cyd l:7 l:007",
         ),
         ("SELECT data FROM _events WHERE subject = 'bob'", "v:bob l:bob"),
         ("SELECT data FROM _events ORDER BY position DESC LIMIT 1", "l:007"),
@@ -117,10 +117,10 @@ fn probes_leave_no_event_data() {
     assert!(trail.contains("query_started") && !trail.contains("secret"), "{trail}");
 }
 
-/// Each batch of a long result is covered before it is sent, and a full scan needs one record. A
+/// A long result is covered by one record before any of it is sent. A
 /// join that names too many subjects covers the whole stream instead.
 #[test]
-fn long_results_are_recorded_as_they_go() {
+fn long_results_are_recorded_first() {
     let engine = memory();
     let subject = |number: usize| format!("{number:0200}x");
     add(&engine, "visits", (0..4_000).map(|n| NewEvent::new("{}").subject(subject(n))).collect());
@@ -136,8 +136,8 @@ fn long_results_are_recorded_as_they_go() {
     };
     for (name, sql, rows, expected) in [
         ("scan", "SELECT subject FROM visits".to_string(), 4_000, "4000 0"),
-        ("few", lookups(1_000), 1_000, "1000 1"),
-        ("many", lookups(3_000), 3_000, "4000 1"),
+        ("few", lookups(1_000), 1_000, "1000 0"),
+        ("many", lookups(3_000), 3_000, "4000 0"),
     ] {
         assert_eq!(client(&engine, name, 1, Role::Reader).query(&sql).unwrap().len(), rows);
         assert_eq!(reported(name), expected, "{name}");
@@ -200,7 +200,7 @@ fn reading_the_trail_is_recorded() {
 fn events_without_a_subject_are_reported_by_caller() {
     let engine = clinic(small());
     add(&engine, "visits", vec![NewEvent::new(r#"{"mrn": 9}"#); 2]);
-    for (name, condition) in [("scan", "id > 5"), ("field", "data ->> 'mrn' = 9")] {
+    for (name, condition) in [("scan", "id > 5"), ("field", "data ->> 'mrn' = 9 AND id > 5")] {
         let sql = format!("SELECT data FROM visits WHERE {condition}");
         client(&engine, name, 1, Role::Reader).query(&sql).unwrap();
         let sql = "SELECT subject, stream, events, first_offset FROM _access WHERE principal = ?";

@@ -63,6 +63,15 @@ pub(crate) struct Order<'a> {
     pub(crate) warnings: Vec<String>,
 }
 
+impl Order<'_> {
+    /// The positions of the tables that lookups replace.
+    pub(crate) fn lookups(&self, graph: &Graph<'_>) -> Vec<usize> {
+        let steps = self.steps.iter().filter(|step| step.is_lookup);
+        let tables = steps.fold(0, |all, step| all | graph.nodes[step.node].tables);
+        (0..graph.block.sources.len()).filter(|at| tables >> at & 1 == 1).collect()
+    }
+}
+
 pub(crate) fn choose_order<'a>(graph: &'a Graph<'_>) -> Order<'a> {
     // A table function without arguments takes them from conditions.
     if graph.block.sources.iter().any(|s| s.sql.function().is_some() && s.sql.children().is_empty())

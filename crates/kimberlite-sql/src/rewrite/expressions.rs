@@ -107,11 +107,13 @@ impl<'a> Rewriter<'a> {
         let terms = conjuncts(condition).into_iter().map(|term| {
             self.condition = self.scope().is_filtering.then_some(term);
             // Here NULL and false have the same effect, so IN need not tell them apart.
+            let found_values = self.found_values;
             let mut sql = self.term(term)?.sql;
             if sql.function() == Some("kimberlite_in") {
                 sql.set_function("kimberlite_has");
             }
-            Ok(sql)
+            // A conversion may have replaced the marked parameter with a constant.
+            Ok(if self.found_values > found_values { sql.found() } else { sql })
         });
         Ok(Sql::balanced(&terms.collect::<Result<Vec<_>>>()?, "AND"))
     }
@@ -185,6 +187,7 @@ impl<'a> Rewriter<'a> {
             Expr::InTable { lhs, not, rhs, args } => {
                 self.queries += 1;
                 let (left, mut table) = (self.expr(lhs)?, self.table(rhs)?);
+                self.keep_selections(std::mem::take(&mut table.selections));
                 table.columns.retain(|column| !column.is_hidden);
                 table.columns.iter_mut().for_each(Column::convert);
                 let mut list = Vec::new();
@@ -232,6 +235,8 @@ impl<'a> Rewriter<'a> {
             0 => written(token.text.into()),
             number => Sql::leaf(Shape::Parameter(number)),
         };
+        self.found_values += usize::from(token.is_found);
+        let sql = if token.is_found { sql.found() } else { sql };
         let is_number = token.parameter == 0 && kind.is_numeric();
         let digits = is_number.then(|| token.text.replace('_', ""));
         let exact = digits.and_then(|digits| Decimal::of(Scalar::Text(digits.as_bytes()), 0).ok());

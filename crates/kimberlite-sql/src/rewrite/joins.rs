@@ -9,6 +9,7 @@ use sqlite3_parser::ast::{
 use super::branches::{Choice, unify};
 use super::names::candidates;
 use super::operand::{Operand, trees};
+use super::selections::Selection;
 use super::state::{Column, Rank, Reference, Relation, Rewriter, Scope, Usage};
 use super::tables::number_duplicates;
 use crate::errors::{Result, is_one_of, syntax_error};
@@ -24,6 +25,7 @@ pub(super) struct Piece<'a> {
     source: Source,
     arguments: &'a [Expr<'a>],
     on: Option<&'a Expr<'a>>,
+    selections: Vec<Selection>,
 }
 
 impl<'a> Rewriter<'a> {
@@ -38,6 +40,9 @@ impl<'a> Rewriter<'a> {
         }
         let mut scope = Scope { columns, ..Scope::default() };
         scope.block.sources.extend(pieces.iter_mut().map(|piece| take(&mut piece.source)));
+        for (at, piece) in pieces.iter_mut().enumerate() {
+            scope.selections.extend(piece.selections.drain(..).map(|it| (Some(at), it)));
+        }
         self.scopes.push(scope);
         Ok(pieces)
     }
@@ -211,9 +216,11 @@ impl<'a> Rewriter<'a> {
         if name.is_some() {
             table.columns.retain(|column| !column.is_merged);
         }
+        let (mut selections, arguments) = (table.selections, arguments.unwrap_or_default());
+        selections.iter_mut().for_each(|selection| selection.qualify(Some(&alias)));
         let source =
             Source { sql: table.sql, alias, estimate: table.estimate, ..Source::default() };
-        Ok((Piece { source, arguments: arguments.unwrap_or_default(), on: None }, table.columns))
+        Ok((Piece { source, arguments, on: None, selections }, table.columns))
     }
 
     /// A join in parentheses is a subquery whose columns keep their tables' names.
@@ -222,6 +229,7 @@ impl<'a> Rewriter<'a> {
         self.finish_from(pieces)?;
         let scope = self.scopes.pop().unwrap_or_default();
         let mut columns = scope.columns.clone();
+        columns.iter_mut().for_each(|column| column.alias = self.unique_name(""));
         let from = self.plan_scope(&scope, &mut columns, &mut [])?;
         let mut lists = [Vec::new()];
         let mut numbered = columns.clone();
@@ -229,7 +237,6 @@ impl<'a> Rewriter<'a> {
         let pairs = columns.iter_mut().zip(numbered);
         for (column, numbered) in pairs.filter(|(column, _)| !column.value.sql.is_empty()) {
             column.title = Some(numbered.name);
-            column.alias = self.unique_name("");
             column.value = self.export(&[column], &mut lists);
         }
         let [list] = lists;

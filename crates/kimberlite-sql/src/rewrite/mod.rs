@@ -4,7 +4,7 @@
 //! `functions` infer each operand's kind, and `branches` unifies the types of alternatives.
 //! `comparisons` reduces BETWEEN, IN, CASE and row values to pairs of operands, and `coercion`
 //! decides how each pair is compared. `decimals` has the rules for exact numbers, and `planning`
-//! passes each SELECT to the join planner.
+//! passes each SELECT to the join planner. `selections` predicts the scans for the audit trail.
 
 mod arithmetic;
 mod branches;
@@ -23,6 +23,7 @@ mod names;
 mod operand;
 mod planning;
 mod select;
+mod selections;
 mod state;
 mod tables;
 mod types;
@@ -89,7 +90,9 @@ fn rewrite(
         let detail = format!("params holds {given} values; the statement takes {expected}");
         return Err(Error::invalid(detail));
     }
+    let selections = rewriter.selections_sql();
     let mut plan = rewriter.plan;
+    plan.is_positional = matches!(&rewriter.selections[..], [only] if !only.stops_at_data);
     if statement.is_describe {
         let Plan { interpreted_strings, views, .. } = plan;
         plan = Plan { interpreted_strings, views, is_describe: true, ..Plan::default() };
@@ -102,6 +105,8 @@ fn rewrite(
             declared_type: describe::declared_type(&column.value),
         });
         (plan.columns, plan.warnings) = (columns.collect(), Vec::new());
+        render(&selections, &mut plan);
+        plan.selections = std::mem::take(&mut plan.sql);
     }
     render(&query.sql, &mut plan);
     Ok(plan)

@@ -8,11 +8,11 @@ use crate::planner::{Block, Context, Graph, Rendered, choose_order, render, with
 use crate::tree::{ColumnFacts, ColumnInfo, Evaluation, Shape, Sql, Trait, call, sql};
 
 impl Scope {
-    fn has_table(&self, name: &str) -> bool {
+    pub(super) fn has_table(&self, name: &str) -> bool {
         self.block.sources.iter().any(|source| source.alias == name)
     }
 
-    fn defines(&self, name: &str) -> bool {
+    pub(super) fn defines(&self, name: &str) -> bool {
         let is_it = |sql: &Sql| matches!(sql.shape(), Shape::Name(own) if own == name);
         self.has_table(name) || self.aliases.iter().any(|alias| is_it(&alias.value.sql))
     }
@@ -47,7 +47,8 @@ impl Rewriter<'_> {
     ) -> Result<Relation> {
         let (sql, tables) = (scope.block.sql(), scope.block.sources.len());
         if tables == 0 || tables == 1 && self.queries == 1 && !self.has_seeks {
-            return Ok(Relation { sql, ..Relation::default() });
+            let selections = self.select_in(scope, results, &[]);
+            return Ok(Relation { sql, selections, ..Relation::default() });
         }
         let mut uses = clauses.to_vec();
         for Column { value, .. } in results.iter_mut() {
@@ -84,9 +85,11 @@ impl Rewriter<'_> {
             [] => Rendered { sql, ..Rendered::default() },
             steps => render(&graph, steps, &mut uses, &mut self.plan.lookups),
         };
+        let lookups = order.lookups(&graph);
         self.plan.warnings.extend(order.warnings);
         self.plan.has_avoidable_index |= order.has_avoidable_index;
         let starts = order.starts;
+        let selections = self.select_in(scope, results, &lookups);
         let is_first = |sql: &Sql| sql.as_column().is_some_and(|it| starts.contains(&it.table));
         let (new_clauses, values) = uses.split_at_mut(clauses.len());
         clauses.swap_with_slice(new_clauses);
@@ -102,11 +105,11 @@ impl Rewriter<'_> {
             value.sql = std::mem::take(&mut new[0]);
             value.precise = Some(std::mem::take(&mut new[1])).filter(|sql| !sql.is_empty());
         }
-        Ok(Relation { sql, estimate, outer_probes, columns: Vec::new() })
+        Ok(Relation { sql, estimate, outer_probes, selections, columns: Vec::new() })
     }
 
     /// How often `sql` uses something that changes with the rows of the open scopes.
-    fn outer_uses(&self, sql: &Sql) -> usize {
+    pub(super) fn outer_uses(&self, sql: &Sql) -> usize {
         let is_outer = |name: &str| {
             self.scopes.iter().any(|scope| scope.defines(name))
                 || self.varying_ctes.iter().any(|cte| cte == name)

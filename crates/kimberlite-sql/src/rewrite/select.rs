@@ -10,6 +10,7 @@ use super::decimals::{as_number, decimal};
 use super::expressions::{direction, keywords, unparenthesized};
 use super::field_indexes::exported_data;
 use super::operand::{Kind, Operand, trees};
+use super::selections::Selection;
 use super::state::{Alias, Column, Cte, Rank, Relation, Rewriter, Scope, Usage};
 use super::types::ValueType;
 use crate::errors::{Result, syntax_error, unknown_table};
@@ -58,7 +59,15 @@ impl<'a> Rewriter<'a> {
         }
         let mut query = self.nested(|rewriter| rewriter.compound(select, usage))?;
         if let Some(limit) = select.limit {
-            query.sql.append(self.limit(limit)?);
+            let limit = self.limit(limit)?;
+            for selection in &mut query.selections {
+                selection.qualify(None);
+                selection.stops_at_data |= !self.is_supplied(&limit);
+            }
+            query.sql.append(limit);
+        }
+        if !matches!(usage, Usage::Table(_)) {
+            self.keep_selections(std::mem::take(&mut query.selections));
         }
         query.estimate.is_materialized |= select.limit.is_some();
         query.estimate.has_few_rows |= select.limit.is_some();
@@ -119,8 +128,10 @@ impl<'a> Rewriter<'a> {
         }
         let mut planned = self.plan_arm(&mut arms[0], usage, &mut order)?;
         for arm in &mut arms[1..] {
-            let (all, other) =
-                (&mut planned.estimate, self.plan_arm(arm, usage, &mut Vec::new())?.estimate);
+            let mut other = self.plan_arm(arm, usage, &mut Vec::new())?;
+            planned.selections.append(&mut other.selections);
+            planned.selections.iter_mut().for_each(|selection| selection.stops_at_data = true);
+            let (all, other) = (&mut planned.estimate, other.estimate);
             (all.read, all.kept) = (all.read + other.read, all.kept + other.kept);
             all.is_ordered |= other.is_ordered;
             all.is_audited |= other.is_audited;
@@ -143,7 +154,7 @@ impl<'a> Rewriter<'a> {
             let is_text = is_text(&arms[0].columns[index]);
             self.prepare_duplicates(&mut arms, index, keeps_duplicates, is_text)?;
         }
-        let mut query = self.combine(arms, usage, keeps_duplicates)?;
+        let mut query = self.combine(arms, usage, keeps_duplicates, &mut planned.selections)?;
         let terms = select.order_by.unwrap_or_default().iter().zip(positions);
         let mut has_keys = false;
         for (sql, (term, position)) in order.iter_mut().zip(terms).filter(|_| !others.is_empty()) {
@@ -248,9 +259,12 @@ impl<'a> Rewriter<'a> {
         let is_total =
             |it: &Column| it.value.sql.has(Trait::Aggregate) && !it.value.sql.has(Trait::Query);
         let is_one_row = arm.tail.is_empty() && arm.columns.iter().any(is_total);
+        let has_groups =
+            !arm.tail.is_empty() || arm.is_distinct || self.statement.words.contains_key("over");
         order.push(std::mem::take(&mut arm.tail));
         let mut planned = self.plan_scope(&arm.scope, &mut arm.columns, order)?;
         arm.tail = sql!("{}{}", std::mem::take(&mut planned.sql), order.pop().unwrap_or_default());
+        planned.selections.iter_mut().for_each(|selection| selection.stops_at_data |= has_groups);
         arm.hidden = arm.columns.split_off(width);
         if is_grouped || !matches!(usage, Usage::Table(_)) {
             arm.columns.iter_mut().chain(&mut arm.hidden).for_each(|it| it.value.forget_index());
@@ -271,6 +285,7 @@ impl<'a> Rewriter<'a> {
         arms: Vec<Arm>,
         usage: Usage,
         keeps_duplicates: bool,
+        selections: &mut [Selection],
     ) -> Result<Relation> {
         let is_table = matches!(usage, Usage::Table(_));
         let (mut lists, mut extras) = (vec![Vec::new(); arms.len()], vec![Vec::new(); arms.len()]);
@@ -291,6 +306,8 @@ impl<'a> Rewriter<'a> {
                 [Some(first).filter(corresponds)].into_iter().chain(others).collect();
             let mut facts = first.facts;
             for other in parts.iter().flatten().skip(1) {
+                self.charge(selections.len())?;
+                selections.iter_mut().for_each(|it| it.rename(&other.alias, &first.alias));
                 let index = facts.index.min(other.facts.index).min(Index::Selective);
                 facts = ColumnFacts { index, evaluation: Evaluation::Shared };
             }

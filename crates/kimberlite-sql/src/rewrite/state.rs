@@ -9,6 +9,7 @@ use sqlite3_parser::ast::{CommonTableExpr, Expr, Select};
 
 use super::conversion::Conversion;
 use super::operand::Operand;
+use super::selections::Selection;
 use crate::errors::Result;
 use crate::interface::{Catalog, Condition, Plan};
 use crate::planner::{Block, Estimate};
@@ -71,6 +72,7 @@ pub(super) struct Relation {
     pub(super) estimate: Estimate,
     /// The expressions of enclosing queries by which it probes lookups.
     pub(super) outer_probes: Vec<Sql>,
+    pub(super) selections: Vec<Selection>,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -107,6 +109,8 @@ pub(super) struct Scope {
     pub(super) is_filtering: bool,
     /// The named windows, in lower case, that a RANGE frame with a distance extends.
     pub(super) ranged_windows: HashSet<String>,
+    /// Each with the position of its table, unless it belongs to a subquery in an expression.
+    pub(super) selections: Vec<(Option<usize>, Selection)>,
 }
 
 /// A resolved use of a column.
@@ -219,6 +223,13 @@ pub(super) struct Rewriter<'a> {
     pub(super) sought: Vec<Operand>,
     /// Numbers the aliases in hints for indexes.
     pub(super) hint_count: usize,
+    /// The selections that are complete, and the bytes of conditions that all have examined.
+    pub(super) selections: Vec<Selection>,
+    pub(super) selection_work: usize,
+    /// The definitions of the common table expressions that read no data.
+    pub(super) supplied_ctes: Vec<Sql>,
+    /// How many values with a [`FOUND_MARK`](crate::FOUND_MARK) have been resolved.
+    pub(super) found_values: usize,
     last_id: usize,
     depth: usize,
     work: usize,
@@ -254,6 +265,10 @@ impl<'a> Rewriter<'a> {
             condition: None,
             sought: Vec::new(),
             hint_count: 0,
+            selections: Vec::new(),
+            selection_work: 0,
+            supplied_ctes: Vec::new(),
+            found_values: 0,
             last_id: 0,
             depth: 0,
             work: 0,

@@ -5,12 +5,13 @@ use std::collections::HashMap;
 use sqlite3_parser::ast::{Materialized, QualifiedName};
 
 use super::operand::{Kind, Operand};
+use super::selections::Selection;
 use super::state::{Column, Rank, Relation, Rewriter, Usage};
 use crate::errors::{Result, is_one_of, syntax_error, unknown_table};
 use crate::interface::ATTRIBUTE_PREFIX;
 use crate::planner::Estimate;
 use crate::syntax::quote;
-use crate::tree::{ColumnFacts, ColumnInfo, Evaluation, Shape, Sql, call, sql};
+use crate::tree::{ColumnFacts, ColumnInfo, Evaluation, Shape, Sql, Trait, call, sql};
 
 const JSON_SCHEMA: &str =
     "(key, value, type, atom, id, parent, fullkey, path, json HIDDEN, root HIDDEN)";
@@ -39,7 +40,10 @@ impl<'a> Rewriter<'a> {
                 if let Some(view) = self.catalog.view(&name.text) {
                     return self.view(&name.text, name.at, &view);
                 }
-                (sql!("main.{}", quote(&name.text)), self.catalog.schema(&name.text, name.at)?)
+                (
+                    sql!("main.{}", quote(&name.text)).found(),
+                    self.catalog.schema(&name.text, name.at)?,
+                )
             }
         };
         let Some(schema) = schema else {
@@ -56,7 +60,15 @@ impl<'a> Rewriter<'a> {
             ..Estimate::default()
         };
         let columns = self.schema_columns(&name.text, schema);
-        Ok(Relation { sql, columns, estimate, ..Relation::default() })
+        let is_report = is_one_of(&name.text, "_access");
+        let selection = (is_audited || is_report).then(|| Selection::new(&sql, is_report));
+        Ok(Relation {
+            sql,
+            columns,
+            estimate,
+            selections: Vec::from_iter(selection),
+            ..Relation::default()
+        })
     }
 
     /// The visible columns of a schema, and the hidden ones that the statement mentions.
@@ -121,6 +133,8 @@ impl<'a> Rewriter<'a> {
 
     fn cte(&mut self, index: usize, at: usize) -> Result<Relation> {
         let (syntax, name) = (self.ctes[index].syntax, self.ctes[index].name.clone());
+        // SQLite computes it as a whole for a second use, whatever conditions the uses have.
+        let mut selections = std::mem::take(&mut self.ctes[index].query.selections);
         if self.ctes[index].alias.is_none() {
             let alias = self.unique_name(&name);
             self.ctes[index].alias = Some(alias.clone());
@@ -129,10 +143,19 @@ impl<'a> Rewriter<'a> {
             let users = self.ctes[index].depth..self.scopes.len();
             self.scopes[users.clone()].iter_mut().for_each(|scope| scope.outside_ctes += 1);
             let query = self.select(syntax.select, Usage::Table(Some(index)));
-            let query = query.inspect(|query| self.finish_cte(alias, &query.sql));
+            let query = query.inspect(|query| self.finish_cte(alias.clone(), &query.sql));
             self.scopes[users].iter_mut().for_each(|scope| scope.outside_ctes -= 1);
             self.ctes.extend(inner);
-            self.ctes[index].query = query?;
+            let mut query = query?;
+            if self.is_supplied(&query.sql) {
+                self.supplied_ctes.push(sql!("{} AS ({})", alias, &query.sql));
+            }
+            selections = std::mem::take(&mut query.selections);
+            query.selections = selections.iter().filter_map(Selection::closed).collect();
+            if syntax.materialized == Materialized::Yes {
+                selections.iter_mut().for_each(|selection| selection.qualify(None));
+            }
+            self.ctes[index].query = query;
         }
         let mut columns = self.ctes[index].query.columns.clone();
         let width = columns.iter().filter(|column| !column.is_hidden).count();
@@ -150,7 +173,10 @@ impl<'a> Rewriter<'a> {
         let mut estimate = self.ctes[index].query.estimate;
         estimate.is_materialized |= syntax.materialized == Materialized::Yes;
         let sql = self.ctes[index].alias.as_deref().map(Sql::name).unwrap_or_default();
-        Ok(Relation { sql, columns, estimate, ..Relation::default() })
+        let query = &self.ctes[index].query.sql;
+        let sql =
+            if query.has(Trait::Found) || query.has(Trait::Random) { sql.found() } else { sql };
+        Ok(Relation { sql, columns, estimate, selections, ..Relation::default() })
     }
 
     /// Qualifies a table's columns, and returns its alias. That is the user's name where possible,

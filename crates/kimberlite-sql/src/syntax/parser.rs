@@ -84,7 +84,7 @@ impl<'a> Statement<'a> {
             return Err(syntax_error("the statement is empty", Some(0)));
         }
         let parameters = number_parameters(&mut tokens)?;
-        tokens.push(Token { kind: TK_SEMI, text: ";", at: end, parameter: 0 });
+        tokens.push(Token { kind: TK_SEMI, text: ";", at: end, parameter: 0, is_found: false });
         let mut statement = Statement { tokens, parameters, is_describe, ..Statement::default() };
         statement.utc_offsets = parameter_offsets(sql, end)?;
         statement.reject_foreign_keywords()?;

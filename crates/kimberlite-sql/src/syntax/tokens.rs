@@ -8,7 +8,7 @@ use sqlite3_parser::lexer::sql::TokenType::{self, *};
 use sqlite3_parser::lexer::sql::{self, Tokenizer};
 
 use crate::errors::{Result, dialect_hint, is_one_of, not_allowed, syntax_error};
-use crate::interface::Constant;
+use crate::interface::{Constant, FOUND_MARK};
 use crate::time::parse_offset;
 
 const OTHER_STATEMENTS: &str = "ALTER ANALYZE ATTACH BEGIN COMMIT CREATE DELETE DETACH DROP END \
@@ -20,6 +20,8 @@ pub(crate) struct Token<'a> {
     pub(crate) at: usize,
     /// The parameter's number, from 1; 0 for other tokens.
     pub(crate) parameter: u16,
+    /// Whether [`FOUND_MARK`] follows it.
+    pub(crate) is_found: bool,
 }
 
 impl Token<'_> {
@@ -77,7 +79,10 @@ pub(super) fn tokenize(sql: &str) -> Result<(Vec<Token<'_>>, usize)> {
             {
                 return Err(not_allowed(&rest[..length].to_ascii_uppercase()));
             }
-            Some((_, kind)) => tokens.push(Token { kind, text: &rest[..length], at, parameter: 0 }),
+            Some((_, kind)) => {
+                let (text, is_found) = (&rest[..length], rest[length..].starts_with(FOUND_MARK));
+                tokens.push(Token { kind, text, at, parameter: 0, is_found });
+            }
         }
         at += length;
     }

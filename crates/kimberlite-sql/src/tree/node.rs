@@ -21,7 +21,7 @@ struct Node {
     at: Option<usize>,
     meaning: Option<Box<Meaning>>,
     size: usize,
-    traits: u8,
+    traits: u16,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -67,6 +67,8 @@ pub(crate) enum Trait {
     In = 64,
     /// An operation that reads no column, which SQLite may evaluate only once.
     ConstantPart = 128,
+    /// Stored data, or a value that the caller has found in it.
+    Found = 256,
 }
 
 /// A column of a table in a FROM clause.
@@ -205,11 +207,11 @@ impl Sql {
             Shape::Cast(text) | Shape::Syntax(text) => (text.len(), None),
             Shape::Parameter(_) | Shape::Bare | Shape::Row | Shape::List(_) => (1, None),
         };
-        traits |= own.map_or(0, |own| own as u8);
+        traits |= own.map_or(0, |own| own as u16);
         if matches!(shape, Shape::Call(_) | Shape::Infix(_) | Shape::Cast(_) | Shape::Syntax(_))
-            && traits & Trait::Column as u8 == 0
+            && traits & Trait::Column as u16 == 0
         {
-            traits |= Trait::ConstantPart as u8;
+            traits |= Trait::ConstantPart as u16;
         }
         let sizes = children.iter().map(|child| child.size().saturating_add(2));
         let size = sizes.fold(text, usize::saturating_add);
@@ -299,12 +301,12 @@ impl Sql {
         self.0.as_ref().map_or(0, |node| node.size)
     }
 
-    fn traits(&self) -> u8 {
+    fn traits(&self) -> u16 {
         self.0.as_ref().map_or(0, |node| node.traits)
     }
 
     pub(crate) fn has(&self, wanted: Trait) -> bool {
-        self.traits() & wanted as u8 != 0
+        self.traits() & wanted as u16 != 0
     }
 
     /// Whether it reads any column, alias or common table expression.
@@ -388,6 +390,17 @@ impl Sql {
 
     fn node_mut(&mut self) -> &mut Node {
         Rc::make_mut(self.0.as_mut().expect("a condition is never empty"))
+    }
+
+    /// Gives [`Trait::Found`] to the node, and to each operand if it is an AND or an OR.
+    pub(crate) fn found(mut self) -> Sql {
+        let has_terms = self.operands("AND").or(self.operands("OR")).is_some();
+        let node = self.node_mut();
+        node.traits |= Trait::Found as u16;
+        for term in node.children.iter_mut().filter(|_| has_terms) {
+            *term = std::mem::take(term).found();
+        }
+        self
     }
 
     /// Lets the rewriter say what a condition means.

@@ -2,11 +2,12 @@
 
 use super::node::{Shape, Sql, Trait};
 use crate::interface::Plan;
-use crate::syntax::{quote, unquote};
+use crate::syntax::quote;
 
 /// Sets a plan's text, and what the engine needs to know about it.
 pub(crate) fn render(statement: &Sql, plan: &mut Plan) {
     plan.sql = String::with_capacity(statement.size());
+    plan.positions.clear();
     plan.has_collation = statement.has(Trait::Collation);
     write(statement, plan);
 }
@@ -14,11 +15,7 @@ pub(crate) fn render(statement: &Sql, plan: &mut Plan) {
 fn write(sql: &Sql, plan: &mut Plan) {
     let children = sql.children();
     match sql.shape() {
-        Shape::Word(text) | Shape::Name(text) => plan.sql += text,
-        Shape::Literal(text) => {
-            plan.strings.extend(sql.is_string().then(|| unquote(text)));
-            plan.sql += text;
-        }
+        Shape::Word(text) | Shape::Name(text) | Shape::Literal(text) => plan.sql += text,
         Shape::Parameter(number) => plan.sql += &format!("?{number}"),
         Shape::Column(column) => plan.sql.extend([&column.table, ".", &column.name]),
         Shape::Call(name) => {

@@ -1,7 +1,7 @@
 //! The payload of `read_filtered` and `follow`: runs, each after its audit record, and how far the
 //! search has come.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -14,7 +14,7 @@ use super::excerpts;
 use super::merge::BlockMerge;
 use super::runs::{MergedBlocks, RunWriter, WrittenRuns};
 use super::unsent::{Recipe, SMALL_BYTES, UnsentRuns};
-use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess};
+use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess, TypeSearch};
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::events::stream_access;
@@ -29,11 +29,13 @@ const STEP_BYTES: usize = 192 << 10;
 const GATHERED_BYTES: usize = limit::RESPONSE_PAYLOAD_BYTES as usize;
 /// With more tickets than this all are dropped. Another is cheap while its window is open.
 const MAX_TICKETS: usize = 4_096;
+/// How many ends of its earlier records a lagging search by type remembers.
+const MAX_RECORD_ENDS: usize = 1_024;
 
 /// Offsets of streams of health data and the number of matching events in them, by stream id.
 type AuditedOffsets = BTreeMap<u64, (Arc<Stream>, Range<u64>, u64)>;
 
-/// By stream id.
+/// By stream id. A search by type has one, for the id 0.
 type Tickets = HashMap<u64, AuditTicket>;
 
 pub(super) struct RunsPayload {
@@ -51,6 +53,11 @@ pub(super) struct RunsPayload {
     /// The audit records that must be durable before `unsent` leaves.
     recording: Option<BoxFuture<'static, Result<Tickets, Error>>>,
     tickets: Tickets,
+    /// See [`TypeSearch::start`].
+    start: u64,
+    /// For a search by type: the last record's `from_ns`, and then the times after its records.
+    record_ends: VecDeque<u64>,
+    is_by_type: bool,
     /// How it ends once `unsent` has left.
     end: Option<Result<(), Error>>,
     /// The last step found no event, so other work gets a turn before the next.
@@ -63,11 +70,15 @@ impl RunsPayload {
         caller: Arc<Caller>,
         merge: BlockMerge,
         mut writer: RunWriter,
+        start: u64,
     ) -> RunsPayload {
         (writer.skips_expired, writer.skips_erased) =
             (merge.skips_expired, merge.stream().is_none());
         writer.has_notices = merge.notices.is_some();
         RunsPayload {
+            start,
+            record_ends: VecDeque::from([0]),
+            is_by_type: RecordedFilter::new(&writer.filter).is_by_type(),
             reads,
             caller,
             merge,
@@ -227,7 +238,11 @@ impl RunsPayload {
     }
 
     fn release(&mut self, runs: WrittenRuns, recipe: Option<Recipe>) {
-        self.record(runs.audited);
+        if !self.is_by_type {
+            self.record(runs.audited);
+        } else if !runs.audited.is_empty() {
+            self.record_search(runs.audited.iter().map(|run| run.2).sum(), runs.audited_ns);
+        }
         self.unsent = UnsentRuns::new(&self.reads, runs.bytes, recipe);
     }
 
@@ -251,6 +266,42 @@ impl RunsPayload {
         }
     }
 
+    fn recorded_filter(&self) -> RecordedFilter {
+        let mut filter = RecordedFilter::new(&self.writer.filter);
+        filter.partitions.extend(self.writer.partitions.iter().flat_map(|set| set.digits()));
+        filter
+    }
+
+    /// Counts the matches of a search by type, none older than `first_ns`, or begins their record.
+    fn record_search(&mut self, rows: u64, first_ns: u64) {
+        if let Some(ticket) = self.tickets.get(&0) {
+            if ticket.extend(&(0..rows)) {
+                return;
+            } else if !self.is_read() && self.record_ends.len() < MAX_RECORD_ENDS {
+                self.record_ends.push_back(ticket.until_ns.saturating_add(1));
+            }
+        }
+        // A subscription's next record begins where one has ended, rather than at its next match.
+        while self.record_ends.get(1).is_some_and(|end_ns| *end_ns <= first_ns) {
+            self.record_ends.pop_front();
+        }
+        let mut filter = self.recorded_filter();
+        filter.from_ns = self.record_ends[0];
+        let operation = if self.is_read() { Operation::ReadFiltered } else { Operation::Follow };
+        let (audit, caller) = (self.reads.audit.clone(), self.caller.clone());
+        let (stream, start, may_block) = (
+            self.merge.stream().map(|it| (it.identity.stream_id, it.identity.name.clone())),
+            self.start,
+            self.may_block,
+        );
+        self.recording = Some(Box::pin(async move {
+            let stream = stream.as_ref().map(|(id, name)| (*id, &name[..]));
+            let (operation, filter) = (operation.audit_name(), &filter);
+            let search = TypeSearch { operation, stream, start, filter, rows, may_block };
+            Ok(Tickets::from([(0, audit.search(&caller, &search).await?)]))
+        }));
+    }
+
     /// Counts events of health data under open windows, and begins the records of all others.
     fn record(&mut self, audited: Vec<(Arc<Stream>, Range<u64>, u64)>) {
         if self.is_read() || self.tickets.len() > MAX_TICKETS {
@@ -268,8 +319,7 @@ impl RunsPayload {
         }
         if !unrecorded.is_empty() {
             let (reads, caller) = (self.reads.clone(), self.caller.clone());
-            let mut filter = RecordedFilter::new(&self.writer.filter);
-            filter.partitions.extend(self.writer.partitions.iter().flat_map(|set| set.digits()));
+            let filter = self.recorded_filter();
             self.recording = Some(Box::pin(record(
                 reads,
                 caller,

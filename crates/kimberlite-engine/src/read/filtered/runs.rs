@@ -47,6 +47,8 @@ pub(super) struct WrittenRuns {
     pub(super) count: usize,
     /// The offsets in them that belong to streams of health data, and the number of events, run by run.
     pub(super) audited: Vec<(Arc<Stream>, std::ops::Range<u64>, u64)>,
+    /// The timestamp of the first of them.
+    pub(super) audited_ns: u64,
     /// The last block that was looked at, and the offset up to which.
     pub(super) last: Option<(MergedBlock, u64)>,
 }
@@ -284,6 +286,9 @@ impl RunWriter {
         self.bounds.bytes = self.bounds.bytes.saturating_sub((runs.bytes.len() - before) as u64);
         if identity.data_class == DataClass::Phi {
             let offset = |index: u32| header.first_offset + u64::from(index);
+            if runs.audited.is_empty() {
+                runs.audited_ns = location.timestamp_ns;
+            }
             runs.audited.push((stream.clone(), offset(first)..offset(last) + 1, count as u64));
         }
         Ok(header.first_offset + u64::from(looked))

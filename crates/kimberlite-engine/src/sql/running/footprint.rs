@@ -1,14 +1,15 @@
-//! The events that a query's scans have passed to SQLite, for its audit records.
+//! The events that a query may read, for its audit records.
+//!
+//! The trail cannot be erased, so it must not show what a query has found: not even which of its
+//! scans ran, or where they stopped. Before a statement runs, its selections therefore declare all
+//! that the caller's own values select. A scan beyond that adds its whole table.
 //!
 //! Invariant: every row of a PHI stream that SQLite has received is covered by a result of
-//! [`Footprint::take`]. A value from an event's data is never stored, because the trail cannot be
-//! erased: a subject is either a constant of the statement, or that of an event.
+//! [`Footprint::take`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-use kimberlite_wire::{Value, limit};
 
 use crate::sql::ALL_EVENTS;
 use crate::state::OffsetSet;
@@ -22,33 +23,33 @@ const MAX_ENTRIES: usize = 256;
 
 pub(crate) const ALL_OFFSETS: Range<u64> = 0..u64::MAX;
 
-/// What a scan selects its rows by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum ScanKind {
-    Offset,
-    Subject,
-    Field,
-}
-
 /// Scans with the same key share an entry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ScanKey {
     /// A stream's name, or that of `_events` for all streams.
     pub(crate) table: Arc<str>,
-    /// Empty for all types.
+    /// Sorted, and empty for all types.
     pub(crate) types: Vec<String>,
-    pub(crate) kind: ScanKind,
-    /// The start and end of the offsets in which a subject is searched; zeros for other kinds.
-    pub(crate) searched: (u64, u64),
+    /// The start and end of the offsets in which subjects are searched; `None` for all subjects.
+    pub(crate) searched: Option<(u64, u64)>,
 }
 
 impl ScanKey {
     pub(crate) fn by_offset(table: Arc<str>, types: Vec<String>) -> ScanKey {
-        ScanKey { table, types, kind: ScanKind::Offset, searched: (0, 0) }
+        ScanKey { table, types, searched: None }
     }
 
-    pub(crate) fn by_subject(table: Arc<str>, types: Vec<String>, ids: Range<u64>) -> ScanKey {
-        ScanKey { table, types, kind: ScanKind::Subject, searched: (ids.start, ids.end) }
+    /// Only the names of system tables begin with an underscore.
+    fn is_stream(&self) -> bool {
+        !self.table.starts_with('_')
+    }
+
+    /// Whether its table and types include those of another key.
+    fn includes(&self, other: &ScanKey) -> bool {
+        let is_listed = |name| self.types.binary_search(name).is_ok();
+        (self.table == other.table || (&*self.table == ALL_EVENTS && other.is_stream()))
+            && (self.types.is_empty()
+                || !other.types.is_empty() && other.types.iter().all(is_listed))
     }
 }
 
@@ -56,7 +57,6 @@ impl ScanKey {
 #[derive(Debug)]
 pub(crate) struct ScannedEvents {
     pub(crate) table: Arc<str>,
-    pub(crate) kind: ScanKind,
     /// Both lists are sorted, and empty for all values.
     pub(crate) subjects: Vec<String>,
     pub(crate) types: Vec<String>,
@@ -65,177 +65,175 @@ pub(crate) struct ScannedEvents {
 }
 
 /// What decides how precisely a statement's scans can be recorded.
-#[derive(Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct StatementTraits {
-    literals: BTreeSet<String>,
     /// Whether `=` may accept strings that differ.
     pub(crate) has_collation: bool,
-    reads_all_streams: bool,
-}
-
-impl StatementTraits {
-    /// `literals` are the strings in the statement and its views.
-    pub(crate) fn new(
-        mut literals: BTreeSet<String>,
-        has_collation: bool,
-        reads_all_streams: bool,
-    ) -> StatementTraits {
-        literals.retain(|text| may_be_attribute(text));
-        StatementTraits { literals, has_collation, reads_all_streams }
-    }
-}
-
-fn may_be_attribute(text: &str) -> bool {
-    (1..=limit::ATTRIBUTE_BYTES).contains(&(text.len() as u64))
+    /// See [`kimberlite_sql::Plan::is_positional`].
+    pub(crate) is_positional: bool,
+    pub(crate) reads_all_streams: bool,
 }
 
 /// Shared by a query's cursors, and by the code that records them.
 pub(crate) struct Footprint {
-    pub(crate) statement: Arc<StatementTraits>,
-    params: BTreeSet<String>,
-    scans: Mutex<Scans>,
+    pub(crate) statement: StatementTraits,
+    state: Mutex<FootprintState>,
+}
+
+#[derive(Default)]
+struct FootprintState {
+    declared: Scans,
+    /// What the scan of a positional statement has passed.
+    passed: Scans,
+    is_declared: bool,
+    is_taken: bool,
+    sent_rows: u64,
+    is_finished: bool,
 }
 
 #[derive(Default)]
 struct Entry {
     subjects: BTreeSet<String>,
     offsets: OffsetSet,
+    is_taken: bool,
 }
 
 #[derive(Default)]
 struct Scans {
-    all: BTreeMap<ScanKey, Entry>,
-    /// The part of `all` that has not been taken yet.
-    new: BTreeMap<ScanKey, Entry>,
-    /// The keys that cover all offsets.
-    whole: BTreeSet<ScanKey>,
-    /// The scans that are under way, with all that they may still reach.
-    open: Vec<Option<(ScanKey, Range<u64>)>>,
+    entries: BTreeMap<ScanKey, Entry>,
     bytes: usize,
-    sent_rows: u64,
-    is_finished: bool,
 }
 
 impl Footprint {
-    pub(crate) fn new(statement: Arc<StatementTraits>, params: &[Value]) -> Footprint {
-        let string = |value: &Value| match value {
-            Value::String(text) if may_be_attribute(text) => Some(text.clone()),
-            _ => None,
-        };
-        let params = params.iter().filter_map(string).collect();
-        Footprint { statement, params, scans: Mutex::default() }
+    pub(crate) fn new(statement: StatementTraits) -> Footprint {
+        Footprint { statement, state: Mutex::default() }
     }
 
-    fn scans(&self) -> MutexGuard<'_, Scans> {
-        self.scans.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, FootprintState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The value as a string, if it is one of the statement's literals or parameters.
-    pub(crate) fn constant<'a>(&self, value: &'a [u8]) -> Option<&'a str> {
-        let is_known =
-            |text: &&str| self.params.contains(*text) || self.statement.literals.contains(*text);
-        str::from_utf8(value).ok().filter(is_known)
+    /// Whether the statement's selections are running, rather than the statement.
+    pub(crate) fn is_declaring(&self) -> bool {
+        !self.state().is_declared
     }
 
-    /// Adds offsets, and the subject that they have unless the scan is by offset.
+    pub(crate) fn end_declaring(&self) {
+        self.state().is_declared = true;
+    }
+
+    /// Whether it has a key's events at these offsets, of a subject or else of all.
+    pub(crate) fn covers(&self, key: &ScanKey, subject: Option<&str>, offsets: Range<u64>) -> bool {
+        self.state().declared.covers(key, subject, &offsets)
+    }
+
+    /// Adds a scan, or the whole table if the scan was not declared.
     pub(crate) fn add(&self, key: &ScanKey, subject: Option<&str>, offsets: Range<u64>) {
-        self.scans().add(key, subject, offsets, self.statement.reads_all_streams);
+        let (mut state, of_all) = (self.state(), self.statement.reads_all_streams);
+        if !state.is_declared {
+            state.declared.add(key, subject, offsets, of_all);
+        } else if !state.declared.covers(key, subject, &offsets) {
+            // The name of a stream can be a finding too.
+            let table =
+                if of_all && key.is_stream() { ALL_EVENTS.into() } else { key.table.clone() };
+            state.declared.insert(ScanKey::by_offset(table, Vec::new()), None, ALL_OFFSETS);
+        }
     }
 
-    /// Whether every event of a table is covered already.
-    pub(crate) fn covers(&self, table: &str) -> bool {
-        self.scans().wider_keys(&ScanKey::by_offset(table.into(), Vec::new())).next().is_some()
+    /// Adds lookups of subjects in the offsets that a key searches.
+    pub(crate) fn add_subjects(&self, key: &ScanKey, subjects: &[impl AsRef<[u8]>]) {
+        let (start, end) = key.searched.unwrap_or((0, u64::MAX));
+        for subject in subjects.iter().map(AsRef::as_ref).filter(|it| !it.is_empty()) {
+            self.add(key, Some(&String::from_utf8_lossy(subject)), start..end);
+        }
     }
 
-    /// Starts a scan whose actual extent is added when it ends. Returns its number.
-    pub(crate) fn open(&self, key: ScanKey, offsets: Range<u64>) -> usize {
-        let open = &mut self.scans().open;
-        let number = open.iter().position(Option::is_none).unwrap_or(open.len());
-        open.resize(open.len().max(number + 1), None);
-        open[number] = Some((key, offsets));
-        number
-    }
-
-    pub(crate) fn close(&self, number: usize) {
-        self.scans().open[number] = None;
+    /// Notes offsets that the scan of a positional statement has passed.
+    pub(crate) fn pass(&self, table: Arc<str>, offsets: Range<u64>) {
+        let key = ScanKey::by_offset(table, Vec::new());
+        self.state().passed.add(&key, None, offsets, self.statement.reads_all_streams);
     }
 
     /// Notes how many rows the statement has passed on, including the batch that follows.
     pub(crate) fn set_progress(&self, sent_rows: u64, is_finished: bool) {
-        let mut scans = self.scans();
-        (scans.sent_rows, scans.is_finished) = (sent_rows, is_finished);
+        let mut state = self.state();
+        (state.sent_rows, state.is_finished) = (sent_rows, is_finished);
     }
 
     /// The arguments of the last [`Footprint::set_progress`].
     pub(crate) fn progress(&self) -> (u64, bool) {
-        let scans = self.scans();
-        (scans.sent_rows, scans.is_finished)
+        let state = self.state();
+        (state.sent_rows, state.is_finished)
     }
 
-    /// What has been read since the last call. Open scans count as if they were complete, so that a
-    /// long scan needs only one record.
+    /// What has been added since the last call.
     pub(crate) fn take(&self) -> Vec<ScannedEvents> {
-        let mut scans = self.scans();
-        for (key, offsets) in scans.open.clone().into_iter().flatten() {
-            scans.add(&key, None, offsets, self.statement.reads_all_streams);
+        let state = &mut *self.state();
+        // An error or a full batch would stop even a positional scan at a place that data decides.
+        if !std::mem::replace(&mut state.is_taken, true)
+            && state.is_finished
+            && self.statement.is_positional
+        {
+            state.declared = std::mem::take(&mut state.passed);
         }
-        let mut new = std::mem::take(&mut scans.new);
-        new.retain(|key, _| scans.wider_keys(key).all(|wider| wider == *key));
-        let scanned = |(key, Entry { subjects, offsets }): (ScanKey, Entry)| {
-            let ScanKey { table, types, kind, .. } = key;
-            ScannedEvents { table, kind, subjects: Vec::from_iter(subjects), types, offsets }
+        let entries = &mut state.declared.entries;
+        let is_whole = |key: &ScanKey, entry: &Entry| {
+            key.searched.is_none() && entry.offsets.covers(ALL_OFFSETS)
         };
-        new.into_iter().map(scanned).collect()
+        let whole = entries.iter().filter(|(key, entry)| is_whole(key, entry));
+        let whole = Vec::from_iter(whole.map(|(key, _)| key.clone()));
+        entries.retain(|key, _| !whole.iter().any(|wider| wider != key && wider.includes(key)));
+        let scanned = |(key, entry): (&ScanKey, &mut Entry)| {
+            (!std::mem::replace(&mut entry.is_taken, true)).then(|| ScannedEvents {
+                table: key.table.clone(),
+                subjects: entry.subjects.iter().cloned().collect(),
+                types: key.types.clone(),
+                offsets: entry.offsets.clone(),
+            })
+        };
+        entries.iter_mut().filter_map(scanned).collect()
     }
 }
 
 impl Scans {
-    /// The keys in `whole` that include everything which a scan with this key can read.
-    fn wider_keys(&self, key: &ScanKey) -> impl Iterator<Item = ScanKey> {
-        let mut keys = Vec::new();
-        if !self.whole.is_empty() {
-            // Only the names of system tables begin with an underscore.
-            let of_all = (!key.table.starts_with('_')).then(|| ALL_EVENTS.into());
-            for table in of_all.into_iter().chain([key.table.clone()]) {
-                keys.push(ScanKey::by_offset(table.clone(), Vec::new()));
-                keys.push(ScanKey::by_offset(table, key.types.clone()));
-            }
-        }
-        keys.into_iter().filter(|key| self.whole.contains(key))
+    fn covers(&self, key: &ScanKey, subject: Option<&str>, offsets: &Range<u64>) -> bool {
+        offsets.is_empty()
+            || self.entries.iter().any(|(known, entry)| {
+                known.includes(key)
+                    && entry.offsets.covers(offsets.clone())
+                    && (known.searched.is_none()
+                        || subject.is_some_and(|subject| entry.subjects.contains(subject)))
+            })
     }
 
-    fn add(&mut self, key: &ScanKey, subject: Option<&str>, offsets: Range<u64>, of_all: bool) {
-        let is_known = self.all.get(key).is_some_and(|entry| {
-            entry.offsets.covers(offsets.clone())
-                && subject.is_none_or(|subject| entry.subjects.contains(subject))
-        });
-        if is_known || offsets.is_empty() || self.wider_keys(key).next().is_some() {
+    fn add(&mut self, key: &ScanKey, subject: Option<&str>, mut offsets: Range<u64>, of_all: bool) {
+        if self.covers(key, subject, &offsets) {
             return;
         }
-        let is_new = !self.all.contains_key(key);
-        if self.bytes < MAX_BYTES && (!is_new || self.all.len() < MAX_ENTRIES) {
+        let mut key = key.clone();
+        if subject.is_some() && self.entries.len() >= MAX_ENTRIES / 2 {
+            // A list may have other offsets for each subject, which would need an entry for each.
+            (key.searched, offsets) = (Some((0, u64::MAX)), ALL_OFFSETS);
+        }
+        let is_new = !self.entries.contains_key(&key);
+        if self.bytes < MAX_BYTES && (!is_new || self.entries.len() < MAX_ENTRIES) {
             return self.insert(key, subject, offsets);
         }
-        let is_stream = !key.table.starts_with('_');
-        let table =
-            if of_all && is_new && is_stream { ALL_EVENTS.into() } else { key.table.clone() };
-        self.insert(&ScanKey::by_offset(table, key.types.clone()), None, ALL_OFFSETS);
+        let table = if of_all && is_new && key.is_stream() { ALL_EVENTS.into() } else { key.table };
+        self.insert(ScanKey::by_offset(table, Vec::new()), None, ALL_OFFSETS);
     }
 
-    fn insert(&mut self, key: &ScanKey, subject: Option<&str>, offsets: Range<u64>) {
-        let known = self.all.get(key).map(|entry| &entry.offsets);
-        let extends = known.is_some_and(|known| {
-            known.contains(offsets.start.saturating_sub(1)) || known.contains(offsets.start)
-        });
+    fn insert(&mut self, key: ScanKey, subject: Option<&str>, offsets: Range<u64>) {
+        let type_bytes: usize = key.types.iter().map(|name| name.len() + 3).sum();
+        let entry = self.entries.entry(key).or_default();
+        let known = &entry.offsets;
+        let extends =
+            known.contains(offsets.start.saturating_sub(1)) || known.contains(offsets.start);
+        self.bytes += if known.is_empty() { type_bytes } else { 0 };
         self.bytes += if extends { 0 } else { RANGE_BYTES };
         self.bytes += subject.map_or(0, |subject| subject.len() + 3);
-        for entries in [&mut self.all, &mut self.new] {
-            let entry = entries.entry(key.clone()).or_default();
-            entry.subjects.extend(subject.map(str::to_string));
-            entry.offsets.insert(offsets.clone());
-        }
-        if key.kind == ScanKind::Offset && offsets == ALL_OFFSETS {
-            self.whole.insert(key.clone());
-        }
+        entry.subjects.extend(subject.map(str::to_string));
+        entry.offsets.insert(offsets);
+        entry.is_taken = false;
     }
 }

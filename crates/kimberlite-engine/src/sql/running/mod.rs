@@ -24,7 +24,7 @@ pub(super) mod vfs;
 pub(super) use self::current_query::{QueryScope, may_continue};
 pub(super) use self::fields::{Field, extend_key};
 pub(super) use self::footprint::{ALL_OFFSETS, ScanKey, StatementTraits};
-pub(crate) use self::footprint::{Footprint, ScanKind, ScannedEvents};
+pub(crate) use self::footprint::{Footprint, ScannedEvents};
 pub(super) use self::join_feedback::{Crowded, JoinFeedback};
 pub(super) use self::query_state::QueryState;
 pub(super) use self::row_index::{RowCursor, RowIndex};

@@ -45,6 +45,8 @@ pub(crate) struct QueryState {
     selects: AtomicBool,
     /// Whether the run ends at SQLite's first check, because it is expected to be short.
     short: AtomicBool,
+    /// How many more of its checks SQLite may pass.
+    pub(crate) checks_left: AtomicU64,
     current_event: CurrentEvent,
     /// The JSON paths that the compiled statement reads as columns.
     paths: OnceLock<Vec<PathColumn>>,
@@ -89,6 +91,7 @@ impl QueryState {
             feedback: Mutex::default(),
             selects: AtomicBool::new(false),
             short: AtomicBool::new(false),
+            checks_left: AtomicU64::new(u64::MAX),
             current_event: CurrentEvent::default(),
             paths: OnceLock::new(),
             indexes: OnceLock::new(),

@@ -3,10 +3,12 @@
 
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kimberlite_sql::{Condition, Scalar, StringForm, TimeForm};
 use kimberlite_wire::{Column, Error, ErrorCode, Value};
+use rusqlite::ffi;
 
 use super::bound_stream::BoundStream;
 use super::compiler::Compiler;
@@ -31,6 +33,9 @@ const MAX_TEXT_BYTES: usize = 16 << 10;
 pub(super) const SHORT_STEPS: i32 = 400;
 const SHORT_TIME: Duration = Duration::from_millis(1);
 
+/// Stops the selections after two million steps, because only a LIMIT may end a recursive list.
+const SELECTION_CHECKS: u64 = 10_000;
+
 /// A compiled statement.
 pub(super) struct CompiledStatement {
     sql: String,
@@ -50,7 +55,7 @@ pub(super) struct CompiledStatement {
     pub(super) reads_all_streams: bool,
     /// Whether it reads `_access`.
     pub(super) reads_report: bool,
-    pub(super) traits: Arc<StatementTraits>,
+    pub(super) traits: StatementTraits,
     /// The conditions of the rows that it counts.
     conditions: Vec<Condition>,
     streams: Vec<Arc<BoundStream>>,
@@ -62,7 +67,8 @@ pub(super) struct CompiledStatement {
     pub(super) is_join: bool,
     /// Whether its last run was short.
     pub(super) is_short: bool,
-    // Dropped in this order: the statement, its connection, and what both use.
+    // Dropped in this order: the statements, their connection, and what all use.
+    pub(super) selections: Option<SqliteStatement>,
     pub(super) statement: SqliteStatement,
     pub(super) connection: SqliteConnection,
     pub(super) state: Arc<QueryState>,
@@ -83,7 +89,7 @@ impl CompiledStatement {
         let connection = SqliteConnection::open(Arc::clone(&state))?;
         let mut compiler = Compiler::new(&state);
         let (statement, plan) = compiler.compile(&connection, sql, params)?;
-        let streams = compiler.streams;
+        let (streams, selections) = (compiler.streams, compiler.selections.take());
         let reads_all_streams = !plan.is_describe && compiler.schemas.contains_key(ALL_EVENTS);
         let reads_report = !plan.is_describe && compiler.schemas.contains_key(ACCESS_TABLE);
         drop(scope);
@@ -101,17 +107,18 @@ impl CompiledStatement {
             view_reads: plan.view_reads,
             reads_all_streams,
             reads_report,
-            traits: Arc::new(StatementTraits::new(
-                plan.strings,
-                plan.has_collation,
+            traits: StatementTraits {
+                has_collation: plan.has_collation,
+                is_positional: plan.is_positional,
                 reads_all_streams,
-            )),
+            },
             conditions: plan.conditions,
             streams,
             is_count: plan.is_count,
             is_grouped: state.may_group(),
             is_join: plan.has_avoidable_index || plan.functions.contains("kimberlite_build"),
             is_short: false,
+            selections,
             statement,
             connection,
             state,
@@ -140,11 +147,11 @@ impl CompiledStatement {
         }
         let _scope = QueryScope::enter(&self.state);
         // SQLite replaces tables and functions only while no statement uses them.
-        self.statement = SqliteStatement(std::ptr::null_mut());
+        (self.statement, self.selections) = (SqliteStatement(std::ptr::null_mut()), None);
         self.state.restart();
         let mut compiler = Compiler::new(&self.state);
         self.statement = compiler.compile(&self.connection, &self.sql, params)?.0;
-        self.streams = compiler.streams;
+        (self.streams, self.selections) = (compiler.streams, compiler.selections);
         self.statement.bind(params).map(|()| true)
     }
 
@@ -177,6 +184,24 @@ impl CompiledStatement {
         self.views.iter().all(is_current)
             && self.state.indexes.get().is_none_or(has_same_indexes)
             && self.streams.iter().all(|stream| stream.bind(&**snapshot))
+    }
+
+    /// Declares a query's footprint by running its selections. After an error or too many steps,
+    /// the footprint is only less exact; false then.
+    pub(super) fn declare(&self, cancelled: &AtomicBool, steps: i32) -> bool {
+        let Some(footprint) = self.state.footprint() else { return true };
+        let _scope = QueryScope::enter(&self.state);
+        let is_complete = self.selections.as_ref().is_none_or(|selections| {
+            self.state.checks_left.store(SELECTION_CHECKS, Ordering::Relaxed);
+            let code = self.connection.watched(cancelled, steps, || selections.step());
+            self.state.checks_left.store(u64::MAX, Ordering::Relaxed);
+            selections.reset();
+            self.state.restart();
+            self.state.take_failure();
+            code == ffi::SQLITE_ROW
+        });
+        footprint.end_declaring();
+        is_complete
     }
 
     /// Ends a query that succeeded after this time, and releases everything that it used. False if

@@ -38,6 +38,8 @@ pub(super) struct Compiler<'a> {
     pub(super) streams: Vec<Arc<BoundStream>>,
     /// The schemas of all its tables, by name in lower case.
     pub(super) schemas: HashMap<String, &'static str>,
+    /// See [`Plan::selections`].
+    pub(super) selections: Option<SqliteStatement>,
     /// Planning may run on another thread, which must not use the connection.
     registrations: Vec<Registration>,
     paths: Vec<PathColumn>,
@@ -46,7 +48,7 @@ pub(super) struct Compiler<'a> {
 impl<'a> Compiler<'a> {
     pub(super) fn new(state: &'a Arc<QueryState>) -> Compiler<'a> {
         let (streams, schemas, registrations, paths) = Default::default();
-        Compiler { state, streams, schemas, registrations, paths }
+        Compiler { state, streams, schemas, selections: None, registrations, paths }
     }
 
     pub(super) fn compile(
@@ -72,6 +74,13 @@ impl<'a> Compiler<'a> {
         }
         if plan.columns.is_empty() {
             plan.columns = statement.columns();
+        }
+        if !plan.selections.is_empty() {
+            // If this fails, every scan is audited as a read of its whole table.
+            let text = CString::new(&*plan.selections).unwrap_or_default();
+            let compile = || connection.compile(&text).ok();
+            self.selections = connection.watched(&AtomicBool::new(false), COMPILE_STEPS, compile);
+            self.state.take_failure();
         }
         Ok((statement, plan))
     }

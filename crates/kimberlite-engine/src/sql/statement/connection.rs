@@ -234,6 +234,8 @@ unsafe extern "C" fn progress(state: *mut c_void) -> c_int {
     // panics.
     unsafe {
         let state = &*state.cast::<QueryState>();
-        c_int::from(state.is_short() || !may_continue(state))
+        let left = state.checks_left.load(Ordering::Relaxed);
+        state.checks_left.store(left.saturating_sub(1), Ordering::Relaxed);
+        c_int::from(left == 0 || state.is_short() || !may_continue(state))
     }
 }

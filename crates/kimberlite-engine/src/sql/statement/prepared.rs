@@ -103,10 +103,12 @@ impl PreparedStatement {
     }
 
     /// Makes the run note what it reads. `params` are those that it was prepared with.
-    pub(crate) fn track_scans(&self, params: &[Value]) -> Arc<Footprint> {
-        let footprint = Arc::new(Footprint::new(self.compiled.traits.clone(), params));
-        self.compiled.state.set_footprint(footprint.clone());
-        footprint
+    pub(crate) fn track_scans(&self, params: &[Value]) -> Result<Arc<Footprint>, Error> {
+        let CompiledStatement { selections, state, traits, .. } = &self.compiled;
+        let (_scope, footprint) = (QueryScope::enter(state), Arc::new(Footprint::new(*traits)));
+        selections.iter().try_for_each(|selections| selections.bind(params))?;
+        state.set_footprint(footprint.clone());
+        Ok(footprint)
     }
 
     /// Whether the statement only counts offsets, and reads no event.
@@ -130,6 +132,9 @@ impl PreparedStatement {
             state.feedback().may_restart = false;
             sink(batch)
         };
+        if !self.is_count() {
+            self.compiled.declare(cancelled, RUN_STEPS);
+        }
         state.feedback().may_restart = self.compiled.is_join;
         // No batch is passed on before an error that leads to another attempt.
         while let Err(error) = self.run_once(&mut sink, cancelled, RUN_STEPS) {
@@ -155,9 +160,11 @@ impl PreparedStatement {
             bytes <= SHORT_BYTES
         };
         self.compiled.state.set_short(true);
-        let result = self.run_once(&mut sink, &AtomicBool::new(false), SHORT_STEPS);
+        let cancelled = AtomicBool::new(false);
+        let is_declared = self.is_count() || self.compiled.declare(&cancelled, SHORT_STEPS);
+        let result = is_declared.then(|| self.run_once(&mut sink, &cancelled, SHORT_STEPS));
         self.compiled.state.set_short(false);
-        result.ok()?;
+        result?.ok()?;
         let is_complete = bytes <= SHORT_BYTES;
         // With a longer result, the statement is cached as one that is not short.
         self.return_to_cache(if is_complete { started.elapsed() } else { Duration::MAX });

@@ -24,7 +24,6 @@ use super::position_merge::TieOrder;
 use super::scan_plan::{comparison_of, key_of};
 use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use super::wanted::WantedValues;
-use crate::sql::ALL_EVENTS;
 use crate::sql::running::QueryState;
 
 const SCHEMA: &CStr = c"CREATE TABLE x(stream TEXT, position INTEGER, \
@@ -175,12 +174,18 @@ impl VirtualTable for AllEventsTable {
                     true
                 }
                 Condition::Name | Condition::Type | Condition::Subject if !may_search => false,
+                Condition::Subject => {
+                    taken.iter().filter(|it| **it == condition).count() < 2
+                        && request.observe(index, operand)
+                }
                 _ => !taken.contains(&condition) && request.observe(index, operand),
             };
             if is_taken {
+                let is_repeat = condition == Condition::Subject && taken.contains(&condition);
                 taken.push(condition);
                 text += &format!(" {column}:{operator}");
-                let (fewer_streams, fewer_rows) = condition.selectivity();
+                let (fewer_streams, fewer_rows) =
+                    if is_repeat { (1.0, 1.0) } else { condition.selectivity() };
                 (streams, rows) = (streams / fewer_streams, rows / fewer_rows);
             }
         }
@@ -204,7 +209,7 @@ impl VirtualTable for AllEventsTable {
 
     fn open(&self) -> AllEventsCursor {
         let scan = AllEventsScan::new(Arc::clone(&self.state));
-        AllEventsCursor(JoinScan::new(scan, Arc::clone(&self.state), Some(ALL_EVENTS)))
+        AllEventsCursor(JoinScan::new(scan, Arc::clone(&self.state), true))
     }
 }
 
@@ -234,6 +239,7 @@ impl TableCursor for AllEventsCursor {
         let plan = operands.plan_text().and_then(parse_plan);
         let (columns, conditions) = plan.ok_or_else(|| self.state().memory_exceeded())?;
         let (mut scope, mut searched, mut field) = (EventScope::default(), [None; 2], None);
+        let mut other_subject = None;
         for (number, condition) in conditions.into_iter().enumerate() {
             let (key, string) = (|| operands.key(number), || operands.short_string(number));
             match condition {
@@ -250,12 +256,13 @@ impl TableCursor for AllEventsCursor {
                     scope.names.add_pattern(&string().unwrap_or_default(), wildcards);
                 }
                 Condition::Type => searched[0] = Some(number),
-                Condition::Subject => searched[1] = Some(number),
+                Condition::Subject => other_subject = searched[1].replace(number),
                 Condition::Field => field = FieldProbe::new(self.state(), operands, number),
             }
         }
         let (wanted, columns) =
             (WantedValues::new(operands, searched, scope.times, field), Some(columns));
+        let wanted = wanted.and_then(|wanted| wanted.and_subject(operands, other_subject));
         let ties = if order & THEN_BY_NAME == 0 { TieOrder::Creation } else { TieOrder::Name };
         scope.order = (order & BY_POSITION != 0).then_some(ties);
         let backwards = order & DESCENDING != 0;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::BlockLocation;
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::attribute_scan::check;
 use super::block_reader::{READ_COST, ReadEffort};
@@ -17,6 +17,7 @@ use super::join_scan::RowSource;
 use super::join_table::JoinTable;
 use super::name_conditions::{NameConditions, NameFinder};
 use super::position_merge::{PositionMerge, TieOrder};
+use super::scan_audit::open_ended;
 use super::wanted::EventMatcher;
 use crate::sql::running::{ALL_OFFSETS, QueryState};
 use crate::sql::{ALL_EVENTS, EventTable, FEW_STREAMS, PositionedTable, StreamDirectory};
@@ -31,6 +32,8 @@ pub(super) const FIRST_EVENT_COLUMN: c_int = 2;
 const OFFSET_BITS: u32 = 37;
 /// The cost of listing a stream and including it in a search.
 const LISTING_COST: u64 = 256;
+/// A scan of more streams is audited as one of all, which spares opening each.
+const MAX_AUDITED_STREAMS: usize = 4_096;
 const EVENTS_BETWEEN_CHECKS: u64 = 256;
 
 /// The conditions on `_events` other than those on type and subject.
@@ -312,6 +315,29 @@ impl RowSource for AllEventsScan {
 
     fn extent(&self, _: &EventScope) -> (&str, Range<u64>) {
         (ALL_EVENTS, ALL_OFFSETS)
+    }
+
+    fn extents(&mut self, scope: &EventScope) -> Result<Vec<(Arc<str>, Range<u64>)>, Error> {
+        let all = vec![(ALL_EVENTS.into(), ALL_OFFSETS)];
+        if (EventScope { times: EventTimeBounds::default(), order: None, ..scope.clone() })
+            == EventScope::default()
+        {
+            return Ok(all);
+        }
+        check(!self.state.is_short())?;
+        let (directory, mut extents) = (self.directory()?, Vec::new());
+        let mut spans = directory.spans(&self.finder.find(&*directory, &scope.names)?, false);
+        spans.retain(|(_, it)| it.start < scope.positions.end && scope.positions.start < it.end);
+        if spans.len() > MAX_AUDITED_STREAMS {
+            return Ok(all);
+        }
+        for (stream_id, _) in spans {
+            let table = directory.open(stream_id)?.filter(|it| it.data_class() == DataClass::Phi);
+            if let Some(table) = table {
+                extents.push((table.name().into(), open_ended(scope.ids(&*table)?, table.count())));
+            }
+        }
+        Ok(extents)
     }
 
     fn place(&self) -> Option<(&dyn EventTable, u64)> {

@@ -6,7 +6,7 @@
 use std::ffi::c_int;
 use std::sync::Arc;
 
-use kimberlite_log::{AttributeFilter, IndexedField};
+use kimberlite_log::AttributeFilter;
 use kimberlite_sql::Scalar;
 use rusqlite::ffi;
 
@@ -29,8 +29,6 @@ pub(super) struct FieldProbe {
     pub(super) indexes: Vec<(Arc<IndexedPath>, Arc<AttributeFilter>)>,
     /// How many events could be scanned instead of one step of the search.
     pub(super) step_events: u64,
-    /// Sorted.
-    keys: Arc<[u64]>,
 }
 
 impl FieldProbe {
@@ -48,15 +46,7 @@ impl FieldProbe {
             (index.clone(), Arc::new(AttributeFilter::for_field(index.clone(), keys.clone())))
         };
         let indexes = indexes.map(with_filter).collect();
-        Some(FieldProbe { indexes, step_events, keys })
-    }
-
-    /// Whether an event has one of the keys. A search also returns the events near those that do.
-    pub(super) fn matches(&self, data: &[u8]) -> bool {
-        let Some((index, _)) = self.indexes.first() else { return true };
-        let mut is_found = false;
-        index.visit_keys(data, &mut |key| is_found |= self.keys.binary_search(&key).is_ok());
-        is_found
+        Some(FieldProbe { indexes, step_events })
     }
 
     /// The filter for a stream, if an index includes it.

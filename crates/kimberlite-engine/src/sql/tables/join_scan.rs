@@ -16,13 +16,13 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::attribute_scan::check;
 use super::block_reader::ReadEffort;
 use super::cell::Cell;
-use super::columns::{COLUMN_DATA, COLUMN_SUBJECT, COLUMN_TYPE};
+use super::columns::{COLUMN_SUBJECT, COLUMN_TYPE};
 use super::join_table::JoinTable;
 use super::scan_audit::ScanAudit;
 use super::virtual_table::ColumnOutput;
 use super::wanted::{EventMatcher, WantedValues};
 use crate::sql::EventTable;
-use crate::sql::running::{Crowded, JoinFeedback, QueryState};
+use crate::sql::running::{ALL_OFFSETS, Crowded, JoinFeedback, QueryState, ScanKey};
 
 /// Fewer probes than this may just be the branches of an OR.
 const MIN_PROBES: u64 = 4;
@@ -57,6 +57,12 @@ pub(super) trait RowSource {
 
     /// The name of the table, and the offsets that a scan of a scope can reach.
     fn extent(&self, scope: &Self::Scope) -> (&str, Range<u64>);
+
+    /// The same for each PHI stream. No index of attributes may narrow the result.
+    fn extents(&mut self, scope: &Self::Scope) -> Result<Vec<(Arc<str>, Range<u64>)>, Error> {
+        let (table, offsets) = self.extent(scope);
+        Ok(vec![(table.into(), offsets)])
+    }
 
     /// The current row's stream and offset. After the last row of a run, the offset is one further.
     fn place(&self) -> Option<(&dyn EventTable, u64)>;
@@ -116,6 +122,8 @@ pub(super) struct JoinScan<S: RowSource> {
     is_abandoned: bool,
     /// Set if the rows may include PHI.
     audit: Option<ScanAudit>,
+    /// The scope and types of the last scan that the footprint covers for all subjects.
+    covered: Option<(S::Scope, Vec<String>)>,
     backwards: bool,
     /// Whether the audit must see each row, and whether it has yet to see the current one.
     checks_rows: bool,
@@ -130,10 +138,10 @@ pub(super) struct JoinScan<S: RowSource> {
 }
 
 impl<S: RowSource> JoinScan<S> {
-    /// `audited` is the table's name, unless it has no PHI.
-    pub(super) fn new(source: S, state: Arc<QueryState>, audited: Option<&str>) -> JoinScan<S> {
+    pub(super) fn new(source: S, state: Arc<QueryState>, may_have_phi: bool) -> JoinScan<S> {
         JoinScan {
-            audit: audited.and_then(|table| Some(ScanAudit::new(state.footprint()?, table))),
+            audit: state.footprint().filter(|_| may_have_phi).map(ScanAudit::new),
+            covered: None,
             source,
             state,
             mode: Mode::Empty,
@@ -157,14 +165,12 @@ impl<S: RowSource> JoinScan<S> {
         self.end_audit();
         (self.mode, self.backwards, self.is_unchecked) = (Mode::Empty, request.backwards, false);
         let Some(wanted) = &request.wanted else { return Ok(()) };
-        if let Some(audit) = &mut self.audit {
-            let (table, offsets) = self.source.extent(&request.scope);
-            match audit.is_complete(table) {
-                true => self.audit = None,
-                false => audit.begin(table, offsets, wanted),
-            }
-            self.checks_rows = self.audit.as_ref().is_some_and(ScanAudit::checks_rows);
+        self.audit_scan(&request.scope, wanted)?;
+        // A declaration reads only to list the stored spellings of its subjects.
+        if self.audit.as_ref().is_some_and(|audit| audit.is_declaring && !audit.is_inexact()) {
+            return Ok(());
         }
+        self.checks_rows = self.audit.as_ref().is_some_and(ScanAudit::checks_rows);
         // A lookup would read, and therefore audit, subjects that the query does not need.
         if self.audit.is_none() && wanted.subjects.len() + wanted.types.len() > 0 {
             self.count_probe(&request.scope)?;
@@ -198,14 +204,34 @@ impl<S: RowSource> JoinScan<S> {
         self.state.feedback().report(Crowded::Table(table))
     }
 
-    /// Audits offsets that the cursor reads without returning their rows.
-    pub(super) fn audit_offsets(&mut self, ids: &Range<u64>) {
-        if let (Some(audit), Some((table, _))) = (&mut self.audit, self.source.place()) {
-            [ids.clone().next(), ids.clone().next_back()]
-                .into_iter()
-                .flatten()
-                .for_each(|offset| audit.pass(table, offset));
+    /// Adds a scan to the footprint. The audit ends once that has the whole table.
+    fn audit_scan(&mut self, scope: &S::Scope, wanted: &WantedValues) -> Result<(), Error> {
+        let Some(audit) = &mut self.audit else { return Ok(()) };
+        let (table, offsets) = self.source.extent(scope);
+        let (key, footprint) = (audit.begin((table, offsets.clone()), wanted), &audit.footprint);
+        let whole = ScanKey::by_offset(key.table.clone(), Vec::new());
+        let may_end = !audit.is_declaring && !footprint.statement.is_positional;
+        if may_end && footprint.covers(&whole, None, ALL_OFFSETS) {
+            self.audit = None;
+            return Ok(());
         }
+        let is_covered =
+            |it: &Vec<u8>| footprint.covers(&key, str::from_utf8(it).ok(), offsets.clone());
+        if !wanted.subjects.is_empty()
+            && (audit.is_declaring || wanted.subjects.iter().all(is_covered))
+        {
+            footprint.add_subjects(&key, &wanted.subjects);
+            return Ok(());
+        }
+        let searched = (scope.clone(), key.types);
+        if self.covered.as_ref() != Some(&searched) {
+            for (table, offsets) in self.source.extents(scope)? {
+                footprint.add(&ScanKey::by_offset(table, searched.1.clone()), None, offsets);
+            }
+            self.covered = Some(searched);
+        }
+        audit.allow_spellings();
+        Ok(())
     }
 
     /// Continues to the first row from here that the audit admits, and notes it.
@@ -235,20 +261,10 @@ impl<S: RowSource> JoinScan<S> {
         if audit.checks_types() && !audit.admits_type(cell(source, table, first + COLUMN_TYPE)?) {
             return Ok(false);
         }
-        if let Some(field) = &audit.field {
-            let data = source.cell(first + COLUMN_DATA)?;
-            if !matches!(data, Cell::Blob(data) if field.matches(data)) {
-                return Ok(false);
-            } else if source.place().is_some_and(|(table, _)| !audit.enter_audited(table)) {
-                return Ok(true);
-            }
+        if audit.checks_subjects() {
+            return Ok(audit.admits_subject(cell(source, table, S::SUBJECT_COLUMN)?));
         }
-        let place = source.place();
-        if audit.is_lookup() {
-            let offset = place.map_or(0, |(_, offset)| offset);
-            return Ok(audit.admits_subject(cell(source, table, S::SUBJECT_COLUMN)?, offset));
-        }
-        place.into_iter().for_each(|(table, offset)| audit.pass(table, offset));
+        source.place().into_iter().for_each(|(table, offset)| audit.pass(table, offset));
         Ok(true)
     }
 

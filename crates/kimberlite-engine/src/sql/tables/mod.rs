@@ -76,8 +76,10 @@ mod tests {
     fn the_contract_matches_the_schemas() {
         let set = |names: &[&'static str]| BTreeSet::from_iter(names.iter().copied());
         assert_eq!(set(STREAM_COLUMNS), columns_of::<StreamTable>());
+        // Drivers select every listed column to describe a table, which older servers would reject.
+        let unlisted = set(&["merged", "records", "first_ns", "writes"]);
         let schemas = [
-            ("_access", columns_of::<AccessTable>()),
+            ("_access", &columns_of::<AccessTable>() - &unlisted),
             ("_append_rules", columns_of::<RetentionTable<AppendRule>>()),
             ("_audit", columns_of::<AuditTable>()),
             ("_erasures", columns_of::<ErasuresTable>()),

@@ -30,6 +30,8 @@ use crate::sql::running::QueryState;
 const KEY_BITS: u64 = bit(COLUMN_ID) | bit(COLUMN_TIMESTAMP) | bit(COLUMN_TIMESTAMP_NS);
 /// A scan of PHI is reported for every subject, so even a short stream prefers some lookups.
 const AUDITED_SCAN_COST: f64 = 2_000.0;
+/// Follows the times in the text of a plan that has a second condition on the subject.
+const SUBJECT_WORD: &str = " subjects";
 /// How many events a short run may count.
 const SHORT_EVENTS: u64 = 1_000;
 /// How many events are counted between two checks whether the query may continue.
@@ -75,9 +77,14 @@ impl VirtualTable for StreamTable {
             estimate.narrow(key, comparison);
         }
         let mut times = String::new();
-        if self.state.may_search() && !estimate.is_one_row {
-            plan_search(request, &mut plan, &mut estimate);
+        let is_phi = self.table.data_class() == DataClass::Phi;
+        // The audit of a lookup by id is narrowed by its subject and type too.
+        if self.state.may_search() && (is_phi || !estimate.is_one_row) {
+            let other_subject = plan_search(request, &mut plan, &mut estimate).filter(|_| is_phi);
             times = plan_times(request, plan.time_operand(), &mut estimate);
+            if other_subject.is_some_and(|index| request.observe(index, request.operand_count())) {
+                times += SUBJECT_WORD;
+            }
         }
         let seek = request.conditions().iter().position(|&(_, op, usable)| usable && is_seek(op));
         let seek = seek.filter(|_| !estimate.is_one_row);
@@ -102,30 +109,41 @@ impl VirtualTable for StreamTable {
             request.set_plan_text(&format!("{}{times}", request.used()));
         }
         let is_lookup = estimate.is_one_row || plan.searched[1] || seek.is_some();
-        let is_audited_scan = !is_lookup && self.table.data_class() == DataClass::Phi;
+        let is_audited_scan = !is_lookup && is_phi;
         let cost = estimate.cost() + if is_audited_scan { AUDITED_SCAN_COST } else { 0.0 };
         request.respond(plan.number(), estimate.rows, cost, estimate.is_one_row);
     }
 
     fn open(&self) -> StreamCursor {
         let scan = EventScan::new(Arc::clone(&self.table), &self.state);
-        let audited = (self.table.data_class() == DataClass::Phi).then(|| self.table.name());
+        let audited = self.table.data_class() == DataClass::Phi;
         StreamCursor { rows: JoinScan::new(scan, Arc::clone(&self.state), audited), groups: None }
     }
 }
 
-/// Gives the index the first condition `=` or IN on each attribute that it lists.
-fn plan_search(request: &mut PlanRequest<'_>, plan: &mut ScanPlan, estimate: &mut RowEstimate) {
-    let conditions = request.conditions();
+/// Gives the index the first condition `=` or IN on each attribute that it lists. Returns a second
+/// one on the subject.
+fn plan_search(
+    request: &mut PlanRequest<'_>,
+    plan: &mut ScanPlan,
+    estimate: &mut RowEstimate,
+) -> Option<usize> {
+    let (conditions, mut second) = (request.conditions(), None);
     for (at, searched) in SEARCHED_COLUMNS.into_iter().enumerate() {
-        let found = conditions.iter().position(|&(column, operator, usable)| {
+        let mut found = (0..conditions.len()).filter(|index| {
+            let (column, operator, usable) = conditions[*index];
             usable && column == searched && comparison_of(operator) == Some(Comparison::Equal)
         });
-        if found.is_some_and(|index| request.observe(index, plan.searched_operand(at) as c_int)) {
+        if found
+            .next()
+            .is_some_and(|index| request.observe(index, plan.searched_operand(at) as c_int))
+        {
             plan.searched[at] = true;
             estimate.search(searched);
+            second = found.next().filter(|_| searched == COLUMN_SUBJECT);
         }
     }
+    second
 }
 
 /// A scan of a range of a stream's events.
@@ -157,19 +175,23 @@ impl TableCursor for StreamCursor {
         let before_field = text.strip_suffix(FIELD_WORD);
         let field =
             before_field.and_then(|_| FieldProbe::new(self.state(), operands, operands.last()));
-        let mut words = before_field.unwrap_or(text).split(' ');
+        let text = before_field.unwrap_or(text);
+        let before_subject = text.strip_suffix(SUBJECT_WORD);
+        let other_subject =
+            before_subject.map(|_| operands.last() - usize::from(before_field.is_some()));
+        let mut words = before_subject.unwrap_or(text).split(' ');
         let columns = words.next().and_then(|used| used.parse().ok());
         let times = planned_times(words, plan.time_operand(), operands);
         let request = ScanRequest {
             scope: ids.clone(),
-            wanted: WantedValues::new(operands, searched, times, field),
+            wanted: WantedValues::new(operands, searched, times, field)
+                .and_then(|wanted| wanted.and_subject(operands, other_subject)),
             backwards: plan.backwards && !plan.groups,
             columns,
         };
         self.groups = None;
         self.rows.start(request, may_continue)?;
         if plan.groups {
-            self.rows.audit_offsets(&ids);
             self.groups = Some(self.count_groups(ids, plan.backwards, may_continue)?);
         }
         Ok(())

@@ -168,6 +168,12 @@ impl PlanRequest<'_> {
         index < 32 && unsafe { ffi::sqlite3_vtab_in(self.0, index as c_int, -1) } != 0
     }
 
+    /// Whether the statement ignores a row that repeats another in all columns that it uses.
+    pub(crate) fn is_distinct(&mut self) -> bool {
+        // SAFETY: this is what SQLite passed to xBestIndex.
+        unsafe { ffi::sqlite3_vtab_distinct(self.0) >= 2 }
+    }
+
     /// Stores a string with the plan, for [`Operands::plan_text`].
     pub(crate) fn set_plan_text(&mut self, text: &str) {
         let text = CString::new(text).unwrap_or_default();

@@ -41,6 +41,25 @@ impl WantedValues {
         is_possible.then_some(WantedValues { types, subjects, times, field })
     }
 
+    /// Keeps the subjects that may also equal another operand. A join may otherwise look up
+    /// subjects that the caller's own list excludes, and be audited as a scan.
+    pub(super) fn and_subject(
+        mut self,
+        operands: &Operands<'_>,
+        other: Option<usize>,
+    ) -> Option<Self> {
+        let Some(others) = other.and_then(|number| operands.texts(number)) else {
+            return Some(self);
+        };
+        if self.subjects.is_empty() {
+            (self.subjects, self.field) = (others, None);
+        } else {
+            let matcher = SubjectMatcher::new(&others)?;
+            self.subjects.retain(|subject| matcher.may_match(subject));
+        }
+        (!self.subjects.is_empty()).then_some(self)
+    }
+
     /// `None` if every event is wanted.
     pub(super) fn matcher(&self) -> Option<EventMatcher> {
         let values = (self.types.len() + self.subjects.len()) as u64;

@@ -110,3 +110,67 @@ fn deleted_streams_keep_their_accesses() {
         assert_eq!(report(&site, "c"), "incomplete visits 0, certain cy visits 1");
     }
 }
+
+/// A subject that has outlived an erasure of whole subjects cannot have lost events to it. After
+/// any other removal of what was read, it may have.
+#[test]
+fn only_doubtful_removals_mark_other_subjects() {
+    type Removal = fn(&Site, u64);
+    let cases: [(Removal, bool); 6] = [
+        (|_, _| {}, false),
+        (|site, _| _ = site.erase(of_subject("c")).unwrap(), false),
+        (|site, visits| _ = site.erase(at_offsets(visits, &[2])).unwrap(), true),
+        (
+            |site, stream_id| {
+                _ = site.erase(EraseRequest { stream_id, ..of_subject("c") }).unwrap()
+            },
+            true,
+        ),
+        (
+            |site, _| {
+                _ = site.erase(EraseRequest { prefix: "v".into(), ..of_subject("c") }).unwrap()
+            },
+            true,
+        ),
+        (
+            |site, _| {
+                let labs = site.create_stream("labs", DataClass::Phi).unwrap().stream_id;
+                site.visit(labs, "c");
+                site.policy(SetPolicyRequest {
+                    stream_id: labs,
+                    keep_for_ms: 9 * HOUR_MS,
+                    ..expiring("", 0)
+                });
+                assert_eq!(site.erase(of_subject("c")).unwrap().kept, 1);
+            },
+            true,
+        ),
+    ];
+    for (number, (remove, is_marked)) in cases.into_iter().enumerate() {
+        let (site, visits) = clinic();
+        site.visit(visits, "c");
+        site.query("SELECT text FROM visits WHERE id IN (0, 2)").unwrap();
+        remove(&site, visits);
+        site.erase(of_subject("a")).unwrap();
+        site.visit(visits, "a");
+        let mark = "incomplete visits 0";
+        assert_eq!(report(&site, "b"), if is_marked { mark } else { "" }, "case {number}");
+        // The erased subject has returned, but has no older event.
+        assert_eq!(report(&site, "a"), mark, "case {number}");
+    }
+}
+
+/// A later removal elsewhere does not make an access after an erasure look like one before it.
+#[test]
+fn removals_in_other_streams_cause_no_marks() {
+    for class in [DataClass::NonPhi, DataClass::Phi] {
+        let (site, visits) = clinic();
+        site.erase(at_offsets(visits, &[0])).unwrap();
+        site.pass_hours(1);
+        site.query("SELECT text FROM visits").unwrap();
+        let other = site.create_stream("other", class).unwrap().stream_id;
+        site.visit(other, "c");
+        site.erase(at_offsets(other, &[0])).unwrap();
+        assert_eq!(report(&site, "a"), "");
+    }
+}

@@ -12,8 +12,9 @@ use memchr::memmem::Finder;
 
 use super::coverage::{Certainty, Coverage, Disclosure};
 use super::memory::ChargedMemory;
+use super::merged::{MergedRanges, Span};
 use super::record::{AccessPart, AuditRecord, RecordKind};
-use super::row::AccessRow;
+use super::row::{AccessRow, Tally};
 use super::subject_events::{ENTRY_BYTES, EventPlace, EventVisitor, streams_with, visit_events};
 use crate::sql::{ACCESS_TABLE, AuditedStreams, PositionedTable};
 use crate::state::OffsetSet;
@@ -56,8 +57,17 @@ impl CallerFilter {
 
     pub(super) fn matches(&self, record: &AuditRecord<'_>) -> bool {
         let own = [&record.principal, &record.acting_for, &record.fingerprint];
-        let mut pairs = own.into_iter().zip(&self.values);
-        pairs.all(|(own, wanted)| wanted.as_ref().is_none_or(|all| all.iter().any(|it| it == own)))
+        own.into_iter().enumerate().all(|(at, value)| self.allows(at, value))
+    }
+
+    /// Whether it allows a value of the field with this index in [`CALLER_FIELDS`].
+    pub(super) fn allows(&self, at: usize, value: &str) -> bool {
+        self.values[at].as_ref().is_none_or(|all| all.iter().any(|it| it == value))
+    }
+
+    /// Whether it has one value for each of its fields, which a merged row can then repeat.
+    pub(super) fn is_single(&self) -> bool {
+        self.values.iter().flatten().all(|all| all.len() == 1)
     }
 }
 
@@ -70,10 +80,12 @@ struct StreamSearch<'a> {
     subjects: BTreeSet<&'a str>,
 }
 
-/// The rows for the events that a record covers, by stream and subject.
+/// The rows for the events that a record covers, by stream and subject. If there is `merged`, it
+/// takes the ranges that the record covers for all subjects alike.
 pub(super) fn covered_events(
     coverage: &Coverage<'_>,
     audited: &AuditedStreams,
+    mut merged: Option<(&mut MergedRanges, Tally, &mut ChargedMemory)>,
     memory: &mut ChargedMemory,
     check: &dyn Fn() -> Result<(), Error>,
 ) -> Result<Vec<AccessRow>, Error> {
@@ -94,6 +106,20 @@ pub(super) fn covered_events(
         if record.stream_names().is_none() && !was_readable(table.name()) {
             continue;
         }
+        if let Some((merged, tally, memory)) = &mut merged
+            && let (true, [only]) =
+                (search.subjects.is_empty(), &Vec::from_iter(search.offsets.ranges())[..])
+            && let Some((seen, types)) = coverage.uniform(table.name())
+        {
+            let existing = existing_offsets(&*table, coverage)?;
+            let offsets = only.start.max(existing.start)..only.end.min(existing.end);
+            if !offsets.is_empty() {
+                let spans = merged.0.entry(stream_id).or_default().entry((seen, types.to_vec()));
+                memory.grow(ENTRY_BYTES)?;
+                memory.push(spans.or_default(), Span { offsets, tally: *tally })?;
+            }
+            continue;
+        }
         let mut found = HashMap::<Arc<str>, Disclosure>::new();
         search.visit(&*table, coverage, check, &mut |subject, event_type, place| {
             if subject.is_empty() && table.has_removed(place.offset..place.offset + 1) {
@@ -112,11 +138,9 @@ pub(super) fn covered_events(
             Ok(())
         })?;
         let stream = Arc::<str>::from(table.name());
-        rows.extend(found.into_iter().map(|(subject, disclosure)| AccessRow {
-            subject: Some(subject).filter(|subject| !subject.is_empty()),
-            stream: stream.clone(),
-            disclosure,
-        }));
+        rows.extend(
+            found.into_iter().map(|(it, seen)| AccessRow::new(it.as_bytes(), &stream, seen)),
+        );
     }
     rows.sort_unstable_by(|a, b| (&a.stream, &a.subject).cmp(&(&b.stream, &b.subject)));
     Ok(rows)
@@ -196,17 +220,28 @@ impl StreamSearch<'_> {
         if self.offsets.is_empty() {
             return Ok(());
         }
-        let start = match coverage.record.from_position {
-            0 => 0,
-            position => table.count_at(position - 1)?,
-        };
-        let end = table.first_id_at_or_after(coverage.until_ns().saturating_add(1))?;
-        let existing = start.max(table.first_id())..end.min(table.count());
+        let existing = existing_offsets(table, coverage)?;
         self.offsets.within(existing).try_for_each(|ids| visit_range(table, ids, check, visit))
     }
 }
 
-fn visit_range(
+/// The retained offsets of the events that existed for an access.
+fn existing_offsets(
+    table: &dyn PositionedTable,
+    coverage: &Coverage<'_>,
+) -> Result<Range<u64>, Error> {
+    let count_before = |position| match position {
+        0 => Ok(0),
+        u64::MAX => Ok(table.count()),
+        _ => table.count_at(position - 1),
+    };
+    let start = count_before(coverage.record.from_position)?.max(table.first_id());
+    let start = start.max(table.first_id_at_or_after(coverage.record.from_ns)?);
+    let end = table.first_id_at_or_after(coverage.until_ns().saturating_add(1))?;
+    Ok(start..end.min(count_before(coverage.last_position.saturating_add(1))?).min(table.count()))
+}
+
+pub(super) fn visit_range(
     table: &dyn PositionedTable,
     ids: Range<u64>,
     check: &dyn Fn() -> Result<(), Error>,

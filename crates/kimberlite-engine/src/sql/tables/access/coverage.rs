@@ -6,12 +6,16 @@ use super::record::{AuditRecord, DeliveredRange, RecordKind, RecordedScan, allow
 use super::subject_events::EventPlace;
 
 /// In ascending order of precedence.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Certainty {
     /// Not an access: the row says that accesses up to its record may be missing.
+    #[default]
     Incomplete,
     /// Not an access: the row counts the subject's events.
     Stored,
+    /// Not accesses: the row counts the events that a token's name, or the caller, has written.
+    PossiblyWritten,
+    Written,
     SameBlock,
     Possible,
     Certain,
@@ -22,6 +26,8 @@ impl Certainty {
         match self {
             Certainty::Incomplete => "incomplete",
             Certainty::Stored => "stored",
+            Certainty::PossiblyWritten => "possibly_written",
+            Certainty::Written => "written",
             Certainty::SameBlock => "same_block",
             Certainty::Possible => "possible",
             Certainty::Certain => "certain",
@@ -105,6 +111,29 @@ impl Coverage<'_> {
         self.existing(events).iter().filter_map(of_event).reduce(Disclosure::merge)
     }
 
+    /// The certainty and the types of all that it covers in a stream, if they are the same
+    /// throughout. The record must name no subjects for that stream.
+    pub(super) fn uniform(&self, stream: &str) -> Option<(Certainty, &[String])> {
+        let record = self.record;
+        if let Some(scans) = &record.scans {
+            let mut own = scans.iter().filter(|scan| scan.is_of(stream));
+            let only = own.next().filter(|_| own.next().is_none())?;
+            return Some((Certainty::Possible, &only.types));
+        } else if record.event == RecordKind::LogRead || !record.partitions.is_empty() {
+            return None;
+        }
+        let is_exact = record.sent() == record.requested();
+        let is_delivered = match (self.closed, &record.delivered) {
+            (Some([only]), _) if only.sent_from == only.from => true,
+            (None, None) if record.event == RecordKind::QueryStarted => false,
+            (None, None) if is_exact && record.end_offset.is_none() => false,
+            (None, None) if is_exact && record.sent_from.is_some() => true,
+            _ => return None,
+        };
+        let is_certain = is_delivered && !record.has_unknown_filter();
+        Some((if is_certain { Certainty::Certain } else { Certainty::Possible }, &record.types))
+    }
+
     /// The newest timestamp of an event that it can cover.
     pub(super) fn until_ns(&self) -> u64 {
         // Records without a last time are reads, or come from a release that had no subjects.
@@ -116,7 +145,8 @@ impl Coverage<'_> {
         let until_ns = self.until_ns();
         let precedes =
             |e: &EventPlace| e.timestamp_ns <= until_ns && e.position <= self.last_position;
-        between(events, |e| e.position >= self.record.from_position, precedes)
+        let AuditRecord { from_position, from_ns, .. } = *self.record;
+        between(events, |e| e.position >= from_position && e.timestamp_ns >= from_ns, precedes)
     }
 
     fn of_events(&self, events: &[EventPlace]) -> Option<Disclosure> {

@@ -3,7 +3,7 @@
 //! A scan finds the subject's events through the attribute index, then compares them with each
 //! audit record. It reads the trail backwards, so that the record which closes a window is known
 //! before the start records that it makes exact. A scan by caller instead finds the caller's records,
-//! and then the events that each one covers.
+//! and then the events that each one covers, or that their merged ranges cover.
 //!
 //! Invariants: no access is omitted unless a row says that the report is incomplete, and no column
 //! contains event data, because auditors may read this table.
@@ -11,7 +11,9 @@
 mod access_time;
 mod by_caller;
 mod coverage;
+mod erasures;
 mod memory;
+mod merged;
 mod prefilter;
 mod record;
 mod removed;
@@ -20,5 +22,6 @@ mod scan;
 mod subject_events;
 mod table;
 mod trail_index;
+mod writes;
 
 pub(crate) use self::table::AccessTable;

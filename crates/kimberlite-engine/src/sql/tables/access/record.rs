@@ -53,14 +53,19 @@ pub(super) struct RecordedScan {
     stream: String,
     /// Sorted, like the offsets.
     pub(super) about: Vec<String>,
-    types: Vec<String>,
+    pub(super) types: Vec<String>,
     offsets: Vec<(u64, Option<u64>)>,
+    /// Only earlier releases set this, and then listed the subjects that they found.
     pub(super) by_field: bool,
 }
 
 impl RecordedScan {
+    pub(super) fn is_of(&self, stream: &str) -> bool {
+        self.stream == ALL_EVENTS || self.stream == stream
+    }
+
     pub(super) fn includes(&self, stream: &str, subject: &str, event_type: &[u8]) -> bool {
-        (self.stream == ALL_EVENTS || self.stream == stream)
+        self.is_of(stream)
             && allows(&self.about, subject.as_bytes())
             && allows(&self.types, event_type)
     }
@@ -123,12 +128,15 @@ pub(super) struct AuditRecord<'a> {
     pub(super) rows: Option<u64>,
     partial: bool,
     #[serde(borrow)]
-    partitions: Cow<'a, str>,
+    pub(super) partitions: Cow<'a, str>,
     from_offset: u64,
     pub(super) end_offset: Option<u64>,
     pub(super) sent_from: Option<u64>,
     sent_end: Option<u64>,
     pub(super) from_position: u64,
+    pub(super) from_ns: u64,
+    /// The name of the token that the record is about.
+    pub(super) token: Option<String>,
     pub(super) clock_ns: u64,
     /// The original time of a record that a restore has carried over.
     pub(super) accessed_ns: Option<u64>,
@@ -151,6 +159,10 @@ impl<'a> AuditRecord<'a> {
         })?;
         record.subjects.sort_unstable();
         record.types.sort_unstable();
+        if record.event == RecordKind::LogRead {
+            // The repeats of a backup are bounded only by its position.
+            record.from_ns = 0;
+        }
         Ok(record)
     }
 

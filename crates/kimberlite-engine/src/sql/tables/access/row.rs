@@ -20,6 +20,30 @@ pub(super) struct RecordColumns {
     pub(super) operation: String,
     pub(super) sql: String,
     pub(super) rows: Option<u64>,
+    /// Set if the row stands for several records, or for writes.
+    pub(super) tally: Option<Tally>,
+}
+
+/// The records that a row stands for. Tallies of single records are ordered by time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Tally {
+    /// These three describe the newest record.
+    pub(super) timestamp_ns: u64,
+    pub(super) id: u64,
+    pub(super) window_ms: u64,
+    pub(super) first_ns: u64,
+    pub(super) records: u64,
+}
+
+impl Tally {
+    pub(super) fn of(id: u64, timestamp_ns: u64, window_ms: u64) -> Tally {
+        Tally { timestamp_ns, id, window_ms, first_ns: timestamp_ns, records: 1 }
+    }
+
+    pub(super) fn merge(self, other: Tally) -> Tally {
+        let (first_ns, records) = (self.first_ns.min(other.first_ns), self.records + other.records);
+        Tally { first_ns, records, ..self.max(other) }
+    }
 }
 
 impl RecordColumns {
@@ -37,6 +61,7 @@ impl RecordColumns {
             purpose: record.purpose.into_owned(),
             sql: record.sql.into_owned(),
             rows: record.rows,
+            tally: None,
         }
     }
 }
@@ -46,4 +71,12 @@ pub(super) struct AccessRow {
     pub(super) subject: Option<Arc<str>>,
     pub(super) stream: Arc<str>,
     pub(super) disclosure: Disclosure,
+}
+
+impl AccessRow {
+    /// Events without a subject store an empty one.
+    pub(super) fn new(subject: &[u8], stream: &Arc<str>, disclosure: Disclosure) -> AccessRow {
+        let subject = (!subject.is_empty()).then(|| String::from_utf8_lossy(subject).into());
+        AccessRow { subject, stream: Arc::clone(stream), disclosure }
+    }
 }

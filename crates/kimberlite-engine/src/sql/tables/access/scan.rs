@@ -1,21 +1,23 @@
 //! One backward pass over the audit trail, for a set of subjects or for a caller.
 
 use std::collections::{HashMap, HashSet};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 
 use super::access_time::access_ns;
 use super::by_caller::{CallerFilter, covered_events, trail_reads};
 use super::coverage::{Certainty, Coverage, Disclosure};
 use super::memory::ChargedMemory;
+use super::merged::MergedRanges;
 use super::prefilter::Prefilter;
 use super::record::{AccessPart, AuditRecord, DeliveredRange, RecordKind};
 use super::removed::RemovedStreams;
-use super::row::{AccessRow, RecordColumns};
+use super::row::{AccessRow, RecordColumns, Tally};
 use super::subject_events::SubjectEvents;
 use super::trail_index::TrailIndex;
+use super::writes::{token_names, written_events};
 use crate::sql::running::QueryState;
 use crate::sql::tables::block_reader::BlockReader;
 use crate::sql::{ALL_EVENTS, AuditedStreams};
@@ -42,12 +44,17 @@ pub(super) struct AccessScan {
     /// The records to visit: those that an index lists, then the older ones.
     listed: Vec<u64>,
     unlisted: Range<u64>,
-    /// The subjects for which no row says yet that events were removed.
-    unmarked: Vec<Arc<str>>,
+    /// The subjects for which no row says yet that events were removed; see
+    /// [`SubjectEvents::by_age`].
+    unmarked: Vec<(u64, Arc<str>)>,
     /// More records to visit while there are such subjects, newest first, and how many are done.
     about_removed: (Arc<Vec<u64>>, usize),
     /// Whether the scan ends at expired records, and has not reported that yet.
     pub(super) reaches_expired: bool,
+    /// While a scan by caller merges records: the period that they must reach, and their ranges.
+    pub(super) merged: Option<(RangeInclusive<u64>, MergedRanges)>,
+    /// The rows that follow those of single records.
+    tallied: Vec<(AccessRow, Tally)>,
     /// See [`Coverage::last_position`].
     last_position: u64,
     /// By access id, the deliveries of start records that the scan has not reached yet.
@@ -69,7 +76,9 @@ impl AccessScan {
         listed.retain(|id| ids.contains(id));
         AccessScan {
             sources: Arc::clone(sources),
-            unmarked: events.subjects.clone(),
+            unmarked: events.by_age(),
+            merged: None,
+            tallied: Vec::new(),
             about_removed: (index.map(|index| index.about_removed.clone()).unwrap_or_default(), 0),
             reaches_expired: false,
             last_position: u64::MAX,
@@ -101,6 +110,25 @@ impl AccessScan {
         Ok(())
     }
 
+    /// Adds a row for each subject and stream to which the caller has written in a period.
+    pub(super) fn add_writes(
+        &mut self,
+        trail: &mut BlockReader,
+        period: &RangeInclusive<u64>,
+        state: &Arc<QueryState>,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let Some(caller) = self.caller.as_ref().filter(|caller| caller.is_single()) else {
+            let detail = "writes = 1 in _access needs one principal, fingerprint or acting_for, \
+                          and no subject; query _events for the writers of a subject";
+            return Err(Error::new(ErrorCode::QueryExecution, detail));
+        };
+        let names = caller.values[2].as_ref().map(|_| token_names(trail, caller, check));
+        let (caller, sources) = ((caller, names.transpose()?), (&self.sources.audited, state));
+        self.tallied = written_events(caller, period, sources, &mut self.memory, check)?;
+        Ok(())
+    }
+
     /// Continues to the next record that has rows, if there is one.
     pub(super) fn next_record(
         &mut self,
@@ -125,6 +153,16 @@ impl AccessScan {
         if self.rows.is_empty() && std::mem::take(&mut self.reaches_expired) {
             self.add_expired_trail(trail)?;
         }
+        if let Some((_, merged)) = self.merged.take_if(|_| self.rows.is_empty()) {
+            self.tallied =
+                merged.rows(&*self.sources.audited.directory, &mut self.memory, check)?;
+        }
+        if let Some((row, tally)) = self.tallied.pop_if(|_| self.rows.is_empty()) {
+            let (Tally { id, timestamp_ns, window_ms, .. }, tally) = (tally, Some(tally));
+            self.record =
+                RecordColumns { id, timestamp_ns, window_ms, tally, ..Default::default() };
+            self.rows.push(row);
+        }
         Ok(())
     }
 
@@ -144,7 +182,7 @@ impl AccessScan {
         let first_id = trail.table().first_id();
         let timestamp_ns = match first_id < trail.table().count() {
             true => trail.timestamp_ns(first_id)?,
-            false => self.sources.removed.last_removal_ns,
+            false => self.sources.audited.last_expiry_ns,
         };
         self.record = RecordColumns { id: first_id - 1, timestamp_ns, ..RecordColumns::default() };
         self.add_gap(self.events.subjects.clone(), AUDIT_STREAM)?;
@@ -175,18 +213,26 @@ impl AccessScan {
         let mut parts = coverage.record.parts(coverage.closed);
         parts.sort_by_key(|part| part.subjects.is_empty());
         for part in parts {
+            let covered_by = |oldest: u64| sources.removed.covered_by(coverage, &part, oldest);
+            let youngest = self.unmarked.last().map(|(oldest, _)| *oldest);
             if !part.subjects.is_empty() {
                 // The restore may have left out the subject's events.
                 let first = part.streams.as_ref().and_then(|names| names.first().copied());
                 let dropped = is_carried.then(|| first.unwrap_or(ALL_EVENTS));
-                if let Some(stream) = sources.removed.covered_by(coverage, &part).or(dropped) {
+                if let Some(stream) = covered_by(u64::MAX).or(dropped) {
                     self.add_named(&part, stream, &mut listed)?;
                 }
-            } else if (self.caller.is_some() || !self.unmarked.is_empty())
-                && let Some(stream) = sources.removed.covered_by(coverage, &part)
+            } else if let Some(stream) =
+                youngest.or(self.caller.as_ref().map(|_| u64::MAX)).and_then(covered_by)
             {
-                let missing = self.unmarked.extract_if(.., |it| !listed.contains(it)).collect();
-                return self.add_gap(missing, stream);
+                let spared = self.unmarked.partition_point(|(it, _)| covered_by(*it).is_none());
+                let missing = self.unmarked.extract_if(spared.., |(_, it)| !listed.contains(it));
+                let mut missing = Vec::from_iter(missing.map(|(_, subject)| subject));
+                missing.sort_unstable();
+                self.add_gap(missing, stream)?;
+                if self.caller.is_some() {
+                    break;
+                }
             }
         }
         Ok(())
@@ -237,7 +283,10 @@ impl AccessScan {
             if record.discloses_events(self.sources.audited.tenant_id) {
                 let (closed, last_position) = (closed.as_deref(), self.last_position);
                 let coverage = Coverage { record: &record, timestamp_ns, closed, last_position };
-                self.add_rows(&coverage, check)?;
+                match self.caller {
+                    Some(_) => self.add_caller_rows(id, &coverage, check)?,
+                    None => self.add_subject_rows(&coverage)?,
+                }
                 self.add_removed(&coverage)?;
             }
             for row in self.caller.iter().flat_map(|_| trail_reads(&record)) {
@@ -269,17 +318,29 @@ impl AccessScan {
         Ok(closed)
     }
 
-    fn add_rows(
+    fn add_caller_rows(
         &mut self,
+        id: u64,
         coverage: &Coverage<'_>,
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<(), Error> {
-        if self.caller.is_some() {
-            self.row_memory.clear();
-            let audited = &self.sources.audited;
-            let rows = covered_events(coverage, audited, &mut self.row_memory, check)?;
-            return rows.into_iter().try_for_each(|row| self.memory.push(&mut self.rows, row));
-        }
+        self.row_memory.clear();
+        let audited = &self.sources.audited;
+        let (record, timestamp_ns) = (coverage.record, coverage.timestamp_ns);
+        let tally = Tally::of(id, timestamp_ns, record.window_ms.unwrap_or(audited.window_ms));
+        let until_ns = timestamp_ns.saturating_add(tally.window_ms.saturating_mul(1_000_000));
+        // A record that kept the log's time gets its own only with its rows.
+        let merged = match self.merged.as_mut().filter(|_| record.clock_ns <= timestamp_ns) {
+            Some((period, _)) if until_ns < *period.start() || timestamp_ns > *period.end() => {
+                return Ok(());
+            }
+            merged => merged.map(|(_, ranges)| (ranges, tally, &mut self.memory)),
+        };
+        let rows = covered_events(coverage, audited, merged, &mut self.row_memory, check)?;
+        rows.into_iter().try_for_each(|row| self.memory.push(&mut self.rows, row))
+    }
+
+    fn add_subject_rows(&mut self, coverage: &Coverage<'_>) -> Result<(), Error> {
         let (record, events) = (coverage.record, &self.events);
         let add_stream = |number: usize| {
             let stream = &events.streams[number];

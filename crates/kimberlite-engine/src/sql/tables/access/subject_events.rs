@@ -129,6 +129,17 @@ impl SubjectEvents {
         })
     }
 
+    /// Each subject after the position of its oldest event, or `u64::MAX`, in that order.
+    pub(super) fn by_age(&self) -> Vec<(u64, Arc<str>)> {
+        let mut all = Vec::from_iter(self.subjects.iter().map(|it| (u64::MAX, it.clone())));
+        for ((subject, _), events) in self.streams.iter().flat_map(|stream| &stream.series) {
+            let oldest = &mut all[*subject].0;
+            *oldest = events.first().map_or(*oldest, |first| first.position.min(*oldest));
+        }
+        all.sort_unstable();
+        all
+    }
+
     pub(super) fn subject_number(&self, subject: &[u8]) -> Option<usize> {
         self.subjects.binary_search_by(|known| known.as_bytes().cmp(subject)).ok()
     }

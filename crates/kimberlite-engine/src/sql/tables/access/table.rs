@@ -9,6 +9,8 @@ use kimberlite_wire::{DataClass, Error, ErrorCode};
 use super::access_time::first_candidate;
 use super::by_caller::CallerFilter;
 use super::coverage::Certainty;
+use super::memory::ChargedMemory;
+use super::merged::MergedRanges;
 use super::removed::RemovedStreams;
 use super::row::AccessRow;
 use super::scan::{AccessScan, ReportSources};
@@ -30,7 +32,9 @@ const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER, subject TE
     by_subject INTEGER HIDDEN, sql TEXT HIDDEN, kimberlite$fingerprint TEXT HIDDEN, \
     kimberlite$peer TEXT HIDDEN, kimberlite$rows INTEGER HIDDEN, \
     kimberlite$until_ns INTEGER HIDDEN, kimberlite$inventory INTEGER HIDDEN, \
-    kimberlite$data_class TEXT HIDDEN)";
+    kimberlite$data_class TEXT HIDDEN, kimberlite$merged INTEGER HIDDEN, \
+    kimberlite$records INTEGER HIDDEN, kimberlite$first_ns INTEGER HIDDEN, \
+    kimberlite$writes INTEGER HIDDEN)";
 const COLUMN_ID: c_int = 0;
 const COLUMN_TIMESTAMP: c_int = 1;
 const COLUMN_SUBJECT: c_int = 2;
@@ -40,6 +44,22 @@ const COLUMN_TIMESTAMP_NS: c_int = 12;
 const COLUMN_FINGERPRINT: c_int = 15;
 const COLUMN_UNTIL_NS: c_int = 18;
 const COLUMN_INVENTORY: c_int = 19;
+const COLUMN_MERGED: c_int = 21;
+const COLUMN_RECORDS: c_int = 22;
+const COLUMN_FIRST_NS: c_int = 23;
+const COLUMN_WRITES: c_int = 24;
+
+/// The columns that merging leaves as they are, a bit for each: `subject`, `seen`, `stream` and
+/// `data_class`.
+const UNMERGED_COLUMNS: u64 = 1 << COLUMN_SUBJECT | 1 << 3 | 1 << 8 | 1 << 20;
+/// The columns that describe all the records of a merged row, or the newest.
+const MERGED_COLUMNS: u64 = 1 << COLUMN_ID
+    | 1 << COLUMN_TIMESTAMP
+    | 1 << COLUMN_TIMESTAMP_NS
+    | 1 << COLUMN_UNTIL_NS
+    | 0b1111 << COLUMN_MERGED;
+/// Set in a plan whose statement uses no column that a merged row lacks.
+const MAY_MERGE: c_int = 1 << 30;
 
 /// In the order of [`CallerFilter::values`].
 const CALLER_COLUMNS: [c_int; 3] = [COLUMN_PRINCIPAL, COLUMN_ACTING_FOR, COLUMN_FINGERPRINT];
@@ -100,7 +120,11 @@ impl VirtualTable for AccessTable {
                         Some(Comparison::Above | Comparison::AtLeast) => {
                             TIME_COLUMNS.contains(&column)
                         }
-                        Some(Comparison::Equal) if column == COLUMN_INVENTORY => {
+                        Some(Comparison::AtMost) => column == COLUMN_FIRST_NS,
+                        Some(Comparison::Equal)
+                            if [COLUMN_INVENTORY, COLUMN_MERGED, COLUMN_WRITES]
+                                .contains(&column) =>
+                        {
                             !request.is_list(index)
                         }
                         Some(Comparison::Equal) => {
@@ -111,7 +135,7 @@ impl VirtualTable for AccessTable {
                     }
             })
         };
-        let found = Vec::from_iter((0..=COLUMN_INVENTORY).filter_map(|it| Some((it, find(it)?))));
+        let found = Vec::from_iter((0..=COLUMN_WRITES).filter_map(|it| Some((it, find(it)?))));
         let has_subject = found.iter().any(|(column, _)| *column == COLUMN_SUBJECT);
         for (column, index) in found {
             let is_used = !(has_subject && CALLER_COLUMNS.contains(&column));
@@ -124,16 +148,33 @@ impl VirtualTable for AccessTable {
             // SQLite chooses this plan only if no join order supplies a subject or a caller.
             return request.respond(plan, 1 << 40, 1e60, false);
         }
-        if let [(COLUMN_ID | COLUMN_TIMESTAMP | COLUMN_TIMESTAMP_NS, true)] = request.order()[..] {
+        let callers = CALLER_COLUMNS.iter().filter(|it| is_by(it));
+        let alike = callers.fold(UNMERGED_COLUMNS, |all, column| all | 1 << column);
+        let may_merge = match is_by(&COLUMN_MERGED) {
+            true => request.used() & !(alike | MERGED_COLUMNS) == 0,
+            false => request.used() & !alike == 0 && request.is_distinct(),
+        };
+        if let [(COLUMN_ID | COLUMN_TIMESTAMP | COLUMN_TIMESTAMP_NS, true)] = request.order()[..]
+            && !is_by(&COLUMN_MERGED)
+            && !is_by(&COLUMN_WRITES)
+        {
             request.consume_order();
         }
         // Rows that mark a gap differ between the two, so the choice must not depend on sizes.
-        request.respond(plan, 100, if is_by(&COLUMN_SUBJECT) { 1e9 } else { 1e20 }, false);
+        let cost = if is_by(&COLUMN_SUBJECT) { 1e9 } else { 1e20 };
+        request.respond(plan | if may_merge { MAY_MERGE } else { 0 }, 100, cost, false);
     }
 
     fn open(&self) -> AccessCursor {
         let state = Arc::clone(&self.state);
-        AccessCursor { state, sources: None, has_scanned: false, index: None, scan: None }
+        AccessCursor {
+            state,
+            sources: None,
+            is_merged: false,
+            has_scanned: false,
+            index: None,
+            scan: None,
+        }
     }
 }
 
@@ -141,6 +182,8 @@ pub(crate) struct AccessCursor {
     state: Arc<QueryState>,
     /// The trail and the streams. Every run requests them, which checks its caller's role.
     sources: Option<(BlockReader, Arc<ReportSources>)>,
+    /// Whether the scan has the condition `merged = 1`.
+    is_merged: bool,
     has_scanned: bool,
     /// Built for the second scan, which indicates a join.
     index: Option<TrailIndex>,
@@ -163,29 +206,36 @@ impl TableCursor for AccessCursor {
         if state.is_short() {
             return Err(Error::new(ErrorCode::Cancelled, "the query is not short"));
         }
+        if note_subjects(state, plan, operands) {
+            return Ok(());
+        }
         let (trail, sources) = match &mut self.sources {
             Some(sources) => sources,
             none => {
-                let trail = BlockReader::new(audit_trail(state)?, Arc::clone(state));
+                let mut trail = BlockReader::new(audit_trail(state)?, Arc::clone(state));
                 let audited = state.snapshot()?.audited_streams()?.ok_or_else(denied)?;
-                let removed = RemovedStreams::of(&audited);
+                let removed =
+                    RemovedStreams::of(&audited, &mut trail, ChargedMemory::new(state), &check)?;
                 none.insert((trail, Arc::new(ReportSources { audited, removed })))
             }
         };
         let ReportSources { audited, removed } = &**sources;
         let (subjects, caller) = wanted(plan, operands)?;
-        let inventory = operand_of(plan, COLUMN_INVENTORY).map(|number| operands.key(number));
-        let is_inventory = inventory == Some(KeyOperand::Integer(1));
+        let is_set = |column| bound(plan, operands, column) == Some(1);
+        let (is_inventory, is_writes) = (is_set(COLUMN_INVENTORY), is_set(COLUMN_WRITES));
+        let period = bound(plan, operands, COLUMN_UNTIL_NS).unwrap_or(0)
+            ..=bound(plan, operands, COLUMN_FIRST_NS).unwrap_or(u64::MAX);
+        self.is_merged = is_set(COLUMN_MERGED);
         let stream_ids = if is_inventory { &audited.listed_ids } else { &audited.stream_ids };
         let events =
             SubjectEvents::find(subjects, (&*audited.directory, stream_ids), state, &check)?;
-        note_subjects(state, &events);
         let table = trail.table();
         let since_ns = since_ns(plan, operands, audited.window_ms);
         let mut ids = table.first_id_at_or_after(since_ns)?..table.count();
-        let reaches_expired = ids.start > 0 && ids.start == table.first_id() && !is_inventory;
+        let reaches_expired =
+            ids.start > 0 && ids.start == table.first_id() && !is_inventory && !is_writes;
         ids.start = first_candidate(trail, ids.start)?;
-        if is_inventory || (events.subjects.is_empty() && caller.is_none()) {
+        if is_inventory || is_writes || (events.subjects.is_empty() && caller.is_none()) {
             ids.start = ids.end;
         } else if caller.is_none()
             && std::mem::replace(&mut self.has_scanned, true)
@@ -199,6 +249,11 @@ impl TableCursor for AccessCursor {
         scan.reaches_expired = reaches_expired;
         if is_inventory {
             return scan.add_inventory();
+        } else if is_writes {
+            scan.add_writes(trail, &period, state, &check)?;
+        } else if plan & MAY_MERGE != 0 && scan.caller.as_ref().is_some_and(CallerFilter::is_single)
+        {
+            scan.merged = Some((period, MergedRanges::default()));
         }
         self.find_more(may_continue)
     }
@@ -225,14 +280,23 @@ impl TableCursor for AccessCursor {
     fn id(&self) -> i64 {
         let key = self.scan.as_ref().and_then(|scan| {
             let row = scan.rows.last()?;
-            Some((scan.record.id, &row.subject, &row.stream, row.disclosure.seen.name()))
+            let writer = scan
+                .caller
+                .as_ref()
+                .filter(|_| scan.record.tally.is_some_and(|it| it.records == 0))
+                .map(|it| &it.values);
+            Some((scan.record.id, &row.subject, &row.stream, row.disclosure.seen.name(), writer))
         });
         hash(key).cast_signed()
     }
 
     fn column(&mut self, column: c_int, output: ColumnOutput<'_>) -> Result<(), Error> {
         let current = self.scan.as_ref().and_then(|scan| Some((scan, scan.rows.last()?)));
-        let value = current.map_or(Value::Null, |(scan, row)| value_of(scan, row, column));
+        let value = match current {
+            _ if column == COLUMN_MERGED => Value::Integer(self.is_merged.into()),
+            Some((scan, row)) => value_of(scan, row, column),
+            None => Value::Null,
+        };
         value.output(&self.state, output)
     }
 }
@@ -243,13 +307,20 @@ fn value_of<'a>(scan: &'a AccessScan, row: &'a AccessRow, column: c_int) -> Valu
     let text_or_null = |text: &'a str| Value::text_or_null(text.as_bytes());
     // A row that marks a gap must not suggest that the record's principal saw this subject.
     let is_gap = disclosure.seen == Certainty::Incomplete;
-    // It must pass the query's conditions on a caller, however.
+    // Like a merged row, it must pass the query's conditions on a caller, however.
     let of_gap = |at: usize| scan.caller.as_ref()?.values[at].as_ref()?.first().map(|it| text(it));
+    let (tally, is_write) = (record.tally, record.tally.is_some_and(|tally| tally.records == 0));
     match column {
-        COLUMN_PRINCIPAL if is_gap => of_gap(0).unwrap_or(text("")),
-        COLUMN_ACTING_FOR if is_gap => of_gap(1).unwrap_or(Value::Null),
-        COLUMN_FINGERPRINT if is_gap => of_gap(2).unwrap_or(Value::Null),
+        COLUMN_PRINCIPAL if is_gap || tally.is_some() => of_gap(0).unwrap_or(text("")),
+        COLUMN_ACTING_FOR if is_gap || tally.is_some() => of_gap(1).unwrap_or(Value::Null),
+        COLUMN_FINGERPRINT if is_gap || tally.is_some() => of_gap(2).unwrap_or(Value::Null),
         7 if is_gap => text(""),
+        7 if is_write => text("append"),
+        COLUMN_RECORDS => Value::unsigned(tally.map_or(1, |tally| tally.records)),
+        // A gap may hide accesses of any earlier time.
+        COLUMN_FIRST_NS if is_gap => Value::Integer(0),
+        COLUMN_FIRST_NS => Value::unsigned(tally.map_or(record.timestamp_ns, |it| it.first_ns)),
+        COLUMN_WRITES => Value::Integer(is_write.into()),
         6 | 14 | 16 | 17 if is_gap => Value::Null,
         COLUMN_ID => Value::unsigned(record.id),
         COLUMN_TIMESTAMP => Value::unsigned(record.timestamp_ns / NANOS_PER_SECOND),
@@ -312,22 +383,32 @@ fn wanted(
     Ok((Vec::new(), Some(CallerFilter::new(values))))
 }
 
-/// Adds the subjects of a report to the query's own audit record.
-fn note_subjects(state: &QueryState, events: &SubjectEvents) {
-    let Some(footprint) = state.footprint() else { return };
-    let key = ScanKey::by_subject(ACCESS_TABLE.into(), Vec::new(), ALL_OFFSETS);
-    let stored = events.streams.iter().flat_map(|stream| stream.subjects());
-    let stored = stored.map(|number| &*events.subjects[number]);
-    let named = events.subjects.iter().filter_map(|subject| footprint.constant(subject.as_bytes()));
-    named.chain(stored).for_each(|subject| footprint.add(&key, Some(subject), ALL_OFFSETS));
+/// Adds the subjects of a report to the query's own audit record. True if the scan only declares
+/// them.
+fn note_subjects(state: &QueryState, plan: c_int, operands: &Operands<'_>) -> bool {
+    let Some(footprint) = state.footprint() else { return false };
+    let key = ScanKey::by_offset(ACCESS_TABLE.into(), Vec::new());
+    match operand_of(plan, COLUMN_SUBJECT).and_then(|number| operands.texts(number)) {
+        Some(all) => {
+            footprint.add_subjects(&ScanKey { searched: Some((0, u64::MAX)), ..key }, &all)
+        }
+        None => footprint.add(&key, None, ALL_OFFSETS),
+    }
+    footprint.is_declaring()
+}
+
+/// The number with which a plan compares a column, without its fraction.
+fn bound(plan: c_int, operands: &Operands<'_>, column: c_int) -> Option<u64> {
+    match operands.key(operand_of(plan, column)?) {
+        KeyOperand::Integer(number) => Some(u64::try_from(number).unwrap_or(0)),
+        KeyOperand::Real(number) => Some(number as u64),
+        _ => None,
+    }
 }
 
 /// A time before which no record has a matching row. SQLite still checks the conditions.
 fn since_ns(plan: c_int, operands: &Operands<'_>, window_ms: u64) -> u64 {
-    let bound = |column| match operand_of(plan, column).map(|number| operands.key(number)) {
-        Some(KeyOperand::Integer(since)) => u64::try_from(since).unwrap_or(0),
-        _ => 0,
-    };
+    let bound = |column| bound(plan, operands, column).unwrap_or(0);
     let window_ns = window_ms.max(MAX_WINDOW_MS).saturating_mul(NANOS_PER_MILLI);
     let of_repeats = bound(COLUMN_UNTIL_NS).saturating_sub(window_ns);
     let of_seconds = bound(COLUMN_TIMESTAMP).saturating_mul(NANOS_PER_SECOND);

@@ -76,7 +76,7 @@ impl TrailIndex {
             let covers_removed = |part: &AccessPart<'_>| {
                 part.subjects.is_empty()
                     && (!record.deliveries.is_empty()
-                        || removed.covered_by(&coverage, part).is_some())
+                        || removed.covered_by(&coverage, part, u64::MAX).is_some())
             };
             if !removed.is_empty() && parts.iter().any(covers_removed) {
                 memory.push(&mut about_removed, id)?;
