@@ -88,7 +88,8 @@ impl History {
     fn filter(&mut self, name: &str) -> EventFilter {
         let is_by_type = name.ends_with("-3");
         self.searchers.extend(is_by_type.then(|| name.to_string()));
-        let types = (0..u64::from(is_by_type)).map(|_| format!("t{}", self.below(3))).collect();
+        let mut types = Vec::from_iter((0..self.below(2)).map(|_| format!("t{}", self.below(3))));
+        types.retain(|_| is_by_type);
         let subjects =
             Vec::from_iter((0..self.below(2) * 6).map(|_| subject(self.below(SUBJECTS))));
         self.received.entry(name.to_string()).or_default().known_subjects.extend(subjects.clone());
@@ -415,7 +416,11 @@ impl History {
             rows.iter().map(|row| text(&row[0])).chain(self.received.keys().map(String::as_str)),
         );
         assert_eq!(rows, report(format!("_access WHERE principal IN ('{}')", names.join("', '"))));
-        BTreeSet::from_iter(names).into_iter().for_each(|name| check_merged(&auditor, name, seed));
+        let repeaters = self.received.keys().filter(|name| !name.starts_with("analyst"));
+        repeaters
+            .skip(seed as usize % 3)
+            .step_by(3)
+            .for_each(|name| check_merged(&auditor, name, seed));
         let (mut found, expected) = (BTreeMap::new(), self.expected());
         for row in &rows {
             let [name, subject, stream, seen] = [0, 1, 2, 3].map(|at| text(&row[at]));

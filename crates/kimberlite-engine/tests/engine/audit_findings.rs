@@ -48,7 +48,7 @@ const STATEMENTS: [&str; 44] = [
      AND subject IN ({a}, {b})",
     "SELECT 'visits', id FROM visits WHERE subject = (SELECT max(subject) FROM positive)",
     "SELECT 'visits', id FROM visits WHERE id > (SELECT min(lab) FROM positive)",
-    "SELECT 'visits', id FROM visits LIMIT 1 OFFSET (SELECT min(id) FROM mail WHERE {hit})",
+    "SELECT 'visits', id FROM visits LIMIT 1 OFFSET (SELECT total(id) % 9 FROM mail WHERE {hit})",
     "SELECT 'visits', id FROM visits WHERE subject IN (SELECT subject FROM mail WHERE {hit})",
     "WITH m AS (SELECT subject FROM mail WHERE {hit}) \
      SELECT 'visits', id FROM m JOIN visits USING (subject)",

@@ -127,6 +127,13 @@ impl Selection {
     }
 }
 
+fn without_collation(sql: &Sql) -> &Sql {
+    match (sql.shape(), sql.children()) {
+        (Shape::Row | Shape::Collate(_), [only]) => without_collation(only),
+        _ => sql,
+    }
+}
+
 impl Rewriter<'_> {
     /// Whether a table or query has the same rows whatever the database contains.
     pub(super) fn is_supplied(&self, sql: &Sql) -> bool {
@@ -190,7 +197,7 @@ impl Rewriter<'_> {
         while terms.iter().any(|term| selection.link(term, &is_stored)) {}
         for Column { value, alias, .. } in results {
             let key = |stored| Key { table: String::new(), name: alias.clone(), stored };
-            selection.keys.extend(selection.key(&value.sql).map(key));
+            selection.keys.extend(selection.key(without_collation(&value.sql)).map(key));
         }
         let is_supplied = |selection: &Selection, term: &Sql| {
             self.is_supplied(term)

@@ -108,7 +108,7 @@ impl VirtualTable for StreamTable {
         if plan.searched[1] || !times.is_empty() {
             request.set_plan_text(&format!("{}{times}", request.used()));
         }
-        let is_lookup = estimate.is_one_row || plan.searched[1] || seek.is_some();
+        let is_lookup = estimate.is_one_row || plan.searched[1];
         let is_audited_scan = !is_lookup && is_phi;
         let cost = estimate.cost() + if is_audited_scan { AUDITED_SCAN_COST } else { 0.0 };
         request.respond(plan.number(), estimate.rows, cost, estimate.is_one_row);

@@ -152,6 +152,7 @@ fn only_doubtful_removals_mark_other_subjects() {
         site.query("SELECT text FROM visits WHERE id IN (0, 2)").unwrap();
         remove(&site, visits);
         site.erase(of_subject("a")).unwrap();
+        site.pass_hours(1);
         site.visit(visits, "a");
         let mark = "incomplete visits 0";
         assert_eq!(report(&site, "b"), if is_marked { mark } else { "" }, "case {number}");
