@@ -167,7 +167,7 @@ fn supplied_values_narrow_the_report() {
     let list = "(VALUES ('p/1'), ('p/5'))";
     for (number, (sql, events)) in [
         ("SELECT lab FROM positive WHERE subject = 'p/5'".to_string(), 1),
-        (format!("SELECT id FROM {list} JOIN labs ON subject = column1"), 2),
+        (format!("SELECT lab FROM {list} JOIN positive ON subject = column1"), 2),
         ("SELECT lab FROM json_each('[\"p/1\"]') JOIN positive ON subject = value".into(), 1),
         (format!("WITH l(s) AS {list} SELECT lab FROM positive WHERE subject IN l"), 2),
         (format!("SELECT (SELECT max(data) FROM labs WHERE subject = column1) FROM {list}"), 2),

@@ -20,6 +20,8 @@ const TYPE: &str = "kimberlite$type";
 const ALIAS: &str = "\"#selected\"";
 /// After this many bytes of conditions, further ones narrow no selection.
 const MAX_WORK: usize = 16 << 20;
+/// A selection with this many names follows no further equality.
+const MAX_KEYS: usize = 128;
 
 /// A name under which a statement sees a key column.
 #[derive(Clone)]
@@ -194,7 +196,9 @@ impl Rewriter<'_> {
         let conditions = conditions.chain(scope.block.filter.iter().filter(|_| has_filter));
         let terms = Vec::from_iter(conditions.flat_map(Sql::conjuncts));
         let is_stored = |name: &str| !is_alone && scope.has_table(name) && !is_listed(name);
-        while terms.iter().any(|term| selection.link(term, &is_stored)) {}
+        while selection.keys.len() < MAX_KEYS
+            && terms.iter().any(|term| selection.link(term, &is_stored))
+        {}
         for Column { value, alias, .. } in results {
             let key = |stored| Key { table: String::new(), name: alias.clone(), stored };
             selection.keys.extend(selection.key(without_collation(&value.sql)).map(key));

@@ -29,7 +29,7 @@ use crate::sql::running::QueryState;
 /// The columns whose conditions become a range of ids.
 const KEY_BITS: u64 = bit(COLUMN_ID) | bit(COLUMN_TIMESTAMP) | bit(COLUMN_TIMESTAMP_NS);
 /// A scan of PHI is reported for every subject, so even a short stream prefers some lookups.
-const AUDITED_SCAN_COST: f64 = 2_000.0;
+const AUDITED_SCAN_COST: f64 = 5_000.0;
 /// Follows the times in the text of a plan that has a second condition on the subject.
 const SUBJECT_WORD: &str = " subjects";
 /// How many events a short run may count.
