@@ -29,7 +29,9 @@ use crate::sql::running::QueryState;
 /// The columns whose conditions become a range of ids.
 const KEY_BITS: u64 = bit(COLUMN_ID) | bit(COLUMN_TIMESTAMP) | bit(COLUMN_TIMESTAMP_NS);
 /// A scan of PHI is reported for every subject, so even a short stream prefers some lookups.
-const AUDITED_SCAN_COST: f64 = 5_000.0;
+const AUDITED_SCAN_COST: f64 = 2_000.0;
+/// With fewer rows, SQLite would start a join at a PHI stream's field rather than at a list.
+const AUDITED_FIELD_ROWS: u64 = 32;
 /// Follows the times in the text of a plan that has a second condition on the subject.
 const SUBJECT_WORD: &str = " subjects";
 /// How many events a short run may count.
@@ -111,7 +113,8 @@ impl VirtualTable for StreamTable {
         let is_lookup = estimate.is_one_row || plan.searched[1];
         let is_audited_scan = !is_lookup && is_phi;
         let cost = estimate.cost() + if is_audited_scan { AUDITED_SCAN_COST } else { 0.0 };
-        request.respond(plan.number(), estimate.rows, cost, estimate.is_one_row);
+        let least_rows = if is_audited_scan && seek.is_some() { AUDITED_FIELD_ROWS } else { 1 };
+        request.respond(plan.number(), estimate.rows.max(least_rows), cost, estimate.is_one_row);
     }
 
     fn open(&self) -> StreamCursor {
