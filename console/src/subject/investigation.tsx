@@ -126,7 +126,7 @@ export function Investigation(): VNode {
     setForm((last) => ({ ...last, ...change }));
   };
   const find = (signal: AbortSignal): Promise<QueryResult<SubjectRow>> => {
-    const sql = SUBJECTS.replace('{caller}', CALLERS[form.kind]);
+    const sql = SUBJECTS.replaceAll('{caller}', CALLERS[form.kind]);
     return client.query<SubjectRow>(sql, [form.name, ...bounds(form), true], { signal });
   };
   return (
