@@ -75,7 +75,8 @@ interface TokenRow {
 }
 
 /** In a record about a token, `principal` is the operator and `token` is that token's name. */
-const TOKENS = `SELECT fingerprint, min(timestamp) AS first_recorded, max(timestamp) AS last_recorded,
+const TOKENS = `SELECT fingerprint, min(timestamp) AS first_recorded,
+  max(timestamp) AS last_recorded,
   max(timestamp) FILTER (WHERE event = 'token_removed') AS removed
   FROM _audit WHERE coalesce(token, principal) = ? AND fingerprint <> ''
   GROUP BY fingerprint ORDER BY max(id) DESC`;

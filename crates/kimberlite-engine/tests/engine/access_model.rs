@@ -398,8 +398,8 @@ impl History {
         expected
     }
 
-    /// Only a search, a repeated statement and an open window may be less exact than the model. Returns
-    /// whether the report has all three certainties.
+    /// Only a search, a repeated statement and an open window may be less exact than the model.
+    /// Returns whether the report has all three certainties.
     fn check(&self, are_windows_closed: bool, seed: u32) -> bool {
         let auditor = client(&self.engine, "eve", 1, Role::Auditor);
         let list = Vec::from_iter((0..SUBJECTS).map(|n| format!("('{}')", subject(n)))).join(", ");

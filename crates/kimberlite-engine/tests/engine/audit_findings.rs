@@ -58,7 +58,8 @@ const STATEMENTS: [&str; 44] = [
      SELECT 'visits', id FROM r JOIN visits ON subject = s",
     "WITH l(s) AS (VALUES ({a}), ({b})) SELECT 'visits', v.id FROM l \
      JOIN positive p ON p.subject = s JOIN visits v ON v.subject = p.subject",
-    "SELECT 'labs', lab FROM json_each(json_array({a}, {b})) JOIN positive ON subject = value LIMIT 1",
+    "SELECT 'labs', lab FROM json_each(json_array({a}, {b})) JOIN positive ON subject = value \
+     LIMIT 1",
     "SELECT 'visits', (SELECT max(id) FROM visits v WHERE v.subject = p.subject) FROM positive p \
      WHERE p.subject IN ({a}, {b})",
     "SELECT 'visits', (SELECT max(id) FROM visits WHERE subject = {b}) FROM positive \
@@ -105,7 +106,8 @@ fn add(engine: &Engine, clock: &ManualClock, name: &str, n: u64, is_positive: bo
 /// A principal's records, without times, row counts and the links between the records of a window.
 fn records(engine: &Engine, principal: &str) -> Vec<String> {
     let sql = "SELECT json_remove(text, '$.rows', '$.events', '$.position', '$.params_sha256', \
-               '$.until_ns', '$.from_ns') FROM _audit WHERE principal = ? AND event <> 'query_ended'";
+               '$.until_ns', '$.from_ns') FROM _audit \
+               WHERE principal = ? AND event <> 'query_ended'";
     run(&root(engine), sql, &[principal])
 }
 
@@ -216,11 +218,18 @@ fn searches_by_type_do_not_record_their_matches() {
         let directory = tempfile::tempdir().unwrap();
         let options = || EngineOptions::folder(directory.path());
         let (engine, clock) = clinic(positive, options());
-        let (user, typed) = (client(&engine, "user", 1, Role::Reader), || filter(&["positive"], &[]));
+        let user = client(&engine, "user", 1, Role::Reader);
+        let typed = || filter(&["positive"], &[]);
         let stream_id = user.id_of("labs").unwrap();
         read_filtered(&user, stream_id, typed());
         let (before_offset, filter) = (u64::MAX, typed());
-        let back = ReadBackwardsRequest { stream_id, before_offset, max_events: 1, filter, ..Default::default() };
+        let back = ReadBackwardsRequest {
+            stream_id,
+            before_offset,
+            max_events: 1,
+            filter,
+            ..Default::default()
+        };
         let response = client(&engine, "back", 1, Role::Reader).call(Request::ReadBackwards(back));
         drain(response.unwrap().payload.unwrap(), 1 << 18).unwrap();
         let follow = Request::Follow(FollowRequest { filter: typed(), ..Default::default() });
@@ -233,7 +242,8 @@ fn searches_by_type_do_not_record_their_matches() {
         while records(&engine, "worker").len() < 2 {
             next_chunk(&mut *payload, 1 << 20).unwrap().unwrap();
         }
-        let sql = "SELECT count(*), count(DISTINCT stream || subject), min(seen) FROM _access WHERE principal = ?";
+        let sql = "SELECT count(*), count(DISTINCT stream || subject), min(seen) FROM _access \
+                   WHERE principal = ?";
         assert_eq!(run(&root(&engine), sql, &["worker"]), ["7 7 possible"]);
         assert_eq!(run(&root(&engine), sql, &["user"]), ["2 2 possible"]);
         drop((payload, user));

@@ -17,7 +17,7 @@ use crate::sql::tables::block_reader::BlockReader;
 
 pub(super) struct ErasedRange {
     pub(super) stream_id: u64,
-    /// No subject with an event at or before this position has lost these events; 0 if any may have.
+    /// No subject with an event up to this position has lost these events; 0 if any may have.
     pub(super) spares_until: u64,
     pub(super) timestamp_ns: u64,
     pub(super) offsets: Range<u64>,

@@ -280,11 +280,9 @@ impl TableCursor for AccessCursor {
     fn id(&self) -> i64 {
         let key = self.scan.as_ref().and_then(|scan| {
             let row = scan.rows.last()?;
-            let writer = scan
-                .caller
-                .as_ref()
-                .filter(|_| scan.record.tally.is_some_and(|it| it.records == 0))
-                .map(|it| &it.values);
+            // Writes have no record, so their caller tells them apart.
+            let is_write = scan.record.tally.is_some_and(|tally| tally.records == 0);
+            let writer = scan.caller.as_ref().filter(|_| is_write).map(|caller| &caller.values);
             Some((scan.record.id, &row.subject, &row.stream, row.disclosure.seen.name(), writer))
         });
         hash(key).cast_signed()
