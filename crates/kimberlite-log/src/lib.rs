@@ -133,6 +133,8 @@ pub use format::word_key::unquoted_layers;
 pub use index::attribute_filter::{AttributeFilter, Candidates};
 #[doc(hidden)]
 pub use index::fields::{FieldSource, IndexedField};
+#[doc(hidden)]
+pub use index::listing_check::ListingCheck;
 pub use index::recent_search::RecentSearch;
 pub use index::state_machine::{Database, StateMachine};
 pub use index::{BlockPage, LogIndex};

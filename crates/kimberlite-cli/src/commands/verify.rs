@@ -74,7 +74,7 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
     for info in &streams {
         let id = StreamId(info.stream_id);
         let found = match args.local && ![AUDIT_STREAM, LEDGER_STREAM].contains(&&*info.name) {
-            true => client.verify_locally(id).await,
+            true => verify_locally(client, id, &mut skipped).await,
             false => verify_members(client, id, &mut skipped).await,
         };
         let name = escape::text(&info.name);
@@ -171,6 +171,20 @@ fn describe(
         }
         Err(error) => return Err(error.into()),
     })
+}
+
+/// Only the database can check its index, so it verifies a stream that has passed here too.
+async fn verify_locally(
+    client: &Client,
+    id: StreamId,
+    skipped: &mut BTreeSet<String>,
+) -> Result<VerifyResponse, kimberlite::Error> {
+    let local = client.verify_locally(id).await;
+    if !local.as_ref().map_or_else(|error| error.code == ErrorCode::Removed, |local| local.valid) {
+        return local;
+    }
+    let remote = verify_members(client, id, skipped).await?;
+    if remote.valid { local } else { Ok(remote) }
 }
 
 async fn verify_members(

@@ -34,6 +34,11 @@ impl BlockBatch {
         self.bytes.len()
     }
 
+    /// The bytes of a block, which are not validated.
+    pub(crate) fn bytes_of(&self, (at, block): (usize, &BlockLocation)) -> &[u8] {
+        &self.bytes[at..at + block.len()]
+    }
+
     /// A block in its stored form, which may still contain erased events.
     #[inline]
     pub(crate) fn stored(
@@ -42,7 +47,7 @@ impl BlockBatch {
         stream: &Stream,
         (at, block): (usize, &BlockLocation),
     ) -> Result<StoredBlock<'_>, Error> {
-        ExpectedBlock::new(stream, block).block(&self.bytes[at..at + block.len()], loader.damage())
+        ExpectedBlock::new(stream, block).block(self.bytes_of((at, block)), loader.damage())
     }
 
     /// A block as readers get it. `tombstone` provides the memory if it has erased events.

@@ -1,8 +1,9 @@
-//! The operation `verify`: checks a stream's hash chain from its first retained event.
+//! The operation `verify`: checks a stream's hash chain from its first retained event, and that
+//! the index lists each of its events.
 
 use std::sync::Arc;
 
-use kimberlite_log::BlockLocation;
+use kimberlite_log::{BlockLocation, ListingCheck};
 use kimberlite_wire::block::ChainVerifier;
 use kimberlite_wire::constant::NO_OFFSET;
 use kimberlite_wire::stored_block::StoredBlock;
@@ -48,8 +49,8 @@ pub(crate) async fn verify(
         ticket.add(0, end_offset);
     }
     let loader = reads.loader.clone();
-    let checked =
-        reads.on_pool(&caller, move |work| check_chain(&stream, &loader, end_offset, work));
+    let checked = reads
+        .on_pool(&caller, move |work| check_chain(&stream, &loader, (end_offset, position), work));
     let found = deadline.bound("the verification", checked).await?.response(position);
     // Any stream may have had more events behind the damage.
     if let (true, Err(end)) = (found.valid, log.check_end(position)) {
@@ -63,9 +64,16 @@ pub(crate) async fn verify(
 struct CheckedChain {
     chain: ChainVerifier,
     first_bad_offset: Option<u64>,
+    listings: ListingCheck,
 }
 
 impl CheckedChain {
+    /// The state must have reached `position`.
+    fn new(chain: ChainVerifier, stream: &Stream, loader: &BlockLoader, position: u64) -> Self {
+        let listings = ListingCheck::new(loader.index(), stream.identity.stream_id, position);
+        CheckedChain { chain, first_bad_offset: None, listings }
+    }
+
     fn response(&self, position: u64) -> VerifyResponse {
         VerifyResponse {
             valid: self.first_bad_offset.is_none(),
@@ -80,16 +88,17 @@ impl CheckedChain {
 fn check_chain(
     stream: &Stream,
     loader: &BlockLoader,
-    end: u64,
+    (end, position): (u64, u64),
     work: &Pipe,
 ) -> Result<CheckedChain, Error> {
     let chain = ChainVerifier::new(stream.identity.genesis(), 0);
-    let mut checked = CheckedChain { chain, first_bad_offset: None };
+    let mut checked = CheckedChain::new(chain, stream, loader, position);
     while !check_part(stream, loader, end, &mut checked)? {
         if work.is_cancelled() {
             return Err(errors::closed());
         }
     }
+    checked.listings.flush()?;
     Ok(checked)
 }
 
@@ -101,9 +110,10 @@ pub(crate) fn verify_part(
 ) -> Result<(VerifyResponse, bool), Error> {
     let head = if from.count == 0 { stream.identity.genesis() } else { from.head };
     let chain = ChainVerifier::new(head, from.count);
-    let mut checked = CheckedChain { chain, first_bad_offset: None };
+    let mut checked = CheckedChain::new(chain, stream, loader, from.position);
     let end = stream.end_at(loader.index(), from.position)?;
     let is_complete = check_part(stream, loader, end, &mut checked)?;
+    checked.listings.flush()?;
     Ok((checked.response(from.position), is_complete))
 }
 
@@ -129,7 +139,7 @@ fn check_part(
         if blocks.is_empty() {
             return Ok(true);
         }
-        checked.first_bad_offset = check_blocks(stream, loader, &blocks, &mut checked.chain)?;
+        checked.first_bad_offset = check_blocks(stream, loader, &blocks, checked)?;
         if checked.first_bad_offset.is_some() {
             return Ok(true);
         }
@@ -142,7 +152,7 @@ fn check_blocks(
     stream: &Stream,
     loader: &BlockLoader,
     blocks: &[BlockLocation],
-    chain: &mut ChainVerifier,
+    CheckedChain { chain, listings, .. }: &mut CheckedChain,
 ) -> Result<Option<u64>, Error> {
     let (batch, mut at) = (BlockBatch::read(loader, blocks)?, 0);
     for block in blocks {
@@ -160,6 +170,12 @@ fn check_blocks(
             loader.check_current(stream, block, &stored)?;
             batch.reject(loader, stream, (at, block));
             return Ok(Some(block.first_offset));
+        }
+        // Compaction may have removed the keys of erased events from the index already.
+        let erased = stream.erased(block.first_offset..block.end_offset());
+        match erased.is_empty() {
+            true => listings.add(batch.bytes_of((at, block)), block)?,
+            false => listings.add(&stored.redacted(&erased)?, block)?,
         }
         at += block.len();
     }

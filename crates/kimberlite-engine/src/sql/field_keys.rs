@@ -123,6 +123,11 @@ impl IndexedField for IndexedPath {
         Some(stream.is_some_and(|stream| self.declared.includes(&stream.identity.name)))
     }
 
+    fn has_lost(&self, tenant_id: u64, stream_id: u64) -> bool {
+        let is_gone = |applied: Arc<AppliedState>| applied.catalogue().stream(stream_id).is_none();
+        tenant_id == self.tenant_id && self.applied.upgrade().is_none_or(is_gone)
+    }
+
     fn visit_keys(&self, data: &[u8], take: &mut dyn FnMut(u64)) {
         match scan::find(data, &self.steps) {
             Some(Some(value)) => visit_value_keys(&data[value], take),

@@ -16,6 +16,7 @@ mod conditional;
 mod conditional_model;
 mod damage;
 mod defects;
+mod derived_files;
 mod exactly_once;
 mod field_indexes;
 mod follow_cost;

@@ -20,6 +20,7 @@ use crate::disk::reserve::ReserveLoan;
 use crate::encryption::converter::PendingConversion;
 use crate::encryption::disk::EncryptedDisk;
 use crate::errors::read_only;
+use crate::index::checkpoint_files;
 use crate::index::segment_index::{SegmentIndex, lock};
 use crate::index::segment_indexer::SegmentIndexer;
 use crate::maintenance::job::{JobKind, JobStep, cost_of};
@@ -126,10 +127,13 @@ impl fmt::Debug for Compactor {
 }
 
 impl Compactor {
-    /// Reads the recorded progress and the headers of compacted segments. Writes nothing.
+    /// Reads the recorded progress and the headers of compacted segments, and deletes the runs and
+    /// checkpoints that contradict them.
     pub fn new(reader: &LogReader, removals: Arc<dyn Removals>) -> Compactor {
         let index = reader.index().segments.clone();
         let progress = Progress::read(&index).unwrap_or_default();
+        index.reject_outdated_runs(&progress.segments);
+        checkpoint_files::remove_superseded(index.files.disk(), index.identity, progress.through);
         let compactor = Compactor {
             index,
             encrypted_disk: OnceLock::new(),

@@ -102,9 +102,7 @@ impl SegmentCopy {
         let has_footer = plan.is_some() && segment <= index.indexed();
         copy.footer = has_footer.then(|| {
             let previous = index.stored_root(FooterId::of_segment(segment));
-            FooterBuilder::new(index.identity, segment, copy.sequencer)
-                .replacing(previous)
-                .with_fields(index.fields())
+            index.footer_builder(segment).compacted_through(through).replacing(previous)
         });
         Ok(copy)
     }

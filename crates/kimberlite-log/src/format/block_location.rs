@@ -7,7 +7,7 @@ use kimberlite_wire::varint::{put_varint, take_varint};
 use super::footer::BlockKey;
 
 /// The location of a block, with what a search needs; 40 bytes in memory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BlockLocation {
     /// The offset of its first event.
     pub first_offset: u64,

@@ -110,7 +110,7 @@ impl FooterId {
 }
 
 /// The sort key of blocks: within a stream, all three fields grow together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct BlockKey {
     pub first_offset: u64,
     pub timestamp_ns: u64,

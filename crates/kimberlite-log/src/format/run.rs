@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! file     header | 64 pages | their directory | 64 pages | their directory | ... | root
-//! header    0 magic "KMBI" 4    4 crc 4 (CRC-32C of 8..96)    8 version 8    16 log_id 16
+//! header    0 magic "KMBI" 4    4 crc 4 (CRC-32C of 8..96)    8 version 8    16 binding 16
 //!          32 first segment 8  40 last segment 8   48 first_index 8   56 last_index 8
 //!          64 last_timestamp_ns 8   72 end 8 (of the last segment)
 //!          80 root_at 8   88 root_len 4   92 root_crc 4
@@ -19,18 +19,24 @@
 //! posting  the difference in the segment, and then either a block location or the gap and length
 //!          of a range
 //! ```
+//! The binding is a hash of the log's id and salt, from which the key of the run's hashes follows,
+//! and of the summary of each segment. Version 1 has only the log's id there, which all members
+//! share, so it is rebuilt instead of read.
 
 use std::ops::RangeInclusive;
 
+use kimberlite_wire::sha256::Sha256;
 use kimberlite_wire::varint::{put_varint, take_varint};
 
 use super::block_location::{BlockLocation, LocationCoder};
 use super::bytes::{u32_at, u64_at};
 use super::footer::PartRef;
 use super::run_key::{KeyKind, RunKey};
+use super::segment::LogIdentity;
+use super::segment_summary::SegmentSummary;
 
 const MAGIC: &[u8] = b"KMBI";
-const VERSION: u64 = 1;
+const VERSION: u64 = 2;
 pub(crate) const HEADER_BYTES: usize = 96;
 const ENTRY_BYTES: usize = 40;
 pub(crate) const PAGES_PER_DIRECTORY: usize = 64;
@@ -66,17 +72,33 @@ impl RunId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RunSource {
     pub id: RunId,
-    pub log_id: [u8; 16],
-    pub first_index: u64,
-    pub last_index: u64,
-    pub last_timestamp_ns: u64,
-    pub end: u64,
+    binding: [u8; 16],
+    first_index: u64,
+    last_index: u64,
+    last_timestamp_ns: u64,
+    end: u64,
 }
 
 impl RunSource {
+    /// `None` without the summaries of any segments.
+    pub(crate) fn new(
+        identity: LogIdentity,
+        id: RunId,
+        segments: &[SegmentSummary],
+    ) -> Option<RunSource> {
+        let mut bound = [MAGIC, &identity.log_id, &identity.salt.to_le_bytes()].concat();
+        segments.iter().for_each(|summary| summary.encode(&mut bound));
+        let mut digest = Sha256::new();
+        digest.update(&bound);
+        let (binding, first_index) =
+            (*digest.finish().first_chunk()?, segments.first()?.first_index);
+        let SegmentSummary { last_index, last_timestamp_ns, end, .. } = *segments.last()?;
+        Some(RunSource { id, binding, first_index, last_index, last_timestamp_ns, end })
+    }
+
     fn header(&self, root: PartRef) -> Vec<u8> {
-        let RunSource { id, log_id, first_index, last_index, last_timestamp_ns, end } = *self;
-        let mut checked = [&VERSION.to_le_bytes()[..], &log_id].concat();
+        let RunSource { id, binding, first_index, last_index, last_timestamp_ns, end } = *self;
+        let mut checked = [&VERSION.to_le_bytes()[..], &binding].concat();
         for number in [id.first, id.last, first_index, last_index, last_timestamp_ns, end] {
             checked.extend(number.to_le_bytes());
         }
@@ -88,6 +110,20 @@ impl RunSource {
     pub(crate) fn root_in(&self, header: &[u8; HEADER_BYTES]) -> Option<PartRef> {
         Some(part_at(header, 80)).filter(|root| self.header(*root) == header)
     }
+}
+
+/// Whether a header is that of a run which an earlier release has written.
+pub(crate) fn is_earlier_version(header: &[u8; HEADER_BYTES]) -> bool {
+    header.starts_with(MAGIC) && u64_at(header, 8) < VERSION
+}
+
+/// All postings of a run that this process has just encoded.
+pub(crate) fn postings_of(file: &[u8]) -> impl Iterator<Item = (RunKey, BlockLocation)> {
+    let read = |part: PartRef| &file[part.at as usize..][..part.len as usize];
+    let directories = PageEntry::decode_all(read(part_at(file, 80))).into_iter();
+    let pages = directories.flat_map(move |entry| PageEntry::decode_all(read(entry.part)));
+    let keys = pages.flat_map(move |page| keys_in(read(page.part), RunKey::default()));
+    keys.flat_map(|postings| std::iter::repeat(postings.key).zip(postings))
 }
 
 fn put_part(part: PartRef, out: &mut Vec<u8>) {
@@ -329,7 +365,7 @@ mod tests {
 
     const SOURCE: RunSource = RunSource {
         id: RunId { first: 5, last: 8 },
-        log_id: [3; 16],
+        binding: [3; 16],
         first_index: 9,
         last_index: 99,
         last_timestamp_ns: 1 << 60,
@@ -352,13 +388,9 @@ mod tests {
     fn round_trip(postings: &[(RunKey, BlockLocation)]) -> Vec<(RunKey, BlockLocation)> {
         let mut writer = RunWriter::new();
         postings.iter().for_each(|(key, posting)| writer.push(*key, posting));
-        let (header, (_, file)) = (writer.finish(&SOURCE), writer.take());
-        let read = |part: PartRef| &file[part.at as usize..][..part.len as usize];
-        let root = read(SOURCE.root_in(header.first_chunk().unwrap()).unwrap());
-        let directories = PageEntry::decode_all(root).into_iter();
-        let pages = directories.flat_map(|entry| PageEntry::decode_all(read(entry.part)));
-        let keys = pages.flat_map(|page| keys_in(read(page.part), RunKey::default()));
-        keys.flat_map(|postings| std::iter::repeat(postings.key).zip(postings)).collect()
+        let (header, (_, mut file)) = (writer.finish(&SOURCE), writer.take());
+        file[..HEADER_BYTES].copy_from_slice(&header);
+        postings_of(&file).collect()
     }
 
     /// Locations survive across pages and directories, under long keys and short ones.

@@ -31,6 +31,9 @@ pub(crate) enum KeyKind {
     Field = 8,
     /// The segments whose keys of a field the run has. Their numbers are the postings' offsets.
     FieldCoverage = 9,
+    /// The compaction pass whose result the run describes, for each segment that has had one. The
+    /// position of the pass is the posting's offset.
+    Compaction = 10,
 }
 
 /// Keys that differ only in `minor` are adjacent, so one lookup finds a value in every stream.
@@ -38,8 +41,8 @@ pub(crate) enum KeyKind {
 pub(crate) struct RunKey {
     /// The kind in the top byte, and a hash or a period. For `StreamPeriod`, it has the stream id.
     pub major: u64,
-    /// The stream id. For `StreamPeriod`, it is the period, and for `FieldCoverage`, the field's
-    /// id.
+    /// The stream id. For `StreamPeriod`, it is the period, for `FieldCoverage`, the field's id,
+    /// and for `Compaction`, the segment.
     pub minor: u64,
 }
 
@@ -56,6 +59,10 @@ impl RunKey {
 
     pub(crate) fn of_coverage(field_id: u64) -> RunKey {
         RunKey { major: KeyKind::FieldCoverage.major(0), minor: field_id }
+    }
+
+    pub(crate) fn of_compaction(segment: u64) -> RunKey {
+        RunKey { major: KeyKind::Compaction.major(0), minor: segment }
     }
 
     /// Whether it belongs to a field that is not among these. A few such keys are not recognized.

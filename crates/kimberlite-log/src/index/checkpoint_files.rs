@@ -115,6 +115,18 @@ pub(super) fn covers(disk: &dyn Disk, identity: LogIdentity, position: u64) -> b
     })
 }
 
+/// Removes the checkpoints from before a complete compaction pass, which can describe removed
+/// events. The pass has deleted them, so someone has copied them back.
+pub(crate) fn remove_superseded(disk: &dyn Disk, identity: LogIdentity, pass: u64) {
+    let oldest = indexes(&disk.list().unwrap_or_default()).first().copied();
+    if let Some(oldest) = oldest.filter(|oldest| *oldest < pass && !disk.is_read_only())
+        && covers(disk, identity, pass)
+    {
+        let (file, error) = (file_names::checkpoint(oldest), remove_before(disk, pass).err());
+        tracing::warn!(file, ?error, "deleting a checkpoint from before the last compaction");
+    }
+}
+
 /// Durably removes the checkpoints before a position, after the later ones are durable.
 pub(super) fn remove_before(disk: &dyn Disk, position: u64) -> io::Result<()> {
     disk.sync_names()?;

@@ -22,6 +22,11 @@ pub trait IndexedField: Debug + Send + Sync {
     /// Whether it includes a stream; `None` if the database does not know that stream yet.
     fn covers(&self, tenant_id: u64, stream_id: u64) -> Option<bool>;
 
+    /// Whether a stream that it may have included no longer exists.
+    fn has_lost(&self, _tenant_id: u64, _stream_id: u64) -> bool {
+        false
+    }
+
     /// Passes the keys of an event's data to `take`.
     fn visit_keys(&self, data: &[u8], take: &mut dyn FnMut(u64));
 }

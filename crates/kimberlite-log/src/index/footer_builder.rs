@@ -79,6 +79,12 @@ impl FooterBuilder {
         self
     }
 
+    /// Sets the position of the last compaction pass that has rewritten the segment.
+    pub(crate) fn compacted_through(mut self, position: u64) -> FooterBuilder {
+        self.run.compacted_through = position;
+        self
+    }
+
     /// Reuses the digests of the segment's previous footer instead of hashing the entries again.
     /// Compaction preserves the length of every entry, and the parts that it changes get no digest.
     pub(crate) fn replacing(self, previous: Option<FooterRoot>) -> FooterBuilder {
@@ -169,10 +175,9 @@ impl FooterBuilder {
             timestamp_pages: timestamp_pages.collect(),
             digests: self.digests,
         };
-        let SegmentSummary { first_index, last_index, last_timestamp_ns, end, .. } = *summary;
-        let id = RunId::of_segment(self.segment);
-        let source = RunSource { id, log_id, first_index, last_index, last_timestamp_ns, end };
-        SegmentFiles { footer: assemble(root, streams, pages), run: self.run.finish(&source) }
+        let source = RunSource::new(self.identity, RunId::of_segment(self.segment), &[*summary]);
+        let run = source.and_then(|source| self.run.finish(&source));
+        SegmentFiles { footer: assemble(root, streams, pages), run }
     }
 }
 

@@ -1,5 +1,7 @@
 //! Reads the parts of a footer, and checks each of them.
 
+use std::hash::{Hash, Hasher};
+
 use crate::format::attribute_list::{
     ListRef, Posting, PostingPageRef, decode_directory, decode_postings, directory_len,
 };
@@ -109,6 +111,35 @@ impl FooterReader<'_> {
     /// A page of the attribute list.
     pub(crate) fn postings(&self, page: &PostingPageRef) -> Result<Vec<Posting>, DamagedFooter> {
         decode_postings(&self.checked(page.at, page.len as usize, page.crc)?).ok_or(DamagedFooter)
+    }
+
+    /// Reads and checks all parts. It hashes the locations and timestamps, and everything that
+    /// leads lookups to them, in a form that is the same for all versions of the format.
+    pub(super) fn hash_content(
+        &self,
+        root: &FooterRoot,
+        hasher: &mut impl Hasher,
+    ) -> Result<(), DamagedFooter> {
+        let mut list = None;
+        for (number, chunk) in root.streams.chunks.iter().enumerate() {
+            for stream in self.streams(root, number)? {
+                list = list.or(stream.attributes.list());
+                let (id, first, end) = (stream.stream_id, stream.first_block, stream.end_offset);
+                (chunk.first_stream, id, first, end, stream.last_index, stream.data_bytes)
+                    .hash(hasher);
+                for page in self.page_refs(&stream)?.iter().filter(|_| root.id.level == 0) {
+                    let blocks = self.blocks(root.id.number, page)?;
+                    (page.first_block, page.data_bytes_before, blocks).hash(hasher);
+                }
+            }
+        }
+        if let Some(list) = list {
+            self.posting_pages(list)?.iter().try_for_each(|page| self.postings(page).map(drop))?;
+        }
+        for (number, page) in root.timestamp_pages.iter().enumerate() {
+            (page.first_timestamp_ns, self.timestamps(root, number)?).hash(hasher);
+        }
+        Ok(())
     }
 
     /// A page of timestamps.

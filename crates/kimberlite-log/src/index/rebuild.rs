@@ -1,5 +1,6 @@
 //! Builds footers and runs from complete segments, and replaces those that are damaged or outdated.
 
+use std::hash::DefaultHasher;
 use std::io;
 use std::sync::Arc;
 
@@ -98,6 +99,11 @@ impl SegmentIndex {
             return Err(damage.error());
         }
         tracing::warn!(segment = footer.number, "rebuilding the footer of a segment");
+        self.build_footer(footer, in_memory)
+    }
+
+    /// Replaces a segment's footer. The caller holds [`SegmentIndex::rebuilding`].
+    pub(super) fn build_footer(&self, footer: FooterId, in_memory: bool) -> Result<(), Error> {
         let built = self.build(footer.number, None, &mut unthrottled, &mut |_, _| Ok(()))?;
         let Some(SegmentFiles { footer: bytes, .. }) = built else { return Ok(()) };
         let is_read_only = self.files.disk().is_read_only();
@@ -114,30 +120,10 @@ impl SegmentIndex {
 
     /// Whether the footer exists and all of its parts are valid.
     pub(crate) fn is_intact(&self, footer: FooterId) -> bool {
-        let check = |reader: &FooterReader<'_>| {
-            let root = self.read_root(footer, reader)?;
-            let mut list = None;
-            for chunk in 0..root.streams.chunks.len() {
-                for stream in reader.streams(&root, chunk)? {
-                    list = list.or(stream.attributes.list());
-                    let page_refs = reader.page_refs(&stream)?;
-                    if footer.level == 0 {
-                        for page in &page_refs {
-                            reader.blocks(footer.number, page)?;
-                        }
-                    }
-                }
-            }
-            if let Some(list) = list {
-                reader
-                    .posting_pages(list)?
-                    .iter()
-                    .try_for_each(|p| reader.postings(p).map(drop))?;
-            }
-            let mut pages = 0..root.timestamp_pages.len();
-            pages.try_for_each(|page| reader.timestamps(&root, page).map(drop))
+        let read = |reader: &FooterReader<'_>| {
+            reader.hash_content(&self.read_root(footer, reader)?, &mut DefaultHasher::new())
         };
-        self.with_reader(footer, check).is_ok()
+        self.with_reader(footer, read).is_ok()
     }
 
     /// Whether the footer exists and has a valid root. Its other parts are checked when they are
@@ -161,10 +147,7 @@ impl SegmentIndex {
         throttle: Throttle<'_>,
         visit: Visit<'_>,
     ) -> Result<Option<SegmentFiles>, Error> {
-        let sequencer = self.sequencer_before(segment);
-        let mut builder = FooterBuilder::new(self.identity, segment, sequencer)
-            .replacing(previous)
-            .with_fields(self.fields());
+        let mut builder = self.footer_builder(segment).replacing(previous);
         let completed = self.scan_segment(segment, throttle, &mut |view, location| {
             builder.add(view, location)?;
             visit(view, location)
@@ -174,6 +157,13 @@ impl SegmentIndex {
         }
         let summary = self.summary(segment).filter(|_| completed);
         Ok(summary.map(|summary| builder.finish(&summary)))
+    }
+
+    /// A builder for a segment as it is stored now, with the fields that are declared now.
+    pub(crate) fn footer_builder(&self, segment: u64) -> FooterBuilder {
+        FooterBuilder::new(self.identity, segment, self.sequencer_before(segment))
+            .compacted_through(self.compacted_through(segment))
+            .with_fields(self.fields())
     }
 
     pub(crate) fn sequencer_before(&self, segment: u64) -> SequencerPosition {

@@ -25,6 +25,8 @@ struct BlockKey {
 pub(crate) struct RunBuilder {
     hasher: KeyHasher,
     pub(crate) fields: FieldLister,
+    /// The position of the last compaction pass that has rewritten the segment; 0 for none.
+    pub(crate) compacted_through: u64,
     /// With their streams' ids, in the order of the log.
     blocks: Vec<(u64, BlockLocation)>,
     keys: Vec<BlockKey>,
@@ -35,7 +37,7 @@ pub(crate) struct RunBuilder {
 impl RunBuilder {
     pub(crate) fn new(hasher: KeyHasher) -> RunBuilder {
         let (fields, blocks, keys) = Default::default();
-        RunBuilder { hasher, fields, blocks, keys, is_complete: true }
+        RunBuilder { hasher, fields, compacted_through: 0, blocks, keys, is_complete: true }
     }
 
     /// Adds the block at the start of `bytes`.
@@ -68,12 +70,15 @@ impl RunBuilder {
         self.is_complete &= listed.is_some();
     }
 
-    /// Encodes the run. `None` if it would lack keys, and so hide a malformed block from searches.
-    pub(crate) fn finish(mut self, source: &RunSource) -> Option<Vec<u8>> {
-        self.is_complete.then_some(())?;
+    /// The memory that the blocks and their keys take.
+    pub(crate) fn bytes(&self) -> usize {
+        size_of_val(&self.blocks[..]) + size_of_val(&self.keys[..])
+    }
+
+    /// Passes the postings of all blocks to `take`, in the order of keys and offsets.
+    pub(crate) fn visit_postings(&mut self, mut take: impl FnMut(RunKey, &BlockLocation)) {
         self.keys.sort_unstable();
         self.keys.dedup();
-        let mut writer = RunWriter::new();
         for same in self.keys.chunk_by_mut(|a, b| a.major == b.major) {
             let kind = RunKey { major: same[0].major, minor: 0 };
             if !kind.is(KeyKind::StreamPeriod) {
@@ -87,14 +92,24 @@ impl RunBuilder {
                     posting.first_offset += u64::from(*detail);
                     posting.count = 1;
                 }
-                writer.push(RunKey { major: *major, minor }, &posting);
+                take(RunKey { major: *major, minor }, &posting);
             }
         }
+    }
+
+    /// Encodes the run. `None` if it would lack keys, and so hide a malformed block from searches.
+    pub(crate) fn finish(mut self, source: &RunSource) -> Option<Vec<u8>> {
+        self.is_complete.then_some(())?;
+        let mut writer = RunWriter::new();
+        self.visit_postings(|key, posting| writer.push(key, posting));
         let (segment, mut ids) = (source.id.first, Vec::from_iter(self.fields.complete_ids()));
         let covered =
             BlockLocation { segment: segment as u32, ..as_candidate(segment..segment + 1) };
         ids.sort_unstable();
         ids.into_iter().for_each(|id| writer.push(RunKey::of_coverage(id), &covered));
+        if let first_offset @ 1.. = self.compacted_through {
+            writer.push(RunKey::of_compaction(segment), &BlockLocation { first_offset, ..covered });
+        }
         let (header, (_, mut bytes)) = (writer.finish(source), writer.take());
         bytes[..header.len()].copy_from_slice(&header);
         Some(bytes)

@@ -18,6 +18,7 @@ use crate::errors::storage;
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
 use crate::format::footer::{FooterId, MAX_LEVEL};
+use crate::format::run::{RunId, RunSource};
 use crate::format::run_key::KeyHasher;
 use crate::format::segment::{LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::SegmentSummary;
@@ -49,6 +50,8 @@ pub(crate) struct SegmentIndex {
     pub(super) unwritten: Mutex<HashMap<u64, Arc<Vec<u8>>>>,
     damage: Mutex<KnownDamage>,
     committed_end: Mutex<CommittedEnd>,
+    /// Counts the files that had valid checksums, but did not agree with the log.
+    pub(crate) mismatches: AtomicU64,
     /// The number of checkpoints that recovery rejected, and that would have shortened its replay.
     pub(crate) rejected_checkpoints: u64,
 }
@@ -135,6 +138,7 @@ impl SegmentIndex {
             cold_before_ns: AtomicU64::new(0),
             unwritten: Mutex::default(),
             damage: Mutex::default(),
+            mismatches: AtomicU64::new(0),
             rejected_checkpoints: 0,
             committed_end: Mutex::default(),
         };
@@ -264,6 +268,19 @@ impl SegmentIndex {
     pub(crate) fn summary(&self, segment: u64) -> Option<SegmentSummary> {
         let complete = self.complete.read().unwrap_or_else(PoisonError::into_inner);
         complete.get(usize::try_from(segment.checked_sub(1)?).ok()?).copied()
+    }
+
+    /// `None` if one of the segments is not complete.
+    pub(crate) fn run_source(&self, id: RunId) -> Option<RunSource> {
+        let complete = self.complete.read().unwrap_or_else(PoisonError::into_inner);
+        let [first, last] = [id.first - 1, id.last].map(|number| usize::try_from(number).ok());
+        RunSource::new(self.identity, id, complete.get(first?..last?)?)
+    }
+
+    /// The position of the last compaction pass that has rewritten a segment; 0 for none.
+    pub(crate) fn compacted_through(&self, segment: u64) -> u64 {
+        let header = self.files.packing().packed_header(segment).ok().flatten();
+        header.map_or(0, |header| header.compacted_through)
     }
 
     /// The summaries of the segments up to this one.

@@ -80,9 +80,7 @@ impl Replay<'_> {
             && from_start
             && last - number > SEGMENTS_LEFT_TO_INDEXER
             && self.index.indexed() + 1 == number;
-        let sequencer = self.cursor.sequencer;
-        let mut builder =
-            builds_footer.then(|| FooterBuilder::new(self.identity, number, sequencer));
+        let mut builder = builds_footer.then(|| self.index.footer_builder(number));
         let (machine, tail, mut before) = (&mut *self.machine, &mut *self.tail, *self.cursor);
         let mut scanner = SegmentScanner {
             identity: self.identity,

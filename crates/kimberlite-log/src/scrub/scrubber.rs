@@ -14,7 +14,7 @@ use crate::disk::Preallocation;
 use crate::disk::atomic_write::{unthrottled, write_atomically};
 use crate::errors::storage;
 use crate::format::file_names;
-use crate::format::footer::FooterId;
+use crate::index::segment_check::SegmentCheck;
 use crate::index::segment_index::{CommittedExtent, SegmentIndex, lock};
 use crate::known_damage::{DamageRecord, KnownDamage};
 use crate::maintenance::job::{JobKind, JobStep};
@@ -41,6 +41,9 @@ pub struct ScrubStats {
     pub passes: u64,
     /// Damaged ranges that were rewritten.
     pub repairs: u64,
+    /// Files of the index that had valid checksums, but did not agree with the log. This includes
+    /// those that a verification has found.
+    pub index_mismatches: u64,
 }
 
 /// The outcome of [`Scrubber::step`].
@@ -72,6 +75,7 @@ pub struct Scrubber {
 #[derive(Debug, Default)]
 struct Progress {
     cursor: ScrubCursor,
+    index_check: SegmentCheck,
     steps: u64,
     /// The content of the state file.
     saved: Vec<u8>,
@@ -106,7 +110,8 @@ impl Scrubber {
     /// What it has done so far.
     pub fn stats(&self) -> ScrubStats {
         let [bytes, passes] = [&self.bytes, &self.passes].map(|n| n.load(Ordering::Relaxed));
-        ScrubStats { bytes, passes, repairs: self.index.known_damage().repairs }
+        let index_mismatches = self.index.mismatches.load(Ordering::Relaxed);
+        ScrubStats { bytes, passes, repairs: self.index.known_damage().repairs, index_mismatches }
     }
 
     /// Restores the progress and the known damage of the previous process.
@@ -161,11 +166,15 @@ impl Scrubber {
         let mut progress = lock(&self.progress);
         let (mut bytes, mut min_pause) = (0, POLL_INTERVAL);
         if rate > 0 && !progress.is_stopped {
-            bytes = self.advance(&mut progress.cursor);
-            self.bytes.fetch_add(bytes, Ordering::Relaxed);
+            let Progress { cursor, index_check, .. } = &mut *progress;
+            if !index_check.is_reading_run() {
+                bytes = self.advance(cursor, index_check);
+                self.bytes.fetch_add(bytes, Ordering::Relaxed);
+            }
+            bytes += index_check.read_run(&self.index);
             min_pause = Duration::from_secs_f64(bytes as f64 / rate as f64);
-            if progress.cursor.segment > progress.cursor.last_segment {
-                progress.cursor = ScrubCursor::default();
+            if cursor.segment > cursor.last_segment && !index_check.is_reading_run() {
+                *cursor = ScrubCursor::default();
                 self.passes.fetch_add(1, Ordering::Relaxed);
                 min_pause += PASS_PAUSE;
             }
@@ -181,7 +190,7 @@ impl Scrubber {
     }
 
     /// Returns the number of bytes that it has read.
-    fn advance(&self, cursor: &mut ScrubCursor) -> u64 {
+    fn advance(&self, cursor: &mut ScrubCursor, index_check: &mut SegmentCheck) -> u64 {
         let active = self.index.complete_count() + 1;
         if !(1..=active).contains(&cursor.segment) {
             *cursor = ScrubCursor { segment: 1, last_segment: active, ..ScrubCursor::default() };
@@ -189,17 +198,23 @@ impl Scrubber {
         let from = *cursor;
         *cursor = ScrubCursor { segment: from.segment + 1, position: 0, next_index: 0, ..from };
         let Some(extent) = self.index.extent(from.segment) else { return 0 };
-        let read = self.walk_from(from, extent).and_then(|reached| {
+        if from.position == 0 {
+            index_check.begin(&self.index, from.segment);
+        }
+        let read = self.walk_from(from, extent, index_check).and_then(|reached| {
             let Some(reached) = reached else {
                 return self.check(from.segment).map(|_| extent.end);
             };
             if reached.position < extent.end {
                 *cursor = reached;
             } else {
-                self.check_footer(from.segment)?;
+                index_check.finish(&self.index, from.segment)?;
             }
             Ok(reached.position - from.position)
         });
+        if cursor.segment > from.segment {
+            index_check.leave(&self.index, from.segment);
+        }
         read.unwrap_or_else(|error| {
             tracing::warn!(%error, segment = from.segment, "cannot scrub a segment");
             UNCACHED_BYTES
@@ -212,6 +227,7 @@ impl Scrubber {
         &self,
         from: ScrubCursor,
         extent: CommittedExtent,
+        index_check: &mut SegmentCheck,
     ) -> Result<Option<ScrubCursor>, Error> {
         let known = self.index.damage_record(from.segment);
         let is_plain = known.ranges.is_empty() && from.position <= extent.end;
@@ -219,26 +235,13 @@ impl Scrubber {
             return Ok(None);
         };
         let mut walk = SegmentWalk::new(extent, &known, file)?;
+        walk.index_check = Some(index_check);
         if from.position > 0 {
             (walk.position, walk.next_index) = (from.position, from.next_index);
         }
         let damage = walk.advance_to((from.position + 1).next_multiple_of(UNCACHED_BYTES))?;
         let SegmentWalk { position, next_index, .. } = walk;
         Ok(damage.is_none().then_some(ScrubCursor { position, next_index, ..from }))
-    }
-
-    /// A repair needs the footer, which can only be rebuilt while the segment is intact.
-    fn check_footer(&self, segment: u64) -> Result<(), Error> {
-        let footer = FooterId::of_segment(segment);
-        if segment > self.index.indexed() {
-            return Ok(());
-        }
-        self.index.files.close_footer(footer);
-        if let Ok(file) = self.index.files.footer(footer) {
-            // Not every system can bypass its cache.
-            let _ = file.len().and_then(|len| file.drop_cache(0..len));
-        }
-        if self.index.is_intact(footer) { Ok(()) } else { self.index.rebuild(footer, false) }
     }
 
     /// Reads a segment's committed data from the disk, and returns its damaged ranges. They replace

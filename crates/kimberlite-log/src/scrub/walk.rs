@@ -8,9 +8,10 @@ use kimberlite_wire::Error;
 
 use crate::disk::DiskFile;
 use crate::errors::storage;
-use crate::format::entry::{EntryError, EntryView};
+use crate::format::entry::{EntryError, EntryLocation, EntryView};
 use crate::format::file_names;
 use crate::format::segment::{FRAME_BYTES, SEAL_BYTES, SEGMENT_HEADER_BYTES, Seal, SegmentHeader};
+use crate::index::segment_check::SegmentCheck;
 use crate::index::segment_index::{CommittedExtent, SegmentIndex};
 use crate::known_damage::DamageRecord;
 use crate::scan::FileWindow;
@@ -41,7 +42,8 @@ pub(crate) fn find_damage(
 ) -> Result<Option<&'static str>, Error> {
     let (window, known) = (FileWindow::new(extent.header.segment, file)?, &DamageRecord::default());
     let next_index = extent.header.first_index;
-    SegmentWalk { extent, known, window, position: 0, next_index }.advance_to(extent.end)
+    SegmentWalk { extent, known, window, position: 0, next_index, index_check: None }
+        .advance_to(extent.end)
 }
 
 pub(super) struct SegmentWalk<'a> {
@@ -51,6 +53,8 @@ pub(super) struct SegmentWalk<'a> {
     /// The start of the next frame, or 0 before the header.
     pub position: u64,
     pub next_index: u64,
+    /// Receives the valid entries.
+    pub index_check: Option<&'a mut SegmentCheck>,
 }
 
 impl<'a> SegmentWalk<'a> {
@@ -61,7 +65,7 @@ impl<'a> SegmentWalk<'a> {
     ) -> Result<SegmentWalk<'a>, Error> {
         let window = FileWindow::new(extent.header.segment, file)?.uncached(extent.end);
         let next_index = extent.header.first_index;
-        Ok(SegmentWalk { extent, known, window, position: 0, next_index })
+        Ok(SegmentWalk { extent, known, window, position: 0, next_index, index_check: None })
     }
 
     /// Advances to `position` or just beyond it. Stops at damage, and returns the reason.
@@ -134,10 +138,18 @@ impl<'a> SegmentWalk<'a> {
         if self.known.rejects(start, content) {
             return Ok(Err("a block does not match its stream's hash chain"));
         }
-        let mut next_index = self.next_index;
+        let (mut next_index, end) = (self.next_index, start + len);
         while !content.is_empty() {
             match EntryView::parse(content) {
-                Ok((entry, len)) if entry.header().index == next_index => content = &content[len..],
+                Ok((entry, len)) if entry.header().index == next_index => {
+                    if let Some(check) = &mut self.index_check {
+                        let (segment, entry_len) =
+                            (self.extent.header.segment, entry.header().entry_len);
+                        let (index, position) = (next_index, end - content.len() as u64);
+                        check.add(&entry, EntryLocation { index, segment, position, entry_len });
+                    }
+                    content = &content[len..];
+                }
                 Ok(_) => return Ok(Err("an entry is out of sequence")),
                 Err(EntryError::Damaged(why)) => return Ok(Err(why)),
                 Err(EntryError::Unsupported(_)) => {
@@ -147,6 +159,6 @@ impl<'a> SegmentWalk<'a> {
             next_index += 1;
         }
         self.next_index = next_index;
-        Ok(Ok(start + len - self.position))
+        Ok(Ok(end - self.position))
     }
 }

@@ -244,6 +244,8 @@ fn operation(page: &mut MetricsPage, shared: &SharedState, is_healthy: bool, dis
     page.counter("kimberlite_scrub_passes_total", help, scrub.passes);
     let help = "Damaged ranges of the log that this member has rewritten.";
     page.counter("kimberlite_repairs_total", help, scrub.repairs);
+    let help = "Index files that had valid checksums, but did not agree with the log.";
+    page.counter("kimberlite_index_mismatches_total", help, scrub.index_mismatches);
     let help = "Lines of the server's own log output that could not be written.";
     page.counter("kimberlite_log_lines_lost_total", help, lost_lines());
     let known = [

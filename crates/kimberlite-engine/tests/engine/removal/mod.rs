@@ -8,7 +8,7 @@ mod crashes;
 mod deletion;
 mod expiry;
 mod full_disk;
-mod mentions;
+pub mod mentions;
 mod model;
 mod notices;
 mod quotas;

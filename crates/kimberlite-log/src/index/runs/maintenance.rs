@@ -14,7 +14,7 @@ use crate::disk::replacement::remove_if_present;
 use crate::errors::{is_disk_full, storage};
 use crate::format::file_names;
 use crate::format::footer::FooterId;
-use crate::format::run::{RunId, RunSource};
+use crate::format::run::RunId;
 use crate::index::rebuild::{IndexResult, Unreadable};
 use crate::index::run_set::{Run, RunSet, possible_merges};
 use crate::index::run_state::{Merge, RunWork};
@@ -27,19 +27,6 @@ const MAX_RUN_BYTES: u64 = 2 << 30;
 const MAX_PATCHES: usize = 256;
 
 impl SegmentIndex {
-    /// `None` if one of the segments is not complete.
-    pub(crate) fn run_source(&self, id: RunId) -> Option<RunSource> {
-        let (first, last) = (self.summary(id.first)?, self.summary(id.last)?);
-        Some(RunSource {
-            id,
-            log_id: self.identity.log_id,
-            first_index: first.first_index,
-            last_index: last.last_index,
-            last_timestamp_ns: last.last_timestamp_ns,
-            end: last.end,
-        })
-    }
-
     /// Whether [`SegmentIndex::maintain_runs`] may have work. It does not access the disk.
     pub(crate) fn has_run_work(&self) -> bool {
         self.indexed() > 0 && !self.runs.is_idle.load(Ordering::SeqCst)
@@ -80,7 +67,7 @@ impl SegmentIndex {
         previous.into_iter().for_each(|run| self.cache.remove_run(run.serial));
     }
 
-    fn delete_run(&self, work: &mut RunWork, id: RunId) -> io::Result<()> {
+    pub(super) fn delete_run(&self, work: &mut RunWork, id: RunId) -> io::Result<()> {
         work.merge.take_if(|merge| merge.source.id.includes(id));
         self.change_runs(id, |set| set.remove(id));
         work.undeleted.push_back(id);
@@ -121,7 +108,7 @@ impl SegmentIndex {
         Ok(())
     }
 
-    fn find_run(&self, serial: u64) -> Option<RunId> {
+    pub(super) fn find_run(&self, serial: u64) -> Option<RunId> {
         lock(&self.runs.set).all().find(|run| run.serial == serial).map(|run| run.id)
     }
 

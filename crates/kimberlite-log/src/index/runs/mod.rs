@@ -9,8 +9,10 @@
 //! the larger run is rewritten.
 //! Invariant: a run of one segment is at least as recent as any run that covers it.
 
+pub(super) mod checked_pages;
 mod maintenance;
 mod merge;
 pub(super) mod reader;
 mod reindexing;
 pub(super) mod search;
+mod startup_check;

@@ -21,7 +21,7 @@ use crate::index::segment_index::{IndexPart, SegmentIndex};
 #[derive(Clone, Copy)]
 pub(crate) struct PageAt {
     pub(super) number: usize,
-    pub(super) entry: PageEntry,
+    pub(crate) entry: PageEntry,
 }
 
 #[derive(Clone, Copy)]
@@ -60,23 +60,35 @@ impl<'a> RunReader<'a> {
         if crc32c::crc32c(&bytes) == part.crc { Ok(bytes) } else { Err(self.damaged()) }
     }
 
+    pub(super) fn header(self) -> IndexResult<[u8; HEADER_BYTES]> {
+        let mut header = [0; HEADER_BYTES];
+        self.fill(0, &mut header).map(|()| header)
+    }
+
     pub(super) fn root(self) -> IndexResult<&'a RunRoot> {
         if let Some(root) = self.run.root.get() {
             return Ok(root);
         }
-        let mut header = [0; HEADER_BYTES];
-        self.fill(0, &mut header)?;
+        let header = self.header()?;
         let part = self.index.run_source(self.run.id).and_then(|source| source.root_in(&header));
         let part = part.ok_or(self.damaged())?;
         let directories = PageEntry::decode_all(&self.read(part)?);
+        directories.is_sorted_by_key(|entry| entry.last).then_some(()).ok_or(self.damaged())?;
         let root = RunRoot { directories, file_bytes: part.at + u64::from(part.len) };
         Ok(self.run.root.get_or_init(|| root))
     }
 
-    /// The entries of a directory, without the cache; `None` after the last one.
+    /// The entries of a directory, without the cache; `None` after the last one. A directory that
+    /// is out of order would lead searches past their keys, so it counts as damaged.
     pub(super) fn read_directory(self, number: usize) -> IndexResult<Option<Vec<PageEntry>>> {
-        let entry = self.root()?.directories.get(number);
-        entry.map(|entry| Ok(PageEntry::decode_all(&self.read(entry.part)?))).transpose()
+        let directories = &self.root()?.directories;
+        let Some(entry) = directories.get(number) else { return Ok(None) };
+        let pages = PageEntry::decode_all(&self.read(entry.part)?);
+        let least = if number + 1 < directories.len() { PAGES_PER_DIRECTORY } else { 1 };
+        let is_valid = (least..=PAGES_PER_DIRECTORY).contains(&pages.len())
+            && pages[pages.len() - 1].last == entry.last
+            && directories[..number].last().into_iter().chain(&pages).is_sorted_by_key(|e| e.last);
+        if is_valid { Ok(Some(pages)) } else { Err(self.damaged()) }
     }
 
     fn cached(self, part: PartRef) -> Option<CachedPart> {
@@ -87,11 +99,11 @@ impl<'a> RunReader<'a> {
         self.index.cache.insert(RUNS, FooterPart::RunPart(self.run.serial, part.at), decoded);
     }
 
-    fn directory(self, part: PartRef) -> IndexResult<Arc<Vec<PageEntry>>> {
+    fn directory(self, number: usize, part: PartRef) -> IndexResult<Arc<Vec<PageEntry>>> {
         if let Some(CachedPart::Directory(entries)) = self.cached(part) {
             return Ok(entries);
         }
-        let entries = Arc::new(PageEntry::decode_all(&self.read(part)?));
+        let entries = Arc::new(self.read_directory(number)?.unwrap_or_default());
         self.keep(part, CachedPart::Directory(entries.clone()));
         Ok(entries)
     }
@@ -106,10 +118,10 @@ impl<'a> RunReader<'a> {
     }
 
     /// `None` after the last page.
-    fn page_at(self, number: usize) -> IndexResult<Option<PageAt>> {
-        let directory = self.root()?.directories.get(number / PAGES_PER_DIRECTORY);
-        let Some(directory) = directory else { return Ok(None) };
-        let entry = self.directory(directory.part)?.get(number % PAGES_PER_DIRECTORY).copied();
+    pub(crate) fn page_at(self, number: usize) -> IndexResult<Option<PageAt>> {
+        let (outer, inner) = (number / PAGES_PER_DIRECTORY, number % PAGES_PER_DIRECTORY);
+        let Some(directory) = self.root()?.directories.get(outer) else { return Ok(None) };
+        let entry = self.directory(outer, directory.part)?.get(inner).copied();
         Ok(entry.map(|entry| PageAt { number, entry }))
     }
 
@@ -119,7 +131,7 @@ impl<'a> RunReader<'a> {
         let Some((number, directory)) = seek_in(&self.root()?.directories, key, offset) else {
             return Ok(None);
         };
-        let found = seek_in(&self.directory(directory.part)?, key, offset);
+        let found = seek_in(&self.directory(number, directory.part)?, key, offset);
         let (at, entry) = found.ok_or(self.damaged())?;
         Ok(Some(PageAt { number: number * PAGES_PER_DIRECTORY + at, entry }))
     }
@@ -186,6 +198,17 @@ impl<'a> RunReader<'a> {
         let segments = self.run.id.segments().count();
         let fields = counts.into_iter().map(|(id, count)| (id, count == segments));
         Ok(self.run.fields.get_or_init(|| fields.collect()))
+    }
+
+    /// The position of the compaction pass whose result it describes, for each segment that has had
+    /// one.
+    pub(crate) fn compactions(self) -> IndexResult<BTreeMap<u64, u64>> {
+        let mut passes = BTreeMap::new();
+        let keys = RunKey::of_compaction(0)..=RunKey::of_compaction(u64::MAX);
+        self.visit_keys(keys, false, &mut |postings| {
+            passes.extend(postings.map(|posting| (posting.segment.into(), posting.first_offset)));
+        })?;
+        Ok(passes)
     }
 
     pub(crate) fn has_field(self, id: u64) -> IndexResult<bool> {

@@ -265,7 +265,7 @@ impl RunSearch<'_> {
     }
 }
 
-fn offsets_in(posting: &BlockLocation) -> Range<u64> {
+pub(crate) fn offsets_in(posting: &BlockLocation) -> Range<u64> {
     posting.first_offset..posting.end_offset()
 }
 

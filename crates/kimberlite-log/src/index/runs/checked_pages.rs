@@ -1,0 +1,58 @@
+//! Reads pages for the checks of the index, which trust nothing but the segments.
+
+use std::sync::atomic::Ordering;
+
+use super::reader::{PageAt, RunReader};
+use crate::format::block_location::BlockLocation;
+use crate::format::file_names;
+use crate::format::run::{KEY_END, keys_in};
+use crate::format::run_key::RunKey;
+use crate::index::rebuild::IndexResult;
+use crate::index::segment_index::SegmentIndex;
+
+impl RunReader<'_> {
+    /// Replaces `postings` with those of a page, which it reads from the file. Returns whether
+    /// searches can reach them all: they must ascend, and lie between the page's directory entry
+    /// and the one before it.
+    pub(crate) fn read_checked(
+        self,
+        at: PageAt,
+        postings: &mut Vec<(RunKey, BlockLocation)>,
+    ) -> IndexResult<bool> {
+        let before = at.number.checked_sub(1).map(|number| self.page_at(number)).transpose()?;
+        let mut reached = before.flatten().map_or((RunKey::default(), KEY_END), |it| it.entry.last);
+        let (page, mut is_ordered) = (self.read(at.entry.part)?, true);
+        postings.clear();
+        for list in keys_in(&page, RunKey::default()) {
+            let (key, count) = (list.key, postings.len());
+            let continues = count == 0 && reached.1 != KEY_END;
+            is_ordered &= if continues { key == reached.0 } else { key > reached.0 };
+            for posting in list {
+                is_ordered &= reached <= (key, posting.first_offset)
+                    && self.run.id.segments().contains(&posting.segment.into());
+                reached = (key, posting.end_offset());
+                postings.push((key, posting));
+            }
+            is_ordered &= postings.len() > count;
+        }
+        let ends_there = [reached, (reached.0, KEY_END)].contains(&at.entry.last);
+        Ok(is_ordered && ends_there && !postings.is_empty())
+    }
+
+    /// Reports that the run contradicts the log, and stops using it.
+    pub(crate) fn reject(self) {
+        self.index.report_mismatch(&file_names::run(self.run.id));
+        self.index.discard_run(self.run.serial);
+    }
+}
+
+impl SegmentIndex {
+    pub(crate) fn report_mismatch(&self, file: &str) {
+        self.mismatches.fetch_add(1, Ordering::Relaxed);
+        tracing::error!(
+            file,
+            "a file of the index has valid checksums, but does not agree with the log, so someone \
+             may have edited it; it is rebuilt, but earlier reads and erasures may have missed events"
+        );
+    }
+}
