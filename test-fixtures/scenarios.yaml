@@ -1654,7 +1654,7 @@ scenarios:
       - append: {stream: s, events: [a, b]}
       - verify: {stream: s, save_head: head}
     steps:
-      - verify_cluster: {stream: s, expected_count: 2, expected_head: $head}
+      - verify_cluster: {stream: s, expected_count: 2, expected_head: $head, expected_unhashed_writers: 0}
 
   - name: legal_holds
     doc: A hold keeps its scope, can be repeated, and blocks deleting the tenant until it is released.

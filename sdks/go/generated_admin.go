@@ -1410,11 +1410,15 @@ type VerifiedStream struct {
 	Count uint64
 	// The hash at the end of the chain.
 	Head []byte
+	// The number of stored events whose writer the hash chain does not cover. A server that does
+	// not count them reports all events.
+	UnhashedWriters uint64
 }
 
 func readVerifiedStream(r record) (result VerifiedStream) {
 	result.Count = r.number()
 	result.Head = r.data()
+	result.UnhashedWriters = r.number()
 	return result
 }
 

@@ -10,8 +10,8 @@ use kimberlite_wire::{
     CreateTenantRequest, DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode,
     EventBatch, EventFilter, ListReadersRequest, ListStreamsRequest, ListTenantsRequest,
     OpenProducerRequest, Place, QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request,
-    Response, StreamInfo, StreamInfoRequest, StreamInfoResponse, Tagged, Value, VerifyRequest,
-    VerifyResponse, tag,
+    Response, StreamInfo, StreamInfoRequest, StreamInfoResponse, Tagged, Value, VerifyResponse,
+    tag,
 };
 
 use crate::append_options::AppendOptions;
@@ -130,7 +130,8 @@ impl Client {
     ) -> Result<(StreamId, bool), Error> {
         let deadline_ms = now_ms() + self.backend.timeout_ms(options)?;
         let request = CreateStreamRequest { name: name.to_string(), data_class: class.number() };
-        let stream = match self.request(Request::CreateStream(request), options).await? {
+        let request = Tagged::from(Request::CreateStream(request)).with(tag::HASHES_WRITERS, true);
+        let stream = match self.request(request, options).await? {
             Response::CreateStream(body) if body.created => {
                 return Ok((StreamId(body.stream_id), true));
             }
@@ -493,12 +494,8 @@ impl Client {
         stream: StreamId,
         options: &CallOptions,
     ) -> Result<(VerifyResponse, Vec<String>), Error> {
-        let request = Request::Verify(VerifyRequest { stream_id: stream.0 });
-        let answer = self.backend.call(request, Bytes::new(), options, None).await?;
-        match answer.body {
-            Response::Verify(body) => Ok((body, answer.tags.or_default(tag::SKIPPED_MEMBERS))),
-            other => Err(unexpected_response(&other)),
-        }
+        let Tagged { body, tags } = self.verify_tagged(stream, options).await?;
+        Ok((body, tags.or_default(tag::SKIPPED_MEMBERS)))
     }
 
     /// Reads a stream up to its current end and verifies its hash chain in this process, which

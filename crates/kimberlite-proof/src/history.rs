@@ -50,6 +50,8 @@ pub struct HistoryReport {
     pub unverifiable: Vec<EventRange>,
     /// All recorded expiries, ordered by stream.
     pub expired: Vec<EventRange>,
+    /// The number of covered events outside the audit trail whose writer no hash covers.
+    pub unhashed_writers: u64,
 }
 
 /// What a [`HistoryVerifier`] needs next.
@@ -85,6 +87,7 @@ pub struct HistoryVerifier {
     stream_indexes: HashMap<u64, usize>,
     /// All records except heads, with their indexes.
     changes: Vec<(u64, LedgerEntry)>,
+    unhashed_writers: u64,
 }
 
 impl HistoryVerifier {
@@ -109,6 +112,7 @@ impl HistoryVerifier {
             streams: Vec::new(),
             stream_indexes: HashMap::new(),
             changes: Vec::new(),
+            unhashed_writers: 0,
         })
     }
 
@@ -175,6 +179,11 @@ impl HistoryVerifier {
     pub fn add_block(&mut self, block: &BlockView<'_>) -> Result<(), Error> {
         let at = self.pending_stream().ok_or_else(unexpected_input)?;
         self.streams[at].add_block(self.tenant_id, block)?;
+        if self.next_index <= self.checkpoint.size
+            && matches!(self.needs(), HistoryInput::Blocks(_))
+        {
+            self.unhashed_writers += block.unhashed_writers();
+        }
         self.check_head()
     }
 
@@ -225,6 +234,7 @@ impl HistoryVerifier {
         self.check_ledger()?;
         let (origin, checkpoint_size) = (self.checkpoint.origin.clone(), self.checkpoint.size);
         let mut report = HistoryReport { origin, checkpoint_size, ..HistoryReport::default() };
+        report.unhashed_writers = self.unhashed_writers;
         let mut policies = LockedPolicies::default();
         // A heap sorts with much less WebAssembly code than a slice does.
         let (mut erased, mut expired) = (BinaryHeap::new(), BinaryHeap::new());

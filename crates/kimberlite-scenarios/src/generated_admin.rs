@@ -559,7 +559,7 @@ impl ToJson for kimberlite_client::VerifiedCheckpoint {
 
 impl ToJson for kimberlite_client::VerifiedStream {
     fn to_json(&self) -> Json {
-        Json::from([self.count.to_json(), self.head.to_json()])
+        Json::from([self.count.to_json(), self.head.to_json(), self.unhashed_writers.to_json()])
     }
 }
 

@@ -453,6 +453,16 @@ impl<'a> BlockView<'a> {
         self.writer_number
     }
 
+    /// The number of its events whose writer its hash does not cover, apart from erased ones.
+    #[doc(hidden)]
+    pub fn unhashed_writers(&self) -> u64 {
+        let erased = || self.erased().map_or(0, |erased| erased.offsets().count() as u64);
+        match self.attributes().origin() {
+            Some(_) => 0,
+            None => u64::from(self.header.count).saturating_sub(erased()),
+        }
+    }
+
     /// The events' attributes.
     pub const fn attributes(&self) -> AttributeSection<'a> {
         self.attributes

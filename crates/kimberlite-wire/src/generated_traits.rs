@@ -590,6 +590,12 @@ pub mod tag {
     pub const SEPARATE_BLOCKS: Tag<bool> = Tag::new(26, false);
     /// The query is audited whatever it reads, and cannot record an attestation.
     pub const AUDITED_READ_ONLY: Tag<bool> = Tag::new(27, true);
+    /// If the database signs, every block of the new stream has an origin, unless a policy sets `pack_blocks`.
+    pub const HASHES_WRITERS: Tag<bool> = Tag::new(45, false);
+    /// The number of verified events whose block has no origin, so that no hash covers their writer.
+    pub const UNHASHED_WRITERS: Tag<u64> = Tag::new(46, false);
+    /// Whether the server has a signing key.
+    pub const SIGNS: Tag<bool> = Tag::new(47, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -754,5 +760,23 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::AUDITED_READ_ONLY.number,
         requests: &[Operation::Query],
         is_valid: |bytes| is_valid(tag::AUDITED_READ_ONLY, bytes),
+    },
+    TaggedField {
+        name: "hashes_writers",
+        number: tag::HASHES_WRITERS.number,
+        requests: &[Operation::CreateStream],
+        is_valid: |bytes| is_valid(tag::HASHES_WRITERS, bytes),
+    },
+    TaggedField {
+        name: "unhashed_writers",
+        number: tag::UNHASHED_WRITERS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::UNHASHED_WRITERS, bytes),
+    },
+    TaggedField {
+        name: "signs",
+        number: tag::SIGNS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::SIGNS, bytes),
     },
 ];

@@ -92,7 +92,8 @@ inline Json fields_of(const kimberlite::VerifiedCheckpoint &r) {
 inline Json fields_of(const kimberlite::VerifiedStream &r) {
   return row(
       r.count,
-      hex(r.head));
+      hex(r.head),
+      r.unhashed_writers);
 }
 
 inline Json fields_of(const kimberlite::ErasureSettlement &r) {

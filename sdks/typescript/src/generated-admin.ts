@@ -562,12 +562,18 @@ export interface VerifiedStream {
    * The hash at the end of the chain.
    */
   readonly head: Buffer;
+  /**
+   * The number of stored events whose writer the hash chain does not cover. A server that does not
+   * count them reports all events. The SDK always sets it.
+   */
+  readonly unhashedWriters?: number;
 }
 
 function readVerifiedStream(r: RecordReader): VerifiedStream {
   return withJson({
     count: r.number(),
     head: r.data(),
+    unhashedWriters: r.number(),
   });
 }
 

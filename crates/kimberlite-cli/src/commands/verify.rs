@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use kimberlite::{CallOptions, Client, ErrorCode, StreamId, StreamInfo, VerifyResponse};
+use kimberlite_wire::{Tagged, Tags, tag};
 
 use super::streams::{first_offsets, hex};
-use super::verify_signed::SignedOptions;
+use super::verify_signed::{SignedOptions, print_unhashed_writers};
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::escape;
@@ -73,10 +74,9 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
     let (mut bad, mut removed, mut skipped) = (0, 0, BTreeSet::new());
     for info in &streams {
         let id = StreamId(info.stream_id);
-        let found = match args.local && ![AUDIT_STREAM, LEDGER_STREAM].contains(&&*info.name) {
-            true => verify_locally(client, id, &mut skipped).await,
-            false => verify_members(client, id, &mut skipped).await,
-        };
+        let is_local = args.local && ![AUDIT_STREAM, LEDGER_STREAM].contains(&&*info.name);
+        let (found, tags) = verify_stream(client, id, is_local).await;
+        skipped.extend(tags.or_default(tag::SKIPPED_MEMBERS));
         let name = escape::text(&info.name);
         let is_missing = found.as_ref().is_err_and(|error| error.code == ErrorCode::StreamNotFound);
         if is_missing && args.stream.is_empty() {
@@ -92,6 +92,10 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         bad += usize::from(!found.as_ref().is_ok_and(|found| found.valid));
         let expired = expired.get(&info.stream_id).copied();
         out.line(&describe(&name, found, expired, out.is_terminal)?)?;
+        // Scripts expect one line for each stream of a database that does not sign.
+        if out.is_terminal || tags.or_default(tag::SIGNS) {
+            print_unhashed_writers(&mut out, tags.or_default(tag::UNHASHED_WRITERS))?;
+        }
         out.flush()?;
     }
     for member in &skipped {
@@ -173,28 +177,32 @@ fn describe(
     })
 }
 
-/// Only the database can check its index, so it verifies a stream that has passed here too.
-async fn verify_locally(
+/// Also returns the tags of the database's verification. Only the database can check its index, so
+/// it verifies a stream that has passed locally too.
+async fn verify_stream(
     client: &Client,
     id: StreamId,
-    skipped: &mut BTreeSet<String>,
-) -> Result<VerifyResponse, kimberlite::Error> {
-    let local = client.verify_locally(id).await;
-    if !local.as_ref().map_or_else(|error| error.code == ErrorCode::Removed, |local| local.valid) {
-        return local;
+    is_local: bool,
+) -> (Result<VerifyResponse, kimberlite::Error>, Tags) {
+    let local = if is_local { Some(client.verify_locally(id).await) } else { None };
+    let local = match local {
+        Some(Ok(found)) if !found.valid => return (Ok(found), Tags::default()),
+        Some(Err(error)) if error.code != ErrorCode::Removed => {
+            return (Err(error), Tags::default());
+        }
+        local => local,
+    };
+    match client.as_core().verify_tagged(id, &CallOptions::default()).await {
+        Ok(Tagged { body, tags }) => (local.filter(|_| body.valid).unwrap_or(Ok(body)), tags),
+        Err(error) => {
+            // Damage after the last event that was verified here is reported when the database
+            // is closed.
+            let is_later = |found: &VerifyResponse| {
+                error.code == ErrorCode::Corruption && error.value >= found.count
+            };
+            (local.and_then(Result::ok).filter(is_later).ok_or(error), Tags::default())
+        }
     }
-    let remote = verify_members(client, id, skipped).await?;
-    if remote.valid { local } else { Ok(remote) }
-}
-
-async fn verify_members(
-    client: &Client,
-    id: StreamId,
-    skipped: &mut BTreeSet<String>,
-) -> Result<VerifyResponse, kimberlite::Error> {
-    let (found, members) = client.as_core().verify_members(id, &CallOptions::default()).await?;
-    skipped.extend(members);
-    Ok(found)
 }
 
 /// A stream that the database writes, if it exists and the caller may verify it.

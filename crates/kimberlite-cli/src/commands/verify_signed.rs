@@ -171,17 +171,26 @@ fn print_event(mut out: Output, event: &ProvenEvent, comparison: Option<&str>) -
     out.finish()
 }
 
+pub(super) fn print_unhashed_writers(out: &mut Output, count: u64) -> CliResult<()> {
+    match count {
+        0 => Ok(()),
+        _ => out.line(&format!("     events whose writer is not hashed: {count}")),
+    }
+}
+
 async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str) -> CliResult<()> {
     let spinner = progress::spinner("verifying");
-    let report = client.verify_history(text, keys).await;
+    let report = client.as_core().verify_history_and_writers(text, keys, &Default::default()).await;
     spinner.finish_and_clear();
+    let (report, unhashed_writers) = report?;
     let HistoryReport {
         events, streams, restores, erased, expired, rewritten, unverifiable, ..
-    } = report?;
+    } = report;
     let status = if unverifiable.is_empty() { "ok  " } else { "PART" };
     out.line(&format!(
         "{status} events that match the signed checkpoint: {events} (streams: {streams})"
     ))?;
+    print_unhashed_writers(&mut out, unhashed_writers)?;
     if restores > 0 {
         out.line(&format!("restores since the checkpoint: {restores}"))?;
     }

@@ -323,3 +323,21 @@ fn periodic_signing() {
         ok(&home, &format!("{HISTORY} signed/{}", file.unwrap().file_name().display()));
     }
 }
+
+/// Every form of `verify` counts the events whose writer is not hashed: those of a stream that was
+/// created while the database had no key.
+#[test]
+fn verify_counts_unhashed_writers() {
+    const LINE: &str = "     events whose writer is not hashed: 1\n";
+    let home = signed();
+    ok(&home, "append earlier a --create non-phi --address embedded:db");
+    ok(&home, "append later a --create non-phi");
+    ok(&home, "streams create created --class non-phi");
+    ok(&home, "append created a");
+    ok(&home, "sign --output second");
+    for line in ["verify earlier", "verify --local", "verify", &format!("{HISTORY} second")] {
+        let shown = ok(&home, line);
+        assert!(shown.contains(LINE) && shown.matches("not hashed").count() == 1, "{shown}");
+    }
+    assert!(!ok(&home, &format!("{HISTORY} first")).contains("not hashed"));
+}

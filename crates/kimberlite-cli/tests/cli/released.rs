@@ -340,9 +340,10 @@ fn rules_indexes_and_waiting_events_keep_working() {
     });
 }
 
-/// The recorded runs already cover the indexed field, so an upgrade need not read the log again.
+/// The runs of 30f790eb do not identify the key of their hashes, so they are replaced. Searches are
+/// right in the meantime.
 #[test]
-fn index_runs_are_used_as_they_are() {
+fn index_runs_are_rebuilt() {
     for fixture in fixtures("features") {
         let home = Home::new();
         unpack(&fixture, &home.path("db"), "");
@@ -356,10 +357,12 @@ fn index_runs_are_used_as_they_are() {
         };
         let recorded = runs();
         assert!(!recorded.is_empty());
-        assert_eq!(numbers(&home, "SELECT ready n FROM _indexes"), [1]);
-        assert_eq!(numbers(&home, "SELECT id n FROM claims WHERE data ->> 'mrn' = 3"), [2]);
-        assert_eq!(numbers(&home, "SELECT id n FROM claims WHERE subject = 'patient/2'"), [2]);
-        assert_eq!(runs(), recorded);
+        wait_until("the runs are rebuilt", || {
+            assert_eq!(numbers(&home, "SELECT id n FROM claims WHERE data ->> 'mrn' = 3"), [2]);
+            assert_eq!(numbers(&home, "SELECT id n FROM claims WHERE subject = 'patient/2'"), [2]);
+            numbers(&home, "SELECT ready n FROM _indexes") == [1]
+        });
+        assert!(runs().is_disjoint(&recorded));
     }
 }
 

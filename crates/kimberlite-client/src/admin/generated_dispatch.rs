@@ -717,7 +717,11 @@ impl ToRecord for VerifiedCheckpoint {
 
 impl ToRecord for VerifiedStream {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
-        record_of(&[("count", &self.count), ("head", &self.head)])
+        record_of(&[
+            ("count", &self.count),
+            ("head", &self.head),
+            ("unhashed_writers", &self.unhashed_writers),
+        ])
     }
 }
 

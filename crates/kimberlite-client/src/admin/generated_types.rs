@@ -661,6 +661,9 @@ pub struct VerifiedStream {
     pub count: u64,
     /// The hash at the end of the chain.
     pub head: Vec<u8>,
+    /// The number of stored events whose writer the hash chain does not cover. A server that does
+    /// not count them reports all events.
+    pub unhashed_writers: u64,
 }
 
 // Only the length of bytes is shown, so that no log contains event data.
@@ -669,6 +672,7 @@ impl std::fmt::Debug for VerifiedStream {
         f.debug_struct("VerifiedStream")
             .field("count", &self.count)
             .field("head", &self.head.len())
+            .field("unhashed_writers", &self.unhashed_writers)
             .finish()
     }
 }

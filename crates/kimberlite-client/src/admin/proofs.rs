@@ -155,12 +155,30 @@ pub(super) async fn verify_history(
     public_key: &str,
     call: &CallOptions,
 ) -> Result<HistoryReport, Error> {
-    let tenant_id = client.backend.tenant_id();
-    let mut verifier = HistoryVerifier::new(checkpoint, public_key, client.log_id(), tenant_id)?;
-    // A lagging member would look like a rollback.
-    read_history(client, &mut verifier, &CallOptions { stale: false, ..*call }).await?;
-    let report = verifier.finish(unix_time_ns())?;
-    Ok(HistoryReport {
+    Ok(client.verify_history_and_writers(checkpoint, public_key, call).await?.0)
+}
+
+impl Client {
+    /// Like [`Client::verify_history`], but also returns the number of covered events whose writer
+    /// the signature does not cover.
+    pub async fn verify_history_and_writers(
+        &self,
+        checkpoint: &str,
+        public_key: &str,
+        call: &CallOptions,
+    ) -> Result<(HistoryReport, u64), Error> {
+        let tenant_id = self.backend.tenant_id();
+        let mut verifier = HistoryVerifier::new(checkpoint, public_key, self.log_id(), tenant_id)?;
+        // A lagging member would look like a rollback.
+        read_history(self, &mut verifier, &CallOptions { stale: false, ..*call }).await?;
+        let report = verifier.finish(unix_time_ns())?;
+        let unhashed_writers = report.unhashed_writers;
+        Ok((history_report(report), unhashed_writers))
+    }
+}
+
+fn history_report(report: kimberlite_proof::HistoryReport) -> HistoryReport {
+    HistoryReport {
         origin: report.origin,
         checkpoint_size: report.checkpoint_size,
         streams: report.streams,
@@ -170,7 +188,7 @@ pub(super) async fn verify_history(
         expired: ranges(&report.expired),
         rewritten: ranges(&report.rewritten),
         unverifiable: ranges(&report.unverifiable),
-    })
+    }
 }
 
 fn ranges(ranges: &[kimberlite_proof::EventRange]) -> Vec<EventRange> {

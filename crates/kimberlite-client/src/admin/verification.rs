@@ -1,30 +1,50 @@
 //! A verification that succeeds only if it has covered every copy of a stream.
 
+use bytes::Bytes;
 use kimberlite_wire::constant::CLOCK_PROTOCOL_VERSION;
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{
+    Error, ErrorCode, Request, Response, Tagged, VerifyRequest, VerifyResponse, tag,
+};
 
 use super::generated_types::VerifiedStream;
 use crate::client::Client;
 use crate::config::CallOptions;
-use crate::types::StreamId;
+use crate::types::{StreamId, unexpected_response};
+
+impl Client {
+    /// Like [`Client::verify_members`], with all tagged fields of the response.
+    pub async fn verify_tagged(
+        &self,
+        stream: StreamId,
+        options: &CallOptions,
+    ) -> Result<Tagged<VerifyResponse>, Error> {
+        let request = Request::Verify(VerifyRequest { stream_id: stream.0 });
+        let answer = self.backend.call(request, Bytes::new(), options, None).await?;
+        match answer.body {
+            Response::Verify(body) => Ok(Tagged { body, tags: answer.tags }),
+            other => Err(unexpected_response(&other)),
+        }
+    }
+}
 
 pub(super) async fn verify_cluster(
     client: &Client,
     stream: StreamId,
     call: &CallOptions,
 ) -> Result<VerifiedStream, Error> {
-    let (found, skipped) = client.verify_members(stream, call).await?;
+    let Tagged { body: found, tags } = client.verify_tagged(stream, call).await?;
     if !found.valid {
         let offset = found.first_bad_offset;
         let detail = format!("the block at offset {offset} does not match the hash chain");
         Err(Error::new(ErrorCode::Corruption, detail))
-    } else if let Some(member) = skipped.first() {
+    } else if let Some(member) = tags.or_default(tag::SKIPPED_MEMBERS).first() {
         let detail = format!("could not verify the copy at {member}");
         Err(Error::new(ErrorCode::ClusterUnavailable, detail))
     } else if (1..CLOCK_PROTOCOL_VERSION.into()).contains(&client.backend.protocol_version()) {
         let detail = "the server does not report which members it has verified; upgrade it";
         Err(Error::new(ErrorCode::VersionMismatch, detail))
     } else {
-        Ok(VerifiedStream { count: found.count, head: found.head.to_vec() })
+        let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).unwrap_or(found.count);
+        Ok(VerifiedStream { count: found.count, head: found.head.to_vec(), unhashed_writers })
     }
 }

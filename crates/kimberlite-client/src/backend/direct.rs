@@ -66,11 +66,9 @@ impl DirectBackend {
 
     /// The id that a name has now. A creation also reports a stream of another data class.
     async fn resolve(&self, stream: &NamedStream, timeout: Duration) -> Result<u64, Error> {
-        let send = |request: Request| {
-            Arc::clone(&self.executor).execute(request.into(), Bytes::new(), timeout)
-        };
-        let found = send(stream.lookup()?).await.map(|(response, _)| response.body);
-        let creation = match (found, stream.creation()) {
+        let send = |request| Arc::clone(&self.executor).execute(request, Bytes::new(), timeout);
+        let found = send(stream.lookup()?.into()).await.map(|(response, _)| response.body);
+        let creation = match (found, stream.tagged_creation()) {
             (Ok(Response::StreamInfo(found)), _)
                 if stream.create.is_none_or(|class| class.number() == found.stream.data_class) =>
             {

@@ -20,6 +20,7 @@ impl CommitGroup<'_> {
         caller: &Caller,
         name: &str,
         data_class: DataClass,
+        hashes_writers: bool,
     ) -> Result<Response, Error> {
         let tenant_id = caller.tenant_id();
         self.check_tenant(tenant_id)?;
@@ -42,7 +43,9 @@ impl CommitGroup<'_> {
         *self.staged.more_streams.entry(tenant_id).or_default() += 1;
         let stream_id = self.next_stream_id();
         let name = name.to_string();
-        let command = Command::CreateStream { tenant_id, stream_id, name, data_class };
+        let hashes_writers = hashes_writers && self.allows_format_5;
+        let command =
+            Command::CreateStream { tenant_id, stream_id, name, data_class, hashes_writers };
         let position = self.push_command(&command);
         if let Command::CreateStream { name, .. } = command {
             self.stage_stream(tenant_id, stream_id, name, data_class, position);

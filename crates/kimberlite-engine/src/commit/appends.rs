@@ -4,6 +4,7 @@ use kimberlite_wire::block::BlockWriter;
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{AppendResponse, Error, ErrorCode, Response, TransactResponse};
 
+use super::bodies;
 use super::sequencer::CommitGroup;
 use crate::permissions;
 use crate::queue::{AppendOperation, EventsRequest, StreamEvents, Transaction};
@@ -133,7 +134,14 @@ impl CommitGroup<'_> {
         }
         let by_number = BlockWriter::Number(number);
         for StreamEvents { stream_id, events, writer, .. } in appends {
-            self.add_events(*stream_id, events, writer.as_ref().unwrap_or(&by_number));
+            if writer.is_none()
+                && bodies::hashes_writers(&self.catalogue, *stream_id)
+                && let Some((events, writer)) = bodies::with_field(&request.caller, events)
+            {
+                self.add_events(*stream_id, &events, &writer);
+            } else {
+                self.add_events(*stream_id, events, writer.as_ref().unwrap_or(&by_number));
+            }
         }
         self.bytes += request.payload_len;
         if let Some(usage) = usage {

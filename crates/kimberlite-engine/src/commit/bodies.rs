@@ -6,7 +6,7 @@ use kimberlite_wire::{Attribute, DataClass, EventBatch, limit};
 use super::salts;
 use crate::caller::Caller;
 use crate::queue::{AppendEvents, BlockBodies, BlockBody, StreamEvents};
-use crate::state::{AppliedState, Requirements};
+use crate::state::{AppliedState, Catalogue, Requirements};
 
 /// Batches of up to this many bytes may share a block with others.
 const SMALL_BATCH_BYTES: usize = 16 << 10;
@@ -28,18 +28,25 @@ pub(super) fn lay_out(
     request_bytes: &mut usize,
 ) -> StreamEvents {
     let is_erasable = applied.is_removal_enabled();
+    let dense = |batch| {
+        let has_field =
+            needs_field(caller, &batch) || hashes_writers(&applied.catalogue(), stream_id);
+        stream_events(has_field.then_some(caller), stream_id, expected_offset, batch)
+    };
     let (mut blocks, mut last) = (0, None);
     for subject in batch.attributes().column(Attribute::Subject).into_iter().flatten() {
         blocks += usize::from(last.replace(subject) != Some(subject));
     }
     // A proof discloses its whole block, so PHI of several subjects is always split.
     let is_split = |class| is_erasable || class == DataClass::Phi;
-    if !(is_erasable || blocks > 1) || !unpacked_class(applied, stream_id).is_some_and(is_split) {
-        return stream_events(caller, stream_id, expected_offset, batch);
+    if !(is_erasable || blocks > 1)
+        || !unpacked_class(&applied.catalogue(), stream_id).is_some_and(is_split)
+    {
+        return dense(batch);
     }
     let trailer = salts::trailer(caller.origin());
     if !add_overhead(request_bytes, blocks.max(1), &trailer) {
-        return stream_events(caller, stream_id, expected_offset, batch);
+        return dense(batch);
     }
     let bytes = Vec::with_capacity(batch.stored_bytes() + blocks.max(1) * repeated_bytes(&trailer));
     let bodies = BlockBodies { events: batch, bytes, blocks: Vec::with_capacity(blocks) };
@@ -59,12 +66,14 @@ pub(super) fn lay_out_singly(
 ) -> StreamEvents {
     let ((stream_id, expected_offset), count) = (target, batch.count() as usize);
     let trailer = salts::trailer(caller.origin());
-    let is_split = unpacked_class(applied, stream_id) == Some(DataClass::Phi)
+    let is_split = unpacked_class(&applied.catalogue(), stream_id) == Some(DataClass::Phi)
         && add_overhead(request_bytes, count, &trailer);
     let Some(Ok(parts)) = is_split.then(|| batch.split_by_counts(&vec![1; count])) else {
         return lay_out(applied, caller, target, batch, request_bytes);
     };
-    let has_field = applied.is_removal_enabled() || needs_field(caller, &batch);
+    let has_field = applied.is_removal_enabled()
+        || needs_field(caller, &batch)
+        || hashes_writers(&applied.catalogue(), stream_id);
     let writer = has_field.then_some(BlockWriter::Field(trailer));
     let events = hashed(parts, writer.as_ref().unwrap_or(&BlockWriter::Number(0)));
     StreamEvents { stream_id, expected_offset, events, writer, verified: Requirements::default() }
@@ -86,8 +95,7 @@ fn add_overhead(request_bytes: &mut usize, blocks: usize, trailer: &[u8]) -> boo
 }
 
 /// A stream's data class, unless a policy sets `pack_blocks` for it.
-fn unpacked_class(applied: &AppliedState, stream_id: u64) -> Option<DataClass> {
-    let catalogue = applied.catalogue();
+fn unpacked_class(catalogue: &Catalogue, stream_id: u64) -> Option<DataClass> {
     // The stream's creation may not be applied yet, and it may have any class.
     let Some(stream) = catalogue.stream(stream_id) else { return Some(DataClass::Phi) };
     let identity = &stream.identity;
@@ -95,6 +103,28 @@ fn unpacked_class(applied: &AppliedState, stream_id: u64) -> Option<DataClass> {
         tenant.retention.policies_of(stream_id, &identity.name).iter().any(|p| p.pack_blocks)
     });
     (!is_packed).then_some(identity.data_class)
+}
+
+/// Whether even the blocks without attributes name their writer, so that the hash covers it.
+pub(super) fn hashes_writers(catalogue: &Catalogue, stream_id: u64) -> bool {
+    catalogue.hashed_writers.contains(stream_id) && unpacked_class(catalogue, stream_id).is_some()
+}
+
+/// Adds the writer's field to events that were laid out without it, because a lagging member had
+/// not applied their stream's creation or policy yet.
+pub(super) fn with_field(
+    caller: &Caller,
+    events: &AppendEvents,
+) -> Option<(AppendEvents, BlockWriter)> {
+    let writer = BlockWriter::Field(salts::trailer(caller.origin()));
+    let split =
+        |body: &BlockBody| body.events.clone().split(BLOCK_BODY_BYTES - writer.body_bytes());
+    let events = match events {
+        AppendEvents::Small(batch) => AppendEvents::Small(batch.clone()),
+        AppendEvents::Bodies(bodies) => hashed(bodies.iter().flat_map(split).collect(), &writer),
+        AppendEvents::Separate(_) => return None,
+    };
+    Some((events, writer))
 }
 
 /// Whether all events of both batches have the same subject. An event without one can be about
@@ -118,15 +148,15 @@ fn separate(mut bodies: BlockBodies, trailer: &[u8]) -> BlockBodies {
     bodies
 }
 
-/// The events of a caller in the dense layout, in which a batch is split only by size.
+/// Events in the dense layout, in which a batch is split only by size. The blocks name `writer` in
+/// a field, if there is one.
 pub(super) fn stream_events(
-    caller: &Caller,
+    writer: Option<&Caller>,
     stream_id: u64,
     expected_offset: u64,
     batch: EventBatch,
 ) -> StreamEvents {
-    let has_field = needs_field(caller, &batch);
-    let writer = has_field.then(|| BlockWriter::Field(salts::trailer(caller.origin())));
+    let writer = writer.map(|caller| BlockWriter::Field(salts::trailer(caller.origin())));
     let events = prepare_events(batch, writer.as_ref().unwrap_or(&BlockWriter::Number(0)));
     StreamEvents { stream_id, expected_offset, events, writer, verified: Requirements::default() }
 }

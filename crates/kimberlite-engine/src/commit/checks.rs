@@ -214,6 +214,7 @@ pub(crate) fn create_stream(
     applied: &AppliedState,
     caller: &Arc<Caller>,
     request: CreateStreamRequest,
+    hashes_writers: bool,
 ) -> Result<WriteOperation, Error> {
     check_caller(applied, caller, Operation::CreateStream)?;
     stream_names::check(&request.name)?;
@@ -224,7 +225,8 @@ pub(crate) fn create_stream(
         );
         Error::new(ErrorCode::InvalidDataClass, detail)
     })?;
-    Ok(WriteOperation::CreateStream { caller: caller.clone(), name: request.name, data_class })
+    let (caller, name) = (caller.clone(), request.name);
+    Ok(WriteOperation::CreateStream { caller, name, data_class, hashes_writers })
 }
 
 pub(crate) fn set_append_rule(

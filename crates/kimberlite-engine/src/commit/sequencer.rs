@@ -178,8 +178,8 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::Retention { caller, change } => {
                 self.change_retention(caller, change).map(Some)
             }
-            WriteOperation::CreateStream { caller, name, data_class } => {
-                self.create_stream(caller, name, *data_class).map(Some)
+            WriteOperation::CreateStream { caller, name, data_class, hashes_writers } => {
+                self.create_stream(caller, name, *data_class, *hashes_writers).map(Some)
             }
             WriteOperation::OpenProducer { caller } => self.open_producer(caller).map(Some),
             WriteOperation::CreateTenant { caller, tenant_id } => {

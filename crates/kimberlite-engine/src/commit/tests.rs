@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite_log::{EntryLocation, StateMachine};
+use kimberlite_wire::block::BlockView;
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{
     DataClass, ErrorCode, EventBatch, PlaceHoldRequest, ReleaseHoldRequest, Response, Role,
@@ -90,13 +91,18 @@ fn append_to(
         digest: batch.crc(),
         payload_len: batch.payload().len(),
     };
-    let append = super::bodies::stream_events(&caller, stream_id, ANY_OFFSET, batch);
+    let append = super::bodies::stream_events(None, stream_id, ANY_OFFSET, batch);
     WriteOperation::Append(AppendOperation { request, append })
 }
 
 pub(super) fn create_stream() -> WriteOperation {
     let name = "events".to_string();
-    WriteOperation::CreateStream { caller: caller(), name, data_class: DataClass::NonPhi }
+    WriteOperation::CreateStream {
+        caller: caller(),
+        name,
+        data_class: DataClass::NonPhi,
+        hashes_writers: false,
+    }
 }
 
 pub(super) fn codes(results: &[CommitResult]) -> Vec<ErrorCode> {
@@ -203,8 +209,12 @@ fn a_tenant_keeps_only_itself_out() {
     let (own_producer, other_producer) = (producers + 1, producers + 2);
     log.commit(vec![WriteOperation::CreateTenant { caller: None, tenant_id: 2 }]);
     let name = "events".to_string();
-    let create =
-        WriteOperation::CreateStream { caller: other.clone(), name, data_class: DataClass::NonPhi };
+    let create = WriteOperation::CreateStream {
+        caller: other.clone(),
+        name,
+        data_class: DataClass::NonPhi,
+        hashes_writers: false,
+    };
     let created = log.commit(vec![create]);
     let stream_id = match &created[0] {
         Result::Ok(Some(Response::CreateStream(created))) => created.stream_id,
@@ -359,5 +369,38 @@ fn deletions_race_within_a_group() {
         let catalogue = restored.applied.catalogue();
         let named = catalogue.live(1).unwrap().by_name("events").unwrap().identity.stream_id;
         assert_eq!([catalogue.is_deleted(2), catalogue.uses_deletion, named != 2], [is_deleted; 3]);
+    }
+}
+
+/// An append that was laid out before its stream's creation was applied still gets its writer's
+/// field. While a member lacks format 5, the stream is created without the choice.
+#[test]
+fn the_committer_adds_a_missing_writer() {
+    for allows_format_5 in [true, false] {
+        let mut log = TestLog::new();
+        log.machine.allows_format_5 = allows_format_5;
+        let (name, data_class, hashes_writers) = ("events".to_string(), DataClass::NonPhi, true);
+        log.commit(vec![WriteOperation::CreateStream {
+            caller: caller(),
+            name,
+            data_class,
+            hashes_writers,
+        }]);
+        assert_eq!(log.machine.applied.catalogue().has_format_5, allows_format_5);
+        let WriteOperation::Append(mut large) = append(0, 0) else { panic!("an append") };
+        let batch = EventBatch::from_events([[7; 20_000]]).unwrap();
+        large.append = super::bodies::stream_events(None, 2, ANY_OFFSET, batch);
+        let mut group = CommitGroup::new(&log.machine, log.next_entry, Vec::new());
+        for operation in [append(0, 0), WriteOperation::Append(large)] {
+            group.add(&operation).unwrap();
+        }
+        let blocks = Vec::from_iter(group.finish().0.into_iter().flat_map(|draft| draft.blocks));
+        let (mut rest, mut writers) = (&blocks[..], Vec::new());
+        while let Some((block, len)) = BlockView::parse(rest).unwrap() {
+            block.verify_content().unwrap();
+            writers.push(block.attributes().origin().map(|origin| origin.written_by));
+            rest = &rest[len..];
+        }
+        assert_eq!(writers, [allows_format_5.then_some("ann"); 2]);
     }
 }

@@ -200,7 +200,8 @@ impl Engine {
                 write(checks::set_append_rule(applied, caller, request))
             }
             Request::CreateStream(request) => {
-                write(checks::create_stream(applied, caller, request))
+                let hashes_writers = tags.or_default(tag::HASHES_WRITERS) && ledgers.signs();
+                write(checks::create_stream(applied, caller, request, hashes_writers))
             }
             Request::OpenProducer(_) => write(checks::open_producer(applied, caller)),
             Request::CreateTenant(request) => {
@@ -218,7 +219,8 @@ impl Engine {
                 Box::pin(read::subscribe(reads.clone(), caller.clone(), request, deadline))
             }
             Request::Verify(request) => {
-                Box::pin(read::verify(self.read_paths(), caller.clone(), request, deadline))
+                let (paths, signs) = (self.read_paths(), ledgers.signs());
+                Box::pin(read::verify(paths, caller.clone(), request, signs, deadline))
             }
             Request::SignLedger(request) => {
                 Box::pin(ledger::sign(ledgers.clone(), caller.clone(), request, deadline))

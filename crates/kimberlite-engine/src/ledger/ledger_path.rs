@@ -35,6 +35,11 @@ impl TenantSigner {
 }
 
 impl LedgerPath {
+    /// Whether this engine has a signing key.
+    pub(crate) fn signs(&self) -> bool {
+        !lock(&self.keys).is_empty()
+    }
+
     pub(super) fn signer(&self, tenant_id: u64) -> Result<TenantSigner, Error> {
         // A copy of a running database can contain entries that the original never commits.
         if self.is_read_only {

@@ -69,6 +69,7 @@ pub(crate) enum WriteOperation {
         caller: Arc<Caller>,
         name: String,
         data_class: DataClass,
+        hashes_writers: bool,
     },
     OpenProducer {
         caller: Arc<Caller>,

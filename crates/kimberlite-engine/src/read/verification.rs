@@ -1,14 +1,15 @@
 //! The operation `verify`: checks a stream's hash chain from its first retained event, and that
 //! the index lists each of its events.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::{BlockLocation, ListingCheck};
-use kimberlite_wire::block::ChainVerifier;
+use kimberlite_wire::block::{BlockView, ChainVerifier};
 use kimberlite_wire::constant::NO_OFFSET;
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{
-    DataClass, Error, ErrorCode, Operation, Response, VerifyRequest, VerifyResponse,
+    DataClass, Error, ErrorCode, Operation, Response, VerifyRequest, VerifyResponse, tag,
 };
 
 use super::catalogue::visible_stream;
@@ -22,7 +23,7 @@ use crate::errors;
 use crate::pool::Pipe;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::Stream;
+use crate::state::{Stream, parse_block};
 
 /// How many bytes are read at a time.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -33,6 +34,7 @@ pub(crate) async fn verify(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
     request: VerifyRequest,
+    signs: bool,
     mut deadline: Deadline,
 ) -> OperationResult {
     reads.check(&caller, Operation::Verify)?;
@@ -51,13 +53,17 @@ pub(crate) async fn verify(
     let loader = reads.loader.clone();
     let checked = reads
         .on_pool(&caller, move |work| check_chain(&stream, &loader, (end_offset, position), work));
-    let found = deadline.bound("the verification", checked).await?.response(position);
+    let checked = deadline.bound("the verification", checked).await?;
+    let found = checked.response(position);
     // Any stream may have had more events behind the damage.
     if let (true, Err(end)) = (found.valid, log.check_end(position)) {
         let detail = format!("the first {} events are intact, but {}", found.count, end.detail);
-        return Err(Error::new(end.code, detail));
+        return Err(Error::new(end.code, detail).with_value(found.count));
     }
-    Ok(TaggedResponse::new(Response::Verify(found)))
+    let mut response = TaggedResponse::new(Response::Verify(found));
+    response.tags.set(tag::UNHASHED_WRITERS, checked.unhashed_writers);
+    response.tags.set_unless_default(tag::SIGNS, signs);
+    Ok(response)
 }
 
 /// How far a chain was checked.
@@ -65,13 +71,14 @@ struct CheckedChain {
     chain: ChainVerifier,
     first_bad_offset: Option<u64>,
     listings: ListingCheck,
+    unhashed_writers: u64,
 }
 
 impl CheckedChain {
     /// The state must have reached `position`.
     fn new(chain: ChainVerifier, stream: &Stream, loader: &BlockLoader, position: u64) -> Self {
         let listings = ListingCheck::new(loader.index(), stream.identity.stream_id, position);
-        CheckedChain { chain, first_bad_offset: None, listings }
+        CheckedChain { chain, first_bad_offset: None, listings, unhashed_writers: 0 }
     }
 
     fn response(&self, position: u64) -> VerifyResponse {
@@ -152,7 +159,7 @@ fn check_blocks(
     stream: &Stream,
     loader: &BlockLoader,
     blocks: &[BlockLocation],
-    CheckedChain { chain, listings, .. }: &mut CheckedChain,
+    CheckedChain { chain, listings, unhashed_writers, .. }: &mut CheckedChain,
 ) -> Result<Option<u64>, Error> {
     let (batch, mut at) = (BlockBatch::read(loader, blocks)?, 0);
     for block in blocks {
@@ -166,13 +173,15 @@ fn check_blocks(
             }
             stored => stored?,
         };
-        if !advance(chain, stream, &stored) {
+        let erased = stream.erased(block.first_offset..block.end_offset());
+        let unhashed = count_unhashed(&stored, &erased);
+        if unhashed.is_none() || !advance(chain, stream, &stored) {
             loader.check_current(stream, block, &stored)?;
             batch.reject(loader, stream, (at, block));
             return Ok(Some(block.first_offset));
         }
+        *unhashed_writers += unhashed.filter(|_| !stream.is_internal()).unwrap_or(0);
         // Compaction may have removed the keys of erased events from the index already.
-        let erased = stream.erased(block.first_offset..block.end_offset());
         match erased.is_empty() {
             true => listings.add(batch.bytes_of((at, block)), block)?,
             false => listings.add(&stored.redacted(&erased)?, block)?,
@@ -180,6 +189,19 @@ fn check_blocks(
         at += block.len();
     }
     Ok(None)
+}
+
+/// The number of a block's remaining events whose writer its hash does not cover. `None` if it has
+/// both a hashed name and a writer's number, which the database never stores together.
+fn count_unhashed(block: &StoredBlock<'_>, erased: &[Range<u64>]) -> Option<u64> {
+    let count = |view: BlockView<'_>| {
+        let is_ambiguous = view.writer_number() != 0 && view.attributes().origin().is_some();
+        (!is_ambiguous).then(|| view.unhashed_writers())
+    };
+    match block.original() {
+        Some(original) if erased.is_empty() => count(original),
+        _ => count(parse_block(&block.tombstone(erased).ok()?).ok()?),
+    }
 }
 
 /// Advances the chain if the block continues it.

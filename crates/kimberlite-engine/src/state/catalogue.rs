@@ -37,6 +37,8 @@ pub(crate) struct Catalogue {
     last_stream_id: u64,
     /// The ids of deleted streams. Only the ids of other streams separate its ranges.
     pub(super) deleted_ids: OffsetSet,
+    /// The ids of the streams, including deleted ones, whose blocks all name their writer.
+    pub(crate) hashed_writers: OffsetSet,
     /// Whether the log has a deletion or a deleting policy, which need member format 3.
     pub(crate) uses_deletion: bool,
     pub(crate) gaps: TimeGaps,

@@ -147,7 +147,7 @@ impl ChainCheck {
                 self.trails.insert(id);
                 (id, genesis(tenant_id, id, AUDIT_STREAM, DataClass::NonPhi))
             }
-            Command::CreateStream { tenant_id, stream_id, name, data_class } => {
+            Command::CreateStream { tenant_id, stream_id, name, data_class, .. } => {
                 (stream_id, genesis(tenant_id, stream_id, &name, data_class))
             }
             Command::CreateLedger { tenant_id, stream_id: id } => {

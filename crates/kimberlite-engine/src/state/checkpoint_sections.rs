@@ -38,6 +38,7 @@ const SECTIONS: &[Section] = &[
         decode: |catalogue, reader| catalogue.moves.decode(reader),
     },
     Section { tag: 40, encode: encode_format_5, decode: decode_format_5 },
+    Section { tag: 45, encode: encode_writers, decode: decode_writers },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -81,6 +82,16 @@ fn encode_format_5(catalogue: &Catalogue, out: &mut Vec<u8>) {
 
 fn decode_format_5(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     bool::take(reader).map(|is_used| catalogue.has_format_5 = is_used)
+}
+
+fn encode_writers(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if !catalogue.hashed_writers.is_empty() {
+        catalogue.hashed_writers.put(out);
+    }
+}
+
+fn decode_writers(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    Field::take(reader).map(|stream_ids| catalogue.hashed_writers = stream_ids)
 }
 
 fn encode_groups(catalogue: &Catalogue, out: &mut Vec<u8>) {

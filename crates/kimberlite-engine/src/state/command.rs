@@ -30,8 +30,14 @@ pub(crate) enum Command {
     DeleteTenant { tenant_id: u64 },
     /// Places a legal hold or, with `None`, releases it.
     SetHold { tenant_id: u64, name: String, hold: Option<Hold> },
-    /// Creates a stream.
-    CreateStream { tenant_id: u64, stream_id: u64, name: String, data_class: DataClass },
+    /// Creates a stream. With `hashes_writers`, it needs member format 5.
+    CreateStream {
+        tenant_id: u64,
+        stream_id: u64,
+        name: String,
+        data_class: DataClass,
+        hashes_writers: bool,
+    },
     /// Creates the ledger of an existing or deleted tenant.
     CreateLedger { tenant_id: u64, stream_id: u64 },
     /// Ends the suspension that follows a restore.
@@ -94,8 +100,8 @@ impl Command {
                 name.put(out_ref);
                 hold.iter().for_each(|hold| hold.put(out_ref));
             }
-            Command::CreateStream { tenant_id, stream_id, name, data_class } => {
-                3u8.put(out_ref);
+            Command::CreateStream { tenant_id, stream_id, name, data_class, hashes_writers } => {
+                if *hashes_writers { 45u8 } else { 3u8 }.put(out_ref);
                 tenant_id.put(out_ref);
                 stream_id.put(out_ref);
                 name.put(out_ref);
@@ -247,12 +253,13 @@ impl Command {
                 audit_stream_id: u64::take(reader)?,
             },
             2 => Command::DeleteTenant { tenant_id: u64::take(reader)? },
-            3 => Command::CreateStream {
+            3 | 45 => Command::CreateStream {
                 tenant_id: u64::take(reader)?,
                 stream_id: u64::take(reader)?,
                 name: String::take(reader)?,
                 data_class: DataClass::from_number(u8::take(reader)?)
                     .ok_or(DecodeError::new("has an unknown data class"))?,
+                hashes_writers: number == 45,
             },
             4 => Command::OpenProducer {
                 producer_id: u64::take(reader)?,
@@ -334,6 +341,7 @@ mod tests {
                 stream_id: 2,
                 name: "größe".to_string(),
                 data_class: DataClass::Deidentified,
+                hashes_writers: false,
             },
             Command::OpenProducer { producer_id: 3, tenant_id: 7, principal: "ann".to_string() },
             Command::ExpireProducers { producer_ids: vec![1, 2, 9] },

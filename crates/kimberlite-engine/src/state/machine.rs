@@ -243,7 +243,10 @@ impl EngineStateMachine {
                 self.producers.delete_tenant(tenant_id);
                 self.applied.block_cache.clear();
             }
-            Command::CreateStream { tenant_id, stream_id, name, data_class } => {
+            Command::CreateStream { tenant_id, stream_id, name, data_class, hashes_writers } => {
+                if hashes_writers {
+                    catalogue.hashed_writers.insert(stream_id..stream_id.saturating_add(1));
+                }
                 catalogue.create_stream(StreamIdentity {
                     stream_id,
                     tenant_id,

@@ -26,6 +26,7 @@ mod follow_wakeups;
 mod full_disk;
 mod gated_disk;
 mod grants;
+mod hashed_writers;
 mod history_checks;
 mod index_size;
 mod later_fields;

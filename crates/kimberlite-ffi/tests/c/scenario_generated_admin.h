@@ -94,6 +94,7 @@ __attribute__((unused)) static void convert_VerifiedCheckpoint(cJSON *list, KmbF
 static void put_VerifiedStream_fields(cJSON *list, KmbField record) {
   convert_number(list, field_of(record, "count", NULL));
   convert_bytes(list, field_of(record, "head", NULL));
+  convert_number(list, field_of(record, "unhashed_writers", NULL));
 }
 
 __attribute__((unused)) static void convert_VerifiedStream(cJSON *list, KmbField record) { put_VerifiedStream_fields(put_list(list), record); }

@@ -8,6 +8,7 @@ use super::calls::{CallOwner, CallStage, CallState};
 use super::types::{Call, CallId, CallKind, ConnectionId};
 use crate::error::Error;
 use crate::generated_traits::tag;
+use crate::tagged::Tagged;
 
 impl Session {
     /// The cached id of a stream name. The next connection may have another one.
@@ -38,7 +39,7 @@ impl Session {
         }
         call.is_looked_up = true;
         let lookup = stream.lookup()?;
-        let request = stream.creation().unwrap_or(lookup);
+        let Tagged { body: request, tags } = stream.tagged_creation().unwrap_or(lookup.into());
         if call.append_stream().is_some() {
             self.unresolved_appends.insert(id);
             if self.creations.join(stream, id) {
@@ -50,7 +51,8 @@ impl Session {
             (call.actor.clone(), call.deadline_ms, call.margin_ms);
         let lookup = Call { request, payload: Bytes::new(), deadline_ms, kind: CallKind::Collect };
         // The time only determines the margin, which is that of the call.
-        let lookup = self.add_call(lookup.into(), actor, None, CallOwner::Lookup(id), 0);
+        let lookup =
+            self.add_call(Tagged { body: lookup, tags }, actor, None, CallOwner::Lookup(id), 0);
         if let Some(lookup) = self.calls.get_mut(&lookup.0) {
             lookup.margin_ms = margin_ms;
         }

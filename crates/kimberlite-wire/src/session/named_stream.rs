@@ -6,6 +6,8 @@ use crate::checksum;
 use crate::error::Error;
 use crate::generated_contract::{DataClass, ErrorCode, limit};
 use crate::generated_messages::{CreateStreamRequest, Request, StreamInfoRequest};
+use crate::generated_traits::tag;
+use crate::tagged::Tagged;
 
 /// The name of a call's stream, and afterwards its id. Calls that share one, such as the pages of
 /// a read, all reach the same stream or fail.
@@ -48,6 +50,12 @@ impl NamedStream {
     pub fn creation(&self) -> Option<Request> {
         let (data_class, name) = (self.create?.number(), String::from(&*self.name));
         Some(Request::CreateStream(CreateStreamRequest { name, data_class }))
+    }
+
+    /// [`NamedStream::creation`] with its tagged fields.
+    #[doc(hidden)]
+    pub fn tagged_creation(&self) -> Option<Tagged<Request>> {
+        Some(Tagged::from(self.creation()?).with(tag::HASHES_WRITERS, true))
     }
 
     /// Equal for names that differ only in case.

@@ -322,6 +322,9 @@ struct VerifiedStream : private internal::Extensible {
   std::uint64_t count{};
   /// The hash at the end of the chain.
   std::string head{};
+  /// The number of stored events whose writer the hash chain does not cover. A server that does not
+  /// count them reports all events.
+  std::uint64_t unhashed_writers{};
 };
 
 /// The result of settling an erasure request.
@@ -731,6 +734,7 @@ inline VerifiedStream read_verified_stream(RecordReader r) {
   VerifiedStream result;
   result.count = r.number();
   result.head = std::string(r.data());
+  result.unhashed_writers = r.number();
   return result;
 }
 

@@ -1733,10 +1733,15 @@ namespace Kimberlite.Client
         /// <summary>The hash at the end of the chain.</summary>
         public byte[] Head { get; init; } = Array.Empty<byte>();
 
+        /// <summary>The number of stored events whose writer the hash chain does not cover. A
+        /// server that does not count them reports all events.</summary>
+        public long UnhashedWriters { get; init; }
+
         internal static VerifiedStream Read(RecordReader r) => new VerifiedStream
         {
             Count = r.Number(),
             Head = r.Data().ToArray(),
+            UnhashedWriters = r.Number(),
         };
     }
 

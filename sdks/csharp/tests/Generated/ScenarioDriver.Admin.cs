@@ -354,7 +354,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             ProvenEvent r => new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize, r.OtherEvents, r.OtherSubjects },
             IssuedProof r => new object[] { r.Proof, r.OtherEvents, r.OtherSubjects },
             VerifiedCheckpoint r => new object[] { r.Origin, r.Size, r.Root, r.Witnesses },
-            VerifiedStream r => new object[] { r.Count, r.Head },
+            VerifiedStream r => new object[] { r.Count, r.Head, r.UnhashedWriters },
             ErasureSettlement r => new object[] { r.Calls, r.Kept },
             ErasureReceipt r => new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof },
             DeleteStreamResult r => new object[] { r.Deleted, r.Position },

@@ -250,6 +250,9 @@ class VerifiedStream:
     """The number of events."""
     head: bytes
     """The hash at the end of the chain."""
+    unhashed_writers: int = 0
+    """The number of stored events whose writer the hash chain does not cover. A server that does
+    not count them reports all events."""
 
     __match_args__ = ()
 
@@ -258,10 +261,12 @@ class VerifiedStream:
         *,
         count: int,
         head: bytes,
+        unhashed_writers: int = 0,
     ) -> None:
         vars(self).update(
             count=count,
             head=head,
+            unhashed_writers=unhashed_writers,
         )
 
 
@@ -269,6 +274,7 @@ def read_verified_stream(r: Reader) -> VerifiedStream:
     return VerifiedStream(
         count=r.number(),
         head=r.data(),
+        unhashed_writers=r.number(),
     )
 
 

@@ -119,7 +119,7 @@ pub const CALLS: &[Shape] = &[
         shows: "",
         required: 1,
         arguments: &[("stream", Stream)],
-        results: &[("count", Number), ("head", Data)],
+        results: &[("count", Number), ("head", Data), ("unhashed_writers", Number)],
     },
     Shape {
         name: "erase",

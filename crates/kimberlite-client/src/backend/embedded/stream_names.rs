@@ -50,7 +50,7 @@ impl EmbeddedBackend {
                 if turn.is_none() {
                     turn = Some(self.take_turn(deadline).await?);
                 }
-                let creation = stream.creation().map_or_else(|| stream.lookup(), Ok)?.into();
+                let creation = stream.tagged_creation().unwrap_or(stream.lookup()?.into());
                 // Boxed, because it is large and rarely needed.
                 match Box::pin(self.send(actor, &creation, Bytes::new(), deadline)).await?.body {
                     Response::CreateStream(created) => created.stream_id,

@@ -357,6 +357,17 @@ fn reads(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(t, f, subscribe(stream, 0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, verify(NOWHERE, &NONE), "another stream", StreamNotFound, ["77"]);
     refused!(t, f, verify_members(NOWHERE, &NONE), "another stream", StreamNotFound, ["77"]);
+    t.refused(
+        "Client::verify_tagged",
+        "another stream",
+        ErrorCode::StreamNotFound,
+        &["77"],
+        || block_on(f.client.verify_tagged(NOWHERE, &NONE)),
+    );
+    let name = "Client::verify_history_and_writers";
+    t.refused(name, "no key", ErrorCode::InvalidArgument, &["key"], || {
+        block_on(f.client.verify_history_and_writers("x", "x", &NONE))
+    });
     refused!(t, f, verify_locally(NOWHERE, &NONE), "another stream", StreamNotFound, ["77"]);
     let invalid = ErrorCode::InvalidArgument;
     t.refused("Client::pages", "no events", invalid, &["page_events is 0", "at least 1"], || {

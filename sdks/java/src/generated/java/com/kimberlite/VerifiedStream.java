@@ -12,11 +12,13 @@ import com.fasterxml.jackson.annotation.JsonProperty;
 public final class VerifiedStream {
     private final long count;
     private final byte[] head;
+    private final long unhashedWriters;
 
     @JsonCreator(mode = JsonCreator.Mode.DELEGATING)
     private VerifiedStream(Builder builder) {
         count = builder.count;
         head = java.util.Objects.requireNonNull(builder.head, "head");
+        unhashedWriters = builder.unhashedWriters;
     }
 
     /**
@@ -32,6 +34,7 @@ public final class VerifiedStream {
         return builder()
                 .count(r.number())
                 .head(r.data())
+                .unhashedWriters(r.number())
                 .build();
     }
 
@@ -55,9 +58,20 @@ public final class VerifiedStream {
         return head;
     }
 
+    /**
+     * The number of stored events whose writer the hash chain does not cover. A server that does
+     * not count them reports all events.
+     *
+     * @return the value
+     */
+    @JsonProperty
+    public long unhashedWriters() {
+        return unhashedWriters;
+    }
+
     private Object[] components() {
         return new Object[] {
-            count, head
+            count, head, unhashedWriters
         };
     }
 
@@ -77,6 +91,7 @@ public final class VerifiedStream {
         return "VerifiedStream["
                 + "count=" + count
                 + ", head=" + head.length + " bytes"
+                + ", unhashedWriters=" + unhashedWriters
                 + "]";
     }
 
@@ -85,6 +100,7 @@ public final class VerifiedStream {
     public static final class Builder {
         private long count;
         private byte[] head = new byte[0];
+        private long unhashedWriters;
 
         private Builder() {}
 
@@ -107,6 +123,17 @@ public final class VerifiedStream {
          */
         public Builder head(byte[] head) {
             this.head = head;
+            return this;
+        }
+
+        /**
+         * Sets {@link VerifiedStream#unhashedWriters()}.
+         *
+         * @param unhashedWriters the value
+         * @return this builder
+         */
+        public Builder unhashedWriters(long unhashedWriters) {
+            this.unhashedWriters = unhashedWriters;
             return this;
         }
 

@@ -431,7 +431,7 @@ final class ScenarioGeneratedAdmin {
             return List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses());
         }
         if (value instanceof VerifiedStream r) {
-            return List.<Object>of(r.count(), r.head());
+            return List.<Object>of(r.count(), r.head(), r.unhashedWriters());
         }
         if (value instanceof ErasureSettlement r) {
             return List.<Object>of(r.calls(), r.kept());
