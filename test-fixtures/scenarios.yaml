@@ -1654,7 +1654,7 @@ scenarios:
       - append: {stream: s, events: [a, b]}
       - verify: {stream: s, save_head: head}
     steps:
-      - verify_cluster: {stream: s, expected_count: 2, expected_head: $head}
+      - verify_cluster: {stream: s, expected_count: 2, expected_head: $head, expected_unhashed_writers: 0}
 
   - name: holds_count_their_events
     doc: A hold reports how many events it protects, and is placed even if there are none.

@@ -604,6 +604,12 @@ pub mod tag {
     pub const COUNT_HELD: Tag<bool> = Tag::new(42, false);
     /// The number of events that the hold protects at the response's position. It is absent if counting failed.
     pub const HELD_EVENTS: Tag<u64> = Tag::new(43, false);
+    /// If the database signs, every block of the new stream has an origin, unless a policy sets `pack_blocks`.
+    pub const HASHES_WRITERS: Tag<bool> = Tag::new(45, false);
+    /// The number of verified events whose block has no origin, so that no hash covers their writer.
+    pub const UNHASHED_WRITERS: Tag<u64> = Tag::new(46, false);
+    /// Whether the server has a signing key.
+    pub const SIGNS: Tag<bool> = Tag::new(47, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -810,5 +816,23 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::HELD_EVENTS.number,
         requests: &[],
         is_valid: |bytes| is_valid(tag::HELD_EVENTS, bytes),
+    },
+    TaggedField {
+        name: "hashes_writers",
+        number: tag::HASHES_WRITERS.number,
+        requests: &[Operation::CreateStream],
+        is_valid: |bytes| is_valid(tag::HASHES_WRITERS, bytes),
+    },
+    TaggedField {
+        name: "unhashed_writers",
+        number: tag::UNHASHED_WRITERS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::UNHASHED_WRITERS, bytes),
+    },
+    TaggedField {
+        name: "signs",
+        number: tag::SIGNS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::SIGNS, bytes),
     },
 ];

@@ -9,7 +9,7 @@ mod deletion;
 mod expiry;
 mod filings;
 mod full_disk;
-mod mentions;
+pub mod mentions;
 mod model;
 mod notices;
 mod quotas;
