@@ -43,7 +43,7 @@ kimberlite erase --subject patient/9 --reference request-82 --yes || echo "exit 
 # cut-begin release
 kimberlite holds release case-12
 kimberlite query --format csv "SELECT reference, blocker, stream, events FROM _erasures WHERE state = 'open'"
-kimberlite erase --subject patient/9 --reference request-82 --yes
+kimberlite removals resolve request-82 --erase-kept --yes
 kimberlite removals statement request-82 --output request-82.statement
 # cut-end
 

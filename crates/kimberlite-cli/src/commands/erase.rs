@@ -138,7 +138,12 @@ async fn erase(args: &Args, client: &Client, file: Option<Output>) -> CliResult<
         return Ok(());
     }
     let question = format!("Events to erase: {}. This cannot be undone. Erase?", new(&preview));
-    let call = send(args, client, stream, false);
+    let call = async {
+        match is_repeat(&preview) {
+            true => repeat(args, client, stream).await,
+            false => send(args, client, stream, false).await,
+        }
+    };
     args.common.commit(client, reference, &question, file, call).await
 }
 
@@ -150,10 +155,10 @@ async fn send(
     dry_run: bool,
 ) -> CliResult<ErasureOutcome> {
     let subjects = distinct(&args.subject);
-    let scope = (stream, args.prefix.clone(), args.offsets.clone());
     if !subjects.is_empty() {
         let mut options = EraseSubjectsOptions::default().dry_run(dry_run);
-        (options.stream, options.prefix, options.offsets) = scope.clone();
+        (options.stream, options.prefix, options.offsets) =
+            (stream, args.prefix.clone(), args.offsets.clone());
         match client.erase_subjects(&args.reference, &subjects, &options).await {
             // Every version can erase a single subject.
             Err(error) if error.code == ErrorCode::VersionMismatch && subjects.len() == 1 => {}
@@ -166,11 +171,45 @@ async fn send(
             outcome => return Ok(outcome?),
         }
     }
+    send_one(args, client, stream, subjects.first().copied(), dry_run).await
+}
+
+/// Makes the released call, whose subject blocks nothing if it has no event.
+async fn send_one(
+    args: &Args,
+    client: &Client,
+    stream: Option<StreamId>,
+    subject: Option<&str>,
+    dry_run: bool,
+) -> CliResult<ErasureOutcome> {
     let mut options = EraseOptions::default().dry_run(dry_run);
-    options.subject = subjects.first().map(ToString::to_string);
-    (options.stream, options.prefix, options.offsets) = scope;
+    (options.subject, options.stream) = (subject.map(String::from), stream);
+    (options.prefix, options.offsets) = (args.prefix.clone(), args.offsets.clone());
     let mut outcome = ErasureOutcome::default();
     outcome.receipt = client.erase(&args.reference, &options).await?;
+    Ok(outcome)
+}
+
+/// Whether the request has erased events, and no subject has any event or a similar spelling. That
+/// is how a repeated command looks once the database has forgotten its subjects.
+fn is_repeat(preview: &ErasureOutcome) -> bool {
+    let is_gone = |subject: &SubjectMatch| subject.is_unmatched && subject.similar.is_empty();
+    preview.receipt.erased_earlier > 0
+        && !preview.subjects.is_empty()
+        && preview.subjects.iter().all(is_gone)
+}
+
+/// Scripts repeat the command after a timeout, so a repeat must not reopen its request. The
+/// statement still counts its subjects as unmatched.
+async fn repeat(
+    args: &Args,
+    client: &Client,
+    stream: Option<StreamId>,
+) -> CliResult<ErasureOutcome> {
+    let mut outcome = ErasureOutcome::default();
+    for subject in distinct(&args.subject) {
+        outcome = send_one(args, client, stream, Some(subject), false).await?;
+    }
     Ok(outcome)
 }
 
@@ -287,10 +326,13 @@ fn warn(args: &Args, preview: &ErasureOutcome) {
     {
         note(&format!("warning: no event has the subject {subject:?}"));
         similar.iter().for_each(|other| note(&format!("  did you mean {other:?}?")));
-        note(
-            "  check the spelling; once it is filed, this subject keeps the request open until you \
-             run `kimberlite removals resolve` with --accept-unmatched",
-        );
+        note(match is_repeat(preview) {
+            true => "  unless this command repeats an earlier one, check the spelling",
+            false => {
+                "  check the spelling; once it is filed, this subject keeps the request open until \
+                 you run `kimberlite removals resolve` with --accept-unmatched"
+            }
+        });
     }
 }
 

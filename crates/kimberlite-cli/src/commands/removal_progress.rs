@@ -22,7 +22,7 @@ const BLOCKER_NAMES_SQL: &str =
 /// The work that the database does without anyone's help. It lists `search` only when nothing else
 /// delays that search, and the detail differs while removal is disabled.
 pub(super) const OWN_WORK_SQL: &str = "SELECT blocker FROM _erasures WHERE reference = ? \
-    AND blocker IN ('erasing', 'search') AND detail LIKE '%by itself'";
+    AND blocker IN ('erasing', 'search') AND name IS NULL";
 
 /// How a removal proceeds after its dry run.
 #[derive(Debug, clap::Args)]

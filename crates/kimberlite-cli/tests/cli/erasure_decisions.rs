@@ -63,6 +63,18 @@ fn an_unmatched_subject_needs_a_confirmation() {
     assert_eq!(remaining(&home), "p9");
 }
 
+/// A repeated command leaves its request complete. A later subject with a similar one does not.
+#[test]
+fn a_repeated_command_needs_no_confirmation() {
+    let home = clinic();
+    for _ in 0..2 {
+        assert_eq!(run(&home, "erase --subject p7 --subject lab7 --reference r1 --yes").code, 0);
+        assert_complete(&home, "r1");
+    }
+    assert_eq!(run(&home, "erase --subject P9 --reference r1 --yes").code, 0);
+    failed(&run(&home, "removals status r1"), 6, &["--accept-unmatched"]);
+}
+
 /// Kept and new events each need their own decision, for which the reference is enough.
 #[test] // slow
 fn kept_and_new_events_need_decisions() {

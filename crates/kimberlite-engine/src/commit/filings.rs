@@ -35,8 +35,13 @@ impl CommitGroup<'_> {
         self.push_command(&Command::SetFiling { tenant_id, reference, filing });
         if existing.is_none() {
             let (name, data_class) = (REQUESTS_STREAM.to_string(), DataClass::NonPhi);
-            let command =
-                Command::CreateStream { tenant_id, stream_id, name: name.clone(), data_class };
+            let command = Command::CreateStream {
+                tenant_id,
+                stream_id,
+                name: name.clone(),
+                data_class,
+                hashes_writers: false,
+            };
             let position = self.push_command(&command);
             self.stage_stream(tenant_id, stream_id, name, data_class, position);
         }

@@ -197,12 +197,16 @@ impl Situation<'_> {
     /// explain why the last search waits.
     fn add_filings(&self, state: &RequestState, all: &mut Vec<Blocker>) -> Result<(), Error> {
         let has = |stage| state.filings.iter().any(|filing| filing.stage == stage);
-        let by_itself = match self.reads.applied.is_removal_enabled() {
-            true => "the database continues by itself",
-            false => "the database continues once removal is enabled",
+        let (name, when) = match self.reads.applied.is_removal_enabled() {
+            true => ("", "by itself"),
+            false => ("disabled", "once removal is enabled"),
+        };
+        let own_work = |kind, what: &str| Blocker {
+            name: name.to_string(),
+            ..Blocker::new(kind, format!("{what}; the database continues {when}"))
         };
         if has(Stage::Erasing) {
-            all.push(Blocker::new("erasing", format!("events are being erased; {by_itself}")));
+            all.push(own_work("erasing", "events are being erased"));
         } else if has(Stage::Waiting) {
             for name in busy_groups(self.reads, self.tenant_id, state)? {
                 if !all.iter().any(|it| matches!(it.kind, "reader" | "worker") && it.name == name) {
@@ -215,7 +219,7 @@ impl Situation<'_> {
             }
         }
         if all.is_empty() && (has(Stage::Waiting) || has(Stage::Searched) || state.is_changing) {
-            all.push(Blocker::new("search", format!("the last search is pending; {by_itself}")));
+            all.push(own_work("search", "the last search is pending"));
         }
         if let events @ 1.. = state.filings.iter().map(Filing::undecided).sum() {
             let detail = "the subjects have new events, which were not erased; run `kimberlite \

@@ -5,7 +5,7 @@
 
 use kimberlite_wire::{Attribute, Error};
 
-use super::erasure::Part;
+use super::part::Part;
 use crate::read::ReadPath;
 use crate::state::{CallProgress, ErasureCall, OffsetSet, Selection, column_values, parse_block};
 

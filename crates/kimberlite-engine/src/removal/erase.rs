@@ -11,7 +11,8 @@ use kimberlite_wire::{
 use serde_json::json;
 
 use super::advance::{Effort, advance};
-use super::erasure::{Erasure, Outcome, Part, new_note, opening_notes};
+use super::erasure::{Erasure, Outcome, new_note, opening_notes};
+use super::part::Part;
 use super::removal_path::RemovalPath;
 use super::request::{RequestState, filings};
 use super::resent::CallStart;

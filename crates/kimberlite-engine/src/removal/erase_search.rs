@@ -9,8 +9,8 @@ use kimberlite_proof::{Erase, ErasedRange, Hash, SharedBlock};
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Attribute, Error, limit};
 
-use super::erasure::Part;
 use super::mentions::HeldMentions;
+use super::part::Part;
 use super::rules::Rules;
 use super::subject_matches::SubjectMatches;
 use crate::blocks::{BlockBatch, BlockLoader, BlockSearch, is_authentic, tombstone_hash};

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use super::earlier_releases::{continued_calls, unknown_call};
 use super::erase_search::EraseSearch;
 use super::mentions::{HeldMentions, Mentions};
+use super::part::Part;
 use super::request::{AUDITED_RANGES, RequestState, filings};
 use super::resent::CallStart;
 use super::rules::Rules;
@@ -28,15 +29,6 @@ use crate::state::{
 
 /// An unmatched subject is looked for in this many of the request's newest open filings.
 const COMPARED_FILINGS: usize = 64;
-
-/// A filing with its subjects.
-#[derive(Clone)]
-pub(super) struct Part {
-    pub(super) filing: Filing,
-    pub(super) subjects: Vec<String>,
-    /// False for a new call, and while a member lacks format 5.
-    pub(super) is_filed: bool,
-}
 
 pub(super) struct Outcome {
     pub(super) response: EraseResponse,

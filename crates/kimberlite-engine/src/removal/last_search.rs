@@ -6,7 +6,7 @@ use kimberlite_proof::Hash;
 use kimberlite_wire::Error;
 
 use super::erase_search::EraseSearch;
-use super::erasure::Part;
+use super::part::Part;
 use super::pending_readers::{NotifiedReaders, busy_groups, prefetching_groups};
 use super::request::RequestState;
 use super::rules::Rules;

@@ -23,6 +23,7 @@ mod later_changes;
 mod maintenance;
 mod members;
 mod mentions;
+mod part;
 mod pending_readers;
 mod quotas;
 mod removal_path;

@@ -10,7 +10,7 @@ use kimberlite_wire::limit;
 use kimberlite_wire::sha256::Sha256;
 
 use super::fields::{fields, put_list, take_list};
-use super::filing::{Filing, Stage};
+use super::filing::{Filing, Selection, Stage};
 use super::offset_set::OffsetSet;
 
 /// The key of a tenant's [`IdHash`] values.
@@ -23,31 +23,6 @@ pub(crate) fn id_hash(key: &IdKey, stream_id: u64, id: &[u8]) -> IdHash {
     [key, &stream_id.to_le_bytes()[..], id].iter().for_each(|part| hasher.update(part));
     let hash = hasher.finish();
     std::array::from_fn(|at| hash[at])
-}
-
-/// What one call selects, apart from the subject's value.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Selection {
-    /// 0 for all streams with the prefix.
-    pub(crate) stream_id: u64,
-    /// Case-folded.
-    pub(crate) prefix: String,
-    pub(crate) has_subject: bool,
-    pub(crate) offsets: OffsetSet,
-}
-
-impl Selection {
-    pub(crate) fn is_by_offset(&self) -> bool {
-        !self.offsets.covers(0..u64::MAX)
-    }
-
-    /// Whether this call does all the work of the other, provided that the subject is the same.
-    pub(crate) fn covers(&self, other: &Selection) -> bool {
-        [0, other.stream_id].contains(&self.stream_id)
-            && other.prefix.starts_with(&self.prefix)
-            && (other.has_subject || !self.has_subject)
-            && other.offsets.ranges().all(|range| self.offsets.covers(range))
-    }
 }
 
 /// How far a call without a filing has come. Only earlier releases write `At` and `Searched`.
@@ -267,7 +242,6 @@ impl ErasureNotes {
     }
 }
 
-fields!(Selection: stream_id, prefix, has_subject, offsets);
 fields!(ErasureCall: id, selection, progress);
 fields!(ListedCount: stream_id, kept);
 fields!(ErasedId: hash, offset);

@@ -5,9 +5,33 @@
 
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
-use super::erasure_notes::Selection;
 use super::fields::fields;
 use super::offset_set::OffsetSet;
+
+/// What one call selects, apart from the subject's value.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Selection {
+    /// 0 for all streams with the prefix.
+    pub(crate) stream_id: u64,
+    /// Case-folded.
+    pub(crate) prefix: String,
+    pub(crate) has_subject: bool,
+    pub(crate) offsets: OffsetSet,
+}
+
+impl Selection {
+    pub(crate) fn is_by_offset(&self) -> bool {
+        !self.offsets.covers(0..u64::MAX)
+    }
+
+    /// Whether this call does all the work of the other, provided that the subject is the same.
+    pub(crate) fn covers(&self, other: &Selection) -> bool {
+        [0, other.stream_id].contains(&self.stream_id)
+            && other.prefix.starts_with(&self.prefix)
+            && (other.has_subject || !self.has_subject)
+            && other.offsets.ranges().all(|range| self.offsets.covers(range))
+    }
+}
 
 /// What remains to be done for a filing. The stages are in their usual order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,6 +106,7 @@ impl Filing {
     }
 }
 
+fields!(Selection: stream_id, prefix, has_subject, offsets);
 fields!(Filing: id, stage, selection, is_of_kept, position, searched, subjects, stored_in,
     stored_at, is_carried_over, matched, must_match, new_events, decision, is_lost);
 

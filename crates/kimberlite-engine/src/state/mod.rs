@@ -72,11 +72,11 @@ pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
 pub(crate) use self::erasure_notes::{
-    CallProgress, ErasedId, ErasureCall, ErasureNote, IdKey, ListedCount, RequestNotes, Selection,
-    StreamNote, id_hash,
+    CallProgress, ErasedId, ErasureCall, ErasureNote, IdKey, ListedCount, RequestNotes, StreamNote,
+    id_hash,
 };
 pub(crate) use self::field_index::FieldIndex;
-pub(crate) use self::filing::{Filing, Stage};
+pub(crate) use self::filing::{Filing, Selection, Stage};
 pub(crate) use self::ledger::{DELETION_TYPE, Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};

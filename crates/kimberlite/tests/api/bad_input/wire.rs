@@ -173,6 +173,9 @@ fn messages(table: &mut Table) {
         EventAttempts: [1; 7], "epoch";
         WaitingEvent: [1; 7], "epoch";
         ExportedEvent: [1; 7], "offset";
+        ErasureDecision: [2], "erase_kept";
+        ErasureFindings: [1; 7], "subjects";
+        SubjectFinding: [1; 7], "events";
         ParkedQueue: [1; 7], "id";
         GroupState: [1; 7], "queues";
         WorkerReport: [1; 7], "attempts";
