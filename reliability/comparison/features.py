@@ -147,6 +147,12 @@ def _add_signing_key(usage: Usage) -> None:
     usage.restart("key", "new", "--signing", "a.example/db", "sign", signing='key_file = "sign"')
 
 
+@feature("stream that was created while the database signs")
+def _signed_stream(usage: Usage) -> None:
+    _add_signing_key(usage)
+    usage.client.append("trades", [b"{}"], create_stream=DataClass.NON_PHI)
+
+
 @feature("signed checkpoint")
 def _signing(usage: Usage) -> None:
     _add_signing_key(usage)
