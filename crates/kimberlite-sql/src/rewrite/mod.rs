@@ -4,7 +4,7 @@
 //! `functions` infer each operand's kind, and `branches` unifies the types of alternatives.
 //! `comparisons` reduces BETWEEN, IN, CASE and row values to pairs of operands, and `coercion`
 //! decides how each pair is compared. `decimals` has the rules for exact numbers, and `planning`
-//! passes each SELECT to the join planner. `selections` predicts the scans for the audit trail.
+//! passes each SELECT to the join planner. `selecting` predicts the scans for the audit trail.
 
 mod arithmetic;
 mod branches;
@@ -23,6 +23,7 @@ mod names;
 mod operand;
 mod planning;
 mod select;
+mod selecting;
 mod selections;
 mod state;
 mod tables;

@@ -15,16 +15,14 @@ use super::memory::ChargedMemory;
 use super::merged::{MergedRanges, Span};
 use super::record::{AccessPart, AuditRecord, RecordKind};
 use super::row::{AccessRow, Tally};
-use super::subject_events::{ENTRY_BYTES, EventPlace, EventVisitor, streams_with, visit_events};
+use super::subject_events::{
+    ENTRY_BYTES, EventPlace, EventVisitor, streams_with, visit_events, visit_range,
+};
 use crate::sql::{ACCESS_TABLE, AuditedStreams, PositionedTable};
 use crate::state::OffsetSet;
 
 /// The fields by which a caller can be selected.
 pub(super) const CALLER_FIELDS: [&str; 3] = ["principal", "acting_for", "fingerprint"];
-
-/// The assumed size of an event, and the most that is loaded at a time, in bytes.
-const EVENT_BYTES: u64 = 256;
-const MAX_LOAD_BYTES: u64 = 256 << 10;
 
 pub(super) struct CallerFilter {
     /// The wanted values of each of [`CALLER_FIELDS`]; `None` for any.
@@ -239,30 +237,4 @@ fn existing_offsets(
     let start = start.max(table.first_id_at_or_after(coverage.record.from_ns)?);
     let end = table.first_id_at_or_after(coverage.until_ns().saturating_add(1))?;
     Ok(start..end.min(count_before(coverage.last_position.saturating_add(1))?).min(table.count()))
-}
-
-pub(super) fn visit_range(
-    table: &dyn PositionedTable,
-    ids: Range<u64>,
-    check: &dyn Fn() -> Result<(), Error>,
-    visit: EventVisitor<'_>,
-) -> Result<(), Error> {
-    let mut if_wanted = |subject: &[u8], event_type: &[u8], place: EventPlace| {
-        if ids.contains(&place.offset) { visit(subject, event_type, place) } else { Ok(()) }
-    };
-    let mut next = ids.start;
-    while next < ids.end {
-        let (from, mut result) = (next, Ok(()));
-        let max_bytes = (ids.end - from).saturating_mul(EVENT_BYTES).min(MAX_LOAD_BYTES);
-        table.visit(from, max_bytes as usize, false, &mut |view| {
-            next = view.end_offset();
-            if result.is_ok() && view.header.first_offset < ids.end {
-                let block = check().and_then(|()| table.block_of(view.header.first_offset));
-                result = block.and_then(|block| visit_events(table, &block, view, &mut if_wanted));
-            }
-        })?;
-        result?;
-        next = next.max(from + 1);
-    }
-    Ok(())
 }

@@ -6,12 +6,11 @@ use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
-use super::by_caller::visit_range;
 use super::coverage::{Certainty, Disclosure};
 use super::memory::ChargedMemory;
 use super::record::allows;
 use super::row::{AccessRow, Tally};
-use super::subject_events::ENTRY_BYTES;
+use super::subject_events::{ENTRY_BYTES, visit_range};
 use crate::sql::StreamDirectory;
 use crate::state::OffsetSet;
 

@@ -10,10 +10,14 @@ use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use super::memory::ChargedMemory;
 use crate::sql::running::QueryState;
-use crate::sql::{EventTable, FEW_STREAMS, StreamDirectory};
+use crate::sql::{EventTable, FEW_STREAMS, PositionedTable, StreamDirectory};
 
 /// The approximate overhead of an entry in a tree, in bytes.
 pub(super) const ENTRY_BYTES: usize = 128;
+
+/// The assumed size of an event, and the most that is loaded at a time, in bytes.
+const EVENT_BYTES: u64 = 256;
+const MAX_LOAD_BYTES: u64 = 256 << 10;
 
 /// Every field is nondecreasing within a stream.
 pub(super) struct EventPlace {
@@ -191,6 +195,33 @@ pub(super) fn visit_events(
         let (subject, event_type) = subject.zip(event_type).ok_or_else(corrupt)?;
         let place = EventPlace { offset, position, timestamp_ns, block: block.clone() };
         visit(subject, event_type, place)?;
+    }
+    Ok(())
+}
+
+/// Visits the events at some offsets.
+pub(super) fn visit_range(
+    table: &dyn PositionedTable,
+    ids: Range<u64>,
+    check: &dyn Fn() -> Result<(), Error>,
+    visit: EventVisitor<'_>,
+) -> Result<(), Error> {
+    let mut if_wanted = |subject: &[u8], event_type: &[u8], place: EventPlace| {
+        if ids.contains(&place.offset) { visit(subject, event_type, place) } else { Ok(()) }
+    };
+    let mut next = ids.start;
+    while next < ids.end {
+        let (from, mut result) = (next, Ok(()));
+        let max_bytes = (ids.end - from).saturating_mul(EVENT_BYTES).min(MAX_LOAD_BYTES);
+        table.visit(from, max_bytes as usize, false, &mut |view| {
+            next = view.end_offset();
+            if result.is_ok() && view.header.first_offset < ids.end {
+                let block = check().and_then(|()| table.block_of(view.header.first_offset));
+                result = block.and_then(|block| visit_events(table, &block, view, &mut if_wanted));
+            }
+        })?;
+        result?;
+        next = next.max(from + 1);
     }
     Ok(())
 }
