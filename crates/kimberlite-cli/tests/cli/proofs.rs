@@ -341,3 +341,27 @@ fn verify_counts_unhashed_writers() {
     }
     assert!(!ok(&home, &format!("{HISTORY} first")).contains("not hashed"));
 }
+
+/// A client asks for hashed writers whether it creates a stream explicitly or with an append, in an
+/// embedded database and on a server.
+#[test]
+fn every_creation_hashes_writers() {
+    use kimberlite::blocking::Client;
+    use kimberlite::{AppendOptions, Config, DataClass, StreamId};
+
+    let (home, server) = (signed(), crate::common::server());
+    let key = String::from_utf8(home.file("sign.key")).unwrap();
+    server.engine().set_signing_keys(kimberlite_proof::Signer::parse_list(&key).unwrap());
+    let embedded = format!("memory:writers?signing_key_file={}", home.path("sign.key").display());
+    for client in
+        [crate::common::client(&server), Client::connect(Config::new([embedded])).unwrap()]
+    {
+        client.create_stream("explicit", DataClass::NonPhi).unwrap();
+        for name in ["explicit", "implicit"] {
+            let options = AppendOptions::default().create_stream(DataClass::NonPhi);
+            client.append_named(name, ["a"], &options).unwrap();
+            let stream = StreamId(client.stream_by_name(name).unwrap().stream_id);
+            assert_eq!(client.verify_cluster(stream).unwrap().unhashed_writers, 0, "{name}");
+        }
+    }
+}

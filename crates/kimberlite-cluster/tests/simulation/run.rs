@@ -156,6 +156,7 @@ pub fn wait_for_repairs(world: &mut World) {
         while scrubber.stats().passes < passes + 2 {
             scrubber.step();
         }
+        assert_eq!(scrubber.stats().index_mismatches, 0, "damage was taken for an edited index");
     }
     let is_intact =
         |m: &Machine| m.member().is_some_and(|m| m.engine().damage().places().is_empty());

@@ -362,6 +362,7 @@ fn append(part: &mut Vec<u8>, out: &mut Vec<u8>, out_at: u64) -> PartRef {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::segment_summary::LogCursor;
 
     const SOURCE: RunSource = RunSource {
         id: RunId { first: 5, last: 8 },
@@ -411,6 +412,22 @@ mod tests {
         let ranges =
             ranges.iter().map(|(_, range)| (range.segment, range.first_offset, range.count));
         assert!(ranges.eq([(5, 3, 6), (5, 29_997, 3), (6, 30_000, 3)]));
+    }
+
+    /// Members share the log's id but not its salt, and a repair can move the end of any segment.
+    #[test]
+    fn the_binding_covers_the_key_and_every_segment() {
+        let source = |salt, first_end| {
+            let segments = [first_end, 900].map(|end| LogCursor::START.summary(1, end));
+            RunSource::new(
+                LogIdentity { log_id: [3; 16], salt },
+                RunId { first: 1, last: 2 },
+                &segments,
+            )
+        };
+        let header = *RunWriter::new().finish(&source(1, 800).unwrap()).first_chunk().unwrap();
+        let accepts = |(salt, end)| source(salt, end).unwrap().root_in(&header).is_some();
+        assert_eq!([(1, 800), (2, 800), (1, 808)].map(accepts), [true, false, false]);
     }
 
     /// A header is rejected if any bit is flipped, or if it describes other segments.
