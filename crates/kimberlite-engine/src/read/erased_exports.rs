@@ -173,7 +173,7 @@ fn drop_retained(
                 retained.push(*key);
             }
         }
-        retained.iter().for_each(|key| drop(erased.remove(key)));
+        retained.iter().for_each(|key| _ = erased.remove(key));
     }
     Ok(())
 }

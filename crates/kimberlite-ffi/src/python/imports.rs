@@ -144,8 +144,8 @@ impl Batch {
     }
 
     async fn import(&mut self, client: &Client, call: &CallOptions) -> Result<Vec<u8>, Error> {
-        let mut importer = Importer::default();
-        importer.skips_erased = self.state.skips_erased != 0;
+        let skips_erased = self.state.skips_erased != 0;
+        let mut importer = Importer { skips_erased, ..Importer::default() };
         let mut done = 0;
         while done < self.events.len() {
             let count = match self.advance(client, &mut importer, done, call).await {

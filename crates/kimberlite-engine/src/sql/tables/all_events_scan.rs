@@ -13,7 +13,7 @@ use super::bounds::{EventTimeBounds, KeyBounds};
 use super::cell::Cell;
 use super::columns::{COLUMN_SUBJECT, COLUMN_TIMESTAMP_NS};
 use super::event_scan::EventScan;
-use super::join_scan::RowSource;
+use super::join_scan::{Extents, RowSource};
 use super::join_table::JoinTable;
 use super::name_conditions::{NameConditions, NameFinder};
 use super::position_merge::{PositionMerge, TieOrder};
@@ -317,7 +317,7 @@ impl RowSource for AllEventsScan {
         (ALL_EVENTS, ALL_OFFSETS)
     }
 
-    fn extents(&mut self, scope: &EventScope) -> Result<Vec<(Arc<str>, Range<u64>)>, Error> {
+    fn extents(&mut self, scope: &EventScope) -> Result<Extents, Error> {
         let all = vec![(ALL_EVENTS.into(), ALL_OFFSETS)];
         if (EventScope { times: EventTimeBounds::default(), order: None, ..scope.clone() })
             == EventScope::default()

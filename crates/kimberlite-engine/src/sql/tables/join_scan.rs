@@ -24,6 +24,9 @@ use super::wanted::{EventMatcher, WantedValues};
 use crate::sql::EventTable;
 use crate::sql::running::{ALL_OFFSETS, Crowded, JoinFeedback, QueryState, ScanKey};
 
+/// The names of tables, each with the offsets that a scan can reach.
+pub(super) type Extents = Vec<(Arc<str>, Range<u64>)>;
+
 /// Fewer probes than this may just be the branches of an OR.
 const MIN_PROBES: u64 = 4;
 /// Copying a row costs at least as much as reading this many bytes.
@@ -59,7 +62,7 @@ pub(super) trait RowSource {
     fn extent(&self, scope: &Self::Scope) -> (&str, Range<u64>);
 
     /// The same for each PHI stream. No index of attributes may narrow the result.
-    fn extents(&mut self, scope: &Self::Scope) -> Result<Vec<(Arc<str>, Range<u64>)>, Error> {
+    fn extents(&mut self, scope: &Self::Scope) -> Result<Extents, Error> {
         let (table, offsets) = self.extent(scope);
         Ok(vec![(table.into(), offsets)])
     }
