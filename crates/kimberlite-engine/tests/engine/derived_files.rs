@@ -15,8 +15,8 @@ const MERGED: &str = "index-0000000001-0000000004";
 const FOOTER: &str = "footer-0-00000000000000000002";
 const EVENTS: i64 = 140;
 
-/// A closed database of several segments whose events have every kind of key. Each seed gives another
-/// log with the same layout.
+/// A closed database of several segments whose events have every kind of key. Each seed gives
+/// another log with the same layout.
 fn database(seed: u64) -> FaultyDisk {
     let site = Site::new(seed);
     let visits = site.stream("visits");

@@ -52,7 +52,8 @@ impl SegmentIndex {
         tracing::error!(
             file,
             "a file of the index has valid checksums, but does not agree with the log, so someone \
-             may have edited it; it is rebuilt, but earlier reads and erasures may have missed events"
+             may have edited it; it is rebuilt, but earlier reads and erasures may have missed \
+             events"
         );
     }
 }
