@@ -318,6 +318,16 @@ impl Client {
         block_on(self.inner.consistency_proof(old_size, size, call))
     }
 
+    /// See [`crate::Client::verify_history_and_writers`].
+    pub fn verify_history_and_writers(
+        &self,
+        checkpoint: &str,
+        public_key: &str,
+        call: &CallOptions,
+    ) -> Result<(HistoryReport, u64), Error> {
+        block_on(self.inner.verify_history_and_writers(checkpoint, public_key, call))
+    }
+
     /// See [`crate::Client::report_backup`].
     pub fn report_backup(&self, backup: BackupState, call: &CallOptions) -> Result<bool, Error> {
         block_on(self.inner.report_backup(backup, call))
