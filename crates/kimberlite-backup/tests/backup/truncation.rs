@@ -168,8 +168,8 @@ fn an_unreadable_erasure_prevents_truncation() {
     assert_eq!(subjects(&db), ["-"]);
 }
 
-/// If only the closing record of an erasure is intact, the event returns. The outcome names the
-/// unreadable entry, also in a dry run.
+/// If only the closing record of an erasure is intact, the event returns, and its request stays
+/// open. The outcome names the unreadable entry, also in a dry run.
 #[test]
 fn unreadable_entries_are_reported() {
     let place = Place::new();
@@ -185,4 +185,6 @@ fn unreadable_entries_are_reported() {
     assert!(unreadable.len() == 1 && *unreadable[0].start() == erased_at, "{unreadable:?}");
     assert_eq!(planned.unreadable, unreadable);
     assert_eq!(subjects(&db), ["ann"]);
+    let sql = "SELECT count(*) FROM _erasures WHERE blocker = 'interrupted'";
+    assert_eq!(embedded(&db).query_as::<(i64,)>(sql, ()).unwrap(), [(1,)]);
 }

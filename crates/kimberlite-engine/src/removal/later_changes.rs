@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use kimberlite_log::{Ancestor, EntryKind, LogEntry, SequencerPosition};
+use kimberlite_log::{Ancestor, EntryDraft, EntryKind, LogEntry, SequencerPosition};
 use kimberlite_proof::{LedgerEntry, Move, Policy};
 use kimberlite_wire::{BackupState, Error, RemovalRecord};
 
@@ -10,7 +10,7 @@ use super::restore_notes::is_erasure_note;
 use crate::audit::LaterAccesses;
 use crate::state::chains::{ChainCheck, each_block, note_ancestor};
 use crate::state::stream_names::REQUESTS_STREAM;
-use crate::state::{Command, Hold, PolicyScope, decode_record, parse_block};
+use crate::state::{Command, Hold, PolicyScope, Stage, decode_record, parse_block};
 
 /// The removals, holds, policies, restores and accesses in the entries that a restore leaves out.
 #[derive(Debug, Default)]
@@ -28,6 +28,8 @@ pub struct LaterChanges {
     erasure_notes: Vec<LogEntry>,
     /// The streams in which these entries store the subjects of erasure requests.
     subject_streams: HashSet<u64>,
+    /// After a gap, the ids of the filings that began since. The gap may hide records of the others.
+    filed_since_gap: Option<HashSet<u64>>,
     /// The names of the streams that these entries create.
     pub(super) streams: HashMap<u64, String>,
     /// By tenant and name.
@@ -72,9 +74,14 @@ impl LaterChanges {
             }
         }
         if draft.kind == EntryKind::Command {
-            self.add_command(*index, Command::decode(&draft.command)?);
+            let mut command = Command::decode(&draft.command)?;
+            if is_erasure_note(entry) {
+                self.mark_if_broken(&mut command);
+                let draft = EntryDraft { command: command.encode(), ..EntryDraft::clone(draft) };
+                self.erasure_notes.push(LogEntry { draft: draft.into(), ..*entry });
+            }
+            self.add_command(*index, command);
         }
-        self.erasure_notes.extend(is_erasure_note(entry).then(|| entry.clone()));
         each_block(entry, |header, bytes| {
             if self.subject_streams.contains(&header.stream_id) && !header.is_compacted() {
                 parse_block(bytes)?.verify_content()?;
@@ -102,6 +109,19 @@ impl LaterChanges {
     /// States that some entries before the next one cannot be read.
     pub fn skip(&mut self) {
         self.sequencer = None;
+        self.filed_since_gap = Some(HashSet::new());
+    }
+
+    /// Leaves a filing that spans a gap to an operator. Erasing again by itself could violate a
+    /// hold that the gap also hides.
+    fn mark_if_broken(&mut self, command: &mut Command) {
+        if let (Command::SetFiling { filing, .. }, Some(ids)) = (command, &mut self.filed_since_gap)
+        {
+            if filing.stage == Stage::Erasing && filing.searched == 0 && filing.matched.is_empty() {
+                ids.insert(filing.id);
+            }
+            filing.is_lost |= !ids.contains(&filing.id);
+        }
     }
 
     /// The logs that the whole log continues, oldest first.
