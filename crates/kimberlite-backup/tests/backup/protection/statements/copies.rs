@@ -1,5 +1,6 @@
 //! Backups, restores, and files from other copies of the database.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use kimberlite_backup::{Encryption, RestoreOptions, RestorePoint, Store, restore_with};
@@ -110,7 +111,7 @@ impl World {
         self.roll_back(position);
     }
 
-    /// Replaces the index files with earlier ones, or with those that another member would build.
+    /// Replaces the index files with earlier ones, or with those of another database.
     pub(super) fn replace_index(&mut self) {
         let index_files = |disk: &FaultyDisk| {
             Vec::from_iter(disk.list().unwrap().into_iter().filter(|it| it.starts_with("index-")))
@@ -120,14 +121,12 @@ impl World {
         let source = match self.snapshot.as_ref().filter(|_| self.random.bool()) {
             Some(snapshot) => snapshot.disk.duplicate(),
             None => {
-                let other = disk.duplicate();
-                for name in other.list().unwrap() {
-                    if ["state-", "footer-", "index-"].iter().any(|it| name.starts_with(it)) {
-                        other.remove(&name).unwrap();
-                    }
+                let mut other = World::new(self.random.u64(..), BTreeSet::new());
+                for _ in 0..2 {
+                    other.erase_offsets();
+                    other.compact();
                 }
-                drop(self.node.on(other.clone()).unwrap());
-                other
+                other.node.disk.duplicate()
             }
         };
         println!("  {:?} for {:?}", index_files(&source), index_files(&disk));
