@@ -610,6 +610,8 @@ pub mod tag {
     pub const UNHASHED_WRITERS: Tag<u64> = Tag::new(46, false);
     /// Whether the server has a signing key.
     pub const SIGNS: Tag<bool> = Tag::new(47, false);
+    /// A `last_removal` from `group_state`. No handler of the worker has an event that was read before that removal.
+    pub const SETTLED_REMOVAL: Tag<u64> = Tag::new(31, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -834,5 +836,11 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::SIGNS.number,
         requests: &[],
         is_valid: |bytes| is_valid(tag::SIGNS, bytes),
+    },
+    TaggedField {
+        name: "settled_removal",
+        number: tag::SETTLED_REMOVAL.number,
+        requests: &[Operation::GroupHeartbeat],
+        is_valid: |bytes| is_valid(tag::SETTLED_REMOVAL, bytes),
     },
 ];

@@ -183,8 +183,8 @@ impl LaterRemovals {
         self.seen = position;
         match LedgerEntry::decode(&record.record)? {
             _ if self.tenant_id.is_some_and(|restored| restored != tenant_id) => {}
-            LedgerEntry::Erase(erase) if position > self.skip_after => {
-                let has_events = !erase.is_closing() && !erase.is_of_requests(tenant_id);
+            LedgerEntry::Erase(erase) if position > self.skip_after && !is_of_requests(&record) => {
+                let has_events = !erase.is_closing();
                 if is_restored && has_events {
                     return Err(Error::invalid(format!(
                         "the erasure at position {position} is part of the restored log; to skip \
@@ -246,7 +246,7 @@ impl LaterRemovals {
     ) -> Result<RestoreOutcome, Error> {
         let notes = log.changes.erasure_notes();
         let unskipped = notes.partition_point(|note| note.index <= self.skip_after);
-        self.records.retain(|record| record.position <= self.skip_after);
+        self.records.retain(|record| record.position <= self.skip_after || is_of_requests(record));
         let reapplied = reapply(engine, &notes[..unskipped], &self.records)?;
         for tenant_id in engine.tenant_ids().into_iter().filter(|_| self.skipped_unreadable) {
             self.skipped.entry(tenant_id).or_default();
@@ -290,6 +290,12 @@ pub(crate) fn reapply(
         ReappliedRemoval { tenant_id, position, timestamp_ns, events, is_expiry: is_expiry(record) }
     });
     Ok(reapplied.collect())
+}
+
+/// The erasure of a request's stored subjects is never skipped, because a backup may lack them.
+fn is_of_requests(record: &RemovalRecord) -> bool {
+    let decoded = LedgerEntry::decode(&record.record);
+    matches!(decoded, Ok(LedgerEntry::Erase(erase)) if erase.is_of_requests(record.tenant_id))
 }
 
 fn is_expiry(record: &RemovalRecord) -> bool {

@@ -225,8 +225,11 @@ async fn decide(args: &ResolveArgs, client: &Client, file: Option<Output>) -> Cl
     out.line("current blockers:")?;
     print_blockers(&mut out, client, reference).await?;
     out.line(&format!("dry run: events to erase: {}", new(&preview)))?;
-    if new(&preview) > 0 {
-        print_preview(&mut out, client, reference, &preview).await?;
+    if new(&preview) > 0 || preview.receipt.kept > 0 {
+        // The preview of a decision lists no events that were erased earlier.
+        let mut listed = preview.clone();
+        listed.receipt.erased_earlier = 0;
+        print_preview(&mut out, client, reference, &listed).await?;
     }
     out.flush()?;
     if args.common.removal.dry_run {

@@ -85,6 +85,25 @@ fn restores_keep_a_request_open() {
     }
 }
 
+/// A restore to just before an erasure undoes it, although the backup lacks the request's stored
+/// subject. The database does not resume the request.
+#[test]
+fn an_undone_request_is_withdrawn() {
+    let mut home = embedded();
+    for line in ["backup copy", &format!("{ERASE} --yes"), "backup copy"] {
+        succeeds(&home, line);
+    }
+    let before = json_lines(&succeeds(&home, "removals -f ndjson"))[0]["position"].as_u64();
+    let before = before.unwrap() - 1;
+    succeeds(
+        &home,
+        &format!("restore copy new --at-position {before} --skip-erasures-after {before}"),
+    );
+    home.address = "embedded:new?allow_removal=true".into();
+    failed(&home.run(&words("removals status r1")), 2, &["no such erasure"]);
+    assert_eq!(succeeds(&home, "read visits --subject p7").lines().count(), 2);
+}
+
 fn blocking_backups(home: &Home) -> usize {
     succeeds(home, "removals open -f csv").matches(",backup,").count()
 }

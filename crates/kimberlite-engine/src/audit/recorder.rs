@@ -215,10 +215,10 @@ impl AuditRecorder {
         caller: &Caller,
         search: &TypeSearch<'_>,
     ) -> Result<AuditTicket, Error> {
-        let TypeSearch { operation, start, filter, rows, may_block, .. } = *search;
+        let TypeSearch { operation, filter, rows, may_block, .. } = *search;
         let ((id, stream), filter) = (search.stream.unwrap_or_default(), Some(filter.clone()));
         let key = WindowKey::new(caller, WindowSubject::Stream { id, operation, filter });
-        let delivery = Delivery { requested: start..u64::MAX, sent: 0..rows };
+        let delivery = Delivery { requested: 0..u64::MAX, sent: 0..rows };
         let new = NewAccess { stream, delivery, extent: Extent::Search, may_block };
         let ticket = self.request(key, new, |terms| records::search_started(caller, search, terms));
         ticket.await.inspect(|ticket| ticket.add(0, rows))

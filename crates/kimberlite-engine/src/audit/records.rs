@@ -273,14 +273,13 @@ pub(crate) struct TypeSearch<'a> {
     pub(crate) operation: &'static str,
     /// The id and name; `None` for all streams that the caller may read.
     pub(crate) stream: Option<(u64, &'a str)>,
-    /// The requested offset or, for all streams, position.
-    pub(crate) start: u64,
     pub(crate) filter: &'a RecordedFilter,
     pub(crate) rows: u64,
     pub(crate) may_block: bool,
 }
 
-/// Records where a search may look until its window ends, and not where it finds events.
+/// Records where a search may look until its window ends, and not where it finds events. It omits
+/// its start too, because clients resume at their last match.
 pub(super) fn search_started(
     caller: &Caller,
     search: &TypeSearch<'_>,
@@ -301,9 +300,9 @@ pub(super) fn search_started(
     });
     if let Some((stream_id, name)) = search.stream {
         (fields["stream_id"], fields["stream"]) = (json!(stream_id), json!(name));
-        fields["from_offset"] = json!(search.start);
+        fields["from_offset"] = json!(0);
     } else {
-        (fields["all_streams"], fields["from_position"]) = (json!(true), json!(search.start));
+        (fields["all_streams"], fields["from_position"]) = (json!(true), json!(0));
         let grants = caller.grants().map(Grants::to_strings).unwrap_or_default();
         add_list(&mut fields, "grants", recorded(&grants));
     }

@@ -78,7 +78,8 @@ impl CommitGroup<'_> {
             report
                 .inspect(|report| partitions::store_attempts(&mut group, worker, &report.attempts));
         }
-        update_member(&mut group, beat, report, is_current);
+        let last_removal = self.catalogue.removals.last_of(caller.tenant_id()).any;
+        update_member(&mut group, beat, (report, last_removal), is_current);
         self.release_expired(&record, &mut group, moment);
         if let Some(report) = report {
             if report.overdue != Place::default() && record.removal_notices {
@@ -213,8 +214,8 @@ impl CommitGroup<'_> {
 /// Frees the partitions that a worker releases, and renews or ends its lease.
 fn update_member(
     group: &mut WorkerGroup,
-    Heartbeat { request, .. }: &Heartbeat,
-    report: Option<&WorkerReport>,
+    Heartbeat { request, settled_removal, .. }: &Heartbeat,
+    (report, last_removal): (Option<&WorkerReport>, u64),
     is_current: bool,
 ) {
     let released = Vec::from_iter(request.commits.iter().filter(|commit| commit.release));
@@ -230,6 +231,10 @@ fn update_member(
     member.is_superseded = !is_current;
     member.is_stalled = report.is_some_and(|report| report.is_stalled);
     member.attempts = report.filter(|_| is_current).map_or(Vec::new(), |r| r.attempts.clone());
+    // An earlier SDK reports only the handlers that have failed or are slow.
+    let is_idle = !member.is_stalled && member.attempts.is_empty();
+    let assumed = if is_idle { last_removal } else { member.settled_removal };
+    member.settled_removal = settled_removal.unwrap_or(assumed);
 }
 
 fn queues_of(group: &WorkerGroup, worker: u64) -> impl Iterator<Item = (&Place, &SubjectQueue)> {

@@ -101,7 +101,14 @@ impl Engine {
                 let (position, time) = (request.seen_position, request.seen_timestamp_ns);
                 let (report, waiting) =
                     (tags.get(tag::WORKER_REPORT), tags.or_default(tag::WAITING_EVENTS));
-                let beat = Arc::new(Heartbeat { request, report, waiting, ..Heartbeat::default() });
+                let settled_removal = tags.get(tag::SETTLED_REMOVAL);
+                let beat = Arc::new(Heartbeat {
+                    request,
+                    report,
+                    waiting,
+                    settled_removal,
+                    ..Heartbeat::default()
+                });
                 let job =
                     checks::change_reader(applied, caller, ReaderChange::Heartbeat(beat.clone()));
                 let done = write(

@@ -240,6 +240,7 @@ pub(crate) struct Heartbeat {
     pub(crate) request: GroupHeartbeatRequest,
     pub(crate) report: Option<WorkerReport>,
     pub(crate) waiting: Vec<WaitingEvent>,
+    pub(crate) settled_removal: Option<u64>,
     /// The committer puts the tagged field of the response here.
     pub(crate) state: crate::sync::Mutex<Option<GroupState>>,
 }

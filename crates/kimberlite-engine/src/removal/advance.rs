@@ -88,8 +88,9 @@ async fn commit_stages(
     let done = |filing: &Filing| Filing { stage: Stage::Done, ..filing.clone() };
     task.later_notes = searched.iter().map(|filing| task.filing_note(hash, done(filing))).collect();
     // The search could not see expired events, so compaction and restores must cover their expiry.
-    let streams = Vec::from_iter(searched.iter().map(|filing| filing.selection.stream_id));
-    let closing = (!searched.is_empty() && state.precedes_expiry(task))
+    let finished = searched.iter().filter(|filing| !filing.is_abandoned());
+    let streams = Vec::from_iter(finished.map(|filing| filing.selection.stream_id));
+    let closing = (!streams.is_empty() && state.precedes_expiry(task))
         .then(|| closing_record(&task.path.reads, hash, &streams));
     let erased =
         task.run(move |reads| stored_subjects::erase(reads, (tenant_id, hash), searched.iter()));

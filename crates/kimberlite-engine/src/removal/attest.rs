@@ -90,6 +90,10 @@ fn erasure_record(
         return Err(Error::new(ErrorCode::Retained, detail));
     }
     let (scope, is_truncated) = scope(&path.reads, tenant_id, &request)?;
+    if scope.is_empty() && request.filings.iter().any(Filing::is_abandoned) {
+        let detail = format!("the erasure {reference:?} was settled without a repeat; repeat it");
+        return Err(Error::new(ErrorCode::Retained, detail));
+    }
     let mut record = json!({
         "event": "erasure_attested",
         "reference": reference,

@@ -109,7 +109,11 @@ impl Erasure {
         let loaded = task.run(move |reads| {
             Ok((RequestState::load(reads, tenant_id, hash)?, start.erased(reads, tenant_id, hash)?))
         });
-        let (state, resent) = loaded.await?;
+        let (mut state, resent) = loaded.await?;
+        // A person decides by the listed events, so a decision's preview omits the earlier ones.
+        if self.is_dry_run && self.parts.iter().all(|part| part.is_filed) {
+            state.erased.ranges.clear();
+        }
         self.erased_earlier.get_or_insert(state.erased.events.saturating_sub(resent));
         let (mut note, position) = (new_note(&self.reference, task.time_ns)?, rules.position);
         let key = task.path.reads.applied.catalogue().removals.notes.keys.get(&tenant_id).copied();

@@ -132,7 +132,8 @@ fn last_removal(request: &RequestState) -> Option<u64> {
     request.removed.values().map(|(_, position)| *position).max()
 }
 
-/// The wanted groups that have yet to pass the events of an affected stream up to the erasure.
+/// The wanted groups that read an affected stream, and have yet to pass its events up to the erasure.
+/// A replayed or overdue event is behind its group's place, so each worker must also confirm that.
 fn groups_behind(
     reads: &ReadPath,
     tenant_id: u64,
@@ -145,18 +146,20 @@ fn groups_behind(
         reads.applied.catalogue().tenant(tenant_id).iter().flat_map(|t| &t.readers)
     {
         if is_wanted(reader) {
-            groups.push((name.clone(), reader.place(), reader.record.streams.clone()));
+            let settled = reader.group.as_ref().and_then(|group| group.members().settled_removal());
+            groups.push((name.clone(), reader.place(), reader.record.streams.clone(), settled));
         }
     }
     let (index, mut names) = (reads.loader.index(), Vec::new());
     let mut finder = StreamFinder::new(&reads.applied, &reads.loader, tenant_id);
-    for (name, place, filter) in groups {
-        for stream_id in request.removed.keys() {
+    for (name, place, filter, settled) in groups {
+        for (stream_id, (_, erased_at)) in &request.removed {
             if let Some(stream) = finder.find(*stream_id, 0)?
                 && filter.passes_stream(&stream.identity.name, stream.identity.data_class)
-                && place.position <= last
-                && (stream.has_ended()
-                    || stream.offset_at(index, place)? < stream.end_at(index, last)?)
+                && (settled.is_some_and(|settled| settled < *erased_at)
+                    || (place.position <= last
+                        && (stream.has_ended()
+                            || stream.offset_at(index, place)? < stream.end_at(index, last)?)))
             {
                 names.push(name);
                 break;

@@ -108,11 +108,18 @@ impl RequestState {
         }
     }
 
-    /// False if a failed call has left only the note that precedes its filing.
+    /// False if it was withdrawn, or a failed call has left only the note before its filing.
     fn exists(&self) -> bool {
-        self.position > 0
-            || !(self.filings.is_empty() && self.unfinished.is_empty())
+        let is_withdrawn = |filing: &Filing| filing.is_abandoned() && !filing.is_lost;
+        self.has_records()
             || self.has_kept()
+            || !self.unfinished.is_empty()
+            || !self.filings.iter().all(is_withdrawn)
+    }
+
+    /// Whether the ledger has any record of it, other than for its stored subjects.
+    pub(super) fn has_records(&self) -> bool {
+        !(self.closings.is_empty() && self.removed.is_empty())
     }
 
     /// Adds the calls that left no notes, from their closing records and audit records.

@@ -11,14 +11,14 @@ use serde_json::json;
 use super::erase_search::EraseSearch;
 use super::expire_search::{expire_record, header_before};
 use super::removal_path::{RemovalPath, ledgers_after};
-use super::request::{RequestState, filings};
+use super::request::RequestState;
 use super::rules::Rules;
 use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{OffsetSet, Stage, Stream};
+use crate::state::{Filing, OffsetSet, Stage, Stream};
 
 /// The size limit of a page, unless its first position has more.
 const PAGE_BYTES: usize = 512 << 10;
@@ -274,9 +274,12 @@ pub(crate) async fn record_skipped(
     // Otherwise, the database would finish the erasure that the operator has chosen to undo.
     let open = path.reads.applied.catalogue().removals.notes.open_requests(Some(tenant_id));
     for (_, reference) in open {
-        let erasing = filings(&path.reads, tenant_id, &reference).into_iter();
-        for filing in erasing.filter(|filing| filing.stage == Stage::Erasing) {
-            task.notes.push(task.filing_note(reference_hash(&reference), filing.abandoned()));
+        let request = RequestState::find(&path.reads, tenant_id, &reference)?;
+        // A request that has done nothing else is withdrawn.
+        let is_lost = request.filings.len() > 1 || request.has_kept() || request.has_records();
+        for filing in request.filings.iter().filter(|filing| filing.stage == Stage::Erasing) {
+            let filing = Filing { is_lost, ..filing.abandoned() };
+            task.notes.push(task.filing_note(reference_hash(&reference), filing));
         }
     }
     task.record(Vec::new(), Vec::new(), audit).await.map(drop)

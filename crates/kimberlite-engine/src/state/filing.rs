@@ -97,6 +97,10 @@ impl Filing {
         if self.stage == Stage::Found { self.new_events } else { 0 }
     }
 
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.position == 0
+    }
+
     /// Gives up the filing. Only its stored subjects are still erased.
     pub(crate) fn abandoned(&self) -> Filing {
         let (id, stored_in, stored_at) = (self.id, self.stored_in, self.stored_at);

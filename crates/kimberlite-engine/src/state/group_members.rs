@@ -16,6 +16,8 @@ pub(crate) struct Member {
     /// Its handler has exceeded its deadline.
     pub(crate) is_stalled: bool,
     pub(crate) attempts: Vec<EventAttempts>,
+    /// Its handlers have no event that was read before the removal at this position.
+    pub(crate) settled_removal: u64,
 }
 
 #[derive(Debug, Default)]
@@ -38,6 +40,12 @@ impl GroupMembers {
         self.workers.iter().filter(|(_, member)| is_selected(member)).map(|(id, _)| *id).collect()
     }
 
+    /// The oldest [`Member::settled_removal`] of the workers with unexpired leases.
+    pub(crate) fn settled_removal(&self) -> Option<u64> {
+        let live = self.workers.values().filter(|member| Instant::now() < member.lease_end);
+        live.map(|member| member.settled_removal).min()
+    }
+
     /// The workers whose leases have not been found expired.
     #[cfg(test)]
     pub(crate) fn all(&self) -> Vec<u64> {
@@ -46,7 +54,13 @@ impl GroupMembers {
 
     pub(crate) fn renew_lease(&mut self, worker: u64) -> &mut Member {
         let lease_end = Instant::now() + LEASE;
-        let new = Member { lease_end, is_superseded: false, is_stalled: false, attempts: vec![] };
+        let new = Member {
+            lease_end,
+            is_superseded: false,
+            is_stalled: false,
+            attempts: vec![],
+            settled_removal: 0,
+        };
         self.workers.entry(worker).and_modify(|member| member.lease_end = lease_end).or_insert(new)
     }
 

@@ -232,6 +232,17 @@ fn searches_by_type_do_not_record_their_matches() {
         };
         let response = client(&engine, "back", 1, Role::Reader).call(Request::ReadBackwards(back));
         drain(response.unwrap().payload.unwrap(), 1 << 18).unwrap();
+        // A client resumes at its last match.
+        let resumed = ReadFilteredRequest {
+            stream_id,
+            from_offset: positive.trailing_zeros().into(),
+            filter: typed(),
+            max_events: 1,
+            ..Default::default()
+        };
+        let response =
+            client(&engine, "tail", 1, Role::Reader).call(Request::ReadFiltered(resumed));
+        drain(response.unwrap().payload.unwrap(), 1 << 18).unwrap();
         let follow = Request::Follow(FollowRequest { filter: typed(), ..Default::default() });
         let response = client(&engine, "worker", 1, Role::Reader).call(follow);
         let mut payload = response.unwrap().payload.unwrap();
@@ -250,7 +261,7 @@ fn searches_by_type_do_not_record_their_matches() {
         engine.close();
         drop(engine);
         let engine = open(options());
-        ["user", "back", "worker"].map(|name| records(&engine, name))
+        ["user", "back", "tail", "worker"].map(|name| records(&engine, name))
     });
     assert_eq!(written[0], written[1]);
 }

@@ -242,6 +242,7 @@ impl Membership {
         (request.seen_position, request.seen_timestamp_ns) = self.history.newest_entry();
         let mut sent = Tagged::from(Request::GroupHeartbeat(request.clone()));
         sent.tags.set(tag::WORKER_REPORT, tags.report.clone());
+        sent.tags.set(tag::SETTLED_REMOVAL, tags.settled_removal);
         sent.tags.set_unless_default(tag::WAITING_EVENTS, tags.waiting.clone());
         let answer = self.backend.call(sent, Bytes::new(), call, None).await?;
         let response = match answer.body {

@@ -53,7 +53,7 @@ pub(crate) async fn read_filtered(
     let merge = BlockMerge::new(followed, from, &request.filter, Some(position));
     let writer = RunWriter::new(request.filter, bounds);
     let body = Response::ReadFiltered(ReadFilteredResponse { next_offset, position });
-    let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer, from.offset));
+    let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer));
     payload.await_first_record(&mut deadline).await?;
     Ok(TaggedResponse::streaming(body, payload))
 }
@@ -79,7 +79,7 @@ pub(crate) async fn read_backwards(
     merge.skips_expired = request.skip_expired;
     let writer = RunWriter::new(request.filter, bounds).backwards(end);
     let body = Response::ReadBackwards(ReadBackwardsResponse { next_offset, position });
-    let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer, 0));
+    let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer));
     payload.await_first_record(&mut deadline).await?;
     Ok(TaggedResponse::streaming(body, payload))
 }
@@ -131,8 +131,7 @@ pub(crate) fn follow(
     writer.may_batch = caller.speaks_version_4();
     writer.partitions = partitions;
     let body = Response::Follow(FollowResponse { next_offset, position });
-    let start = if request.stream_id == 0 { from.position } else { from.offset };
-    let payload = RunsPayload::new(reads, caller, merge, writer, start);
+    let payload = RunsPayload::new(reads, caller, merge, writer);
     Ok(TaggedResponse::streaming(body, Box::new(payload)))
 }
 

@@ -53,8 +53,6 @@ pub(super) struct RunsPayload {
     /// The audit records that must be durable before `unsent` leaves.
     recording: Option<BoxFuture<'static, Result<Tickets, Error>>>,
     tickets: Tickets,
-    /// See [`TypeSearch::start`].
-    start: u64,
     /// For a search by type: the last record's `from_ns`, and then the times after its records.
     record_ends: VecDeque<u64>,
     is_by_type: bool,
@@ -70,13 +68,11 @@ impl RunsPayload {
         caller: Arc<Caller>,
         merge: BlockMerge,
         mut writer: RunWriter,
-        start: u64,
     ) -> RunsPayload {
         (writer.skips_expired, writer.skips_erased) =
             (merge.skips_expired, merge.stream().is_none());
         writer.has_notices = merge.notices.is_some();
         RunsPayload {
-            start,
             record_ends: VecDeque::from([0]),
             is_by_type: RecordedFilter::new(&writer.filter).is_by_type(),
             reads,
@@ -289,15 +285,14 @@ impl RunsPayload {
         filter.from_ns = self.record_ends[0];
         let operation = if self.is_read() { Operation::ReadFiltered } else { Operation::Follow };
         let (audit, caller) = (self.reads.audit.clone(), self.caller.clone());
-        let (stream, start, may_block) = (
+        let (stream, may_block) = (
             self.merge.stream().map(|it| (it.identity.stream_id, it.identity.name.clone())),
-            self.start,
             self.may_block,
         );
         self.recording = Some(Box::pin(async move {
             let stream = stream.as_ref().map(|(id, name)| (*id, &name[..]));
             let (operation, filter) = (operation.audit_name(), &filter);
-            let search = TypeSearch { operation, stream, start, filter, rows, may_block };
+            let search = TypeSearch { operation, stream, filter, rows, may_block };
             Ok(Tickets::from([(0, audit.search(&caller, &search).await?)]))
         }));
     }

@@ -80,7 +80,7 @@ fn everywhere() -> Json {
 }
 
 /// Starts or renews a worker of `visits`, which commits all events if `catches_up` is set.
-fn worker(site: &Site, catches_up: bool) {
+fn worker(site: &Client, catches_up: bool) {
     let heartbeat = |commits| {
         let request = GroupHeartbeatRequest {
             name: "letters".into(),
@@ -361,6 +361,7 @@ fn the_format_of_filings_does_not_change() {
         unpack(&fixture.join("database"), directory.path());
         let admin = open_directory(directory.path(), only_segments);
         assert_eq!(decide(&admin, KEEP_NEW).0.erased, 1);
+        worker(&admin, true);
         assert_eq!(statement(&admin), Ok(json!([everywhere(), 1, 1, 0])));
     }
 }

@@ -173,7 +173,6 @@ fn messages(table: &mut Table) {
         EventAttempts: [1; 7], "epoch";
         WaitingEvent: [1; 7], "epoch";
         ExportedEvent: [1; 7], "offset";
-        ErasureDecision: [2], "erase_kept";
         ErasureFindings: [1; 7], "subjects";
         SubjectFinding: [1; 7], "events";
         ParkedQueue: [1; 7], "id";
@@ -312,6 +311,9 @@ fn messages(table: &mut Table) {
     }
     table.refused("CheckReaderResponse::decode", "no boolean", NO_CODE, &["same_filter"], || {
         CheckReaderResponse::decode(&[255])
+    });
+    table.refused("ErasureDecision::decode", "no boolean", NO_CODE, &["erase_kept"], || {
+        ErasureDecision::decode(&[255])
     });
     table.refused("ReportBackupResponse::decode", "no boolean", NO_CODE, &["was_known"], || {
         ReportBackupResponse::decode(&[255])

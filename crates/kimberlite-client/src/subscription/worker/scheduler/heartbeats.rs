@@ -19,6 +19,7 @@ const PASSIVE_COMMIT_MS: u64 = 60_000;
 pub(crate) struct HeartbeatTags {
     pub(crate) report: WorkerReport,
     pub(crate) waiting: Vec<WaitingEvent>,
+    pub(crate) settled_removal: u64,
 }
 
 impl Scheduler {
@@ -61,7 +62,8 @@ impl Scheduler {
             notices_done_ns: self.notices_done_ns,
             attempts: self.attempts(request.leave, now_ms),
         };
-        HeartbeatTags { report, waiting: self.waiting.clone() }
+        let settled_removal = self.job.as_ref().map_or(self.last_removal, |job| job.last_removal);
+        HeartbeatTags { report, waiting: self.waiting.clone(), settled_removal }
     }
 
     /// The failed events, the announced one, and one that the handler has had for a while.

@@ -59,7 +59,7 @@ pub(super) struct Job {
     pub(super) items: Vec<Item>,
     max_items: usize,
     /// Its events were read after this removal.
-    last_removal: u64,
+    pub(super) last_removal: u64,
     pub(super) delivered_ms: Option<u64>,
     /// How often the handler has exceeded its deadline.
     pub(super) overruns: u32,
