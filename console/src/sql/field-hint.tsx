@@ -21,7 +21,7 @@ interface Stream {
 const STREAMS = `SELECT name, data_class = 'PHI' AS is_phi, next_offset FROM _streams
   WHERE lower(name) IN (SELECT lower(value) FROM json_each(?)) AND ${IS_READABLE} LIMIT 4`;
 
-/** Returns the key as the newest events spell it, or null. The scan stops at the first match. */
+/** Returns the key as the newest events spell it, or null. */
 async function findKey(client: Client, streams: Stream[], name: string): Promise<string | null> {
   for (const stream of streams) {
     const sql = `SELECT field.key FROM ${identifier(stream.name)} event

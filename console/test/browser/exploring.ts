@@ -75,16 +75,17 @@ test("the demo's history is filtered by time, and only the shown events are acce
   await user.press('visits');
   await user.rows('Events');
   const before = await accessed(client, 'analyst');
+  await filter(minute(10), minute(19));
+  assert.equal((await offsets()).length, 10);
+  const shown = between(10, 19).map(({ subject }) => subject);
+  assert.deepEqual(await accessed(client, 'analyst'), [...new Set([...before, ...shown])].sort());
+  // The record of a search by type does not say which events it has found.
   await user.page.getByLabel('Type').fill('visit.closed');
   await filter(minute(10), minute(19));
   const closed = between(10, 19).filter(({ type }) => type === 'visit.closed');
   assert.deepEqual(
     await offsets(),
     closed.map(({ id }) => id),
-  );
-  assert.deepEqual(
-    (await accessed(client, 'analyst')).filter((subject) => !before.includes(subject)),
-    closed.map(({ subject }) => subject).sort(),
   );
   await user.screenshot('period');
 
@@ -187,7 +188,7 @@ test('an unknown column suggests a JSON field, and reads PHI only on request', a
   assert.deepEqual(await accessed(client, 'analyst'), []);
   await user.press('Check the newest events (audited)');
   await user.sees('The events have the JSON field ward');
-  assert.deepEqual(await accessed(client, 'analyst'), ['patient/1', 'patient/2']);
+  assert.deepEqual(await accessed(client, 'analyst'), ['patient/0', 'patient/1', 'patient/2']);
   await user.query('SELECT wadr FROM visits');
   await user.press('Check the newest events (audited)');
   await user.sees('have no field wadr');

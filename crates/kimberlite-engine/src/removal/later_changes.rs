@@ -28,7 +28,7 @@ pub struct LaterChanges {
     erasure_notes: Vec<LogEntry>,
     /// The streams in which these entries store the subjects of erasure requests.
     subject_streams: HashSet<u64>,
-    /// After a gap, the ids of the filings that began since. The gap may hide records of the others.
+    /// After a gap, the ids of the filings that began since. The others may lack records.
     filed_since_gap: Option<HashSet<u64>>,
     /// The names of the streams that these entries create.
     pub(super) streams: HashMap<u64, String>,

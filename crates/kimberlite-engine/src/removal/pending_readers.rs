@@ -132,8 +132,8 @@ fn last_removal(request: &RequestState) -> Option<u64> {
     request.removed.values().map(|(_, position)| *position).max()
 }
 
-/// The wanted groups that read an affected stream, and have yet to pass its events up to the erasure.
-/// A replayed or overdue event is behind its group's place, so each worker must also confirm that.
+/// The wanted groups that have yet to pass the events of an affected stream up to the erasure. A
+/// replayed or overdue event is behind its group's place, so each worker must also confirm that.
 fn groups_behind(
     reads: &ReadPath,
     tenant_id: u64,

@@ -386,7 +386,8 @@ fn a_request_from_before_the_upgrade_completes() {
         of_subject("a").reference
     ));
     let sql = format!(
-        "SELECT concat(text ->> '$.scope[0].by', text ->> '$.scope[0].streams') FROM _audit WHERE id = {id}"
+        "SELECT concat(text ->> '$.scope[0].by', text ->> '$.scope[0].streams') \
+         FROM _audit WHERE id = {id}"
     );
     assert_eq!(admin.text(&sql), "subject*");
 }
