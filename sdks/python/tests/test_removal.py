@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from conftest import wait_until
-
 from kimberlite import DataClass, Event, NewEvent, ParkEvent
 from kimberlite.testing import database
 
