@@ -123,7 +123,7 @@ def _expiry(usage: Usage) -> None:
 
 @feature("stream deletion")
 def _stream_deletion(usage: Usage) -> None:
-    usage.client.erase_stream("request", usage.id("readings"))
+    _expiry(usage)
     usage.client.delete_stream(usage.id("readings"))
     usage.client.append("readings", [b"again"], create_stream=DataClass.NON_PHI)
 
