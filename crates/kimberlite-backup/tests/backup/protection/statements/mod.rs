@@ -158,7 +158,7 @@ impl World {
 
     /// Every request completes once people do what its blockers ask for.
     fn finish(&mut self) {
-        for _ in 0..12 {
+        for round in 0..12 {
             if self.node.column("SELECT 1 FROM _erasures WHERE state = 'open'").unwrap().is_empty()
             {
                 return;
@@ -169,8 +169,12 @@ impl World {
             self.run("catch up", |world| {
                 world.update_read_model();
                 while world.work_once() {}
-                world.release_protections();
+                world.release_holds();
             });
+            // The first rounds leave a suspension in place until the periods have ended.
+            if round > 3 || self.random.bool() {
+                self.confirm_clock();
+            }
             self.run("delete a backup", World::delete_backup);
         }
         panic!("{:?}", self.node.column("SELECT concat(reference, detail) FROM _erasures"));

@@ -95,7 +95,11 @@ impl World {
         if insists {
             self.insist(run);
         } else if self.attempt(run).is_none() && filed(&self.node) == before {
-            return println!("  not filed");
+            // A filing that has lost its subjects shows as `interrupted`, and the officer repeats it.
+            let blockers = blockers(&self.node, &request.reference);
+            if !blockers.contains("interrupted") {
+                return println!("  not filed");
+            }
         }
         self.calls.push(call);
     }
@@ -110,16 +114,16 @@ impl World {
         }
     }
 
-    pub(super) fn release_protections(&mut self) {
+    pub(super) fn release_holds(&mut self) {
         for name in self.node.column("SELECT name FROM _holds").unwrap() {
             call!(self.node, ReleaseHold, ReleaseHoldRequest { name }).unwrap();
         }
+    }
+
+    pub(super) fn confirm_clock(&mut self) {
         let now = chrono::DateTime::from_timestamp_nanos(self.now_ns.cast_signed());
         let date = now.date_naive().to_string();
-        // The first rounds leave a suspension in place until the periods have ended.
-        if self.random.bool() {
-            call!(self.node, ConfirmClock, ConfirmClockRequest { date }).unwrap();
-        }
+        call!(self.node, ConfirmClock, ConfirmClockRequest { date }).unwrap();
     }
 
     /// Follows the advice of every blocker that needs a person.
