@@ -222,7 +222,7 @@ impl Attempt<'_> {
         // Storing the subjects of a repeat would reopen its request until the next compaction.
         let is_repeat = is_empty
             && self.state.filings.iter().all(|other| other.stage == Stage::Done)
-            && !self.state.needs_closing(self.task, &closing);
+            && !self.state.differs_from(self.task, &closing);
         filing.stage = if is_repeat { Stage::Done } else { Stage::Erasing };
         let stores = !(is_repeat || subjects.is_empty());
         let stored = stores.then(|| stored_subjects::encode(filing.id, subjects));

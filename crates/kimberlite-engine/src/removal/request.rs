@@ -241,8 +241,29 @@ impl RequestState {
     }
 
     /// Whether a call needs a closing record. That record makes compaction and restores cover
-    /// earlier expiries, whose events the search could not see.
+    /// earlier removals, whose events the search could not see.
     pub(super) fn needs_closing(&self, task: &Task, closing: &Erase) -> bool {
+        self.differs_from(task, closing) || self.precedes_erasure(task, closing.stream_id)
+    }
+
+    /// Whether another request has erased events of a stream, or for 0 of any, since this one's
+    /// newest record. Stored subjects do not count, or repeats would reopen each other forever.
+    fn precedes_erasure(&self, task: &Task, stream_id: u64) -> bool {
+        let catalogue = task.path.reads.applied.catalogue();
+        let removals = &catalogue.removals;
+        let is_later = |id: &u64| {
+            let is_own = || catalogue.client_stream(task.tenant_id, *id).is_ok();
+            removals.last_erasure_of(*id) > self.position && (is_own() || catalogue.is_deleted(*id))
+        };
+        match stream_id {
+            _ if removals.last_of(task.tenant_id).any <= self.position => false,
+            0 => removals.streams.keys().any(is_later),
+            _ => is_later(&stream_id),
+        }
+    }
+
+    /// Whether a call with this closing record is more than a repeat.
+    pub(super) fn differs_from(&self, task: &Task, closing: &Erase) -> bool {
         let is_same = |newest: &Closing| {
             (newest.stream_id, newest.kept) == (closing.stream_id, closing.survivors)
         };

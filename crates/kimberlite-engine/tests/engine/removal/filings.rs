@@ -260,6 +260,32 @@ fn a_released_call_can_be_repeated() {
     assert_eq!(statement(&site), Ok(json!([everywhere(), 1, 0, 1])));
 }
 
+/// A call cannot see the events that another request has erased, so it waits for their compaction.
+#[test]
+fn a_repeat_waits_for_what_another_request_has_erased() {
+    for by_subject in [true, false] {
+        let site = Site::new(1);
+        let stream_id = site.stream("visits");
+        site.visit(stream_id, "a b");
+        let selecting = |offset: u64| match by_subject {
+            true => EraseRequest { subject: ["a", "b"][offset as usize].into(), ..r() },
+            false => EraseRequest { stream_id, offsets: vec![offset], ..r() },
+        };
+        site.erase(selecting(0)).unwrap();
+        statement(&site).unwrap();
+        site.erase(EraseRequest { reference: "other".into(), ..selecting(1) }).unwrap();
+        site.erase(selecting(1)).unwrap();
+        let attested = site.query("SELECT id FROM _attestations WHERE erasure = 'r'");
+        assert!(attested.unwrap_err().detail.contains("blocker member"));
+        statement(&site).unwrap();
+
+        // Repeats do not reopen each other.
+        site.erase(EraseRequest { reference: "other".into(), ..selecting(1) }).unwrap();
+        site.erase(selecting(1)).unwrap();
+        assert_eq!(site.text("SELECT group_concat(DISTINCT state) FROM _erasures"), "complete");
+    }
+}
+
 /// The statement has an element for each kind of selection, with the position of its search.
 #[test]
 fn the_statement_names_its_scope() {
