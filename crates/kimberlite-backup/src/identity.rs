@@ -35,10 +35,8 @@ impl Attributes {
     }
 
     fn of(directory: &Metadata, marker: &Metadata) -> Attributes {
-        let created = directory.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
-        let created_ns = created.map_or(0, |since| since.as_nanos() as u64);
         Attributes {
-            created_ns,
+            created_ns: created_ns(directory),
             inode: inode_status(directory).0,
             changed_ns: inode_status(marker).1,
         }
@@ -64,6 +62,22 @@ impl Attributes {
         let recorded = Attributes { created_ns: next()?, inode: next()?, changed_ns: next()? };
         self.matches(recorded).then_some(id)
     }
+}
+
+fn created_ns(metadata: &Metadata) -> u64 {
+    let created = metadata.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    created.map_or(0, |since| since.as_nanos() as u64)
+}
+
+/// Tells a directory from its file-level copies. It survives a rename and a remount, wherever the
+/// file system records creation times.
+pub(crate) fn directory_instance(path: &Path) -> Result<String, Error> {
+    let failed = |e| Error::new(ErrorCode::Storage, format!("cannot read {path:?}: {e}"));
+    let metadata = std::fs::metadata(path).map_err(failed)?;
+    Ok(match created_ns(&metadata) {
+        0 => format!("inode-{:x}", inode_status(&metadata).0),
+        created_ns => format!("created-{created_ns:x}"),
+    })
 }
 
 /// The inode number and the time of the last status change.

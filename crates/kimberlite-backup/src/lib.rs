@@ -56,8 +56,8 @@ pub use repair::{RepairedSegment, repair, repair_with};
 pub use report::{forget, register};
 pub use restore::{
     MoveOptions, MoveProgress, MoveStage, MoveState, ReappliedRemoval, RestoreOptions,
-    RestoreOutcome, RestorePoint, RestoreReport, cancel_move, describe_move, move_tenant, restore,
-    restore_with, verify,
+    RestoreOutcome, RestorePoint, RestoreReport, cancel_move, describe_move, finish_move,
+    forget_copy, move_tenant, restore, restore_with, verify,
 };
 pub use server::MemberAccess;
 pub use source::Source;

@@ -83,12 +83,17 @@ impl MemberAccess {
         request: &CopyLogRequest,
     ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
         let config = Config { addresses: vec![self.safe_address(address)?], ..self.config.clone() };
-        let mut client = Client::connect(config).await?;
-        if let Some((user, purpose)) = &self.actor {
-            client = client.acting_for(user, purpose)?;
-        }
+        let client = self.connect(config).await?;
         let read = copy_log(&client, &CopyLogRequest { wait_ms: 0, ..*request }).await;
         client.close().await.and(read)
+    }
+
+    pub(crate) async fn connect(&self, config: Config) -> Result<Client, Error> {
+        let client = Client::connect(config).await?;
+        match &self.actor {
+            Some((user, purpose)) => client.acting_for(user, purpose),
+            None => Ok(client),
+        }
     }
 
     /// Connecting sends the token. A member's address therefore inherits TLS, and is used without

@@ -51,6 +51,7 @@ impl Engine {
         vec![
             option("encryption.keys", json!(key_list), json!([])),
             option("signing.keys", json!(self.public_keys()), json!([])),
+            option("successors", json!(self.successors()), json!([])),
             option("removal.enabled", json!(self.is_removal_enabled()), json!(false)),
         ]
     }

@@ -147,6 +147,7 @@ impl Engine {
         let reads = Arc::new(ReadPath { applied, audit, loader, cached_loader, pool, log_reads });
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
         let ledgers = Arc::new(LedgerPath {
+            successors: Mutex::new(Some(Arc::default())),
             reads: reads.clone(),
             writes: writes.clone(),
             log_id,

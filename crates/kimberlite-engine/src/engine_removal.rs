@@ -11,8 +11,9 @@ use crate::engine::Engine;
 use crate::removal::report_files::ReportFile;
 use crate::removal::{self, LaterChanges, LaterRule, MemberSurvey, RemovalSettings, RemovalStats};
 use crate::response::BoxFuture;
+use crate::state::Successor;
 use crate::stats::QuotaStats;
-use crate::sync::Ordering;
+use crate::sync::{Ordering, lock};
 use crate::wait::block_on;
 
 impl Engine {
@@ -113,6 +114,20 @@ impl Engine {
         self.writes().applied.is_recovering.store(true, Ordering::Relaxed);
     }
 
+    /// Replaces the databases to which tenants with protected events may move; none by default.
+    /// `None` allows any, which suits only callers who could delete the files themselves.
+    #[doc(hidden)]
+    pub fn set_successors(&self, successors: Option<Vec<Successor>>) {
+        *lock(&self.removals().ledgers.successors) = successors.map(Arc::from);
+    }
+
+    /// Describes each listed successor in one line.
+    #[doc(hidden)]
+    pub fn successors(&self) -> Vec<String> {
+        let listed = lock(&self.removals().ledgers.successors).clone().unwrap_or_default();
+        listed.iter().map(Successor::to_string).collect()
+    }
+
     /// The newest record of a tenant's move.
     #[doc(hidden)]
     pub fn last_move(&self, tenant_id: u64) -> Option<Move> {
@@ -122,8 +137,7 @@ impl Engine {
     /// TENANT_MOVED if the tenant was deleted after a move.
     #[doc(hidden)]
     pub fn check_not_moved(&self, tenant_id: u64) -> Result<(), Error> {
-        let catalogue = self.writes().applied.catalogue();
-        catalogue.tenant(tenant_id).map_or_else(|| catalogue.moves.check(tenant_id), |_| Ok(()))
+        self.writes().applied.catalogue().check_not_moved(tenant_id)
     }
 
     /// Tells a restored database which events later erasures kept, and which event ids they erased.

@@ -81,8 +81,8 @@ pub use response::TaggedResponse;
 pub use response::{BoxFuture, PayloadStream};
 #[doc(hidden)]
 pub use state::TenantFilter;
-pub use state::UNLISTED_BACKUPS;
 pub use state::chains::ChainCheck;
+pub use state::{Successor, UNLISTED_BACKUPS, source_copy_name};
 pub use stats::{CommitStats, Histogram, Load, QuotaStats, WorkerGroupStats};
 pub use untagged::EngineResponse;
 #[doc(hidden)]

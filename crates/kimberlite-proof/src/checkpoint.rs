@@ -72,6 +72,13 @@ impl Checkpoint {
         Checkpoint::from_text(Note::parse(&signed)?.text)
     }
 
+    /// The first extension line of a signed checkpoint, or an empty string. It is not verified.
+    #[doc(hidden)]
+    pub fn extension(signed: &str) -> Result<String, Error> {
+        let signed = normalize("signed checkpoint", signed, MAX_NOTE_BYTES)?;
+        Ok(Note::parse(&signed)?.text.lines().nth(3).unwrap_or("").to_string())
+    }
+
     /// Checks the signatures and counts the witnesses. The caller must check the origin.
     pub(crate) fn open(signed: &str, public_key: &str) -> Result<(Checkpoint, u64), Error> {
         let keys = PublicKey::parse_list(public_key)?;

@@ -91,7 +91,14 @@ impl fmt::Debug for Signer {
 impl Checkpoint {
     /// The signed checkpoint, with a signature by each key.
     pub fn sign(&self, signers: &[Signer]) -> String {
-        let text = format!("{}\n{}\n{}\n", self.origin, self.size, to_base64(&self.root));
+        self.sign_extended("", signers)
+    }
+
+    /// The same with an extension line after the root, unless that is empty.
+    #[doc(hidden)]
+    pub fn sign_extended(&self, extension: &str, signers: &[Signer]) -> String {
+        let mut text = format!("{}\n{}\n{}\n", self.origin, self.size, to_base64(&self.root));
+        text.extend(extension.lines().flat_map(|line| [line, "\n"]));
         let lines = signers.iter().map(|Signer { public, pair }| {
             signature_line(public, pair.sign(text.as_bytes()).as_ref())
         });

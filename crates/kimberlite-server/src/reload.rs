@@ -92,6 +92,7 @@ impl Reloader {
         let mut newest = lock(&self.newest);
         let (number, old_tls) = (newest.0 + 1, newest.1.tls.take());
         *newest = (number, config.clone());
+        self.shared.engine.set_successors(Some(config.listed_successors()));
         let mut results = vec![
             // This is the thread that reads the keys, which may yet fail to start.
             ("keys", Ok(())),

@@ -37,6 +37,7 @@ pub(crate) fn reloadable(config: &ServerSettings, engine: &Engine) -> Vec<(&'sta
     vec![
         ("oidc", summarize(describe_oidc(config))),
         ("signing", summarize(engine.public_keys())),
+        ("successor", summarize(engine.successors())),
         ("tls.client_ca_file", summarize(authorities)),
         ("token", summarize(config.tokens.iter().map(token))),
     ]

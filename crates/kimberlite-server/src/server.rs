@@ -108,6 +108,7 @@ impl Server {
         };
         engine.set_max_open_files(usize::try_from(open_files).unwrap_or(usize::MAX));
         set_signing_keys(&engine, signing_keys);
+        engine.set_successors(Some(config.listed_successors()));
         engine.configure_removal(config.removal.settings())?;
         // A server must also start on a full disk.
         if !config.memory

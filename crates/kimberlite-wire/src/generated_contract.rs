@@ -995,7 +995,7 @@ impl ClusterChange {
 pub enum MoveAction {
     /// Returns the state of the move.
     Describe = 1,
-    /// Fails as Freeze would, but changes nothing.
+    /// Fails as Freeze would, and records the `copies` that are about to be written.
     Check = 2,
     /// Stops the tenant's reads and writes, and names its successor.
     Freeze = 3,
@@ -1050,6 +1050,56 @@ impl MoveAction {
             MoveAction::Sign => "Sign",
             MoveAction::Release => "Release",
             MoveAction::Activate => "Activate",
+        }
+    }
+}
+
+/// What move_tenant does to end a move. The numbers continue those of MoveAction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[repr(u8)]
+pub enum MoveEndAction {
+    /// On the source, signs the frozen ledger with the current time.
+    Challenge = 8,
+    /// On a database that serves the tenant and has all of it, signs the challenge.
+    Respond = 9,
+    /// Deletes the released tenant despite its holds and policies, given a recent challenge and its response.
+    Confirm = 10,
+    /// States that the `copies` no longer exist.
+    Forget = 11,
+}
+
+impl MoveEndAction {
+    /// Every value, by number.
+    pub const ALL: [MoveEndAction; 4] = [
+        MoveEndAction::Challenge,
+        MoveEndAction::Respond,
+        MoveEndAction::Confirm,
+        MoveEndAction::Forget,
+    ];
+
+    /// The value with this number, if there is one.
+    pub const fn from_number(number: u8) -> Option<MoveEndAction> {
+        match number {
+            8 => Some(MoveEndAction::Challenge),
+            9 => Some(MoveEndAction::Respond),
+            10 => Some(MoveEndAction::Confirm),
+            11 => Some(MoveEndAction::Forget),
+            _ => None,
+        }
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// Its name in the contract.
+    pub const fn name(self) -> &'static str {
+        match self {
+            MoveEndAction::Challenge => "Challenge",
+            MoveEndAction::Respond => "Respond",
+            MoveEndAction::Confirm => "Confirm",
+            MoveEndAction::Forget => "Forget",
         }
     }
 }

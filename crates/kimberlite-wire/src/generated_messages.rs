@@ -5719,15 +5719,15 @@ impl SetAppendRuleResponse {
 pub struct MoveTenantRequest {
     /// The tenant.
     pub tenant_id: u64,
-    /// A MoveAction.
+    /// A MoveAction or a MoveEndAction.
     pub action: u8,
     /// For Check and Freeze: the successor's client addresses, separated by commas.
     pub addresses: String,
     /// For Check and Freeze: the successor's public signing keys, one per line.
     pub successor_key: String,
-    /// For Release and Activate: the successor's response to Sign.
+    /// For Release and Activate: the successor's response to Sign. For Confirm: its response to Respond.
     pub successor_checkpoint: String,
-    /// For Activate: the source's response to Sign.
+    /// For Activate: the source's response to Sign. For Respond and Confirm: its response to Challenge.
     pub source_checkpoint: String,
 }
 
@@ -5767,7 +5767,7 @@ pub struct MoveTenantResponse {
     pub record: Vec<u8>,
     /// Whether the tenant was deleted from this database.
     pub is_deleted: bool,
-    /// For Sign: the signed checkpoint.
+    /// For Sign, Challenge and Respond: the signed checkpoint.
     pub checkpoint: String,
 }
 

@@ -612,6 +612,10 @@ pub mod tag {
     pub const SIGNS: Tag<bool> = Tag::new(47, false);
     /// A `last_removal` from `group_state`. No handler of the worker has an event that was read before that removal.
     pub const SETTLED_REMOVAL: Tag<u64> = Tag::new(31, false);
+    /// The names of a move's copies of the tenant: in a response, all that are known; for Activate, those that the source knows, without this one. A Check without this field records the copy `unnamed`.
+    pub const COPIES: Tag<Vec<String>> = Tag::new(48, false);
+    /// For Check: the `copies` have no events yet, so earlier erasures do not wait for them.
+    pub const COPIES_ARE_EMPTY: Tag<bool> = Tag::new(49, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -842,5 +846,17 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::SETTLED_REMOVAL.number,
         requests: &[Operation::GroupHeartbeat],
         is_valid: |bytes| is_valid(tag::SETTLED_REMOVAL, bytes),
+    },
+    TaggedField {
+        name: "copies",
+        number: tag::COPIES.number,
+        requests: &[Operation::MoveTenant],
+        is_valid: |bytes| is_valid(tag::COPIES, bytes),
+    },
+    TaggedField {
+        name: "copies_are_empty",
+        number: tag::COPIES_ARE_EMPTY.number,
+        requests: &[Operation::MoveTenant],
+        is_valid: |bytes| is_valid(tag::COPIES_ARE_EMPTY, bytes),
     },
 ];

@@ -8,6 +8,7 @@ use kimberlite_log::{Disk, DiskLock, FsDisk, os};
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::directory::DataDirectory;
+use crate::layout::LogId;
 
 /// `NAME.restoring`, with a lock and the folder `database` or `tenant-NUMBER`. A log does not show
 /// which tenants it lacks, so only that name keeps one kind of restore from resuming another.
@@ -15,6 +16,8 @@ pub(super) struct Staging {
     /// Whether to keep the directory for the next restore when this is dropped.
     pub is_resumable: bool,
     pub database: DataDirectory,
+    /// The id of the log that an earlier restore has left here, if that was readable.
+    pub found_log_id: Option<LogId>,
     target: PathBuf,
     folder: PathBuf,
     lock: Option<Box<dyn DiskLock>>,
@@ -55,7 +58,14 @@ impl Staging {
             fs::remove_dir_all(folder.join(other)).map_err(|e| failed(&target, &e))?;
         }
         let database = DataDirectory { path: folder.join(own), keys };
-        Ok(Staging { is_resumable: false, database, target, folder, lock: Some(lock) })
+        Ok(Staging {
+            is_resumable: false,
+            database,
+            found_log_id: None,
+            target,
+            folder,
+            lock: Some(lock),
+        })
     }
 
     /// Removes what an earlier restore has written.

@@ -6,19 +6,24 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use kimberlite::core::move_step;
 use kimberlite::{CallOptions, Client, ExpireOptions};
 use kimberlite_crypto::KeySource;
 use kimberlite_engine::{Engine, LOCAL_PRINCIPAL, SystemClock, has_database_files};
-use kimberlite_proof::{Move, MoveStep, Signer};
+use kimberlite_proof::{Checkpoint, Move, MoveStep, Signer};
 use kimberlite_wire::{
     Error, ErrorCode, MoveAction, MoveTenantRequest, MoveTenantResponse, Request, Response, Role,
+    Tagged, Tags, tag,
 };
 
 use super::history::RestorePoint;
+use super::move_end::forget_copy;
 use super::writer::RestoreWriter;
 use crate::blocking::blocking;
 use crate::directory::{DataDirectory, inspect};
 use crate::encryption::Encryption;
+use crate::identity::{directory_instance, full_location};
+use crate::layout::{LogId, hex};
 use crate::source::Source;
 
 /// The settings of [`move_tenant`].
@@ -65,6 +70,7 @@ pub enum MoveStage {
     /// The directory is writable and closed, so its server can start.
     Activated,
     /// The source has deleted the tenant and its events, which compaction then takes from its files.
+    /// Protected events reach this stage only through [`finish_move`](super::finish_move).
     Removed,
 }
 
@@ -85,6 +91,8 @@ pub struct MoveState {
     pub record: Option<Move>,
     /// Whether the tenant was deleted.
     pub is_deleted: bool,
+    /// The copies of the tenant for which its erasure requests in this database wait.
+    pub copies: Vec<String>,
 }
 
 impl MoveState {
@@ -108,6 +116,9 @@ pub async fn cancel_move(client: &Client, tenant_id: u64) -> Result<MoveState, E
 /// directory writable in its place, and removes it from the source. Returns the last stage. After
 /// an error or a cancellation, the tenant may be frozen: call this again, or [`cancel_move`].
 ///
+/// If a hold or a retention period protects events, the source's configuration must list the
+/// successor, and the call ends at [`MoveStage::Activated`].
+///
 /// The client must be an admin of all tenants with `allow_removal`, and the source must have a
 /// signing key. OFFSET_MISMATCH if the directory has anything but this move's copy.
 pub async fn move_tenant(
@@ -116,8 +127,8 @@ pub async fn move_tenant(
     options: &MoveOptions,
     progress: &mut dyn FnMut(MoveProgress),
 ) -> Result<MoveStage, Error> {
-    let (tenant_id, signers) =
-        (options.tenant_id, Signer::parse_list(&options.signing_keys.read()?)?);
+    let (tenant_id, private_keys) = (options.tenant_id, options.signing_keys.read()?);
+    let signers = Signer::parse_list(&private_keys)?;
     let keys = Vec::from_iter(signers.iter().map(|signer| signer.public_key().to_string()));
     let directory = DataDirectory { path: folder.into(), keys: options.encryption.keys().cloned() };
     let mut mover = Mover { client, directory, options, successor_key: keys.join("\n"), progress };
@@ -131,7 +142,7 @@ pub async fn move_tenant(
         )));
     }
     if !is_released {
-        ask(client, mover.freeze_request(MoveAction::Check)).await?;
+        mover.check(Vec::new(), false).await?;
     }
     let mut stage = match has_database_files(folder) {
         true => mover.stage_of_copy(state).await?,
@@ -140,18 +151,22 @@ pub async fn move_tenant(
         false if state.is_deleted => MoveStage::Activated,
         false => {
             let detail = format!(
-                "tenant {tenant_id} was released to a copy, but {folder:?} has none. If that \
-                 directory is lost, back up this database and {}",
+                "tenant {tenant_id} was released to a copy, but {folder:?} has none. If that copy \
+                 is in use, finish the move (`kimberlite tenants finish-move`). If it is lost, \
+                 back up this database and {}",
                 restore_advice(tenant_id, &state)
             );
             return Err(Error::new(ErrorCode::OffsetMismatch, detail));
         }
     };
     if stage == MoveStage::Verified && stage < options.stop_after {
-        stage = mover.hand_over(signers).await?;
+        stage = mover.hand_over(&private_keys).await?;
     }
     if stage < options.stop_after {
-        client.delete_tenant(tenant_id).await?;
+        match client.delete_tenant(tenant_id).await {
+            Err(error) if error.code == ErrorCode::Retained => return Ok(stage),
+            result => result?,
+        };
         client.expire(&ExpireOptions::default().deleted_tenant(tenant_id)).await?;
         stage = mover.reach(MoveStage::Removed);
     }
@@ -176,6 +191,16 @@ impl Mover<'_> {
         let (addresses, successor_key) =
             (self.options.addresses.clone(), self.successor_key.clone());
         MoveTenantRequest { addresses, successor_key, ..request(self.options.tenant_id, action) }
+    }
+
+    /// Fails if the freeze would, and tells the source which copies are about to get events.
+    /// Returns all that it knows.
+    async fn check(&self, copies: Vec<String>, are_empty: bool) -> Result<Vec<String>, Error> {
+        let (body, tags) = (self.freeze_request(MoveAction::Check), Tags::default());
+        let mut check = Tagged { body, tags }.with(tag::COPIES_ARE_EMPTY, are_empty);
+        // An empty list must be sent too, because a missing one stands for an unnamed copy.
+        check.tags.set(tag::COPIES, copies);
+        Ok(send(self.client, check).await?.copies)
     }
 
     /// Examines the directory without locking it, because its server may be running.
@@ -219,6 +244,13 @@ impl Mover<'_> {
         let (DataDirectory { path, keys }, latest) = (&self.directory, RestorePoint::Latest);
         let mut writer =
             RestoreWriter::open(path, keys.as_ref(), source, latest, Some(tenant_id)).await?;
+        let name = |log_id| full_location(&path.to_string_lossy()) + &copy_id(&log_id);
+        let listed =
+            self.check(vec![name(writer.log_id())], writer.history.position() == 0).await?;
+        if let Some(replaced) = writer.replaced_log_id().map(name).filter(|it| listed.contains(it))
+        {
+            forget_copy(self.client, tenant_id, &replaced).await?;
+        }
         // Whatever grows with the tenant's size must end before the freeze.
         writer = self.catch_up(writer, source).await?;
         writer.fetch_names(source).await?;
@@ -264,26 +296,42 @@ impl Mover<'_> {
     }
 
     /// Exchanges the signed checkpoints that release the source and activate the directory.
-    async fn hand_over(&mut self, signers: Vec<Signer>) -> Result<MoveStage, Error> {
+    async fn hand_over(&mut self, private_keys: &str) -> Result<MoveStage, Error> {
         let (directory, tenant_id) = (self.directory.clone(), self.options.tenant_id);
         let copy = blocking(move || directory.open_engine(Arc::new(SystemClock))).await?;
-        copy.set_signing_keys(signers);
+        copy.set_signing_keys(Signer::parse_list(private_keys)?);
         let sign = request(tenant_id, MoveAction::Sign);
-        let successor_checkpoint = ask_copy(&copy, sign.clone()).await?.checkpoint;
+        let signed = ask_copy(&copy, sign.clone(), Vec::new()).await?.checkpoint;
+        // File-level duplicates share a log id, so the release also names the directory.
+        let instance = format!("move-directory {}", directory_instance(&self.directory.path)?);
+        let signers = Signer::parse_list(private_keys)?;
+        let successor_checkpoint =
+            Checkpoint::parse_unverified(&signed)?.sign_extended(&instance, &signers);
         let release =
             MoveTenantRequest { successor_checkpoint, ..request(tenant_id, MoveAction::Release) };
         // A repeated release keeps the first checkpoint, which other keys may have signed too.
-        let released = ask(self.client, release).await?.record.unwrap_or_default();
+        let mut source = ask(self.client, release).await?;
+        let successor_checkpoint = source.record.clone().unwrap_or_default().successor_checkpoint;
+        // An earlier release did not name the directory.
+        if ![instance, String::new()].contains(&Checkpoint::extension(&successor_checkpoint)?) {
+            let detail = format!(
+                "tenant {tenant_id} was released to a duplicate of {:?}; use that one, and delete \
+                 this one. If the other is lost, back up the old database and {}",
+                self.directory.path,
+                restore_advice(tenant_id, &source)
+            );
+            return Err(Error::new(ErrorCode::OffsetMismatch, detail));
+        }
         if self.reach(MoveStage::Released) >= self.options.stop_after {
             return Ok(MoveStage::Released);
         }
-        let signed = self.client.as_core().move_tenant(sign, &CallOptions::default()).await?;
         let activate = MoveTenantRequest {
-            successor_checkpoint: released.successor_checkpoint,
-            source_checkpoint: signed.checkpoint,
+            successor_checkpoint,
+            source_checkpoint: sign_with(self.client, sign).await?,
             ..request(tenant_id, MoveAction::Activate)
         };
-        ask_copy(&copy, activate).await?;
+        source.copies.retain(|name| !name.ends_with(&copy_id(&copy.log_id())));
+        ask_copy(&copy, activate, source.copies).await?;
         blocking(move || {
             copy.close();
             copy.close_error().map_or(Ok(()), Err)
@@ -299,18 +347,42 @@ fn restore_advice(tenant_id: u64, state: &MoveState) -> String {
     format!("restore with --tenant {tenant_id} --at-position {position}")
 }
 
+/// The end of a copy's name, which tells directories at the same path apart.
+fn copy_id(log_id: &LogId) -> String {
+    format!("#{}", &hex(log_id)[..8])
+}
+
 fn request(tenant_id: u64, action: MoveAction) -> MoveTenantRequest {
     MoveTenantRequest { tenant_id, action: action.number(), ..MoveTenantRequest::default() }
 }
 
-async fn ask(client: &Client, request: MoveTenantRequest) -> Result<MoveState, Error> {
-    let response = client.as_core().move_tenant(request, &CallOptions::default()).await?;
-    Ok(MoveState { record: Move::decode(&response.record)?, is_deleted: response.is_deleted })
+pub(super) async fn ask(client: &Client, body: MoveTenantRequest) -> Result<MoveState, Error> {
+    send(client, Tagged { body, tags: Tags::default() }).await
 }
 
-async fn ask_copy(copy: &Engine, request: MoveTenantRequest) -> Result<MoveTenantResponse, Error> {
+pub(super) async fn send(
+    client: &Client,
+    request: Tagged<MoveTenantRequest>,
+) -> Result<MoveState, Error> {
+    let Tagged { body, tags } =
+        move_step(client.as_core(), request, &CallOptions::default()).await?;
+    let (record, copies) = (Move::decode(&body.record)?, tags.or_default(tag::COPIES));
+    Ok(MoveState { record, is_deleted: body.is_deleted, copies })
+}
+
+/// Returns the checkpoint that a database signs for a step.
+pub(super) async fn sign_with(client: &Client, step: MoveTenantRequest) -> Result<String, Error> {
+    Ok(client.as_core().move_tenant(step, &CallOptions::default()).await?.checkpoint)
+}
+
+async fn ask_copy(
+    copy: &Engine,
+    request: MoveTenantRequest,
+    copies: Vec<String>,
+) -> Result<MoveTenantResponse, Error> {
     let caller = copy.caller(LOCAL_PRINCIPAL, request.tenant_id, Role::Admin, true);
-    match copy.handle(&caller, Request::MoveTenant(request), Default::default(), None).await?.body {
+    let request = Tagged::from(Request::MoveTenant(request)).with(tag::COPIES, copies);
+    match copy.execute(&caller, request, Default::default(), None, false).await?.body {
         Response::MoveTenant(response) => Ok(response),
         _ => Err(Error::new(ErrorCode::Internal, "move_tenant got another operation's response")),
     }

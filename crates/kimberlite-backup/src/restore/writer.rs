@@ -78,6 +78,7 @@ impl RestoreWriter {
         };
         let resume = |disk| RestoredLog::resume(disk, Some(database_for_indexer()), &mut verify);
         let resumed = staging.database.disk().and_then(resume);
+        staging.found_log_id = resumed.as_ref().ok().map(RestoredLog::log_id);
         let Some(log) = resumed.ok().filter(|_| history.last.is_some()) else {
             return RestoreWriter::create(staging, point, tenant_id);
         };
@@ -100,6 +101,15 @@ impl RestoreWriter {
             tenant_id,
             history: VerifiedHistory::new(tenant_id),
         })
+    }
+
+    pub(super) fn log_id(&self) -> LogId {
+        self.log.log_id()
+    }
+
+    /// The id of an earlier restore's log that this one has deleted instead of resuming it.
+    pub(super) fn replaced_log_id(&self) -> Option<LogId> {
+        self.staging.found_log_id.filter(|id| *id != self.log_id())
     }
 
     /// Removes the staging directory when this is dropped.

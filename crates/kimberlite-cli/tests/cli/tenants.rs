@@ -49,10 +49,14 @@ fn a_move_is_guided() {
     let stopped = run(&format!("{keyed} --stop-after verify --yes"));
     assert!(stopped.code == 0 && stopped.err.contains("cancel-move 7"), "{stopped:?}");
     failed(&run("append visits lost --tenant 7"), 3, &["db7.example:5432", "TENANT_MOVED"]);
-    assert!(run("tenants cancel-move 7").out.starts_with("cancelled the move"));
+    let cancelled = run("tenants cancel-move 7");
+    assert!(cancelled.out.starts_with("cancelled the move") && cancelled.err.contains("new#"));
     home.ok(&words("append visits fracture --tenant 7"));
     failed(&run(&format!("{keyed} --yes")), 6, &["cancelled move"]);
     std::fs::remove_dir_all(home.path("new")).unwrap();
+    let copy = cancelled.err.lines().last().unwrap().trim();
+    assert!(home.ok(&["tenants", "forget-copy", "7", copy]).starts_with("forgot the copy"));
+    failed(&home.run(&["tenants", "forget-copy", "7", copy]), 3, &["tenants status 7"]);
 
     home.ok(&words("backup backup --plaintext"));
     let moved = home.ok(&words(&format!("{keyed} --yes --now")));
@@ -73,6 +77,38 @@ fn a_move_is_guided() {
         assert_eq!(ok("read visits -f raw"), "check-upfracture");
         ok("verify --public-key old.pub --signed-checkpoint before");
     }
+}
+
+/// A mistake in the new server's configuration stops the move before it has copied anything.
+#[test]
+fn the_new_configuration_is_checked() {
+    let mut home = with_keys();
+    home.address = "embedded:db?signing_key_file=old.key&allow_removal=true".into();
+    home.ok(&words("append notes stays --create phi"));
+    home.ok(&words("append visits check-up --create phi --tenant 7"));
+    home.ok(&words("key new new.keys"));
+    let hash = TokenConfig::new("app", kimberlite::Role::Writer, Tenants::All, TOKEN).unwrap().hash;
+    let valid = format!(
+        "data_dir = 'new'\n[signing]\nkey_file = 'new.key'\n[encryption]\nkey_file = 'new.keys'\n\
+         [removal]\nenabled = true\n[[token]]\nname = 'app'\nrole = 'writer'\ntenants = [7]\n\
+         hash = '{hash}'"
+    );
+    let command = words("tenants move 7 new --to db7.example:5432 --new-config new.toml --yes");
+    for (right, wrong, problem) in [
+        ("enabled = true", "", "[removal]"),
+        ("key_file = 'new.key'", "", "[signing]"),
+        ("data_dir = 'new'", "data_dir = 'other'", "data_dir"),
+        ("tenants = [7]", "tenants = [8]", "no token"),
+        ("[signing]", "[singing]", "singing"),
+    ] {
+        home.write("new.toml", valid.replace(right, wrong));
+        failed(&home.run(&command), 2, &["--new-config", problem]);
+        assert!(!exists(home.path("new.restoring")) && !exists(home.path("new")));
+    }
+    home.write("new.toml", valid);
+    assert_eq!(home.run(&command).code, 0);
+    let read = "read visits -f raw --tenant 7 --address embedded:new?key_file=new.keys";
+    assert_eq!(home.ok(&words(read)), "check-up");
 }
 
 /// Three server processes with this signing key.
@@ -149,15 +185,24 @@ impl Drop for Stop<'_> {
 }
 
 /// Between real clusters, with killed leaders and a killed command, every acknowledged append
-/// arrives exactly once, and no member of the old cluster keeps any.
+/// arrives exactly once. The old cluster keeps these held events until the new one has confirmed.
 #[test] // slow
 fn a_busy_tenant_moves_between_clusters() {
     let mut home = with_keys();
     let (mut old, mut new) = (cluster(&home, "old", "[1, 7]"), cluster(&home, "new", "[7]"));
+    let (to, key) = (addresses(&new), std::fs::read_to_string(home.path("new.pub")).unwrap());
+    old.configuration += &format!(
+        "\n[[successor]]\ntenant = 7\naddresses = {:?}\npublic_keys = [{:?}]",
+        Vec::from_iter(to.split(',')),
+        key.trim()
+    );
     old.start_all().unwrap();
     home.address = addresses(&old);
+    home.write("new.token", TOKEN);
+    connect(&home.address).place_hold("case", &Default::default()).unwrap();
     let (load, directory) = (&Load::default(), "new/member-0/data");
-    let command = format!("{MOVE} {directory} --yes");
+    let command =
+        format!("tenants move 7 {directory} --to {to} --new-signing-key-file new.key --yes");
     let succeeds = |line: &str| {
         let ran = home.run(&words(line));
         assert_eq!(ran.code, 0, "{ran:?}");
@@ -190,7 +235,7 @@ fn a_busy_tenant_moves_between_clusters() {
             child.wait().unwrap();
             kill_leader();
         }
-        succeeds(&command);
+        assert!(succeeds(&command).contains("kept the events of tenant 7"));
         new.start_all().unwrap();
         load.new_addresses.set(addresses(&new)).unwrap();
         load.wait_for_appends();
@@ -206,6 +251,21 @@ fn a_busy_tenant_moves_between_clusters() {
     }
     // The directory is in use by now.
     old.start_all().unwrap();
-    assert!(succeeds(&format!("{command} --now")).ends_with("compaction is complete\n"));
+    assert!(succeeds(&format!("{command} --now")).ends_with("finish-move 7`\n"));
+    assert!(old.members.iter().all(|member| has_residue(&member.folder.join("data"), "secret-")));
+    let copies = || home.run(&words(&format!("tenants status 7 --tenant 7 --address {to}"))).err;
+    assert!(copies().contains("old-database#"));
+    for cluster in [&mut old, &mut new] {
+        let leader = cluster.start_all().unwrap();
+        cluster.members[leader].kill().unwrap();
+    }
+    // The command waits for the compaction of the member that is down.
+    let finish = "tenants finish-move 7 --new-token-file new.token --yes";
+    let mut waiting = home.spawn(&words(finish));
+    wait_until("the deletion", || succeeds("tenants status 7").contains("is deleted here"));
+    assert!(copies().contains("old-database#"));
+    old.start_all().unwrap();
+    assert!(waiting.wait().unwrap().success());
+    assert!(!copies().contains("old-database#") && succeeds(finish).contains("have left"));
     assert!(old.members.iter().all(|member| !has_residue(&member.folder.join("data"), "secret-")));
 }

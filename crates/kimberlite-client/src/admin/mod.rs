@@ -24,3 +24,5 @@ mod views;
 
 pub use generated_methods::*;
 pub use generated_types::*;
+#[doc(hidden)]
+pub use removal::move_step;

@@ -5,7 +5,7 @@ use kimberlite_wire::{
     BackupState, CopyRemovalsRequest, DeleteStreamRequest, Error, ExpireRequest,
     ListStreamsRequest, MemberCompaction, MoveTenantRequest, MoveTenantResponse, OffsetRange,
     RemovalRecord, RemovalStatusRequest, ReportBackupRequest, Request, Response,
-    SettleErasureRequest, Tagged, tag,
+    SettleErasureRequest, Tagged, Tags, tag,
 };
 
 use super::generated_types::{
@@ -18,6 +18,27 @@ use crate::config::CallOptions;
 use crate::subscription::history::remaining;
 use crate::types::{StreamId, unexpected_response};
 use crate::wait::background::{now_ms, random};
+
+/// [`Client::move_tenant`] with tagged fields.
+#[doc(hidden)]
+pub async fn move_step(
+    client: &Client,
+    request: Tagged<MoveTenantRequest>,
+    call: &CallOptions,
+) -> Result<Tagged<MoveTenantResponse>, Error> {
+    let Tagged { body: request, tags } = request;
+    // The ledger keeps the addresses for good.
+    for address in request.addresses.split_terminator(',') {
+        let named = |e: Error| Error::invalid(format!("the new addresses: {}", e.detail));
+        crate::address::parse_server(address).map_err(named)?;
+    }
+    let request = Tagged { body: Request::MoveTenant(request), tags };
+    let answer = client.backend.call(request, Bytes::new(), call, None).await?;
+    match answer.body {
+        Response::MoveTenant(body) => Ok(Tagged { body, tags: answer.tags }),
+        other => Err(unexpected_response(&other)),
+    }
+}
 
 impl Client {
     /// Records a backup's generations or, without any, forgets the backup. Returns whether it was
@@ -39,15 +60,7 @@ impl Client {
         request: MoveTenantRequest,
         call: &CallOptions,
     ) -> Result<MoveTenantResponse, Error> {
-        // The ledger keeps the addresses for good.
-        for address in request.addresses.split_terminator(',') {
-            let named = |e: Error| Error::invalid(format!("the new addresses: {}", e.detail));
-            crate::address::parse_server(address).map_err(named)?;
-        }
-        match self.request(Request::MoveTenant(request), call).await? {
-            Response::MoveTenant(body) => Ok(body),
-            other => Err(unexpected_response(&other)),
-        }
+        Ok(move_step(self, Tagged { body: request, tags: Tags::default() }, call).await?.body)
     }
 
     /// The next removal records of all tenants after a position, for a backup; none at the end.

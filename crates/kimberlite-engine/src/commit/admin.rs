@@ -170,11 +170,16 @@ impl CommitGroup<'_> {
         if let Some(position) = deleted {
             return Ok(Response::DeleteTenant(DeleteTenantResponse { position }));
         }
-        // A released tenant's holds and policies protect its events in the successor.
         if self.catalogue.moves.step(tenant_id) != Some(MoveStep::Released) {
             self.catalogue.check_not_frozen(tenant_id)?;
-            self.check_deletable(tenant_id)?;
         }
+        self.check_deletable(tenant_id)?;
+        let position = self.log_deletion(caller, tenant_id)?;
+        Ok(Response::DeleteTenant(DeleteTenantResponse { position }))
+    }
+
+    /// Deletes a live tenant without any check, and returns the position.
+    pub(super) fn log_deletion(&mut self, caller: &Caller, tenant_id: u64) -> Result<u64, Error> {
         // Recorded first: nothing can be added to the audit stream of a deleted tenant.
         self.audit_command("tenant_deleted", caller, tenant_id, json!({}))?;
         tracing::warn!(
@@ -185,7 +190,9 @@ impl CommitGroup<'_> {
         );
         let position = self.push_command(&Command::DeleteTenant { tenant_id });
         self.staged.tenants.insert(tenant_id, StagedTenant::Deleted { position });
-        Ok(Response::DeleteTenant(DeleteTenantResponse { position }))
+        // The tenant has no erasure requests anymore, and a successor lists the copies itself.
+        self.keep_copies(tenant_id, &[]);
+        Ok(position)
     }
 
     /// Records a command in the audit of the tenant that it is about, and in that of the caller's.

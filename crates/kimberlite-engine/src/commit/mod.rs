@@ -22,6 +22,7 @@ mod group_settings;
 mod group_tests;
 mod ledger;
 pub(crate) mod member;
+mod move_copies;
 mod moves;
 mod named_readers;
 mod owed_notices;

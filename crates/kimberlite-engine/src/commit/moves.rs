@@ -2,19 +2,24 @@
 //!
 //! Invariant: at most one database serves the tenant. Only the source can cancel, and only before
 //! its release. A release names one copy by its log id, and only that copy can be activated.
+//!
+//! Holds and retention periods bind the source until a successor that its configuration lists has
+//! proved that it serves the tenant.
 
 use kimberlite_proof::tree::{Frontier, leaf_hash};
 use kimberlite_proof::{Checkpoint, Hash, Move, MoveStep, verify_checkpoint};
 use kimberlite_wire::sha256::Sha256;
-use kimberlite_wire::{Error, ErrorCode, EventBatch, MoveAction, NewEvent};
+use kimberlite_wire::{Error, ErrorCode, EventBatch, MoveAction, MoveEndAction, NewEvent};
 use serde_json::{Value, json};
 
 use super::sequencer::CommitGroup;
-use crate::queue::{MoveRequest, ReaderChange, RemovalChange, WriteOperation};
-use crate::state::{Tenant, TenantMove};
+use crate::queue::{MoveKind, MoveRequest, ReaderChange, RemovalChange, WriteOperation};
+use crate::state::{Tenant, TenantMove, challenge_prefix, response_line};
 
 /// The audit records without which no event or audit record is returned.
 const ACCESS_RECORDS: [&str; 4] = ["access_started", "query_started", "query_logged", "trail_read"];
+/// How long a challenge is valid. It also allows for the difference between members' clocks.
+const CHALLENGE_NS: u64 = 300_000_000_000;
 
 impl CommitGroup<'_> {
     /// TENANT_MOVED if the operation would change a frozen tenant, or let somebody read it.
@@ -64,26 +69,80 @@ impl CommitGroup<'_> {
         let tenant_id = step.request.tenant_id;
         self.catalogue.audit(tenant_id)?;
         let current = self.catalogue.moves.get(tenant_id);
-        let (event, record) = match step.action {
+        let action = match step.action {
+            MoveKind::Step(action) => action,
+            MoveKind::End(MoveEndAction::Challenge | MoveEndAction::Respond) => return Ok(()),
+            MoveKind::End(MoveEndAction::Confirm) => return self.confirm(step),
+            MoveKind::End(MoveEndAction::Forget) => return self.forget_copies(step),
+        };
+        let (event, record) = match action {
             MoveAction::Describe | MoveAction::Sign => return Ok(()),
-            MoveAction::Check => return self.freeze(step).map(drop),
+            MoveAction::Check => return self.freeze(step).and_then(|_| self.add_copies(step)),
             MoveAction::Freeze => ("tenant_frozen", self.freeze(step)?),
             MoveAction::Cancel => ("move_cancelled", cancel(step, current)?),
             MoveAction::Release => ("tenant_released", release(step, current)?),
             MoveAction::Activate => ("tenant_activated", activate(step, current)?),
         };
         let Some(mut record) = record else { return Ok(()) };
+        if record.step == MoveStep::Released {
+            self.check_listed(step, &record)?;
+        }
         self.ledger(tenant_id, &[])?;
         self.check_space()?;
-        if record.step == MoveStep::Frozen {
-            record.position = self.entry_index();
+        match record.step {
+            MoveStep::Frozen => record.position = self.entry_index(),
+            MoveStep::Activated => self.adopt_copies(step, &record),
+            _ => {}
         }
         self.add_to_ledger(tenant_id, &[NewEvent::new(record.encode())])?;
         let fields = json!({ "addresses": record.addresses, "position": record.position });
         self.audit_command(event, &step.caller, tenant_id, fields)
     }
 
-    fn freeze(&self, step: &MoveRequest) -> Result<Option<Move>, Error> {
+    /// RETAINED if the tenant has protected events, and the configuration lacks this successor.
+    fn check_listed(&mut self, step: &MoveRequest, terms: &Move) -> Result<(), Error> {
+        let tenant_id = step.request.tenant_id;
+        let Some(reason) = self.protection(tenant_id) else { return Ok(()) };
+        if !self.allows_format_5 {
+            // An earlier release would delete the tenant without a confirmation.
+            let detail = "protected events can be moved only after every member is upgraded";
+            return Err(Error::new(ErrorCode::VersionMismatch, detail));
+        }
+        let listed = step.successors.as_deref();
+        if listed.is_none_or(|all| all.iter().any(|it| it.covers(tenant_id, terms))) {
+            return Ok(());
+        }
+        let addresses = Vec::from_iter(terms.addresses.split(','));
+        let keys = Vec::from_iter(terms.successor_key.lines());
+        let detail = format!(
+            "tenant {tenant_id} can move only to a listed successor, because {reason}. Its \
+             operator must add [[successor]] to every server's configuration and reload it, with \
+             tenant = {tenant_id}, addresses = {addresses:?} and public_keys = {keys:?}"
+        );
+        Err(Error::new(ErrorCode::Retained, detail))
+    }
+
+    /// Deletes the tenant in the same step, so that no confirmation can become stale.
+    fn confirm(&mut self, step: &MoveRequest) -> Result<(), Error> {
+        let (request, tenant_id) = (&step.request, step.request.tenant_id);
+        let moving = self.catalogue.moves.released(tenant_id)?;
+        if self.catalogue.tenant(tenant_id).is_none() {
+            return Ok(());
+        }
+        check_response(step, moving)?;
+        let record = moving.record.clone();
+        self.check_listed(step, &record)?;
+        self.check_space()?;
+        let fields = json!({
+            "addresses": record.addresses,
+            "challenge": request.source_checkpoint,
+            "response": request.successor_checkpoint,
+        });
+        self.audit_command("move_confirmed", &step.caller, tenant_id, fields)?;
+        self.log_deletion(&step.caller, tenant_id).map(drop)
+    }
+
+    fn freeze(&mut self, step: &MoveRequest) -> Result<Option<Move>, Error> {
         let MoveRequest { request, log_id, keys, .. } = step;
         let tenant = self.catalogue.live(request.tenant_id)?;
         if let Some(TenantMove { record, .. }) = self.catalogue.moves.get(request.tenant_id)
@@ -103,6 +162,7 @@ impl CommitGroup<'_> {
         record.successor_key.clone_from(&request.successor_key);
         record.addresses.clone_from(&request.addresses);
         record.streams_hash = streams_hash(tenant);
+        self.check_listed(step, &record)?;
         Ok(Some(record))
     }
 }
@@ -171,6 +231,28 @@ fn activate(step: &MoveRequest, current: Option<&TenantMove>) -> Result<Option<M
     let mut activation = with_step(&release, MoveStep::Activated);
     activation.source_checkpoint.clone_from(&request.source_checkpoint);
     Ok(Some(activation))
+}
+
+/// Checks that the successor has signed a challenge that this database has issued recently.
+fn check_response(step: &MoveRequest, moving: &TenantMove) -> Result<(), Error> {
+    let (request, TenantMove { record, frozen_ledger }) = (&step.request, moving);
+    let (tenant_id, challenge) = (request.tenant_id, &request.source_checkpoint);
+    let own = check_signed("source", challenge, &step.keys.join("\n"), frozen_ledger)?;
+    let line = Checkpoint::extension(challenge)?;
+    let signed_ns = line.strip_prefix(&challenge_prefix(&record.streams_hash));
+    let signed_ns = signed_ns.and_then(|digits| digits.parse::<u64>().ok());
+    if !own.is_from(&step.log_id, tenant_id)
+        || signed_ns.is_none_or(|ns| ns.abs_diff(step.now_ns) > CHALLENGE_NS)
+    {
+        return Err(unproven("the challenge is not a recent one of this database"));
+    }
+    let response = &request.successor_checkpoint;
+    let origin = Checkpoint::parse_unverified(response)?.origin;
+    verify_checkpoint(response, &record.successor_key, &origin)?;
+    if Checkpoint::extension(response)? != response_line(challenge) {
+        return Err(unproven("the successor has not signed this challenge"));
+    }
+    Ok(())
 }
 
 fn with_step(earlier: &Move, step: MoveStep) -> Move {
@@ -252,8 +334,16 @@ mod tests {
         for expected in [Some(ErrorCode::VersionMismatch), None] {
             log.machine.allows_format_4 = expected.is_none();
             let request = MoveTenantRequest { tenant_id: 1, ..MoveTenantRequest::default() };
-            let (action, keys) = (MoveAction::Freeze, Vec::new());
-            let step = MoveRequest { caller: caller(), action, request, log_id: [1; 16], keys };
+            let step = MoveRequest {
+                caller: caller(),
+                action: MoveKind::Step(MoveAction::Freeze),
+                request,
+                log_id: [1; 16],
+                keys: Vec::new(),
+                successors: None,
+                tags: Default::default(),
+                now_ns: 0,
+            };
             let result = log.commit(vec![WriteOperation::Move(Box::new(step))]).remove(0);
             assert_eq!(result.err().map(|error| error.code), expected);
             assert_eq!(log.machine.applied.catalogue().moves.is_used, expected.is_none());

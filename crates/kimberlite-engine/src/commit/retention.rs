@@ -331,14 +331,14 @@ impl CommitGroup<'_> {
         Ok(())
     }
 
-    /// RETAINED if the tenant has a hold, or an event whose retention period has not ended.
-    pub(super) fn check_deletable(&mut self, tenant_id: u64) -> Result<(), Error> {
+    /// Describes a hold of the tenant, or else an event's retention period that has not ended.
+    pub(super) fn protection(&mut self, tenant_id: u64) -> Option<String> {
         let retention = self.retention(tenant_id);
         let time = self.retention_time(tenant_id, &retention);
         let longest = self.kept_longest(tenant_id, &retention, |at, ns| time.end_ns(at, ns));
         let with_gaps = |at, ns| time.end_ns(at, time.with_gaps_ns(ns));
-        let reason = if let Some(name) = retention.holds.keys().next() {
-            format!("it has the legal hold {name:?}. Release all holds listed in _holds first")
+        Some(if let Some(name) = retention.holds.keys().next() {
+            format!("it has the legal hold {name:?}")
         } else if let Some((until_ns, stream_id)) = longest
             && until_ns > time.now_ns
         {
@@ -350,12 +350,22 @@ impl CommitGroup<'_> {
         {
             suspension.to_string()
         } else {
-            return Ok(());
+            return None;
+        })
+    }
+
+    /// RETAINED if the tenant has a [protection](Self::protection).
+    pub(super) fn check_deletable(&mut self, tenant_id: u64) -> Result<(), Error> {
+        let Some(reason) = self.protection(tenant_id) else { return Ok(()) };
+        let advice = if self.catalogue.moves.check(tenant_id).is_err() {
+            ". Start its successor, and run `kimberlite tenants finish-move`"
+        } else if !self.retention(tenant_id).holds.is_empty() {
+            ". Release all holds listed in _holds first"
+        } else {
+            ""
         };
-        Err(Error::new(
-            ErrorCode::Retained,
-            format!("tenant {tenant_id} was not deleted: {reason}"),
-        ))
+        let detail = format!("tenant {tenant_id} was not deleted: {reason}{advice}");
+        Err(Error::new(ErrorCode::Retained, detail))
     }
 
     /// The end of the last retention period of any event, and that event's stream.

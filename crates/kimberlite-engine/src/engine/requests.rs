@@ -239,8 +239,9 @@ impl Engine {
                 Box::pin(ledger::sign(ledgers.clone(), caller.clone(), request, deadline))
             }
             Request::MoveTenant(request) => {
-                let (ledgers, caller) = (ledgers.clone(), caller.clone());
-                Box::pin(ledger::move_tenant(ledgers, caller, request, *allows_deletions, deadline))
+                let (ledgers, request) = (ledgers.clone(), Tagged { body: request, tags });
+                let setting = (*allows_deletions, self.removals().read_clock().wall_ns);
+                Box::pin(ledger::move_tenant(ledgers, caller.clone(), request, setting, deadline))
             }
             Request::Prove(request) => {
                 Box::pin(ledger::prove(ledgers.clone(), caller.clone(), request, deadline))

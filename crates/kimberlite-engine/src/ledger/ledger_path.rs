@@ -10,7 +10,7 @@ use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 use crate::commit::WritePath;
 use crate::queue::WriteOperation;
 use crate::read::ReadPath;
-use crate::state::Ledger;
+use crate::state::{Ledger, Successor};
 use crate::sync::{Mutex, lock};
 
 #[derive(Debug)]
@@ -20,6 +20,8 @@ pub(crate) struct LedgerPath {
     pub(crate) log_id: [u8; 16],
     pub(crate) is_read_only: bool,
     pub(crate) keys: Mutex<Arc<[Signer]>>,
+    /// See [`crate::Engine::set_successors`].
+    pub(crate) successors: Mutex<Option<Arc<[Successor]>>>,
 }
 
 /// Signs for one tenant, with the keys that were configured when the call began.
@@ -30,7 +32,11 @@ pub(super) struct TenantSigner {
 
 impl TenantSigner {
     pub(super) fn sign(self, size: u64, root: Hash) -> String {
-        Checkpoint { origin: self.origin, size, root }.sign(&self.keys)
+        self.sign_extended(size, root, "")
+    }
+
+    pub(super) fn sign_extended(self, size: u64, root: Hash, extension: &str) -> String {
+        Checkpoint { origin: self.origin, size, root }.sign_extended(extension, &self.keys)
     }
 }
 

@@ -8,9 +8,9 @@ use kimberlite_proof::{Head, LedgerEntry};
 use kimberlite_wire::block::{BlockWriter, Hash};
 use kimberlite_wire::{
     AppendKey, ClaimReaderRequest, CommitReaderRequest, DataClass, Error, EventBatch,
-    GroupHeartbeatRequest, GroupState, MoveAction, MoveTenantRequest, Operation, PlaceHoldRequest,
-    ReleaseHoldRequest, ResolveParkedRequest, Response, RewindReaderRequest, SetPolicyRequest,
-    StreamOffset, WaitingEvent, WorkerReport,
+    GroupHeartbeatRequest, GroupState, MoveAction, MoveEndAction, MoveTenantRequest, Operation,
+    PlaceHoldRequest, ReleaseHoldRequest, ResolveParkedRequest, Response, RewindReaderRequest,
+    SetPolicyRequest, StreamOffset, Tags, WaitingEvent, WorkerReport,
 };
 use tokio::sync::watch;
 
@@ -18,7 +18,7 @@ use super::guards::WriteGuards;
 use super::reply::ReplySender;
 use crate::caller::Caller;
 use crate::clock::TimeDemand;
-use crate::state::{AppendRule, Command, FieldIndex, Filing, Requirements, View};
+use crate::state::{AppendRule, Command, FieldIndex, Filing, Requirements, Successor, View};
 
 /// The largest append, in bytes, that is copied about as quickly as one thread wakes another.
 const MAX_INLINE_APPEND_BYTES: usize = 256 << 10;
@@ -122,15 +122,26 @@ pub(crate) enum WriteOperation {
     ExpireProducers,
 }
 
+/// The action that a request's number stands for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum MoveKind {
+    Step(MoveAction),
+    End(MoveEndAction),
+}
+
 /// A step of a tenant's move, with the identity of the database that takes it.
 #[derive(Debug)]
 pub(crate) struct MoveRequest {
     pub(crate) caller: Arc<Caller>,
-    pub(crate) action: MoveAction,
+    pub(crate) action: MoveKind,
     pub(crate) request: MoveTenantRequest,
     pub(crate) log_id: [u8; 16],
     /// The database's public keys.
     pub(crate) keys: Vec<String>,
+    /// The databases that may take over protected events; `None` allows any.
+    pub(crate) successors: Option<Arc<[Successor]>>,
+    pub(crate) tags: Tags,
+    pub(crate) now_ns: u64,
 }
 
 /// A change to a tenant's holds or policies.

@@ -14,6 +14,7 @@ pub(crate) use self::deadline::Deadline;
 pub(crate) use self::guards::{IdGuard, MatchedEvent, SubjectGuard, WriteGuards};
 pub(crate) use self::job::{
     AppendEvents, AppendOperation, BlockBodies, BlockBody, CommitJob, CommitResult, EventsRequest,
-    FilingBatch, Heartbeat, MeasuredUsage, MoveRequest, QuotaRequest, ReaderChange, RemovalBatch,
-    RemovalChange, ReplyTo, RetentionChange, StreamEvents, Transaction, WriteOperation,
+    FilingBatch, Heartbeat, MeasuredUsage, MoveKind, MoveRequest, QuotaRequest, ReaderChange,
+    RemovalBatch, RemovalChange, ReplyTo, RetentionChange, StreamEvents, Transaction,
+    WriteOperation,
 };

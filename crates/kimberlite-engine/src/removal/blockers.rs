@@ -22,7 +22,7 @@ use crate::read::{ReadPath, StreamFinder};
 use crate::sql::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 use crate::state::{
     Filing, OffsetSet, Selection, Stage, Stream, UNLISTED_BACKUPS, column_values, parse_block,
-    stream_not_found,
+    parse_copy, stream_not_found,
 };
 use crate::wait::block_on;
 
@@ -308,6 +308,10 @@ impl Situation<'_> {
     fn add_generations(&self, state: &RequestState, all: &mut Vec<Blocker>) -> Result<(), Error> {
         let (index, newest) = (self.reads.loader.index(), self.rules.position);
         for BackupState { location, generations, .. } in &self.backups {
+            let copy = parse_copy(location);
+            if copy.is_some_and(|(tenant_id, _)| tenant_id != self.tenant_id) {
+                continue;
+            }
             for generation in generations {
                 let mut may_contain = generation.clean_through < state.earlier_removal;
                 for (stream_id, (lowest, position)) in &state.removed {
@@ -328,7 +332,14 @@ impl Situation<'_> {
                     let stream = stored_subjects::stream(self.reads, self.tenant_id);
                     may_contain = stream.map_or(Ok(u64::MAX), |it| it.end_at(index, end))? > lowest;
                 }
-                if may_contain && location == UNLISTED_BACKUPS {
+                if let Some((tenant_id, name)) = copy.filter(|_| may_contain) {
+                    let detail = format!(
+                        "a move's copy {name:?} may contain removed events; finish the move \
+                         (`kimberlite tenants finish-move {tenant_id}`), or delete the copy and \
+                         run `kimberlite tenants forget-copy`"
+                    );
+                    all.push(Blocker { name: name.to_string(), ..Blocker::new("copy", detail) });
+                } else if may_contain && location == UNLISTED_BACKUPS {
                     let detail = "the database was restored or repaired, so it may not know all \
                                   earlier backups; delete those that are not listed, then run \
                                   `kimberlite removals forget-backup unlisted-backups`";

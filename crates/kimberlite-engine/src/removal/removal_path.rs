@@ -68,7 +68,7 @@ pub struct RemovalStats {
 pub(crate) struct RemovalPath {
     pub(super) reads: Arc<ReadPath>,
     pub(super) writes: Arc<WritePath>,
-    pub(super) ledgers: Arc<LedgerPath>,
+    pub(crate) ledgers: Arc<LedgerPath>,
     pub(crate) log: LogReader,
     /// Has the report files of backups.
     pub(super) disk: Arc<dyn Disk>,

@@ -1,5 +1,7 @@
 //! What backups have reported about their generations. It is replicated, so that every member can
 //! tell which generations still contain erased events.
+//!
+//! The copies that a move makes of a tenant are listed too, as backups with one generation.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +9,17 @@ use kimberlite_wire::{BackupState, Error};
 
 /// The location that stands for all backups whose reports a restore or repair may have lost.
 pub const UNLISTED_BACKUPS: &str = "unlisted-backups";
+
+/// The location of a move's copy of a tenant. No directory or bucket has this form.
+pub(crate) fn copy_location(tenant_id: u64, name: &str) -> String {
+    format!("move:{tenant_id}:{name}")
+}
+
+/// The tenant and the name in a [`copy_location`].
+pub(crate) fn parse_copy(location: &str) -> Option<(u64, &str)> {
+    let (tenant_id, name) = location.strip_prefix("move:")?.split_once(':')?;
+    Some((tenant_id.parse().ok()?, name))
+}
 
 /// By location. A backup without generations has been forgotten.
 #[derive(Clone, Debug, Default)]
@@ -21,10 +34,17 @@ impl Backups {
         self.0.get(location).filter(|backup| !backup.generations.is_empty())
     }
 
+    /// The names of the copies that moves have made of a tenant.
+    pub(crate) fn copies(&self, tenant_id: u64) -> Vec<String> {
+        let copies = self.all().filter_map(|backup| parse_copy(&backup.location));
+        copies.filter(|(id, _)| *id == tenant_id).map(|(_, name)| name.to_string()).collect()
+    }
+
     /// The newest removal whose records any backup has.
     pub(crate) fn last_removal(&self) -> Option<u64> {
         let listed = self.all().filter(|backup| backup.location != UNLISTED_BACKUPS);
-        listed.map(|backup| backup.last_removal).max()
+        let backups = listed.filter(|backup| parse_copy(&backup.location).is_none());
+        backups.map(|backup| backup.last_removal).max()
     }
 
     /// The known location that a user means. A directory's `#ID` is optional if it is unique.

@@ -169,6 +169,11 @@ impl Catalogue {
         Ok(tenant)
     }
 
+    /// TENANT_MOVED if the tenant was deleted after a move.
+    pub(crate) fn check_not_moved(&self, tenant_id: u64) -> Result<(), Error> {
+        self.tenant(tenant_id).map_or_else(|| self.moves.check(tenant_id), |_| Ok(()))
+    }
+
     /// TENANT_MOVED if the tenant exists but is frozen. Once it is deleted, its audit trail can be
     /// read and signed again.
     pub(crate) fn check_not_frozen(&self, tenant_id: u64) -> Result<(), Error> {
@@ -223,7 +228,7 @@ impl Catalogue {
     }
 
     /// A stream that the tenant's clients may use: one of its own, but not an internal one.
-    /// STREAM_NOT_FOUND for any other.
+    /// STREAM_NOT_FOUND for any other, or TENANT_MOVED if a move has taken all of them.
     pub(crate) fn client_stream(&self, tenant_id: u64, id: u64) -> Result<&Arc<Stream>, Error> {
         match self.streams.get(&id) {
             Some(stream) if stream.identity.tenant_id == tenant_id && !stream.is_internal() => {
@@ -236,7 +241,7 @@ impl Catalogue {
                 );
                 Err(Error::new(ErrorCode::StreamNotFound, detail))
             }
-            _ => Err(stream_not_found(tenant_id, id)),
+            _ => self.check_not_moved(tenant_id).and(Err(stream_not_found(tenant_id, id))),
         }
     }
 

@@ -63,6 +63,7 @@ pub(crate) use self::append_rule::{AppendRule, Requirements};
 pub(crate) use self::applied::{AppliedState, check_position};
 pub(crate) use self::backups::Backups;
 pub use self::backups::UNLISTED_BACKUPS;
+pub(crate) use self::backups::{copy_location, parse_copy};
 pub(crate) use self::block_cache::BlockCache;
 pub(crate) use self::block_lookup::CachedPage;
 pub(crate) use self::catalogue::{
@@ -80,7 +81,8 @@ pub(crate) use self::filing::{Filing, Selection, Stage};
 pub(crate) use self::ledger::{DELETION_TYPE, Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
-pub(crate) use self::moves::TenantMove;
+pub use self::moves::{Successor, source_copy_name};
+pub(crate) use self::moves::{TenantMove, challenge_prefix, response_line};
 pub(crate) use self::named_reader::{NamedReader, ReaderRecord, reader_not_found};
 pub(crate) use self::offset_set::OffsetSet;
 pub(crate) use self::parked::SubjectQueue;

@@ -1,11 +1,58 @@
 //! The tenants that are moving or have moved, as their ledgers state it.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use kimberlite_proof::tree::Frontier;
-use kimberlite_proof::{Move, MoveStep};
+use kimberlite_proof::{Hash, Move, MoveStep};
+use kimberlite_wire::block::content_hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{Error, ErrorCode};
+
+/// A database to which the operator lets a tenant move despite its holds and retention periods.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Successor {
+    pub tenant_id: u64,
+    pub addresses: Vec<String>,
+    pub public_keys: Vec<String>,
+}
+
+impl Successor {
+    /// One unlisted key would be enough to sign for the successor, so all must be listed.
+    pub(crate) fn covers(&self, tenant_id: u64, terms: &Move) -> bool {
+        let has = |list: &[String], item: &str| list.iter().any(|it| it.trim() == item.trim());
+        self.tenant_id == tenant_id
+            && terms.addresses.split(',').all(|address| has(&self.addresses, address))
+            && terms.successor_key.lines().all(|key| has(&self.public_keys, key))
+    }
+}
+
+impl fmt::Display for Successor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} {}", self.tenant_id, self.addresses.join(","), self.public_keys.join(","))
+    }
+}
+
+/// The name under which a successor knows the copy that its source still has.
+#[doc(hidden)]
+pub fn source_copy_name(record: &Move) -> String {
+    format!("old-database#{}", hex(&record.source_log_id[..4]))
+}
+
+/// The start of a challenge's extension line, which ends with the time in nanoseconds.
+pub(crate) fn challenge_prefix(streams_hash: &Hash) -> String {
+    format!("move-challenge {} ", hex(streams_hash))
+}
+
+/// The extension line of the response to a signed challenge.
+pub(crate) fn response_line(challenge: &str) -> String {
+    format!("move-response {}", hex(&content_hash(challenge.as_bytes())))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Moves {
@@ -31,6 +78,12 @@ impl Moves {
 
     pub(crate) fn step(&self, tenant_id: u64) -> Option<MoveStep> {
         self.get(tenant_id).map(|moving| moving.record.step)
+    }
+
+    /// INVALID_ARGUMENT unless the newest step is a release.
+    pub(crate) fn released(&self, tenant_id: u64) -> Result<&TenantMove, Error> {
+        let moving = self.get(tenant_id).filter(|it| it.record.step == MoveStep::Released);
+        moving.ok_or_else(|| Error::invalid(format!("tenant {tenant_id} has not been released")))
     }
 
     /// TENANT_MOVED if the tenant is frozen or released.

@@ -52,6 +52,8 @@ impl LinkedDatabase {
         if let Some(keys) = signing_keys {
             engine.set_signing_keys(keys);
         }
+        // Whoever opens the directory is its operator.
+        engine.set_successors(None);
         configure_removal(&engine, parameters.allow_removal && !parameters.is_removal_lazy)?;
         if let Some(directory) = directory {
             engine.record_embedded_options(&directory);

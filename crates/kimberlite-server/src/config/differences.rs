@@ -5,8 +5,8 @@ use toml::{Table, Value};
 use super::ServerSettings;
 
 /// The sections that a reload applies.
-const RELOADABLE: [&str; 7] =
-    ["token", "oidc", "oidc_provider", "tls", "tenants", "encryption", "signing"];
+const RELOADABLE: [&str; 8] =
+    ["token", "oidc", "oidc_provider", "tls", "tenants", "encryption", "signing", "successor"];
 
 impl ServerSettings {
     /// The options that differ from another configuration, each with its section, except for those

@@ -263,7 +263,10 @@ mod tests {
             + &toml::to_string(&ServerSettings::default()).unwrap();
         for line in defaults.lines().filter(|line| !line.is_empty()) {
             let key = line.split(" = ").next().unwrap();
-            assert!(key == "token" || text.contains(key), "the template lacks {key}");
+            assert!(
+                ["token", "successor"].contains(&key) || text.contains(key),
+                "the template lacks {key}"
+            );
         }
         assert_eq!(ServerConfig::from_toml(TEMPLATE).unwrap(), ServerConfig::default());
     }

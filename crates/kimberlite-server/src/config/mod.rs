@@ -25,6 +25,7 @@ mod revocations;
 mod settings;
 mod signing;
 mod sizing;
+mod successor;
 mod text;
 pub(crate) mod tls;
 mod token_options;
@@ -56,6 +57,7 @@ pub use resources::ResourcesConfig;
 pub use settings::ServerSettings;
 pub use signing::SigningConfig;
 pub(crate) use sizing::RESERVED_FILES;
+pub use successor::SuccessorConfig;
 pub use text::ConfigText;
 pub use token_options::parse_expiry;
 

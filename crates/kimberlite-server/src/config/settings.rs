@@ -38,6 +38,9 @@ pub struct ServerSettings {
     pub encryption: EncryptionConfig,
     /// Erasure and expiry. Changes need a restart.
     pub removal: RemovalConfig,
+    /// The databases to which tenants with protected events may move.
+    #[serde(rename = "successor")]
+    pub successors: Vec<super::SuccessorConfig>,
     /// The web console. Changes need a restart.
     pub console: ConsoleConfig,
     /// Single sign-on.
@@ -142,6 +145,7 @@ impl ServerSettings {
         self.resources.find_problems(problems);
         self.cache.find_problems(problems);
         self.removal.find_problems(problems);
+        self.successors.iter().for_each(|successor| successor.find_problems(problems));
         self.encryption.find_problems(&self.base, problems);
         for token in self.removal_tokens.iter().filter(|token| token.role != Role::Admin) {
             let name = &token.name;

@@ -93,7 +93,7 @@ mod tests {
     const ACCESS_RULES: &str = "allow_delete_tenant oidc token";
     /// Described by the engine's options, or by the certificate that belongs to a key.
     const BY_EFFECT: &str = "cluster.key_file encryption.key_command encryption.key_file \
-        removal.enabled signing.key_command signing.key_file tls.key_file";
+        removal.enabled signing.key_command signing.key_file successor tls.key_file";
     /// Locations and capacity. A read-only server cannot record, and members have other records.
     const NOT_AUDITED: &str = "admin.listen create data_dir io_threads listen log.format memory \
         read_only shutdown_grace_ms tenants storage.segment_bytes cache compression resources \

@@ -7,7 +7,7 @@ use kimberlite_wire::MoveTenantRequest;
 
 use super::*;
 
-fn send(server: &Server, request: MoveTenantRequest) -> Result<String, Error> {
+pub fn send(server: &Server, request: MoveTenantRequest) -> Result<String, Error> {
     let client = connect(server, server.engine().tenant_ids()[0], "operator")?.to_core();
     Ok(client.move_tenant(request, &CallOptions::default())?.checkpoint)
 }
@@ -139,7 +139,7 @@ fn bad_terms_are_rejected() {
 /// The checkpoints of a move are those of the real ledger, also of one with several tiles.
 #[test] // slow
 fn a_long_ledger_is_handed_over() {
-    let site = Site::new();
+    let site = Site::new().listed();
     let client = site.client(MOVING);
     for days in 1..=770 {
         let period = std::time::Duration::from_secs(days * 86_400);

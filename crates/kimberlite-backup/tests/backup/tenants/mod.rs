@@ -1,5 +1,7 @@
 //! Moves and restores of one tenant, between real servers.
 
+mod copies;
+mod ends;
 mod evidence;
 mod model;
 mod moves;
@@ -18,7 +20,6 @@ use crate::common::*;
 
 /// The tenant that moves. Tenant 1 stays.
 const MOVING: u64 = 7;
-const ADDRESSES: &str = "tls://db7.example:5432";
 /// Each is a token and its name.
 const WRITERS: [&str; 3] = ["operator", "shared-service", "stranger-writer"];
 
@@ -26,6 +27,10 @@ const WRITERS: [&str; 3] = ["operator", "shared-service", "stranger-writer"];
 struct Site {
     server: Option<Server>,
     place: Place,
+    /// The address that a move records.
+    address: String,
+    /// The `[[successor]]` sections of the old database.
+    successors: String,
 }
 
 fn key_file(name: &str) -> String {
@@ -38,7 +43,8 @@ fn public_key(name: &str) -> String {
 
 impl Site {
     fn new() -> Site {
-        let mut site = Site { server: None, place: Place::new() };
+        let (place, address) = (Place::new(), kimberlite_testbed::reserve_address().unwrap());
+        let mut site = Site { server: None, place, address, successors: String::new() };
         for name in ["db", "new"] {
             std::fs::write(site.place.path(&format!("{name}.key")), key_file(name)).unwrap();
         }
@@ -69,6 +75,9 @@ impl Site {
         }
         let mut settings = ServerSettings::from(config);
         (settings.removal.enabled, settings.removal_tokens) = (true, settings.tokens.clone());
+        if folder == "db" {
+            settings.successors = ServerSettings::from_toml(&self.successors).unwrap().successors;
+        }
         settings.signing.key_file =
             self.place.path(if folder == "db" { "db.key" } else { "new.key" });
         settings
@@ -76,6 +85,40 @@ impl Site {
 
     fn serve(&self, folder: &str) -> Server {
         Server::start_with(self.settings(folder)).unwrap()
+    }
+
+    fn serve_at_address(&self, folder: &str) -> Server {
+        let mut settings = self.settings(folder);
+        settings.listen = vec![self.address.clone()];
+        Server::start_with(settings).unwrap()
+    }
+
+    /// Reloads the old database with one successor.
+    fn list(&mut self, tenant_id: u64, address: &str, key: &str) {
+        let key = public_key(key);
+        self.successors = format!(
+            "[[successor]]\ntenant = {tenant_id}\naddresses = [{address:?}]\npublic_keys = [{key:?}]"
+        );
+        assert_eq!(self.old().reload_with(&self.settings("db")), Ok(Vec::new()));
+    }
+
+    fn listed(mut self) -> Site {
+        self.list(MOVING, &self.address.clone(), "new");
+        self
+    }
+
+    /// Compacts after the first attempt, so that one more can finish.
+    fn finish(&self) -> Result<bool, Error> {
+        let config = Config::new(["unused:1"]).token("operator").connect_timeout_ms(300);
+        let (source, successor) = (self.client(1).to_async(), MemberAccess { config, actor: None });
+        let finished = block_on(finish_move(&source, MOVING, &successor))?;
+        self.old().engine().compact_now().map(|()| finished)
+    }
+
+    /// Whether any file of the old database has this text, after a compaction.
+    fn keeps(&self, text: &str) -> bool {
+        self.old().engine().compact_now().unwrap();
+        contains(&self.place.path("db"), text)
     }
 
     fn old(&self) -> &Server {
@@ -88,7 +131,7 @@ impl Site {
 
     fn options(&self, stop_after: MoveStage) -> MoveOptions {
         let key = KeySource::File(self.place.path("new.key"));
-        let mut options = MoveOptions::new(MOVING, ADDRESSES, key);
+        let mut options = MoveOptions::new(MOVING, &self.address, key);
         options.stop_after = stop_after;
         options
     }
@@ -141,7 +184,26 @@ fn subjects(client: &Client) -> Vec<String> {
     rows.into_iter().map(|(subject,)| subject).collect()
 }
 
+/// Signs the erasure of a subject, after doing all that only this database can do for it.
+fn attest(server: &Server, subject: &str) -> Result<(), Error> {
+    let client = connect(server, MOVING, "operator")?;
+    block_on(forget(&client.to_async(), "unlisted-backups"))?;
+    server.engine().compact_now()?;
+    let sql = "SELECT id FROM _attestations WHERE erasure = ?";
+    client.query(sql, (format!("r-{subject}"),)).map(drop)
+}
+
+fn copies(server: &Server) -> Vec<String> {
+    let client = connect(server, server.engine().tenant_ids()[0], "operator").unwrap();
+    block_on(describe_move(&client.to_async(), MOVING)).unwrap().copies
+}
+
+fn forget_a_copy(server: &Server, name: &str) -> Result<MoveState, Error> {
+    let client = connect(server, server.engine().tenant_ids()[0], "operator")?;
+    block_on(forget_copy(&client.to_async(), MOVING, name))
+}
+
 #[track_caller]
 fn assert_moved<T>(result: Result<T, Error>) {
-    assert_refused(result, ErrorCode::TenantMoved, ADDRESSES);
+    assert_refused(result, ErrorCode::TenantMoved, " to 127.");
 }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kimberlite::{
-    AppendKey, EventFilter, ExpireOptions, Offset, SetPolicyOptions, SignedCheckpointOptions,
-    SubscribeOptions, Transaction,
+    AppendKey, EventFilter, ExpireOptions, Offset, PlaceHoldOptions, SetPolicyOptions,
+    SignedCheckpointOptions, SubscribeOptions, Transaction,
 };
 use kimberlite_proof::verify_proof;
 use kimberlite_testbed::wait_for;
@@ -31,7 +31,7 @@ pub fn furnish(server: &Server, tenant_id: u64, word: &str) {
     server.engine().compact_now().unwrap();
     let locked = SetPolicyOptions::default().prefix(word).keep_for(YEAR).locked(true);
     client.set_policy(&locked.expire_after(2 * YEAR)).unwrap();
-    let hold = kimberlite::PlaceHoldOptions::default().subject(kept);
+    let hold = PlaceHoldOptions::default().subject(kept);
     client.place_hold(&format!("{word}-hold"), &hold).unwrap();
     client
         .create_view(&format!("{word}_view"), "SELECT id FROM visits", &Default::default())
@@ -74,10 +74,10 @@ fn trail(client: &Client) -> Vec<(String,)> {
 }
 
 /// The new database has all of the tenant and nothing of the other one. The old one loses the
-/// tenant's events, despite a lock and a hold.
+/// tenant's events, despite a lock and a hold, once the new one has confirmed.
 #[test]
 fn a_tenant_moves_with_its_evidence() {
-    let site = Site::new();
+    let site = Site::new().listed();
     furnish(site.old(), 1, "stranger");
     furnish(site.old(), MOVING, "own");
     let client = site.client(MOVING);
@@ -91,11 +91,11 @@ fn a_tenant_moves_with_its_evidence() {
     site.move_to("new", MoveStage::Copied).unwrap();
     erase(&client, "own-late").unwrap();
     let (before, old_trail) = (inventory(&client), trail(&client));
-    assert_eq!(site.move_to("new", MoveStage::Removed), Ok(MoveStage::Removed));
+    assert_eq!(site.move_to("new", MoveStage::Removed), Ok(MoveStage::Activated));
     assert!(!contains(&site.place.path("new"), "stranger"));
     assert!(contains(&site.place.path("new"), "own-event"));
 
-    let server = site.serve("new");
+    let server = site.serve_at_address("new");
     let moved = connect(&server, MOVING, "operator").unwrap();
     assert_eq!((moved.list_tenants().unwrap(), inventory(&moved)), (vec![MOVING], before));
     let new_trail = trail(&moved);
@@ -116,6 +116,7 @@ fn a_tenant_moves_with_its_evidence() {
     server.engine().compact_now().unwrap();
     assert!(!contains(&site.place.path("new"), "secret-own-late"));
 
+    site.finish().unwrap();
     assert_moved(visit(&client, "own-lost"));
     assert_moved(connect(site.old(), MOVING, "operator"));
     site.old().engine().compact_now().unwrap();
@@ -130,7 +131,7 @@ fn a_tenant_moves_with_its_evidence() {
 /// still answers the retry of an earlier append, and so does its successor.
 #[test]
 fn a_frozen_tenant_accepts_only_retries() {
-    let mut site = Site::new();
+    let mut site = Site::new().listed();
     furnish(site.old(), MOVING, "own");
     let stream = visits(&site.client(MOVING)).unwrap();
     let caller = site.old().engine().caller("operator", MOVING, Role::Admin, true);
@@ -181,6 +182,33 @@ fn a_frozen_tenant_accepts_only_retries() {
     assert_eq!(moved.append_with_key(key, stream, ["once"]), Ok(first));
 }
 
+/// A client that stays connected learns of the move from every kind of call, in every stage.
+#[test]
+fn every_call_names_the_successor() {
+    let site = Site::new();
+    let client = site.client(MOVING);
+    visit(&client, "ann").unwrap();
+    let stream = visits(&client).unwrap();
+    let event = || [NewEvent::new("new").event_id("once").subject("ann")];
+    let once = kimberlite::AppendOptions::default().idempotent();
+    for stage in [MoveStage::Frozen, MoveStage::Released, MoveStage::Removed] {
+        site.move_to("new", stage).unwrap();
+        assert_moved(client.append(stream, ["new"]));
+        let transaction = || Transaction::new().append(stream, event());
+        assert_moved(client.append_with(stream, event(), &once));
+        assert_moved(client.append_named("visits", event(), &once));
+        assert_moved(client.transact(transaction()));
+        assert_moved(client.transact_with(transaction(), &once));
+        assert_moved(client.read(stream, Offset(0), 1));
+        assert_moved(client.subscribe(stream, Offset(0)).and_then(|it| it.next(None)));
+        assert_moved(client.verify(stream));
+        assert_moved(client.prove(stream, Offset(0)));
+        assert_moved(client.query("SELECT 1 FROM visits", ()));
+        assert_moved(client.place_hold("hold", &PlaceHoldOptions::default().stream(stream)));
+        assert_moved(erase(&client, "ann"));
+    }
+}
+
 /// A subscription cannot outlast the tenant, or receive anything that the new trail lacks.
 #[test]
 fn a_subscription_ends_with_the_move() {
@@ -191,7 +219,7 @@ fn a_subscription_ends_with_the_move() {
     subscription.next(Some(kimberlite_testbed::TIMEOUT)).unwrap().unwrap();
     site.move_to("new", MoveStage::Removed).unwrap();
     let end = wait_for("its end", || subscription.try_next().err());
-    assert!(end.code == ErrorCode::TenantMoved && end.detail.contains(ADDRESSES), "{end}");
+    assert!(end.code == ErrorCode::TenantMoved && end.detail.contains(&site.address), "{end}");
     let server = site.serve("new");
     let trail = trail(&connect(&server, MOVING, "operator").unwrap());
     assert!(trail.iter().any(|(record,)| record.contains("access_started")));
@@ -236,8 +264,10 @@ fn a_duplicate_or_lost_directory_is_explained() {
     site.place.copy("new", "duplicate");
     let (mismatch, advice) = (ErrorCode::OffsetMismatch, "--at-position");
     assert_refused(site.move_to("lost", MoveStage::Removed), mismatch, advice);
-    site.move_to("new", MoveStage::Removed).unwrap();
-    assert_refused(site.move_to("duplicate", MoveStage::Removed), mismatch, advice);
+    for stage in [MoveStage::Released, MoveStage::Activated, MoveStage::Removed] {
+        site.move_to("new", stage).unwrap();
+        assert_refused(site.move_to("duplicate", MoveStage::Removed), mismatch, advice);
+    }
     let duplicate = site.serve("duplicate");
     let visited = connect(&duplicate, MOVING, "operator").and_then(|it| visit(&it, "bob"));
     assert_refused(visited, ErrorCode::TenantMoved, "frozen");

@@ -117,7 +117,7 @@ fn the_old_database_is_restored_around_a_move() {
     site.place.back_up("db").unwrap();
 
     let outcome = site.restore("before", Position(before), None).unwrap();
-    assert!(outcome.later_rules[0].description.contains(ADDRESSES), "{outcome:?}");
+    assert!(outcome.later_rules[0].description.contains(&site.address), "{outcome:?}");
     let server = site.serve("before");
     assert_eq!(subjects(&connect(&server, MOVING, "operator").unwrap()), ["-", "bob"]);
 

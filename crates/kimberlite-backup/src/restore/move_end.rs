@@ -1,0 +1,71 @@
+//! Ends a move once its successor is serving, and forgets the copies that no longer exist.
+
+use kimberlite::{Client, Config, ExpireOptions, RemovalStatusOptions};
+use kimberlite_engine::source_copy_name;
+use kimberlite_proof::{Move, MoveStep};
+use kimberlite_wire::{Error, MoveEndAction, MoveTenantRequest, Tagged, Tags, tag};
+
+use super::tenant_move::{MoveState, ask, describe_move, send, sign_with};
+use crate::server::MemberAccess;
+
+/// Removes a released tenant from its source, despite holds and retention periods, once the
+/// database at the recorded addresses has proved that it serves the tenant.
+///
+/// Returns `true` if the events have also left the source's files; the successor's erasure requests
+/// then stop waiting for them. Otherwise, call this again after the source's compaction.
+///
+/// `successor` has the token and the TLS settings of an admin of all its tenants. Its addresses and
+/// tenant are ignored.
+pub async fn finish_move(
+    source: &Client,
+    tenant_id: u64,
+    successor: &MemberAccess,
+) -> Result<bool, Error> {
+    let state = describe_move(source, tenant_id).await?;
+    let record = state.record.filter(|it| it.step == MoveStep::Released).ok_or_else(|| {
+        Error::invalid(format!(
+            "tenant {tenant_id} has not been released from this database; connect to the old \
+             database, and run `kimberlite tenants move` first"
+        ))
+    })?;
+    let at_successor = |error: Error| {
+        let detail = format!("the successor at {}: {}", record.addresses, error.detail);
+        Error { detail, ..error }
+    };
+    let config = Config { addresses: vec![record.addresses.clone()], ..successor.config.clone() };
+    let connected = successor.connect(config.tenant(tenant_id)).await.map_err(at_successor)?;
+    let finished = finish(source, &connected, (tenant_id, &record), &at_successor).await;
+    connected.close().await.and(finished)
+}
+
+async fn finish(
+    source: &Client,
+    successor: &Client,
+    (tenant_id, record): (u64, &Move),
+    at_successor: &(dyn Fn(Error) -> Error + Sync),
+) -> Result<bool, Error> {
+    let source_checkpoint = sign_with(source, request(tenant_id, MoveEndAction::Challenge)).await?;
+    let respond =
+        MoveTenantRequest { source_checkpoint, ..request(tenant_id, MoveEndAction::Respond) };
+    let successor_checkpoint = sign_with(successor, respond.clone()).await.map_err(at_successor)?;
+    let action = MoveEndAction::Confirm.number();
+    ask(source, MoveTenantRequest { action, successor_checkpoint, ..respond }).await?;
+    source.expire(&ExpireOptions::default().deleted_tenant(tenant_id)).await?;
+    let is_removed = source.removal_status(&RemovalStatusOptions::default()).await?.is_removed;
+    if is_removed {
+        forget_copy(successor, tenant_id, &source_copy_name(record)).await.map_err(at_successor)?;
+    }
+    Ok(is_removed)
+}
+
+/// States that one of a tenant's [copies](MoveState::copies) has been deleted, so that erasure
+/// requests stop waiting for it. That is audited. The name may omit its `#ID` if it is unique, and
+/// an unknown name changes nothing.
+pub async fn forget_copy(client: &Client, tenant_id: u64, name: &str) -> Result<MoveState, Error> {
+    let forget = Tagged { body: request(tenant_id, MoveEndAction::Forget), tags: Tags::default() };
+    send(client, forget.with(tag::COPIES, vec![name.to_string()])).await
+}
+
+fn request(tenant_id: u64, action: MoveEndAction) -> MoveTenantRequest {
+    MoveTenantRequest { tenant_id, action: action.number(), ..MoveTenantRequest::default() }
+}

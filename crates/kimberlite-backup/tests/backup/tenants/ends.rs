@@ -1,0 +1,198 @@
+//! Holds and retention periods bind the old database until a listed successor is serving.
+
+use std::time::Duration;
+
+use kimberlite::{ExpireOptions, PlaceHoldOptions, SetPolicyOptions};
+use kimberlite_proof::Checkpoint;
+use kimberlite_wire::MoveEndAction::{self, Challenge, Confirm, Respond};
+use kimberlite_wire::MoveTenantRequest;
+
+use super::evidence::send;
+use super::*;
+
+const HELD: &str = "secret-held";
+
+/// The tenant has the event [`HELD`], under a hold or else under a locked period.
+fn protected(by_hold: bool) -> Site {
+    let site = Site::new();
+    let client = site.client(MOVING);
+    visit(&client, "held").unwrap();
+    if by_hold {
+        client.place_hold("case", &PlaceHoldOptions::default().subject("held")).unwrap();
+    } else {
+        let policy = SetPolicyOptions::default().keep_for(Duration::from_secs(86_400));
+        client.set_policy(&policy.locked(true)).unwrap();
+    }
+    site
+}
+
+fn step(server: &Server, action: MoveEndAction, signed: [&str; 2]) -> Result<String, Error> {
+    let [source_checkpoint, successor_checkpoint] = signed.map(str::to_string);
+    let (tenant_id, action) = (MOVING, action.number());
+    let blank = MoveTenantRequest::default();
+    send(
+        server,
+        MoveTenantRequest { tenant_id, action, source_checkpoint, successor_checkpoint, ..blank },
+    )
+}
+
+/// Nothing is copied or frozen unless one section lists the tenant, the address and every key.
+#[test]
+fn a_protected_tenant_needs_a_listed_successor() {
+    for by_hold in [true, false] {
+        let mut site = protected(by_hold);
+        let address = site.address.clone();
+        let is_refused = |site: &Site| {
+            let result = site.move_to("new", MoveStage::Removed);
+            assert_refused(result, ErrorCode::Retained, "[[successor]]");
+            assert!(!site.place.path("new.restoring").exists() && copies(site.old()).is_empty());
+            visit(&site.client(MOVING), "still-served").unwrap();
+        };
+        is_refused(&site);
+        for (tenant_id, address, key) in
+            [(1, &address[..], "new"), (MOVING, "other:1", "new"), (MOVING, &address, "other")]
+        {
+            site.list(tenant_id, address, key);
+            is_refused(&site);
+        }
+        site.list(MOVING, &address, "new");
+        let with_own_key = [key_file("new"), Signer::key_file("new", &[9; 32]).unwrap()].join("\n");
+        std::fs::write(site.place.path("new.key"), with_own_key).unwrap();
+        is_refused(&site);
+        std::fs::write(site.place.path("new.key"), key_file("new")).unwrap();
+        site.address += ",other:1";
+        is_refused(&site);
+        site.address = address;
+        assert_eq!(site.move_to("new", MoveStage::Removed), Ok(MoveStage::Activated));
+        let sql =
+            "SELECT 1 FROM _audit WHERE event = 'option_changed' AND text LIKE '%successors%'";
+        assert_eq!(site.client(1).query(sql, ()).unwrap().row_count(), 4);
+    }
+}
+
+/// A hold that is placed during the copy stops the freeze, and a withdrawn section the later steps.
+#[test]
+fn the_list_is_checked_at_every_step() {
+    let mut site = Site::new();
+    let (address, retained) = (site.address.clone(), ErrorCode::Retained);
+    let (client, options) = (site.client(1).to_async(), site.options(MoveStage::Removed));
+    visit(&site.client(MOVING), "held").unwrap();
+    let mut hold = |progress| {
+        if progress == MoveProgress::Reached(MoveStage::Copied) {
+            let place = || site.client(MOVING).place_hold("case", &Default::default()).unwrap();
+            std::thread::scope(|scope| _ = scope.spawn(place));
+        }
+    };
+    let result = block_on(move_tenant(&client, &site.place.path("new"), &options, &mut hold));
+    assert_refused(result, retained, "[[successor]]");
+    assert_eq!(site.old().engine().last_move(MOVING), None);
+
+    for stage in [MoveStage::Verified, MoveStage::Activated] {
+        site.list(MOVING, &address, "new");
+        site.move_to("new", stage).unwrap();
+        site.list(MOVING, &address, "other");
+        let result = match stage {
+            MoveStage::Verified => site.move_to("new", MoveStage::Removed).map(drop),
+            _ => (site.serve_at_address("new"), site.finish().map(drop)).1,
+        };
+        assert_refused(result, retained, "[[successor]]");
+    }
+    assert!(site.keeps(HELD));
+}
+
+/// Only the active successor, at the recorded address and with the recorded key, ends the protection.
+#[test]
+fn events_stay_until_the_successor_serves() {
+    for by_hold in [true, false] {
+        let mut site = protected(by_hold).listed();
+        assert_refused(site.finish(), ErrorCode::InvalidArgument, "has not been released");
+        site.move_to("new", MoveStage::Released).unwrap();
+        let frozen = site.serve_at_address("new");
+        assert_refused(site.finish(), ErrorCode::TenantMoved, "the successor at");
+        drop(frozen);
+        assert_eq!(site.move_to("new", MoveStage::Removed), Ok(MoveStage::Activated));
+        site.restart();
+
+        let operator = site.client(1);
+        assert_refused(operator.delete_tenant(MOVING), ErrorCode::Retained, "finish-move");
+        assert!(operator.expire(&ExpireOptions::default().deleted_tenant(MOVING)).is_err());
+        assert_moved(site.client(MOVING).release_hold("case"));
+        let elsewhere = site.serve("new");
+        assert_refused(site.finish(), ErrorCode::ConnectionFailed, "the successor at");
+        drop(elsewhere);
+
+        let empty = site.serve_at_address("empty");
+        empty.engine().ensure_tenant(MOVING).unwrap();
+        let client = connect(&empty, MOVING, "operator").unwrap();
+        visit(&client, "held").and_then(|_| client.signed_checkpoint(&Default::default())).unwrap();
+        assert_refused(site.finish(), ErrorCode::ProofInvalid, "another history");
+        drop(empty);
+
+        let successor = site.serve_at_address("new");
+        successor.engine().set_signing_keys(Signer::parse_list(&key_file("other")).unwrap());
+        assert_refused(site.finish(), ErrorCode::ProofInvalid, "not signed by new");
+        assert!(site.keeps(HELD));
+
+        successor.engine().set_signing_keys(Signer::parse_list(&key_file("new")).unwrap());
+        visit(&connect(&successor, MOVING, "operator").unwrap(), "later").unwrap();
+        assert_eq!([site.finish(), site.finish()], [Ok(false), Ok(true)]);
+        assert!(!site.keeps(HELD));
+        let sql = "SELECT 1 FROM _audit WHERE event = 'move_confirmed'";
+        assert_eq!(operator.query(sql, ()).unwrap().row_count(), 1);
+    }
+}
+
+/// No earlier signature of the successor, and no old or foreign challenge, confirms a move.
+#[test]
+fn a_confirmation_is_fresh() {
+    let site = protected(true).listed();
+    site.move_to("new", MoveStage::Activated).unwrap();
+    let (old, new, invalid) = (site.old(), site.serve("new"), ErrorCode::ProofInvalid);
+    let respond = |challenge: &str| step(&new, Respond, [challenge, ""]).unwrap();
+    let [first, second] = [0, 1].map(|_| step(old, Challenge, ["", ""]).unwrap());
+    let of_release = old.engine().last_move(MOVING).unwrap().successor_checkpoint;
+    for response in [respond(&first), of_release] {
+        assert_refused(step(old, Confirm, [&second, &response]), invalid, "this challenge");
+    }
+    let line = Checkpoint::extension(&first).unwrap();
+    let (prefix, time) = line.rsplit_once(' ').unwrap();
+    let signed = |key: &str, age_s: u64| {
+        let line = format!("{prefix} {}", time.parse::<u64>().unwrap() - age_s * 1_000_000_000);
+        let signers = Signer::parse_list(&key_file(key)).unwrap();
+        Checkpoint::parse_unverified(&first).unwrap().sign_extended(&line, &signers)
+    };
+    for (challenge, words) in
+        [(signed("db", 301), "recent"), (signed("new", 0), "not signed by db")]
+    {
+        assert_refused(step(old, Confirm, [&challenge, &respond(&challenge)]), invalid, words);
+    }
+    assert_moved(step(old, Respond, [&first, ""]));
+    assert!(site.keeps(HELD));
+    for _ in 0..2 {
+        step(old, Confirm, [&first, &respond(&first)]).unwrap();
+    }
+    assert!(old.engine().tenant_was_deleted(MOVING));
+}
+
+/// After the loss of the successor, only a restore with every frozen event can take its place.
+#[test]
+fn a_lost_successor_is_replaced() {
+    let site = protected(true).listed();
+    let before_last = site.old().engine().position();
+    visit(&site.client(MOVING), "last").unwrap();
+    site.move_to("new", MoveStage::Removed).unwrap();
+    std::fs::remove_dir_all(site.place.path("new")).unwrap();
+    site.place.back_up("db").unwrap();
+
+    site.restore("partial", RestorePoint::Position(before_last), Some(MOVING)).unwrap();
+    let partial = site.serve_at_address("partial");
+    assert_refused(site.finish(), ErrorCode::ProofInvalid, "another history");
+    drop(partial);
+
+    let freeze = site.old().engine().last_move(MOVING).unwrap().position;
+    site.restore("whole", RestorePoint::Position(freeze - 1), Some(MOVING)).unwrap();
+    let whole = site.serve_at_address("whole");
+    site.finish().unwrap();
+    assert!(!site.keeps(HELD));
+    assert_eq!(subjects(&connect(&whole, MOVING, "operator").unwrap()), ["held", "last"]);
+}
