@@ -338,7 +338,7 @@ fn max_connections(limits: &LimitsConfig) -> usize {
         max_connections = possible,
         "limits.max_connections is {wanted}, but the process may only open {files} files; raise \
          that limit (ulimit -n, LimitNOFILE) to {}, or lower limits.max_connections",
-        wanted + others
+        wanted + others + crate::config::MAX_DEFAULT_OPEN_FILES
     );
     // It is at most the configured number, which is a usize.
     possible as usize

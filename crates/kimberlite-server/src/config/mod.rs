@@ -56,7 +56,7 @@ pub use removal::RemovalConfig;
 pub use resources::ResourcesConfig;
 pub use settings::ServerSettings;
 pub use signing::SigningConfig;
-pub(crate) use sizing::RESERVED_FILES;
+pub(crate) use sizing::{MAX_DEFAULT_OPEN_FILES, RESERVED_FILES};
 pub use successor::SuccessorConfig;
 pub use text::ConfigText;
 pub use token_options::parse_expiry;

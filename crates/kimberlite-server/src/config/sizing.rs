@@ -13,6 +13,8 @@ const ASSUMED_MEMORY_BYTES: u64 = 2 << 30;
 pub(crate) const RESERVED_FILES: u64 = 128;
 /// An open file takes about 2 KB, and files get a sixty-fourth of the memory.
 const MEMORY_PER_FILE: u64 = 64 * (2 << 10);
+/// How many files the largest default memory budget keeps open.
+pub(crate) const MAX_DEFAULT_OPEN_FILES: u64 = MAX_DEFAULT_MEMORY_BYTES / MEMORY_PER_FILE;
 
 /// An option that follows the memory budget unless it is set.
 struct SizedOption {
@@ -127,6 +129,21 @@ mod tests {
         let query = base.query;
         let limits = [query.memory_bytes, query.tenant_memory_bytes, query.total_memory_bytes];
         assert_eq!(limits, [256 << 20; 3]);
+    }
+
+    /// On any machine, the systemd unit's limit leaves as many files open as no limit would, even
+    /// with many more connections than the default.
+    #[test]
+    fn the_units_limit_does_not_restrict_files() {
+        let unit = include_str!("../../../../packaging/server/kimberlite.service");
+        let limit = unit.lines().find_map(|line| line.strip_prefix("LimitNOFILE=")).unwrap();
+        for toml in ["", "[limits]\nmax_connections = 100000"] {
+            let files = sized(toml, 1 << 20, limit.parse().unwrap()).resources.open_files;
+            assert_eq!(
+                [files, MAX_DEFAULT_OPEN_FILES],
+                [sized(toml, 1 << 20, u64::MAX).resources.open_files; 2]
+            );
+        }
     }
 
     /// Files get the descriptors that connections leave, as far as the memory allows.
