@@ -14,6 +14,7 @@ umask 077
 cat > kimberlite.toml <<'END'
 listen = ["localhost:5432"]
 data_dir = "data"
+require_init = true
 
 [admin]
 listen = ["localhost:9432"]
@@ -45,6 +46,10 @@ key_file = "server.key"
 END
 # cut-end
 } 2> openssl.log
+
+# cut-begin init
+kimberlite-server init --config kimberlite.toml
+# cut-end
 
 {
 # cut-begin start

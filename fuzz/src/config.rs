@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use clap::Parser;
-use kimberlite_server::{Purpose, ServerConfig, TEMPLATE, Tenants};
+use kimberlite_server::{Purpose, ServerConfig, ServerSettings, TEMPLATE, Tenants};
 use kimberlite_wire::{Error, Role};
 
 use crate::INJECTED;
@@ -62,9 +62,10 @@ fn toml(text: &str) {
 fn flags(text: &str) {
     let words = std::iter::once("kimberlite-server").chain(text.lines());
     // Of the file that --config names nothing is read: TOML has its own part.
-    let Ok(args) = args::Args::try_parse_from(words) else { return };
-    let mut config = WITH_TOKEN.clone();
+    let Ok(args::CommandLine { args, .. }) = Parser::try_parse_from(words) else { return };
+    let mut config = ServerSettings::from(WITH_TOKEN.clone());
     args.apply(&mut config);
+    let config = config.base;
     // Fuzzed host names and paths must not be looked up. A reload resolves no address and opens
     // only certificates.
     if config.tls.is_none() && config.cluster.members.is_empty() {

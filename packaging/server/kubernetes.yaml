@@ -1,5 +1,11 @@
 # Three members and a continuous backup. docs/guides/cluster-deployment.md explains the secrets, and
 # docs/guides/installing.md how to push the image to your registry. Set the image and the bucket below.
+#
+# The members wait until you create the database, once. Never put this command in a Job or an init
+# container, which would replace lost volumes with an empty database:
+#
+#   kubectl exec kimberlite-0 -- kimberlite-server init --config=/etc/kimberlite/kimberlite.toml \
+#     --data-dir=/var/lib/kimberlite/data --cluster-address=kimberlite-0.kimberlite:5433
 apiVersion: v1
 kind: Service
 metadata: { name: kimberlite }
@@ -111,6 +117,7 @@ spec:
           args:
             - --config=/etc/kimberlite/kimberlite.toml
             - --data-dir=/var/lib/kimberlite/data
+            - --require-init
             - --cluster-address=$(POD).kimberlite:5433
             - --admin-listen=0.0.0.0:9432
             - --admin-exposed

@@ -3,6 +3,7 @@
 # the service's configuration, in a folder of its own: test.sh PROGRAMS CONFIGURATION
 set -eu
 
+programs=$1
 PATH="$(cd "$1" && pwd):/usr/bin:/bin"
 work=$(mktemp -d "${TMPDIR:-/tmp}/kimberlite-service.XXXXXX")
 pid=
@@ -22,7 +23,18 @@ unset KIMBERLITE_ADDRESS KIMBERLITE_TENANT KIMBERLITE_TOKEN
 
 kimberlite-server token --name operator --role admin --tenants '*' --config kimberlite.toml --add >token.txt
 KIMBERLITE_TOKEN=$(grep '^kmb_' token.txt)
-kimberlite-server --config kimberlite.toml --listen 127.0.0.1:0 --data-dir data --port-file port >server.txt 2>&1 &
+set -- --config kimberlite.toml --listen 127.0.0.1:0 --data-dir data --database-marker marker
+# Fails unless the command is rejected with these words.
+rejected() {
+  words=$1
+  shift
+  if timeout 60 kimberlite-server "$@" >rejected.txt 2>&1 || ! grep -q "$words" rejected.txt; then
+    fail "kimberlite-server $* was not rejected with '$words': $(cat rejected.txt)"
+  fi
+}
+rejected 'kimberlite-server init' "$@"
+kimberlite-server init "$@"
+kimberlite-server "$@" --port-file port >server.txt 2>&1 &
 pid=$!
 tries=0
 until [ -s port ]; do
@@ -42,4 +54,7 @@ kill -HUP "$pid"
 kill "$pid"
 wait "$pid" || fail "the server ended with $?: $(cat server.txt)"
 pid=
-echo "the programs of $1 work"
+mv data unmounted
+rejected 'is gone' "$@"
+rejected 'is gone' init "$@"
+echo "the programs of $programs work"

@@ -1,10 +1,11 @@
 //! How a server becomes a member. It asks the servers in its configuration, and joins if one is a
 //! member. Only if all of them answer that they are not does one found the cluster: the one with a
 //! database, or else the one with the lowest address. So a member that has lost its disk never
-//! founds a second cluster, and every server can have the same configuration.
+//! founds a second cluster, and every server can have the same configuration. An empty database
+//! also needs the consent of every server, which depends on its [`Founding`].
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -13,10 +14,11 @@ use kimberlite_wire::Error;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use crate::environment::{Environment, run_blocking, unavailable};
+use crate::environment::{Environment, lock, run_blocking, unavailable};
 use crate::link::client::Link;
 use crate::link::reply::Report;
 use crate::link::request::{Addressee, Request};
+use crate::node::serve::Answerer;
 use crate::options::MemberOptions;
 
 /// How often a server says what it is waiting for.
@@ -24,6 +26,21 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 const UNLISTED_CLUSTER: &str = "a cluster expects a member at this address, but none of its \
     servers is in cluster.members; list them there and restart this server";
+
+/// Whether a server consents to a cluster with a new, empty database. It may always join a
+/// cluster, or form one from an existing database. The strings explain what the operator can do.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Founding {
+    /// It consents.
+    Allowed,
+    /// It consents, because an operator has requested the database on this server.
+    Requested,
+    /// It consents once the database is requested on another server.
+    NeedsRequest(String),
+    /// It does not consent.
+    Forbidden(String),
+}
 
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
@@ -36,12 +53,12 @@ enum Step {
     Wait(String),
 }
 
-/// Makes a folder that is empty or a single node's that of a member. `is_expected` is set once a
-/// cluster has called for a member at this address.
+/// Makes a folder that is empty or a single node's that of a member.
 pub(crate) async fn become_member(
     options: &MemberOptions,
     own: &Report,
-    is_expected: &AtomicBool,
+    founding: impl Fn() -> Founding + Send + Sync,
+    answerer: &Answerer,
     environment: &Arc<dyn Environment>,
 ) -> Result<(), Error> {
     let others = own.listed.iter().filter(|address| **address != own.info.address);
@@ -50,15 +67,25 @@ pub(crate) async fn become_member(
     let links: Vec<Link> = others.map(link).collect();
     let (started, engine) = (Instant::now(), options.engine.clone());
     let mut logged_at = started;
+    let publish = |answers: &[_]| {
+        let report = with_consent(own, founding(), answers);
+        lock(&answerer.forming).insert(report).problem.clone()
+    };
+    publish(&[]);
     loop {
         let answers = join_all(links.iter().map(|link| link.call(Request::Describe))).await;
+        let objection = publish(&answers);
         let mut step = next_step(own, &answers)?;
+        if !objection.is_empty() && !matches!(step, Step::Join { .. }) {
+            let errors = answers.iter().filter_map(|answer| answer.as_ref().err());
+            step = Step::Wait(errors.fold(objection, |why, error| why + "; " + &error.detail));
+        }
         if step == Step::Found && !own.has_database {
             if links.is_empty() {
                 // With nobody to ask, it can only listen for a cluster that has outgrown the list.
                 sleep(options.election_timeout * 2).await;
             }
-            if is_expected.load(Ordering::Relaxed) {
+            if answerer.is_expected.load(Ordering::Relaxed) {
                 step = Step::Wait(UNLISTED_CLUSTER.to_string());
             }
         }
@@ -88,6 +115,20 @@ pub(crate) async fn become_member(
         }
         sleep(options.heartbeat()).await;
     }
+}
+
+/// Completes the server's report. Its `problem` is its objection to founding, if it has one.
+fn with_consent(own: &Report, founding: Founding, answers: &[Result<Report, Error>]) -> Report {
+    let others = || answers.iter().flatten().filter(|other| other.member_id == 0);
+    let problem = match founding {
+        _ if own.has_database || others().any(|other| other.has_database) => return own.clone(),
+        Founding::Requested => return Report { is_init_requested: true, ..own.clone() },
+        Founding::NeedsRequest(why) if !others().any(|other| other.is_init_requested) => why,
+        Founding::Forbidden(why) => why,
+        Founding::Allowed | Founding::NeedsRequest(_) => return own.clone(),
+    };
+    // Earlier releases ignore the objection, but do not found unless all lists are equal.
+    Report { problem, listed: Vec::new(), ..own.clone() }
 }
 
 fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Error> {
@@ -124,6 +165,9 @@ fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Er
             Err(error) => return Ok(Step::Wait(error.detail.clone())),
         };
         let at = &other.info.address;
+        if !other.problem.is_empty() {
+            return Ok(Step::Wait(format!("{at} reports: {}", other.problem)));
+        }
         if other.listed != own.listed || !own.listed.contains(at) || *at == own.info.address {
             return Ok(Step::Wait(format!("{at} has other cluster.members, or another address")));
         }
@@ -177,6 +221,39 @@ mod tests {
         ));
         let silent = [Ok(server("b:1")), Err(unavailable("silent"))];
         assert_eq!(next_step(&server("a:1"), &silent), Ok(Step::Wait("silent".into())));
+    }
+
+    /// For every combination of servers, there is one founder if a database exists, or if nobody
+    /// forbids a new one and it is requested or nobody needs a request. Otherwise there is none.
+    #[test]
+    fn founding_needs_consent() {
+        let (needs, forbids) =
+            (Founding::NeedsRequest("a".into()), Founding::Forbidden("b".into()));
+        let kinds = [Founding::Allowed, Founding::Requested, needs, forbids];
+        for case in 0..256 {
+            let [a, b, c, restored] = [0, 2, 4, 6].map(|shift| (case >> shift) & 3_usize);
+            let chosen = [a, b, c];
+            let own = [0, 1, 2].map(|at| Report {
+                has_database: at == restored,
+                ..server(["a:1", "b:1", "c:1"][at])
+            });
+            let others =
+                |all: &[Report; 3], at: usize| [1, 2].map(|n| Ok(all[(at + n) % 3].clone()));
+            let report = |at: usize, answers: &[_]| {
+                with_consent(&own[at], kinds[chosen[at]].clone(), answers)
+            };
+            let first = [0, 1, 2].map(|at| report(at, &[]));
+            let second = [0, 1, 2].map(|at| report(at, &others(&first, at)));
+            let founders = (0..3).filter(|at| {
+                second[*at].problem.is_empty()
+                    && next_step(&own[*at], &others(&second, *at)) == Ok(Step::Found)
+            });
+            let has = |kind| chosen.contains(&kind);
+            let is_allowed = restored < 3 || (!has(3) && (has(1) || !has(2)));
+            assert_eq!(founders.count(), usize::from(is_allowed), "{chosen:?} {restored}");
+            // Earlier releases compare only the lists.
+            assert_eq!(second.iter().all(|it| it.listed == own[0].listed), is_allowed);
+        }
     }
 
     /// An empty server joins any member that answers; a second database is never given up.

@@ -28,6 +28,7 @@ mod types;
 mod write_times;
 
 pub use environment::{Connection, Environment};
+pub use forming::Founding;
 pub use member::{ClusterView, Member};
 pub use node::relay::WriteRelay;
 pub use node::state::Role;

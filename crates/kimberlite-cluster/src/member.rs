@@ -1,7 +1,7 @@
 //! A member of a cluster, as its server uses it.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::environment::{Environment, lock, run_blocking};
-use crate::forming::become_member;
+use crate::forming::{Founding, become_member};
 use crate::link::reply::Report;
 use crate::link::request::Request as MemberRequest;
 use crate::members::{FORMAT, MemberInfo, is_voter};
@@ -68,6 +68,15 @@ impl Member {
         options: MemberOptions,
         environment: Arc<dyn Environment>,
     ) -> Result<Member, Error> {
+        Member::start_with(options, environment, || Founding::Allowed).await
+    }
+
+    /// [`Member::start`], which calls `founding` repeatedly while it waits for the others.
+    pub(crate) async fn start_with(
+        options: MemberOptions,
+        environment: Arc<dyn Environment>,
+        founding: impl Fn() -> Founding + Send + Sync,
+    ) -> Result<Member, Error> {
         let mut listed = options.members.clone();
         listed.sort_unstable();
         listed.dedup();
@@ -81,14 +90,12 @@ impl Member {
         let engine = options.engine.clone();
         let kind = run_blocking(&*environment, move || folder_kind(&engine)).await??;
         let has_database = kind == FolderKind::Database;
-        let forming = Report { info: info.clone(), listed, has_database, ..Report::default() };
-        let forming = (kind != FolderKind::Member).then_some(forming);
-        let answerer =
-            Arc::new(Answerer { forming, node: OnceLock::new(), is_expected: false.into() });
+        let own = Report { info: info.clone(), listed, has_database, ..Report::default() };
+        let answerer = Arc::new(Answerer::default());
         let mut accepting = JoinSet::new();
         accepting.spawn(accept(environment.clone(), answerer.clone()));
-        if let Some(own) = &answerer.forming {
-            become_member(&options, own, &answerer.is_expected, &environment).await?;
+        if kind != FolderKind::Member {
+            become_member(&options, &own, founding, &answerer, &environment).await?;
         }
         let tasks = start(options, info, environment).await?;
         let node = answerer.node.get_or_init(|| tasks.node.clone()).clone();

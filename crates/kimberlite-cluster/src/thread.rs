@@ -8,6 +8,7 @@ use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 
 use crate::environment::lock;
+use crate::forming::Founding;
 use crate::member::Member;
 use crate::options::MemberOptions;
 use crate::tls::{LinkTls, SystemEnvironment};
@@ -32,6 +33,16 @@ impl MemberThread {
         listener: TcpListener,
         tls: LinkTls,
     ) -> Result<MemberThread, Error> {
+        MemberThread::start_with(options, listener, tls, || Founding::Allowed)
+    }
+
+    /// [`MemberThread::start`], which calls `founding` repeatedly until the server is a member.
+    pub fn start_with(
+        options: MemberOptions,
+        listener: TcpListener,
+        tls: LinkTls,
+        founding: impl Fn() -> Founding + Send + Sync + 'static,
+    ) -> Result<MemberThread, Error> {
         let failed = |e| Error::new(ErrorCode::Internal, format!("cannot start the member: {e}"));
         let runtime =
             Builder::new_current_thread().enable_all().thread_name("kimberlite-disk").build();
@@ -43,7 +54,7 @@ impl MemberThread {
         let listener = Arc::new(listener.map_err(failed)?);
         let environment = Arc::new(SystemEnvironment::new(Arc::downgrade(&listener), tls));
         let ((sender, started), (end, ended)) = (mpsc::sync_channel(1), oneshot::channel::<()>());
-        let starting = Member::start(options, environment.clone());
+        let starting = Member::start_with(options, environment.clone(), founding);
         let thread = std::thread::Builder::new().name("kimberlite-member".to_string());
         let thread = thread.spawn(move || {
             runtime.block_on(async {

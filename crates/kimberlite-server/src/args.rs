@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
-use kimberlite_server::{LogFormat, ServerConfig, TlsConfig};
+use kimberlite_server::{LogFormat, ServerSettings, TlsConfig};
 
 /// The Kimberlite server.
 ///
@@ -16,10 +16,21 @@ use kimberlite_server::{LogFormat, ServerConfig, TlsConfig};
     args_conflicts_with_subcommands = true,
     max_term_width = 80
 )]
-pub(crate) struct Args {
+pub(crate) struct CommandLine {
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
 
+    #[command(flatten)]
+    pub(crate) args: Args,
+
+    /// Prints a configuration file that explains every option, and exits.
+    #[arg(long)]
+    pub(crate) print_config: bool,
+}
+
+/// The flags of a start, which `init` also accepts.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
     /// The configuration file; `kimberlite-server config` prints one.
     #[arg(short, long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
@@ -40,8 +51,12 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with = "memory")]
     pub(crate) no_create: bool,
 
-    /// A file on another disk that records the first start. A single node then refuses to start
-    /// if its data directory has no database, as when its disk is not mounted.
+    /// Only opens a database or joins a cluster; `kimberlite-server init` creates the database.
+    #[arg(long)]
+    pub(crate) require_init: bool,
+
+    /// A file on another disk that records that the server has had a database. It then never
+    /// creates an empty one, as it otherwise might when its disk is not mounted.
     #[arg(long, value_name = "FILE")]
     pub(crate) database_marker: Option<PathBuf>,
 
@@ -127,15 +142,16 @@ pub(crate) struct Args {
     #[cfg(windows)]
     #[arg(long, value_name = "FILE", requires = "service")]
     pub(crate) log_file: Option<PathBuf>,
-
-    /// Prints a configuration file that explains every option, and exits.
-    #[arg(long)]
-    pub(crate) print_config: bool,
 }
 
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
+    /// Creates a new database. Run it once, as the server's user and with the server's options.
+    ///
+    /// For a cluster, run it on any one member, before or after starting the servers. They create
+    /// the database when all of them run and none belongs to a cluster.
+    Init(Box<Args>),
     /// Creates a token, prints it once, and prints its entry for the configuration file.
     Token(TokenArgs),
     /// Shows which rules match the token on standard input, and the rights that it gets.
@@ -220,7 +236,7 @@ fn log_format(text: &str) -> Result<LogFormat, String> {
 
 impl Args {
     /// Applies the flags to a configuration, except for the development token.
-    pub(crate) fn apply(&self, config: &mut ServerConfig) {
+    pub(crate) fn apply(&self, config: &mut ServerSettings) {
         if !self.listen.is_empty() {
             config.listen = self.listen.clone();
         }
@@ -231,6 +247,10 @@ impl Args {
         config.memory |= self.memory;
         config.read_only |= self.read_only;
         config.create &= !self.no_create;
+        config.require_init |= self.require_init;
+        if let Some(marker) = &self.database_marker {
+            config.database_marker.clone_from(marker);
+        }
         if !self.tenant.is_empty() {
             config.tenants = self.tenant.clone();
         }

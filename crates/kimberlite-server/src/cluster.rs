@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_cluster::{
-    LinkTls, Member, MemberOptions, MemberThread, Role, WriteRelay, check_address,
+    Founding, LinkTls, Member, MemberOptions, MemberThread, Role, WriteRelay, check_address,
 };
 use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, TaggedResponse};
 use kimberlite_wire::{Error, ErrorCode, Request, Response, Tagged};
@@ -64,7 +64,10 @@ impl Cluster {
             election_timeout,
             form_timeout: Duration::from_millis(cluster.form_timeout_ms),
         };
-        let thread = MemberThread::start(options, listener, tls)?;
+        let settings = config.clone();
+        let founding =
+            move || settings.founding().unwrap_or_else(|e| Founding::Forbidden(e.detail));
+        let thread = MemberThread::start_with(options, listener, tls, founding)?;
         let (member, listed_members) = (thread.member().clone(), cluster.members.len());
         member.set_security_settings(&security_settings::fixed(config));
         let cluster = Cluster {

@@ -82,5 +82,5 @@ pub use token::{Tenants, TokenHash, new_token};
 /// The flags and subcommands of the program `kimberlite-server`, for its manual pages.
 #[doc(hidden)]
 pub fn command_line() -> clap::Command {
-    <args::Args as clap::CommandFactory>::command()
+    <args::CommandLine as clap::CommandFactory>::command()
 }

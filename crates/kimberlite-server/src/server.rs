@@ -70,6 +70,13 @@ impl Server {
         Server::start_at(config, None)
     }
 
+    /// Creates the database of a single server, or lets the members of a new cluster create theirs.
+    /// STORAGE if the data directory has a database, or if the marker says that it had one.
+    pub fn init(config: &ServerSettings) -> Result<(), Error> {
+        config.check()?;
+        config.init(options_with_keys(&config.sized())?)
+    }
+
     /// `bound` has the client and admin addresses of a server that this one replaces.
     fn start_at(
         config: ServerSettings,
@@ -82,6 +89,7 @@ impl Server {
         });
         let credentials = problems.note(Credentials::load(&config));
         problems.into_result()?;
+        config.check_database()?;
         // It is only missing if there was a problem.
         let mut credentials = credentials.map_or_else(|| Credentials::load(&config), Ok)?;
         let signing_keys = config.signing.load(&config)?;
@@ -106,6 +114,7 @@ impl Server {
                 (cluster.member.engine().clone(), Some(cluster), Some(thread))
             }
         };
+        config.note_database()?;
         engine.set_max_open_files(usize::try_from(open_files).unwrap_or(usize::MAX));
         set_signing_keys(&engine, signing_keys);
         engine.set_successors(Some(config.listed_successors()));
@@ -450,7 +459,7 @@ fn open_alone(config: &ServerSettings, options: EngineOptions) -> Result<Engine,
     if engine.is_new() && !config.memory {
         let folder = config.data_dir.display();
         tracing::warn!(%folder, "created a new, empty database; if there should have been one, \
-            its disk may not be mounted (create = false prevents this)");
+            its disk may not be mounted (require_init = true prevents this)");
     }
     if !config.read_only {
         engine.require_plausible_clock();

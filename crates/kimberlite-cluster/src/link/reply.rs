@@ -48,7 +48,7 @@ pub(crate) struct Report {
     pub config_digest: u64,
     pub has_room: bool,
     pub clock: ClockState,
-    /// Why it should not lead; empty if it may.
+    /// Why it should not lead or, before it is a member, why it objects to founding; or empty.
     pub problem: String,
     /// A digest of its token hashes; 0 from releases that do not send it.
     pub token_digest: u64,
@@ -66,6 +66,8 @@ pub(crate) struct Report {
     pub latency: Option<DiskLatency>,
     /// The position of the newest removal that it has applied; 0 from older releases.
     pub last_removal: u64,
+    /// Whether an operator has requested a new database on it; only before it is a member.
+    pub is_init_requested: bool,
 }
 
 /// What a member thinks of its clock.
@@ -107,6 +109,7 @@ impl Field for Report {
             [low, high].iter().for_each(|time| (time.as_micros() as u64).put(out));
         }
         self.last_removal.put(out);
+        self.is_init_requested.put(out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Report, DecodeError> {
@@ -139,6 +142,7 @@ impl Field for Report {
                 .then(|| take_latency(reader))
                 .transpose()?,
             last_removal: reader.field("last_removal")?,
+            is_init_requested: reader.field("is_init_requested")?,
         })
     }
 }

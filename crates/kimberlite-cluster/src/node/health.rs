@@ -104,6 +104,7 @@ impl Node {
             is_clock_unproven: !self.engine.clock_stats().is_proven,
             latency: self.latency(self.id),
             last_removal: self.engine.last_removal(),
+            is_init_requested: false,
             is_stalled: stall.is_some(),
             is_incomplete: !self.engine.is_complete(),
             problem: stall.or(other_problem).unwrap_or_default(),

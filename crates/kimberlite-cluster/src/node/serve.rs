@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,7 +22,7 @@ use super::{
     accept_loss, backup_reports, changes, compaction, divergence, file_source, reads, recovery,
     repair, role,
 };
-use crate::environment::{Connection, Environment, unavailable};
+use crate::environment::{Connection, Environment, lock, unavailable};
 use crate::link::frame::{FrameReader, HELLO_ID, frame};
 use crate::link::reply::{self, AppendReply, Report, VoteReply};
 use crate::link::request::{Addressee, Announcement, Request};
@@ -36,9 +36,10 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const MIN_PULSE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Who answers at a member's address.
+#[derive(Default)]
 pub(crate) struct Answerer {
     /// What the server says of itself until it is a member; `None` if its folder is a member's.
-    pub forming: Option<Report>,
+    pub forming: Mutex<Option<Report>>,
     pub node: OnceLock<Arc<Node>>,
     /// Whether a cluster has called for one of its members here before there was one.
     pub is_expected: AtomicBool,
@@ -235,7 +236,9 @@ fn ended(why: impl std::fmt::Display) -> Error {
 async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8> {
     let (node, request) = match (answerer.node.get(), request) {
         (_, Err(error)) => return reply::encode::<bool>(Err(error)),
-        (None, Ok(_)) => return reply::encode(answerer.forming.clone().ok_or_else(starting)),
+        (None, Ok(_)) => {
+            return reply::encode(lock(&answerer.forming).clone().ok_or_else(starting));
+        }
         (Some(node), Ok(request)) => (node, request),
     };
     let raft = &node.raft;

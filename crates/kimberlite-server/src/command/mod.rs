@@ -2,7 +2,6 @@
 
 #[path = "../args.rs"]
 mod args;
-mod database_marker;
 mod file_watch;
 mod line_limit;
 mod logging;
@@ -27,16 +26,18 @@ use clap::{CommandFactory, FromArgMatches};
 use kimberlite_server::{Purpose, ServerSettings, TEMPLATE, register_commit};
 use kimberlite_wire::{Error, ErrorCode};
 
-use args::{Args, Command};
+use args::{Command, CommandLine};
 
 const COMMIT: &str = kimberlite_commit::commit!();
 
 /// Runs the command that the arguments name. Errors go to standard error, with exit code 1.
 pub(crate) fn main() -> ExitCode {
-    let matches = Args::command().long_version(register_commit(COMMIT)).get_matches();
-    let args = Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let result = match &args.command {
-        _ if args.print_config => print(TEMPLATE),
+    let matches = CommandLine::command().long_version(register_commit(COMMIT)).get_matches();
+    let CommandLine { command, args, print_config } =
+        CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let result = match &command {
+        _ if print_config => print(TEMPLATE),
+        Some(Command::Init(args)) => run::init(args),
         Some(Command::Config { check: None }) => print(TEMPLATE),
         Some(Command::Config { check: Some(file) }) => check(file),
         Some(Command::Token(args)) => token::create(args),

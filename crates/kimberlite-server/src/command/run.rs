@@ -21,7 +21,7 @@ use super::service_manager::{report_running, report_stopping};
 use super::signals::Signals;
 #[cfg(unix)]
 use super::systemd::{report_running, report_stopping};
-use super::{database_marker, line_limit, logging, print, startup};
+use super::{line_limit, logging, print, startup};
 
 /// A second signal this soon after the first counts as the same request: a tool that signals a
 /// process and then its group, such as `timeout`, sends two.
@@ -56,7 +56,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         files.mark_loaded(before, Some(&config));
         logging::start(&config.log)?;
         allow_more_files();
-        let server = database_marker::start_server(args.database_marker.as_deref(), &config)?;
+        let server = Server::start_with(config.clone())?;
         let copied = server.copy_files();
         if let Some(rate) = args.scrub_mib_per_second {
             server.engine().scrubber().set_rate(u64::from(rate) << 20);
@@ -111,6 +111,22 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
     };
     let result = runtime.block_on(shut_down(signals, server, &config));
     failure.map_or(result, Err)
+}
+
+/// Runs `kimberlite-server init`.
+pub(crate) fn init(args: &Args) -> Result<(), Error> {
+    let config = configuration(args, development(args).as_ref(), Purpose::Start)?;
+    logging::start(&config.log)?;
+    Server::init(&config)?;
+    let directory = config.data_dir.display();
+    print(&if config.cluster.members.is_empty() {
+        format!("Created a database in {directory}.\n")
+    } else {
+        format!(
+            "Requested a database in {directory}. The members create it once all of them run, \
+             unless one of them has or has had a database.\n"
+        )
+    })
 }
 
 /// Raises the limit of open files to what the user may have: the default is often low, for the sake

@@ -7,7 +7,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use windows_service::service::ServiceExitCode;
 use windows_service::service_dispatcher;
 
-use super::args::Args;
+use super::args::{Args, CommandLine};
 use super::logging;
 use super::service_manager::{self, NAME, cause};
 
@@ -47,7 +47,7 @@ extern "system" fn service_main(_count: u32, _words: *mut *mut u16) {
     if service_manager::connect().is_err() {
         std::process::exit(1);
     }
-    let args = Args::parse();
+    let args = CommandLine::parse().args;
     let exit_code = match open_log(&args) {
         // There is no place for a message, but Windows shows the text of its own error.
         Err(code) => ServiceExitCode::Win32(code),

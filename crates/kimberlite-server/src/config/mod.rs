@@ -13,6 +13,7 @@ mod data_dir;
 mod differences;
 mod encryption;
 mod file;
+mod founding;
 mod http;
 mod invalid_entry;
 pub(crate) mod oidc;

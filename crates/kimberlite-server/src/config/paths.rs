@@ -41,6 +41,7 @@ pub(super) fn resolve(config: &mut ServerSettings, file: &Path) {
     resolve_option("oidc.ca_file", &mut config.oidc.ca_file);
     resolve_option("console.directory", &mut config.console.directory);
     config.notes.extend(notes);
+    resolve_keys(&mut config.database_marker, &mut [], &folder);
     resolve_keys(&mut config.oidc.jwks_file, &mut [], &folder);
     for provider in config.oidc_providers.values_mut() {
         resolve_keys(&mut provider.ca_file, &mut [], &folder);
@@ -50,7 +51,8 @@ pub(super) fn resolve(config: &mut ServerSettings, file: &Path) {
     resolve_keys(&mut config.signing.key_file, &mut config.signing.key_command, &folder);
 }
 
-/// Keys never come from the working directory. A program without a directory is found in `PATH`.
+/// Keys and markers never come from the working directory. A program without a directory is found
+/// in `PATH`.
 fn resolve_keys(file: &mut PathBuf, command: &mut [String], folder: &Path) {
     let resolved = |path: &Path| expand_home(path).unwrap_or_else(|| folder.join(path));
     if !file.as_os_str().is_empty() {

@@ -62,6 +62,11 @@ pub(super) fn check(config: &mut ServerSettings, purpose: Purpose, problems: &mu
         && let Some(keys) = problems.note(config.encryption.load(config))
     {
         check_data_dir(config, keys.as_ref(), problems);
+        // A missing database is only a note, so that the file can be checked before `init`.
+        if problems.note(config.founding()).is_some() {
+            let missing = config.check_database().err();
+            config.base.notes.extend(missing.map(|error| error.detail));
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
+use std::path::PathBuf;
 
 use kimberlite_wire::{Error, Role};
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,10 @@ pub struct ServerSettings {
     /// The listeners, storage, limits and tokens.
     #[serde(skip)]
     pub base: ServerConfig,
+    /// Whether a new database needs `kimberlite-server init`, so that a start only opens or joins.
+    pub require_init: bool,
+    /// A file on another disk that records that the server has had a database; empty for none.
+    pub database_marker: PathBuf,
     /// The keys that sign checkpoints and proofs.
     pub signing: SigningConfig,
     /// Copies of the entries of `base.tokens` that have `allow_removal`.
@@ -105,7 +110,7 @@ impl ServerSettings {
         Ok(settings)
     }
 
-    /// The sections that `base` does not have.
+    /// The options and sections that `base` does not have.
     pub(super) fn sections(&self) -> toml::Table {
         toml::Table::try_from(self).unwrap_or_default()
     }

@@ -96,6 +96,7 @@ mod tests {
         removal.enabled signing.key_command signing.key_file successor tls.key_file";
     /// Locations and capacity. A read-only server cannot record, and members have other records.
     const NOT_AUDITED: &str = "admin.listen create data_dir io_threads listen log.format memory \
+        database_marker require_init \
         read_only shutdown_grace_ms tenants storage.segment_bytes cache compression resources \
         encryption.bytes_per_second removal.bytes_per_second \
         cluster.address cluster.client_address cluster.election_timeout_ms \

@@ -8,6 +8,8 @@ mod binary;
 #[cfg(unix)]
 mod certificates;
 mod common;
+#[cfg(unix)]
+mod founding;
 #[cfg(target_os = "linux")]
 mod hostile;
 mod hostile_tls;

@@ -21,6 +21,22 @@ fn the_unit_has_a_clock_and_its_own_home() {
     assert!(values("ExecStart").ends_with(&["--database-marker", marker.as_str()]));
 }
 
+/// A start never creates a database, even with an earlier package's configuration, and `init` finds
+/// the unit's marker in the packaged one. No part of a package runs `init`.
+#[test]
+fn only_the_operator_creates_a_database() {
+    let config = include_str!("../../../../packaging/server/kimberlite.toml");
+    let config = kimberlite_server::ServerSettings::from_toml(config).unwrap();
+    let start = values("ExecStart");
+    assert!(config.require_init && start.contains(&"--require-init"));
+    assert_eq!(config.database_marker.to_str(), start.last().copied());
+    let postinst = include_str!("../../../../packaging/server/deb/postinst");
+    let spec = include_str!("../../../../packaging/server/kimberlite.spec");
+    for script in [UNIT, ACCOUNT, postinst, spec] {
+        assert!(!script.split_whitespace().any(|word| word == "init"), "{script}");
+    }
+}
+
 /// An upgrade moves credentials out of the data directory, overwrites none, and succeeds although
 /// the account is in use. Functions replace the account tools, which need root.
 #[test]

@@ -152,7 +152,7 @@ fn config(architecture: &str, layer_digest: &str) -> Value {
             "User": format!("{USER}:{USER}"),
             "Env": [format!("PATH=/{PROGRAM_FOLDER}")],
             "Entrypoint": ["kimberlite-server"],
-            "Cmd": ["--config", format!("/{CONFIGURATION}")],
+            "Cmd": ["--config", format!("/{CONFIGURATION}"), "--require-init"],
             "WorkingDir": format!("/{DATA}"),
             "Volumes": { format!("/{DATA}"): {} },
             "ExposedPorts": { "5432/tcp": {} },
@@ -286,5 +286,10 @@ mod tests {
         assert_eq!(container["command"], Value::Null);
         assert_eq!(container["args"][0], format!("--config=/{CONFIGURATION}"));
         assert_eq!(container["volumeMounts"][0]["mountPath"], format!("/{DATA}"));
+        // Neither the image nor a pod creates a database by itself.
+        assert_eq!(pod["initContainers"], Value::Null);
+        for arguments in [&container["args"], &config("amd64", "")["config"]["Cmd"]] {
+            assert!(arguments.as_array().unwrap().contains(&json!("--require-init")));
+        }
     }
 }

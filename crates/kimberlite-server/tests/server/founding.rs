@@ -1,0 +1,187 @@
+//! `init`, `require_init` and the database marker: a missing disk never becomes an empty database.
+
+use std::path::Path;
+use std::process::Command;
+
+use kimberlite_log::KeyRing;
+use kimberlite_server::{Server, ServerConfig};
+use kimberlite_testbed::{Cluster, MEMBERS};
+
+use crate::common::RawClient;
+use crate::process::TOKEN;
+
+const SERVER: &str = env!("CARGO_BIN_EXE_kimberlite-server");
+const MARKER: &str = "database_marker = 'marker'\n";
+const REQUIRE_INIT: &str = "require_init = true\n";
+
+/// Runs the server with the configuration and data in `directory` until it exits. Returns its
+/// standard output if it succeeds, and otherwise its standard error.
+fn run(directory: &Path, arguments: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(SERVER);
+    command.args(arguments).args(["--dev-token", TOKEN, "--listen", "127.0.0.1:0"]);
+    command.args(["--config", "server.toml", "--data-dir", "data"]).current_dir(directory);
+    let output = command.output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+#[track_caller]
+fn assert_rejected(directory: &Path, arguments: &[&str], words: &str) {
+    let error = run(directory, arguments).unwrap_err();
+    assert!(error.contains(words), "{error}");
+}
+
+/// A start names both causes and creates nothing. `init` creates an encrypted database, but not
+/// over an existing one, among other files, or in place of a lost one.
+#[test]
+fn a_single_server_needs_init() {
+    let directory = tempfile::tempdir().unwrap();
+    let (root, data) = (directory.path(), directory.path().join("data"));
+    let toml = format!("{REQUIRE_INIT}{MARKER}[encryption]\nkey_file = 'data.keys'\n");
+    std::fs::write(root.join("server.toml"), toml).unwrap();
+    std::fs::write(root.join("data.keys"), KeyRing::generate_key().unwrap().as_str()).unwrap();
+    assert_rejected(root, &[], "disk is not mounted");
+    assert_rejected(root, &[], "first start, run `kimberlite-server init`");
+    assert_rejected(root, &["init", "--read-only"], "writable data_dir");
+    assert!(!data.exists() && !root.join("marker").exists());
+
+    assert!(run(root, &["init"]).unwrap().contains("Created a database"));
+    assert!(kimberlite_log::open_directory(&data, None).is_err(), "it is not encrypted");
+    assert_rejected(root, &["init"], "already has a database");
+
+    std::fs::rename(&data, root.join("unmounted")).unwrap();
+    assert_rejected(root, &[], "is gone");
+    assert_rejected(root, &["init"], "is gone");
+    std::fs::remove_file(root.join("marker")).unwrap();
+    std::fs::create_dir(&data).unwrap();
+    std::fs::write(data.join("notes.txt"), "").unwrap();
+    assert_rejected(root, &["init"], "other files");
+}
+
+/// Root's `init` would leave files that the directory's owner cannot open. Only root can test that.
+#[test]
+fn root_does_not_init_for_another_user() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("server.toml"), "").unwrap();
+    if rustix::process::geteuid().is_root()
+        && std::os::unix::fs::chown(&directory, Some(1234), None).is_ok()
+    {
+        assert_rejected(directory.path(), &["init"], "belongs to user 1234");
+        assert!(!directory.path().join("data").exists());
+    }
+}
+
+fn cluster(directory: &Path, configuration: &str) -> Cluster {
+    let mut cluster = Cluster::new(SERVER.as_ref(), directory).unwrap();
+    cluster.arguments = vec!["--dev-token".into(), TOKEN.into()];
+    cluster.configuration = configuration.into();
+    cluster
+}
+
+/// Starts all servers, and returns once each has logged that it waits for this reason.
+fn assert_waiting(cluster: &mut Cluster, words: &str) {
+    let before = cluster.members.each_ref().map(|member| member.log().len());
+    (0..MEMBERS).try_for_each(|index| cluster.start(index)).unwrap();
+    let waits = |cluster: &Cluster| {
+        let mut logs = cluster.members.iter().zip(before);
+        logs.all(|(member, before)| member.log()[before..].contains(words)).then_some(())
+    };
+    cluster.wait_for(words, waits).unwrap();
+    for member in &cluster.members {
+        assert!(!member.is_ready() && !member.folder.join("data/vote").exists());
+    }
+}
+
+/// Starts all servers, appends an event to a new stream, and returns the stream's id.
+fn append(cluster: &mut Cluster) -> u64 {
+    let leader = cluster.start_all().unwrap();
+    let mut client = RawClient::open(cluster.members[leader].clients, 1, TOKEN);
+    let stream_id = client.create_stream("visits");
+    client.append(stream_id, &[b"first"]).unwrap();
+    stream_id
+}
+
+/// Starts all servers, and checks that each has the event of [`append`] and no request is left.
+fn assert_intact(cluster: &mut Cluster, stream_id: u64) {
+    cluster.start_all().unwrap();
+    for member in &cluster.members {
+        assert_eq!(RawClient::open(member.clients, 1, TOKEN).read_all(stream_id, 0), [b"first"]);
+        assert!(!member.folder.join("data/.init").exists());
+    }
+}
+
+/// Kills these servers, and renames a directory of each.
+fn rename(cluster: &mut Cluster, indexes: &[usize], from: &str, to: &str) {
+    for index in indexes {
+        let member = &mut cluster.members[*index];
+        member.kill().unwrap();
+        std::fs::rename(member.folder.join(from), member.folder.join(to)).unwrap();
+    }
+}
+
+/// Members wait for `init`, and two of them give one cluster. A mistaken `init` on a replaced
+/// member only makes it join. Without any disk, they wait again.
+#[test] // slow
+fn members_need_init() {
+    let directory = tempfile::tempdir().unwrap();
+    let toml = format!("{REQUIRE_INIT}[encryption]\nkey_file = 'data.keys'\n");
+    let mut cluster = cluster(directory.path(), &toml);
+    for member in &cluster.members {
+        let key = KeyRing::generate_key().unwrap();
+        std::fs::write(member.folder.join("data.keys"), key.as_str()).unwrap();
+    }
+    assert_waiting(&mut cluster, "run `kimberlite-server init`");
+    cluster.members[0].kill().unwrap();
+    for index in [1, 2] {
+        assert!(run(&cluster.members[index].folder, &["init"]).unwrap().contains("Requested"));
+    }
+    let stream_id = append(&mut cluster);
+    assert_intact(&mut cluster, stream_id);
+    assert_rejected(&cluster.members[1].folder, &["init"], "already has a database");
+
+    rename(&mut cluster, &[0], "data", "broken");
+    run(&cluster.members[0].folder, &["init"]).unwrap();
+    assert_intact(&mut cluster, stream_id);
+
+    rename(&mut cluster, &[0, 1, 2], "data", "unmounted");
+    assert_waiting(&mut cluster, "disk is not mounted");
+    rename(&mut cluster, &[0, 1, 2], "unmounted", "data");
+    assert_intact(&mut cluster, stream_id);
+}
+
+/// A marked member joins its cluster. After all disks are lost, one marker prevents a new database
+/// even if another member requests it. Without any marker, the servers create one.
+#[test] // slow
+fn a_marker_protects_members() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = cluster(directory.path(), MARKER);
+    let stream_id = append(&mut cluster);
+    rename(&mut cluster, &[0], "data", "broken");
+    assert_rejected(&cluster.members[0].folder, &["init"], "is gone");
+    assert_intact(&mut cluster, stream_id);
+
+    rename(&mut cluster, &[0, 1, 2], "data", "unmounted");
+    rename(&mut cluster, &[0, 1], "marker", "old-marker");
+    run(&cluster.members[0].folder, &["init"]).unwrap();
+    assert_waiting(&mut cluster, "is gone");
+    std::fs::remove_file(cluster.members[2].folder.join("marker")).unwrap();
+    assert_eq!(append(&mut cluster), stream_id);
+}
+
+/// Marked members that require `init` form a cluster from an existing database, as after a restore.
+#[test] // slow
+fn an_existing_database_needs_no_init() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = cluster(directory.path(), MARKER);
+    append(&mut cluster);
+    rename(&mut cluster, &[0, 1, 2], "data", "lost");
+    let data_dir = cluster.members[2].folder.join("data");
+    let config = ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) };
+    let server = Server::start(config).unwrap();
+    let mut client = RawClient::open(server.local_addr(), 1, TOKEN);
+    let stream_id = client.create_stream("restored");
+    client.append(stream_id, &[b"first"]).unwrap();
+    server.shutdown(std::time::Duration::ZERO).unwrap();
+    cluster.configuration += REQUIRE_INIT;
+    assert_intact(&mut cluster, stream_id);
+}
