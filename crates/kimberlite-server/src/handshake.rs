@@ -4,7 +4,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use kimberlite_engine::Caller;
@@ -303,7 +303,8 @@ async fn authenticate(
         );
         return Err(Error::new(ErrorCode::VersionMismatch, detail));
     }
-    if let Some(wait) = shared.login_delay(peer.ip()) {
+    let wait = shared.login_throttle().wait(peer.ip(), Instant::now());
+    if let Some(wait) = wait {
         shared.metrics.reached(ServerLimit::AuthFailures);
         let detail = "too many wrong tokens came from this address; wait, even with a valid token \
                       (limits.auth_failures_burst, limits.auth_failures_per_minute)";
@@ -352,12 +353,18 @@ async fn check_token(
     if length > limit::TOKEN_BYTES {
         return Err(Error::limit("the token's length in bytes", length, limit::TOKEN_BYTES));
     }
-    let check = || shared.tokens().grant(&hello.auth_token, hello.tenant_id);
+    let (token, generation) = (&hello.auth_token, shared.signal.borrow().generation);
+    // Repeats are not throttled, so they must not cost a hash for every configured token. Only a
+    // reload changes those, but a provider's keys may change at any time.
+    let is_repeat = shared.login_throttle().rejected_by(peer.ip(), token) == Some(generation);
+    let check = || match is_repeat {
+        true => shared.tokens().of_access_token(token, hello.tenant_id),
+        false => shared.tokens().grant(token, hello.tenant_id),
+    };
     let mut checked = check();
     if checked == Err(Rejection::UnknownKey) {
         let tokens = shared.tokens();
-        let is_current =
-            tokio::time::timeout(patience, tokens.refresh_keys(&hello.auth_token)).await;
+        let is_current = tokio::time::timeout(patience, tokens.refresh_keys(token)).await;
         checked = check();
         if checked == Err(Rejection::UnknownKey) && is_current != Ok(true) {
             // The token may be valid, so the client must keep trying.
@@ -374,12 +381,12 @@ async fn check_token(
     shared.metrics.wrong_tokens.add(1);
     // One client with an expired token must not lock out the others at its address.
     if matches!(rejection, Rejection::Invalid(_) | Rejection::UnknownKey) {
-        shared.count_failed_login(peer.ip());
+        shared.login_throttle().failed(peer.ip(), token, generation, Instant::now());
     }
     let error = Error::new(ErrorCode::AuthFailed, rejection.detail());
     let Rejection::Lapsed { principal, .. } = rejection else { return Err(error) };
     let holder = shared.engine.caller(&principal, hello.tenant_id, Role::None, false);
-    let fingerprint = shared.tokens().lapsed_fingerprint(&hello.auth_token);
+    let fingerprint = shared.tokens().lapsed_fingerprint(token);
     let holder =
         Arc::new(holder.connected_with(&fingerprint, &peer.ip().to_canonical().to_string()));
     Err(shared.engine.refuse_hello(&holder, error, Some(patience / 3)).await)

@@ -1,9 +1,7 @@
 //! The state that all connections of a server share: limits, counters, tokens, and the shutdown.
 
-use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
-use std::time::{Duration, Instant};
 
 use kimberlite_cluster::{Member, Role};
 use kimberlite_engine::{BoxFuture, Engine, TaggedResponse};
@@ -200,17 +198,7 @@ impl SharedState {
         credentials.tls.as_ref()?.problem()
     }
 
-    /// How long this address has to wait before its token is checked.
-    pub(crate) fn login_delay(&self, address: IpAddr) -> Option<Duration> {
-        self.login_throttle().wait(address, Instant::now())
-    }
-
-    /// Counts a wrong token from this address.
-    pub(crate) fn count_failed_login(&self, address: IpAddr) {
-        self.login_throttle().failed(address, Instant::now());
-    }
-
-    fn login_throttle(&self) -> MutexGuard<'_, LoginThrottle> {
+    pub(crate) fn login_throttle(&self) -> MutexGuard<'_, LoginThrottle> {
         // Nothing can panic while it is held.
         self.login_throttle.lock().unwrap_or_else(PoisonError::into_inner)
     }

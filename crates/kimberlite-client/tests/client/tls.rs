@@ -123,8 +123,8 @@ fn a_lockout_is_overloaded() {
         let config = Config::new([server.local_addr().to_string()]).token(token);
         Client::connect(config.connect_timeout_ms(30_000)).expect_err("refused")
     };
-    for _ in 0..2 {
-        assert_eq!(connect("a guess").code, ErrorCode::AuthFailed);
+    for guess in ["a guess", "another guess"] {
+        assert_eq!(connect(guess).code, ErrorCode::AuthFailed);
     }
     for token in [TOKEN, "a guess"] {
         let e = connect(token);

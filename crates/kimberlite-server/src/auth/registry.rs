@@ -115,7 +115,12 @@ impl TokenRegistry {
         now.as_ref() == Ok(grant)
     }
 
-    fn of_access_token(&self, token: &str, tenant_id: u64) -> Result<TokenGrant, Rejection> {
+    /// Like [`TokenRegistry::grant`], for a token that is known to match no entry.
+    pub(crate) fn of_access_token(
+        &self,
+        token: &str,
+        tenant_id: u64,
+    ) -> Result<TokenGrant, Rejection> {
         if self.providers.is_empty() {
             return Err(Rejection::Invalid(UNKNOWN));
         }

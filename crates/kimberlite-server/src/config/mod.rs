@@ -247,9 +247,9 @@ pub struct LimitsConfig {
     pub total_buffer_bytes: usize,
     /// Maximum number of streams per tenant; creating another one gets LIMIT_EXCEEDED.
     pub max_streams_per_tenant: u64,
-    /// Wrong tokens that one client address may send in a burst.
+    /// Distinct wrong tokens that one client address may send in a burst.
     pub auth_failures_burst: u32,
-    /// Wrong tokens that one client address may send per minute in the long run.
+    /// Distinct wrong tokens that one client address may send per minute in the long run.
     pub auth_failures_per_minute: u32,
 }
 

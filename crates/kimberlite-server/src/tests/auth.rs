@@ -73,13 +73,34 @@ fn guessing_is_slowed() {
         config.limits.auth_failures_burst = 3;
         config.limits.auth_failures_per_minute = 1;
     });
-    for _ in 0..3 {
-        let result = RawClient::connect(server.local_addr()).hello(1, "guess");
+    for guess in ["a", "a", "b", "a", "b", "c"] {
+        let result = RawClient::connect(server.local_addr()).hello(1, guess);
         assert_error(result, ErrorCode::AuthFailed, "not in this server's configuration");
     }
-    let error = RawClient::connect(server.local_addr()).hello(1, TOKEN).unwrap_err();
-    assert_eq!(error.code, ErrorCode::Overloaded);
-    assert!((1..=60_000).contains(&error.retry_after_ms), "{error:?}");
+    let errors = [TOKEN, "a", "d"]
+        .map(|token| RawClient::connect(server.local_addr()).hello(1, token).unwrap_err());
+    for error in &errors {
+        assert_eq!((error.code, &error.detail), (ErrorCode::Overloaded, &errors[0].detail));
+        assert!((1..=60_000).contains(&error.retry_after_ms), "{error:?}");
+    }
+}
+
+/// A token that was rejected repeatedly is accepted as soon as a reload adds it. Its repeats do not
+/// count again after other reloads.
+#[test]
+fn a_reload_ends_a_repeated_rejection() {
+    let mut config = ServerConfig::development(TOKEN);
+    (config.limits.auth_failures_burst, config.limits.auth_failures_per_minute) = (2, 1);
+    let (server, _) = Stub::server(|start| *start = config.clone());
+    let hello = |token| RawClient::connect(server.local_addr()).hello(1, token);
+    for _ in 0..3 {
+        (0..2).for_each(|_| assert_error(hello("early"), ErrorCode::AuthFailed, "configuration"));
+        server.reload(&config).unwrap();
+    }
+    assert_error(hello("early"), ErrorCode::AuthFailed, "configuration");
+    config.tokens.push(token("new", Role::Reader, Tenants::All, "early"));
+    server.reload(&config).unwrap();
+    assert_eq!(hello("early").unwrap().principal, "new");
 }
 
 /// A throttled address may authenticate again after the time that the error names.
@@ -89,8 +110,9 @@ fn throttling_expires() {
         config.limits.auth_failures_burst = 3;
         config.limits.auth_failures_per_minute = 60;
     });
+    let mut guesses = (0..).map(|number| format!("guess {number}"));
     let error = wait_for("the address is throttled", || {
-        let result = RawClient::connect(server.local_addr()).hello(1, "guess");
+        let result = RawClient::connect(server.local_addr()).hello(1, &guesses.next()?);
         result.err().filter(|error| error.code == ErrorCode::Overloaded)
     });
     std::thread::sleep(Duration::from_millis(u64::from(error.retry_after_ms) + 20));

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Command;
 
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig};
 use kimberlite_wire::ErrorCode::AuthFailed;
 use kimberlite_wire::Role;
 use ring::signature::{Ed25519KeyPair, KeyPair};
@@ -63,7 +63,8 @@ fn jwks(seed: u8) -> String {
 
 /// Like those of AD FS, it has a thumbprint instead of a key id.
 fn token(seed: u8, issuer: &str, mut claims: Value) -> String {
-    (claims["iss"], claims["exp"]) = (issuer.into(), u32::MAX.into());
+    claims["iss"] = issuer.into();
+    claims.as_object_mut().unwrap().entry("exp").or_insert(u32::MAX.into());
     let header = json!({ "typ": "JWT", "alg": "EdDSA", "x5t": "AAAA" });
     let text = [header, claims].map(|part| base64_url(part.to_string())).join(".");
     format!("{text}.{}", base64_url(key(seed).sign(text.as_bytes())))
@@ -245,4 +246,32 @@ fn access_tokens_work_over_http() {
     assert!(stored["acting_for"] == "ann" && stored["purpose"] == "care", "{stored}");
     http.token = ann(2, MAIN);
     http.get(path).problem(401, "AUTH_FAILED");
+}
+
+/// Outdated tokens of every kind are repeated from one address, in hellos and over HTTP. Valid
+/// tokens keep working, the audit trail stays short, and new guesses still reach the limit.
+#[test]
+fn outdated_tokens_block_nobody() {
+    let (_directory, mut settings) = install(&format!("{CONFIG}[http]\nenabled = true"));
+    (settings.limits.auth_failures_burst, settings.limits.auth_failures_per_minute) = (5, 1);
+    let current = settings.clone();
+    settings.tokens.push(TokenConfig::new("old", Role::Writer, Tenants::All, "revoked").unwrap());
+    let server = Server::start_with(settings).unwrap();
+    server.reload_with(&current).unwrap();
+    let status = |token: &str| Http::new(server.local_addr(), token).get("streams").status;
+    for round in 0..20 {
+        let expired = token(1, MAIN, json!({ "aud": "db", "sub": "ann", "exp": 1_000 + round }));
+        let (retired_key, other_issuer) = (ann(3, MAIN), ann(1, "https://former.invalid"));
+        for outdated in ["webhook", "cron", "revoked", &expired, &retired_key, &other_issuer] {
+            let hello = RawClient::connect(server.local_addr()).hello(1, outdated);
+            assert_eq!((hello.unwrap_err().code, status(outdated)), (AuthFailed, 401));
+        }
+        assert_eq!(login(&server, &ann(1, MAIN)), "oidc:ann Writer");
+        assert_eq!(status("secret"), 200);
+    }
+    let sql = "SELECT concat(count(*)) FROM _audit WHERE text LIKE '%lapsed_token%'";
+    let records: u32 = select(&server, sql.to_string()).parse().unwrap();
+    assert!((2..=40).contains(&records), "{records} records of 80 rejections");
+    let last = (0..4).map(|number| status(&format!("guess {number}"))).last();
+    assert_eq!((last, status("secret")), (Some(429), 429));
 }

@@ -145,8 +145,10 @@ fn expiry_takes_effect_at_once() {
 fn guesses_are_throttled() {
     let (_server, mut http) =
         start("[limits]\nauth_failures_burst = 2\nauth_failures_per_minute = 1");
-    http.token = "guess".into();
-    assert_eq!([0, 1].map(|_| http.get("streams").status), [401, 401]);
+    for guess in ["one guess", "another"] {
+        http.token = guess.into();
+        assert_eq!(http.get("streams").status, 401);
+    }
     http.token = ADMIN.into();
     let throttled = http.get("streams");
     assert_eq!(throttled.problem(429, "OVERLOADED")["retryable"], true);
