@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite_log::{Compactor, LogEntry};
-use kimberlite_proof::Move;
+use kimberlite_proof::{Move, MoveStep};
 use kimberlite_wire::{Error, MemberCompaction, RemovalRecord};
 
 use crate::audit::TrailGap;
@@ -132,6 +132,16 @@ impl Engine {
     #[doc(hidden)]
     pub fn last_move(&self, tenant_id: u64) -> Option<Move> {
         self.writes().applied.catalogue().moves.get(tenant_id).map(|moving| moving.record.clone())
+    }
+
+    /// The tenants that a move keeps from serving their clients: first those that are not released
+    /// yet, then those that are released, but neither deleted nor activated in this database.
+    #[doc(hidden)]
+    pub fn frozen_tenants(&self) -> (Vec<u64>, Vec<u64>) {
+        let catalogue = self.writes().applied.catalogue();
+        let tenant_ids = catalogue.tenant_ids().into_iter();
+        let frozen = tenant_ids.filter(|id| catalogue.check_not_frozen(*id).is_err());
+        frozen.partition(|id| catalogue.moves.step(*id) == Some(MoveStep::Frozen))
     }
 
     /// TENANT_MOVED if the tenant was deleted after a move.

@@ -68,6 +68,21 @@ fn a_short_command_expires_due_events() {
     assert!(home.ok(&["removals", "status"]).contains("the database: removed") && due(&home, 0));
 }
 
+/// Without `allow_removal`, nothing expires. The log says so once, and so do the status commands.
+#[test]
+fn disabled_removal_is_named() {
+    let mut home = written(DaysAgo(3));
+    let warnings = |home: &Home| {
+        let outputs = [home.run(&["-v", "append", "s", "new"]).err, home.ok(&["clock"])];
+        let status = home.ok(&["removals", "status"]);
+        [&outputs[0], &outputs[1], &status].map(|text| text.matches("removal is disabled").count())
+    };
+    let enabled = std::mem::replace(&mut home.address, "embedded:db".into());
+    assert_eq!(warnings(&home), [1; 3]);
+    home.address = enabled;
+    assert_eq!(warnings(&home), [0; 3]);
+}
+
 /// `--yes` does not confirm a long gap. Today's date does, and removes nothing.
 #[test]
 fn a_long_gap_needs_the_date() {

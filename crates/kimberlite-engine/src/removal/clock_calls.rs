@@ -10,6 +10,7 @@ use kimberlite_wire::{
 use serde_json::json;
 
 use super::removal_path::RemovalPath;
+use super::stalled::STALLED;
 use super::task::Task;
 use crate::audit::AdminAct;
 use crate::audit::records::encode_record;
@@ -21,11 +22,15 @@ use crate::response::{OperationResult, TaggedResponse};
 pub(crate) fn clock_status(path: &RemovalPath, caller: &Caller) -> OperationResult {
     path.reads.check(caller, Operation::ClockStatus)?;
     let clock = path.read_clock();
+    let mut reasons = Vec::from_iter(path.suspension(caller.tenant_id()).map(|s| s.to_string()));
+    if path.stalled_tenants().contains(&caller.tenant_id()) {
+        reasons.push(STALLED.into());
+    }
     Ok(TaggedResponse::new(Response::ClockStatus(ClockStatusResponse {
         clock_ns: clock.wall_ns,
         log_ns: clock.log_ns,
         warning: clock.warning().unwrap_or_default(),
-        suspension: path.suspension(caller.tenant_id()).map(|s| s.to_string()).unwrap_or_default(),
+        suspension: reasons.join("; also, "),
     })))
 }
 

@@ -79,6 +79,7 @@ struct Schedule {
 impl Schedule {
     fn tick(&mut self, path: &Arc<RemovalPath>) {
         let Some(settings) = path.settings().filter(|_| !path.ledgers.is_read_only) else { return };
+        path.log_stalled_tenants();
         self.advance_requests(path);
         let last = path.last_removal().min(path.reads.applied.position());
         let now = (path.compactor.status().compacted_through, last);
@@ -165,6 +166,7 @@ fn log_reports(path: &Arc<RemovalPath>) {
 
 /// Logs backup reports, and makes up for a previous process that did not close the database.
 pub(crate) fn resume_maintenance(path: &Arc<RemovalPath>) -> Result<(), Error> {
+    path.log_stalled_tenants();
     if !may_maintain(path) {
         return Ok(());
     }

@@ -36,6 +36,7 @@ mod rules;
 mod scope;
 mod set_policy;
 mod settle;
+mod stalled;
 mod status;
 mod stored_subjects;
 mod subject_matches;

@@ -62,6 +62,9 @@ pub struct RemovalStats {
     pub suspended_tenants: u64,
     /// How often a tenant's automatic expiry has failed.
     pub expiry_failures: u64,
+    /// The number of tenants with expiry policies or open erasure requests while removal is
+    /// disabled. Frozen tenants do not count.
+    pub stalled_tenants: u64,
 }
 
 #[derive(Debug)]
@@ -89,6 +92,8 @@ pub(crate) struct RemovalPath {
     pub(super) is_used: AtomicBool,
     /// Whether the previous process exited without closing, and its maintenance is still to do.
     pub(super) is_abandoned: AtomicBool,
+    /// Whether the last check found stalled tenants, and so has logged them.
+    pub(super) is_stalled: AtomicBool,
 }
 
 impl RemovalPath {
@@ -117,6 +122,7 @@ impl RemovalPath {
             expiry_failures: AtomicU64::new(0),
             is_used: AtomicBool::new(false),
             is_abandoned: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
         }
     }
 
@@ -245,6 +251,7 @@ impl RemovalPath {
             is_overdue,
             suspended_tenants: if is_enabled { suspended.count() as u64 } else { 0 },
             expiry_failures: self.expiry_failures.load(Ordering::Relaxed),
+            stalled_tenants: self.stalled_tenants().len() as u64,
         }
     }
 

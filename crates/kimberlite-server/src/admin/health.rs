@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use kimberlite_engine::{BoxFuture, Engine};
+use kimberlite_engine::{BoxFuture, Engine, RemovalStats};
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::admin::reader_metrics::ReaderLister;
@@ -85,12 +85,23 @@ pub(crate) fn warnings(shared: &SharedState) -> Vec<String> {
              a restart may fail; the log shows the cause"
         ));
     }
-    let suspended = shared.engine.removal_stats().suspended_tenants;
+    let RemovalStats { suspended_tenants: suspended, stalled_tenants: stalled, .. } =
+        shared.engine.removal_stats();
     if suspended > 0 {
         warnings.push(format!(
             "tenants whose expiry is suspended: {suspended}; `kimberlite clock` shows the cause"
         ));
     }
+    if stalled > 0 {
+        warnings.push(format!(
+            "tenants whose expiry policies or erasure requests wait because removal is disabled: \
+             {stalled}; set enabled = true in the [removal] section and restart the server"
+        ));
+    }
+    let (frozen, released) = shared.engine.frozen_tenants();
+    warnings.extend(frozen.iter().chain(&released).map(|id| {
+        format!("the move of tenant {id} is not finished; run `kimberlite tenants status {id}`")
+    }));
     let jobs = shared.engine.scheduler().status().into_iter();
     // The page needs no token, and errors can name streams and paths.
     warnings.extend(jobs.filter(|job| job.failure.is_some()).map(|job| {

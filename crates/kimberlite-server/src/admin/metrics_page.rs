@@ -33,6 +33,7 @@ pub(super) fn render(
     log(&mut page, shared);
     encryption(&mut page, shared);
     removal(&mut page, shared);
+    moves(&mut page, shared);
     super::maintenance_metrics::render(&mut page, &shared.engine);
     quotas(&mut page, shared);
     clock(&mut page, shared);
@@ -111,6 +112,16 @@ fn removal(page: &mut MetricsPage, shared: &SharedState) {
     page.gauge("kimberlite_expiry_suspended_tenants", help, stats.suspended_tenants);
     let help = "Failures of a tenant's automatic expiry.";
     page.counter("kimberlite_expiry_failures_total", help, stats.expiry_failures);
+    let help = "Tenants with expiry policies or open erasure requests while removal is disabled.";
+    page.gauge("kimberlite_removal_stalled_tenants", help, stats.stalled_tenants);
+}
+
+fn moves(page: &mut MetricsPage, shared: &SharedState) {
+    let (frozen, released) = shared.engine.frozen_tenants();
+    let help = "Tenants that reject their clients because of an unfinished move.";
+    page.metric("kimberlite_frozen_tenants", MetricType::GAUGE, help);
+    page.value(&[("state", "frozen")], frozen.len());
+    page.value(&[("state", "released")], released.len());
 }
 
 fn quotas(page: &mut MetricsPage, shared: &SharedState) {

@@ -28,6 +28,8 @@ mod providers;
 mod read_only;
 mod reload;
 #[cfg(unix)]
+mod removal_disabled;
+#[cfg(unix)]
 mod revocations;
 #[cfg(unix)]
 mod rotation;

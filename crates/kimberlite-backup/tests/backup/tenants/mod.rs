@@ -4,6 +4,7 @@ mod copies;
 mod ends;
 mod evidence;
 mod model;
+mod monitoring;
 mod moves;
 mod restores;
 

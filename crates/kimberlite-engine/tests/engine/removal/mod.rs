@@ -21,6 +21,7 @@ pub mod residue;
 mod selection;
 pub mod site;
 mod stale_writes;
+mod stalled;
 mod stored;
 mod tampering;
 mod young_streams;
