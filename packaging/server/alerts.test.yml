@@ -65,6 +65,10 @@ tests:
       - { series: 'kimberlite_backup_timestamp_seconds{instance="bad"}', values: 0+0x1700 }
       - { series: 'kimberlite_database_info{instance="bad",log_id="c"}', values: 1+0x1700 }
       - { series: 'kimberlite_backup_timestamp_seconds{instance="older-release"}', values: 60+0x1700 }
+      - { series: 'kimberlite_backup_timestamp_seconds{instance="older-and-good"}', values: 0+60x1700 }
+      - { series: 'kimberlite_backup_timestamp_seconds{instance="emptied"}', values: 0+60x1500 0+0x200 }
+      - { series: 'kimberlite_database_info{instance="emptied",log_id="d"}', values: 1+0x1500 stale }
+      - { series: 'kimberlite_database_info{instance="emptied",log_id="e"}', values: _x1501 1+0x200 }
     promql_expr_test:
       - expr: *firing
         eval_time: 26h
@@ -74,6 +78,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="KimberliteBackupIsOld",instance="bad"}', value: 1 }
           - { labels: '{alertname="KimberliteBackupIsOld",instance="older-release"}', value: 1 }
+          - { labels: '{alertname="KimberliteBackupIsOld",instance="emptied"}', value: 1 }
 
   - name: Recovery fires after two minutes, divergence immediately
     interval: 1m
@@ -278,6 +283,8 @@ tests:
       - { series: 'kimberlite_compaction_overdue{instance="bad"}', values: 0 1+0x90 }
       - { series: 'kimberlite_expiry_suspended_tenants{instance="good"}', values: 0+0x90 }
       - { series: 'kimberlite_expiry_suspended_tenants{instance="bad"}', values: 0 1+0x90 }
+      - { series: 'kimberlite_removal_stalled_tenants{instance="good"}', values: 0+0x90 }
+      - { series: 'kimberlite_removal_stalled_tenants{instance="bad"}', values: 0 1+0x90 }
       - { series: 'kimberlite_expiry_failures_total{instance="good"}', values: 0+0x90 }
       - { series: 'kimberlite_expiry_failures_total{instance="bad"}', values: 0 1+0x90 }
     promql_expr_test:
@@ -290,6 +297,34 @@ tests:
           - { labels: '{alertname="KimberliteCompactionIsOverdue",instance="bad"}', value: 1 }
           - { labels: '{alertname="KimberliteExpiryIsSuspended",instance="bad"}', value: 1 }
           - { labels: '{alertname="KimberliteExpiryFails",instance="bad"}', value: 1 }
+          - { labels: '{alertname="KimberliteRemovalIsDisabled",instance="bad"}', value: 1 }
+
+  - name: A freeze fires after minutes, and a release after a day, even with a restart
+    interval: 1m
+    input_series:
+      - { series: 'up{instance="good",job="kimberlite"}', values: 1+0x1500 }
+      - { series: 'kimberlite_frozen_tenants{instance="good",state="frozen"}', values: 1 1 0+0x1500 }
+      - { series: 'kimberlite_frozen_tenants{instance="good",state="released"}', values: 0 0 1+0x120 0+0x1400 }
+      - { series: 'kimberlite_frozen_tenants{instance="bad",state="frozen"}', values: 1+0x9 0+0x1500 }
+      - { series: 'kimberlite_frozen_tenants{instance="bad",state="released"}', values: 0+0x9 1+0x600 stale _ 1+0x860 0+0x30 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="KimberliteTenantIsFrozen",instance="bad"}', value: 1 }
+      - expr: *firing
+        eval_time: 24h
+        exp_samples: []
+      - expr: *firing
+        eval_time: 24h15m
+        exp_samples:
+          - { labels: '{alertname="KimberliteMoveIsUnfinished",instance="bad"}', value: 1 }
+      - expr: *firing
+        eval_time: 24h40m
+        exp_samples: []
 
   - name: A failed reload fires until one succeeds
     interval: 1m

@@ -60,6 +60,28 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has suspended automatic expiry"
           action: Check the clock, and after a restore the holds and policies. Then run `kimberlite clock confirm DATE` for each tenant in the leader's log.
+      - alert: KimberliteRemovalIsDisabled
+        expr: kimberlite_removal_stalled_tenants > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has expiry policies or open erasure requests, but removal is disabled"
+          action: Set enabled = true in its [removal] section, and restart it. Events that are due will then expire.
+      - alert: KimberliteTenantIsFrozen
+        expr: kimberlite_frozen_tenants{state="frozen"} > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "A tenant of {{ $labels.instance }} is frozen for a move, so its clients fail"
+          action: /healthz names the tenant. Run `kimberlite tenants status TENANT`, then resume or cancel the move.
+      - alert: KimberliteMoveIsUnfinished
+        # The last value bridges restarts, which would otherwise start the day again.
+        expr: last_over_time(kimberlite_frozen_tenants{state="released"}[30m]) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} still stores a tenant that was released to another database a day ago"
+          action: /healthz names the tenant. `kimberlite tenants status TENANT` shows the step that finishes the move.
       - alert: KimberliteLogIsAheadOfClock
         expr: kimberlite_log_ahead_seconds > 60
         for: 15m
@@ -175,14 +197,22 @@ groups:
         expr: time() - max_over_time(kimberlite_backup_timestamp_seconds[26h]) <= bool 26 * 3600
       - alert: KimberliteBackupIsOld
         # A backup through one member covers all members of that database, even if it is now down.
+        # If a server has had several databases, as after the loss of its disk, only its current
+        # report counts. Earlier releases do not report their database.
         expr: |
           kimberlite_backup_timestamp_seconds
-          unless on (job, instance) instance:kimberlite_backup_is_recent == 1
           unless on (job, instance) (
-            kimberlite_database_info and on (log_id) (
+            instance:kimberlite_backup_is_recent == 1 unless on (job, instance) kimberlite_database_info
+          )
+          unless on (job, instance) (
+            kimberlite_database_info and on (log_id) time() - (
               max_over_time(kimberlite_database_info[26h])
-              and on (job, instance) instance:kimberlite_backup_is_recent == 1
-            )
+              * on (job, instance) group_left max by (job, instance) (max_over_time(kimberlite_backup_timestamp_seconds[26h]))
+              and on (job, instance) count by (job, instance) (
+                count by (job, instance, log_id) (max_over_time(kimberlite_database_info[26h]))
+              ) == 1
+              or kimberlite_database_info * on (job, instance) group_left kimberlite_backup_timestamp_seconds
+            ) <= 26 * 3600
           )
         for: 1h
         labels: { severity: warning }

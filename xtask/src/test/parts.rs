@@ -152,7 +152,8 @@ pub static PARTS: &[Part] = {
         part(Check, "deny", "licenses and sources of dependencies", deny::check),
         part(Check, "workflows", "actionlint and ShellCheck", workflows::check)
             .needing(&[GO, SHELLCHECK]),
-        part(Check, "alerts", "Prometheus alert rules", alerts::check).needing(&[PROMTOOL]),
+        part(Check, "alerts", "Prometheus alerts and dashboard", alerts::check)
+            .needing(&[PROMTOOL]),
         part(Long, "vault", "key_command with a local Vault", vault::test).needing(&[CONDA]),
         part(Long, "release", "a release to mock registries", |root| packaging(root, "release"))
             .needing(&[PYTHON, NODE, RELEASE]),
