@@ -272,6 +272,6 @@ fn outdated_tokens_block_nobody() {
     let sql = "SELECT concat(count(*)) FROM _audit WHERE text LIKE '%lapsed_token%'";
     let records: u32 = select(&server, sql.to_string()).parse().unwrap();
     assert!((2..=40).contains(&records), "{records} records of 80 rejections");
-    let last = (0..4).map(|number| status(&format!("guess {number}"))).last();
-    assert_eq!((last, status("secret")), (Some(429), 429));
+    let statuses = ["a", "b", "c", "d", "secret"].map(status);
+    assert!(matches!(statuses, [401, .., 429, 429]), "{statuses:?}");
 }
