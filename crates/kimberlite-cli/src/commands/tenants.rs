@@ -374,7 +374,8 @@ fn describe(tenant: u64, state: &MoveState) -> String {
         ),
         (Some(MoveStep::Released), true) => format!(
             "tenant {tenant} has moved to {to}, and is deleted here\nit was frozen at position \
-             {position}; if `kimberlite tenants move` did not finish, run it again"
+             {position}; if `kimberlite tenants move` or `finish-move` did not finish, run it \
+             again"
         ),
         (_, true) => format!("tenant {tenant} is deleted"),
         (Some(MoveStep::Activated), _) => format!("tenant {tenant} has moved here, and is in use"),
