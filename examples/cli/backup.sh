@@ -34,6 +34,11 @@ kimberlite restore ./clinic-backup ./restored
 kimberlite read visits --address embedded:./restored
 # cut-end
 
+# cut-begin expect
+position=$(kimberlite backup ./clinic-backup --token-file backup.token | cut -d ' ' -f 5)
+kimberlite restore ./clinic-backup ./complete --expect-position "$position"
+# cut-end
+
 # The commit time of the last event before the mistake.
 before=$(kimberlite tail visits -n 1 --format ndjson --token-file backup.token |
     sed 's/.*"timestamp":"\([^"]*\)".*/\1/')

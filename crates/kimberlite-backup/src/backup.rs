@@ -9,6 +9,7 @@ use crate::catalogue::Catalogue;
 use crate::copier::{Copier, check_encryption, check_history};
 use crate::erasures::ErasureObjects;
 use crate::generation::GenerationHeader;
+use crate::identity::find_name;
 use crate::inventory::{Inventory, find_log_id};
 use crate::layout::{MARKER, encode_marker, hex};
 use crate::object::LARGE_BYTES;
@@ -147,7 +148,7 @@ async fn follow_until_recheck(
             run.copier.catch_up(source, &mut |_, _| {}).await?;
             stored(run.report());
         }
-        run.reporter.update(source, &run.copier).await;
+        run.reporter.update(source, &run.copier, options.interval).await;
     }
     // A new run would take a destination that has vanished for an empty one.
     Catalogue::check_present(store).await
@@ -179,11 +180,11 @@ impl BackupRun {
             )));
         }
         check_encryption(source, store)?;
-        open_or_create(source, store).await?;
-        let inventory = Inventory::list(store, source.log_id()).await?;
+        let inventory = list_and_compare(source, store).await?;
         let previous_position = inventory.longest().end();
         let (mut copier, mut previous) = open_copiers(source, inventory, options, progress).await?;
-        let mut reporter = Reporter::start(source, &copier).await?;
+        let stored = previous.as_ref().map_or(0, Copier::position).max(previous_position);
+        Reporter::start(source, &copier, stored).await?;
         if let Some(previous) = &mut previous {
             renew(source, (&mut copier, previous), options, progress).await?;
         }
@@ -194,7 +195,9 @@ impl BackupRun {
         }
         catalogue.check_sizes(options.object_bytes, |name| uploader.expected_bytes(name)).await?;
         let previous_bytes = previous.map_or(0, |previous| previous.uploader.written_bytes());
-        reporter.update(source, &copier).await;
+        let mut reporter = Reporter::default();
+        reporter.update(source, &copier, options.interval).await;
+        source.check_gap(copier.position())?;
         Ok(BackupRun { copier, reporter, previous_position, previous_bytes })
     }
 
@@ -245,7 +248,7 @@ async fn open_copiers(
             && ErasureObjects::list(store, longest.generation).await?.check_whole().is_ok();
         if is_intact && longest.header.key == store.current_key() {
             let copier = Copier::open(source, readable, options.object_bytes).await?;
-            Reporter::start(source, &copier).await?;
+            Reporter::start(source, &copier, longest.end()).await?;
             previous.insert(copier).catch_up(source, progress).await?;
         } else {
             check_history(source, &readable).await?;
@@ -287,12 +290,30 @@ async fn renew(
     Ok(())
 }
 
+/// Lists the backup, and notes a gap if it ends before the position that it has reported.
+async fn list_and_compare(source: &mut Source, store: &Store) -> Result<Inventory, Error> {
+    // A new backup in a bucket has the name of the one that it replaces.
+    let existed = open_or_create(source, store).await?;
+    // The report is read first, because a concurrent run may store and report more.
+    let reported = match find_name(store, &source.log_id()).await?.filter(|_| existed) {
+        Some(name) => source.reported_position(&name).await?,
+        None => 0,
+    };
+    let inventory = Inventory::list(store, source.log_id()).await?;
+    let end = inventory.longest().end();
+    if end < reported {
+        source.note_gap(store, &format!("it had reached position {reported}, but ended at {end}"));
+    }
+    Ok(inventory)
+}
+
 /// Checks that the backup in the store is the source's, or begins one if the store is empty.
-async fn open_or_create(source: &Source, store: &Store) -> Result<(), Error> {
+/// Returns whether the backup existed.
+async fn open_or_create(source: &Source, store: &Store) -> Result<bool, Error> {
     let (log_id, location) = (source.log_id(), store.location());
     let refused = |detail| Err(Error::new(ErrorCode::OffsetMismatch, detail));
     match find_log_id(store).await? {
-        Some(found) if found == log_id => return Ok(()),
+        Some(found) if found == log_id => return Ok(true),
         Some(other) => {
             return refused(format!(
                 "{location} contains a backup of database {}, but the source is database {}; back \
@@ -311,11 +332,11 @@ async fn open_or_create(source: &Source, store: &Store) -> Result<(), Error> {
     if let Some(name) = store.list("").await?.keys().find(|name| !is_harmless(name)) {
         // A concurrent run may have begun the backup meanwhile.
         if find_log_id(store).await? == Some(log_id) {
-            return Ok(());
+            return Ok(false);
         }
         return refused(format!(
             "{location} is not a backup and has other files ({name:?}); use a new or empty location"
         ));
     }
-    store.create(MARKER, encode_marker(&log_id).into()).await
+    store.create(MARKER, encode_marker(&log_id).into()).await.map(|()| false)
 }

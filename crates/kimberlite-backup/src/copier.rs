@@ -22,6 +22,8 @@ pub(crate) struct Copier {
     pub erasures: ErasureObjects,
     /// Whether a compacted entry was copied since the last search for its removal record.
     has_compacted: bool,
+    /// The last entry that has any events. A backup's reports of its progress have none.
+    pub last_with_events: u64,
 }
 
 impl Copier {
@@ -41,10 +43,25 @@ impl Copier {
         let uploader = Uploader::new(&catalogue, last.as_ref(), object_bytes)?;
         let erasures = ErasureObjects::list(&catalogue.store, catalogue.generation).await?;
         check_erasures(source, &catalogue, &erasures).await?;
+        // Records are stored before their entries, so no interrupted run explains a missing one.
+        let next = source.removals(erasures.end()).await?.first().map(|record| record.position);
+        if let Some(position) = next.filter(|position| *position <= catalogue.end()) {
+            let loss = format!("it lacks the record of the removal at position {position}");
+            source.note_gap(&catalogue.store, &loss);
+        }
         if erasures.end() > 0 {
             mark_removals(&catalogue.store, source.log_id()).await?;
         }
-        Ok(Copier { catalogue, resumed_at, uploader, last, erasures, has_compacted: false })
+        let (has_compacted, last_with_events) = (false, 0);
+        Ok(Copier {
+            catalogue,
+            resumed_at,
+            uploader,
+            last,
+            erasures,
+            has_compacted,
+            last_with_events,
+        })
     }
 
     pub(crate) fn position(&self) -> u64 {
@@ -89,6 +106,9 @@ impl Copier {
         self.has_compacted |= entries.iter().any(LogEntry::is_compacted);
         self.uploader.has_removals |= self.has_compacted || self.erasures.end() > 0;
         for entry in entries {
+            if !entry.draft.blocks.is_empty() {
+                self.last_with_events = entry.index;
+            }
             self.last = Some(entry.clone());
             self.uploader.add(entry).await?;
         }

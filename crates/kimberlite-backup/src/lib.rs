@@ -55,9 +55,9 @@ pub use kimberlite_engine::LaterRule;
 pub use repair::{RepairedSegment, repair, repair_with};
 pub use report::{forget, register};
 pub use restore::{
-    MoveOptions, MoveProgress, MoveStage, MoveState, ReappliedRemoval, RestoreOptions,
+    ExpectedEnd, MoveOptions, MoveProgress, MoveStage, MoveState, ReappliedRemoval, RestoreOptions,
     RestoreOutcome, RestorePoint, RestoreReport, cancel_move, describe_move, finish_move,
-    forget_copy, move_tenant, restore, restore_with, verify,
+    forget_copy, move_tenant, restore, restore_with, verify, verify_with,
 };
 pub use server::MemberAccess;
 pub use source::Source;

@@ -7,7 +7,6 @@ use kimberlite::{CallOptions, Client};
 use kimberlite_wire::{BackupGeneration, BackupState, Error, ErrorCode};
 
 use crate::copier::check_history;
-use crate::erasures::ErasureObjects;
 use crate::identity::{assign_name, full_location};
 use crate::inventory::{GenerationState, Inventory, list_generations, require_log_id};
 use crate::layout::{Generation, hex};
@@ -44,9 +43,7 @@ pub async fn register(database: &mut Source, store: &Store) -> Result<(), Error>
         Err(error) if matches!(error.code, ErrorCode::OffsetMismatch | ErrorCode::Corruption) => 0,
         Err(error) => return Err(error),
     };
-    let newest = inventory.newest.generation;
-    let last_removal = ErasureObjects::list(store, newest).await?.end();
-    let mut report = describe(store, newest, last_removal.min(shared)).await?;
+    let mut report = describe(store, inventory.newest.generation, shared).await?;
     for generation in &mut report.generations {
         generation.clean_through = generation.clean_through.min(shared);
     }
@@ -71,6 +68,7 @@ pub(crate) async fn clean_through(store: &Store, generation: Generation) -> Resu
 }
 
 /// The report of a backup. It includes the generation that is being written, even if that is empty.
+/// `last_removal` is the backup's last entry, before which it has every removal.
 pub(crate) async fn describe(
     store: &Store,
     written: Generation,

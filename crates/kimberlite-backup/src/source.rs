@@ -38,6 +38,9 @@ pub struct Source {
     on_unreported: fn(&Error),
     /// Whether the latest report has failed.
     is_unreported: bool,
+    on_gap: Option<fn(&Error)>,
+    /// The loss that the current run has found in its destination.
+    pub(crate) gap: Option<Error>,
 }
 
 #[derive(Debug)]
@@ -67,6 +70,8 @@ impl Source {
             is_read_only: false,
             on_unreported,
             is_unreported: false,
+            on_gap: None,
+            gap: None,
         }
     }
 
@@ -98,6 +103,47 @@ impl Source {
     #[must_use]
     pub fn on_unreported(self, on_unreported: fn(&Error)) -> Source {
         Source { on_unreported, ..self }
+    }
+
+    /// Makes a run fail with CORRUPTION after it has refilled a backup that had lost its newest
+    /// objects. `on_gap` is called first, in case the run is killed. By default, it only logs.
+    #[must_use]
+    pub fn failing_on_gaps(self, on_gap: fn(&Error)) -> Source {
+        Source { on_gap: Some(on_gap), ..self }
+    }
+
+    /// Announces that the backup in a store lacks something that it once had.
+    pub(crate) fn note_gap(&mut self, store: &Store, loss: &str) {
+        let detail = format!("the backup in {} has lost objects: {loss}", store.location());
+        let error = self.gap.insert(Error::new(ErrorCode::Corruption, detail));
+        self.on_gap.unwrap_or(|error| tracing::warn!(%error, "refilling the backup"))(error);
+    }
+
+    /// Ends a run that has reached a position, and has thereby refilled any gap.
+    pub(crate) fn check_gap(&mut self, position: u64) -> Result<(), Error> {
+        let Some(gap) = self.gap.take().filter(|_| self.on_gap.is_some()) else { return Ok(()) };
+        let detail = format!(
+            "{}. This run has refilled it up to position {position}; find out what deleted them",
+            gap.detail
+        );
+        Err(Error { detail, ..gap })
+    }
+
+    /// The position that the backup with this name has reported to the database, or 0.
+    pub(crate) async fn reported_position(&mut self, name: &str) -> Result<u64, Error> {
+        match &mut self.kind {
+            SourceKind::Backup(_) => Ok(0),
+            SourceKind::Folder(folder) => {
+                let (engine, name) = (folder.engine().await?, name.to_owned());
+                blocking(move || engine.backup_position(&name)).await
+            }
+            SourceKind::Server(server, _) => {
+                match server.client.as_core().backup_position(name, &CallOptions::default()).await {
+                    Err(error) if error.code == ErrorCode::VersionMismatch => Ok(0),
+                    result => result,
+                }
+            }
+        }
     }
 
     /// The directory of a database, which another process may have open. A backup writes only a

@@ -333,6 +333,11 @@ impl Client {
         block_on(self.inner.report_backup(backup, call))
     }
 
+    /// See [`crate::Client::backup_position`].
+    pub fn backup_position(&self, location: &str, call: &CallOptions) -> Result<u64, Error> {
+        block_on(self.inner.backup_position(location, call))
+    }
+
     /// See [`crate::Client::move_tenant`].
     pub fn move_tenant(
         &self,

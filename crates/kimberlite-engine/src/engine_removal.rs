@@ -87,6 +87,12 @@ impl Engine {
         removal::own_report_files(self.removals(), obsolete)
     }
 
+    /// The position that the backup at a location has reported to have reached, or 0. It blocks.
+    #[doc(hidden)]
+    pub fn backup_position(&self, location: &str) -> Result<u64, Error> {
+        Ok(removal::known_backups(self.removals(), Vec::new())?.0.position(location))
+    }
+
     /// Compacts all removals without throttling, and blocks until that is done. INVALID_ARGUMENT on
     /// a member or a read-only database.
     pub fn compact_now(&self) -> Result<(), Error> {

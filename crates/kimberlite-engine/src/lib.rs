@@ -82,6 +82,8 @@ pub use response::{BoxFuture, PayloadStream};
 #[doc(hidden)]
 pub use state::TenantFilter;
 pub use state::chains::ChainCheck;
+#[doc(hidden)]
+pub use state::chains::LedgerPrefixes;
 pub use state::{Successor, UNLISTED_BACKUPS, source_copy_name};
 pub use stats::{CommitStats, Histogram, Load, QuotaStats, WorkerGroupStats};
 pub use untagged::EngineResponse;

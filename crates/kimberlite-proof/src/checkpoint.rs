@@ -144,7 +144,8 @@ impl Checkpoint {
     }
 
     /// The error for a ledger of this size that does not begin with the checkpoint's records.
-    pub(crate) fn not_extended(&self, ledger_size: u64) -> Error {
+    #[doc(hidden)]
+    pub fn not_extended(&self, ledger_size: u64) -> Error {
         let what = if ledger_size < self.size { "rolled back" } else { "rewritten" };
         invalid(format!(
             "the history was {what}: the ledger (size {ledger_size}) does not extend the signed \

@@ -572,6 +572,10 @@ pub mod tag {
     pub const IS_ENCRYPTED: Tag<bool> = Tag::new(17, false);
     /// The position of the newest removal after the entries were read; 0 if there is none.
     pub const LAST_REMOVAL: Tag<u64> = Tag::new(18, false);
+    /// Records nothing, and returns `backup_position` for the report's location.
+    pub const QUERIES_BACKUP: Tag<bool> = Tag::new(38, true);
+    /// The `last_removal` in the location's latest report; 0 if it is unknown or forgotten.
+    pub const BACKUP_POSITION: Tag<u64> = Tag::new(39, false);
     /// The entries contain no events that were removed at or before this position.
     pub const COMPACTED_THROUGH: Tag<u64> = Tag::new(19, false);
     /// The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT.
@@ -726,6 +730,18 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::LAST_REMOVAL.number,
         requests: &[],
         is_valid: |bytes| is_valid(tag::LAST_REMOVAL, bytes),
+    },
+    TaggedField {
+        name: "queries_backup",
+        number: tag::QUERIES_BACKUP.number,
+        requests: &[Operation::ReportBackup],
+        is_valid: |bytes| is_valid(tag::QUERIES_BACKUP, bytes),
+    },
+    TaggedField {
+        name: "backup_position",
+        number: tag::BACKUP_POSITION.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::BACKUP_POSITION, bytes),
     },
     TaggedField {
         name: "compacted_through",

@@ -1,6 +1,6 @@
 //! Verifies that the objects of a backup form a single history, up to a restore point.
 
-use kimberlite_engine::{ChainCheck, TenantFilter};
+use kimberlite_engine::{ChainCheck, LedgerPrefixes, TenantFilter};
 use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -44,6 +44,9 @@ pub struct RestoreReport {
     pub bytes: u64,
 }
 
+/// The only tenant to restore, if any, and the ledger prefixes to hash.
+pub(super) type Scope = (Option<u64>, LedgerPrefixes);
+
 /// The prefix of the log that has been verified.
 #[derive(Default)]
 pub(super) struct VerifiedHistory {
@@ -57,8 +60,10 @@ pub(super) struct VerifiedHistory {
 }
 
 impl VerifiedHistory {
-    pub(super) fn new(tenant_id: Option<u64>) -> VerifiedHistory {
-        VerifiedHistory { filter: tenant_id.map(TenantFilter::new), ..VerifiedHistory::default() }
+    pub(super) fn new((tenant_id, prefixes): Scope) -> VerifiedHistory {
+        let mut history = VerifiedHistory::default();
+        (history.filter, history.chains.prefixes) = (tenant_id.map(TenantFilter::new), prefixes);
+        history
     }
 
     pub(super) fn position(&self) -> u64 {

@@ -79,6 +79,11 @@ impl LaterLog {
         Ok(log)
     }
 
+    /// The position up to which every entry was read.
+    pub(super) fn intact_end(&self) -> u64 {
+        self.unreadable.first().map_or(self.position, |gap| gap.start() - 1)
+    }
+
     fn add(&mut self, object: &Object, history: &mut VerifiedHistory) -> Result<(), Error> {
         let known = object.entries.partition_point(|entry| entry.index <= self.position);
         let (known, new) = object.entries.split_at(known);

@@ -1,6 +1,7 @@
 //! Restores a database from a backup, or only verifies the backup. A move restores one tenant from
 //! its running database.
 
+mod expected_end;
 mod fetcher;
 mod history;
 pub(crate) mod known_backups;
@@ -14,9 +15,10 @@ mod writer;
 use std::path::Path;
 use std::sync::Arc;
 
-use kimberlite_engine::Clock;
+use kimberlite_engine::{Clock, LaterChanges};
 use kimberlite_wire::{Error, ErrorCode};
 
+pub use self::expected_end::ExpectedEnd;
 use self::fetcher::ObjectFetcher;
 use self::history::VerifiedHistory;
 pub use self::history::{RestorePoint, RestoreReport};
@@ -46,6 +48,9 @@ pub struct RestoreOptions {
     pub clock: Option<Arc<dyn Clock>>,
     /// Restores only this tenant. TENANT_NOT_FOUND if it does not exist at the restore point.
     pub tenant_id: Option<u64>,
+    /// CORRUPTION if the backup falls short of this; PROOF_INVALID if a checkpoint belongs to
+    /// another database or history, or to another tenant than `tenant_id`.
+    pub expected_end: ExpectedEnd,
 }
 
 /// Writes a single node's database into a new or empty folder. It has the backup's offsets, times,
@@ -86,7 +91,8 @@ pub async fn restore_with(
     let later =
         LaterRemovals::load(&objects.catalogue, point, skip_erasures_after, tenant_id).await?;
     let mut backup = Source::generation(objects.catalogue.clone());
-    let mut writer = RestoreWriter::open(folder, keys, &mut backup, point, tenant_id).await?;
+    let scope = (tenant_id, options.expected_end.prefixes(tenant_id)?);
+    let mut writer = RestoreWriter::open_hashing(folder, keys, &mut backup, point, scope).await?;
     let end = objects.end;
     loop {
         let fetched = objects.next(&writer.history).await.inspect_err(|error| {
@@ -103,6 +109,9 @@ pub async fn restore_with(
     writer.fetch_names(&mut backup).await?;
     let rest = LaterLog::read(&catalogue, &mut writer.history, end.max(later.copied_end), progress)
         .await?;
+    let ledgers = (&rest.changes.prefixes, rest.changes.ancestors());
+    let reached = options.expected_end.check(&catalogue, rest.intact_end(), ledgers);
+    reached.inspect_err(|_| writer.abandon())?;
     let clock = options.clock.clone();
     blocking(move || writer.finish(end, catalogue.generation.log_id, later, rest, clock)).await
 }
@@ -116,14 +125,26 @@ pub async fn verify(
     store: &Store,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<RestoreReport, Error> {
+    verify_with(store, &ExpectedEnd::default(), progress).await
+}
+
+/// The same as [`verify`], but fails as [`RestoreOptions::expected_end`] does.
+pub async fn verify_with(
+    store: &Store,
+    expected_end: &ExpectedEnd,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<RestoreReport, Error> {
     let mut objects = ObjectFetcher::open(store, RestorePoint::Latest).await?;
-    let mut history = VerifiedHistory::default();
+    let mut history = VerifiedHistory::new((None, expected_end.prefixes(None)?));
     while let Some((object, place)) = objects.next(&history).await? {
         let add =
             move || history.add_object(&object, &place, RestorePoint::Latest).and(Ok(history));
         history = blocking(add).await?;
         progress(history.position(), objects.end);
     }
+    let changes = LaterChanges::from(&history.chains);
+    let ledgers = (&changes.prefixes, changes.ancestors());
+    expected_end.check(&objects.catalogue, history.position(), ledgers)?;
     let copied_end = verify_copies(&objects.catalogue, history.chains.last_removal()).await?;
     let later = LaterRemovals::load(&objects.catalogue, RestorePoint::Latest, None, None).await?;
     later.check_recorded(&mut history.chains)?;

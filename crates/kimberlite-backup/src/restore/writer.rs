@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{
-    ChainCheck, Clock, Engine, LaterChanges, TenantFilter, database_for_indexer,
+    ChainCheck, Clock, Engine, LaterChanges, LedgerPrefixes, TenantFilter, database_for_indexer,
 };
 use kimberlite_log::{Ancestor, EntryKind, LogEntry, RestoredLog};
 use kimberlite_proof::Move;
 use kimberlite_wire::{Error, ErrorCode, Request, Response, Role};
 
-use super::history::{RestorePoint, VerifiedHistory};
+use super::history::{RestorePoint, Scope, VerifiedHistory};
 use super::known_backups;
 use super::later_log::LaterLog;
 use super::removals::{LaterRemovals, RestoreOutcome};
@@ -41,10 +41,23 @@ impl RestoreWriter {
         point: RestorePoint,
         tenant_id: Option<u64>,
     ) -> Result<RestoreWriter, Error> {
+        let scope = (tenant_id, LedgerPrefixes::default());
+        RestoreWriter::open_hashing(folder, keys, source, point, scope).await
+    }
+
+    /// The same, with ledger prefixes that the history hashes.
+    pub(super) async fn open_hashing(
+        folder: &Path,
+        keys: Option<&KeyRing>,
+        source: &mut Source,
+        point: RestorePoint,
+        scope: Scope,
+    ) -> Result<RestoreWriter, Error> {
+        let (tenant_id, resumed) = (scope.0, scope.clone());
         // Files that an interrupted restore wrote with another key, or none, must not be reused.
         let (folder, keys) = (folder.to_owned(), keys.map(KeyRing::current_only));
         let reopen = move || {
-            RestoreWriter::reopen(Staging::create(&folder, keys, tenant_id)?, point, tenant_id)
+            RestoreWriter::reopen(Staging::create(&folder, keys, tenant_id)?, point, resumed)
         };
         let mut writer = blocking(reopen).await?;
         let Some(last) = writer.history.last.take() else { return Ok(writer) };
@@ -58,7 +71,7 @@ impl RestoreWriter {
         }
         blocking(move || {
             drop(writer.log);
-            RestoreWriter::create(writer.staging, point, tenant_id)
+            RestoreWriter::create(writer.staging, point, scope)
         })
         .await
     }
@@ -66,9 +79,9 @@ impl RestoreWriter {
     fn reopen(
         mut staging: Staging,
         point: RestorePoint,
-        tenant_id: Option<u64>,
+        scope: Scope,
     ) -> Result<RestoreWriter, Error> {
-        let mut history = VerifiedHistory::new(tenant_id);
+        let (tenant_id, mut history) = (scope.0, VerifiedHistory::new(scope.clone()));
         let mut verify = |entry: LogEntry| {
             if !point.includes(&entry) {
                 return Err(Error::invalid("the interrupted restore has passed the restore point"));
@@ -80,7 +93,7 @@ impl RestoreWriter {
         let resumed = staging.database.disk().and_then(resume);
         staging.found_log_id = resumed.as_ref().ok().map(RestoredLog::log_id);
         let Some(log) = resumed.ok().filter(|_| history.last.is_some()) else {
-            return RestoreWriter::create(staging, point, tenant_id);
+            return RestoreWriter::create(staging, point, scope);
         };
         staging.is_resumable = true;
         Ok(RestoreWriter { log, staging, point, tenant_id, history })
@@ -89,18 +102,13 @@ impl RestoreWriter {
     fn create(
         mut staging: Staging,
         point: RestorePoint,
-        tenant_id: Option<u64>,
+        scope: Scope,
     ) -> Result<RestoreWriter, Error> {
         staging.clear()?;
         let disk = staging.database.disk()?;
         let log = RestoredLog::create(disk, Some(database_for_indexer()))?;
-        Ok(RestoreWriter {
-            log,
-            staging,
-            point,
-            tenant_id,
-            history: VerifiedHistory::new(tenant_id),
-        })
+        let (tenant_id, history) = (scope.0, VerifiedHistory::new(scope));
+        Ok(RestoreWriter { log, staging, point, tenant_id, history })
     }
 
     pub(super) fn log_id(&self) -> LogId {

@@ -10,6 +10,7 @@ mod later_accesses;
 mod later_removals;
 mod ledger;
 mod listing;
+mod lost_end;
 mod protection;
 mod removal;
 mod repair;

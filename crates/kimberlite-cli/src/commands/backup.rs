@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use indicatif::HumanBytes;
 use kimberlite::Error;
-use kimberlite_backup::{BackupOptions, BackupReport, Encryption, Source, Store, back_up, follow};
+use kimberlite_backup::{
+    BackupOptions, BackupReport, Encryption, ExpectedEnd, Source, Store, back_up, follow,
+};
 use kimberlite_crypto::KeyRing;
 use tokio::sync::Notify;
 
@@ -25,6 +27,9 @@ use crate::time;
 /// The database may be in use, either as embedded:DIRECTORY or through a server, which requires the
 /// admin role on all tenants. Backup data is never overwritten or deleted. To resume an interrupted
 /// backup, run the command again.
+///
+/// Keep the printed position for `kimberlite restore --expect-position`. If the backup has lost its
+/// newest objects, the command refills it and exits with code 7.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite backup /mnt/backups/clinic --address embedded:./clinic
@@ -117,7 +122,9 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         show_warnings();
     }
     let work = async |source: Source| {
-        let mut source = source.read_only(is_read_only).on_unreported(warn_of_unreported_run);
+        let source = source.read_only(is_read_only).on_unreported(warn_of_unreported_run);
+        let mut source =
+            source.failing_on_gaps(|gap| note(&format!("warning: {}", escape::text(&gap.detail))));
         if source.oldest_pending_removal_ns().await.map_err(failure)?.is_some() {
             note("warning: compaction is pending, and this server's release sends removed events");
             note("  upgrade it or run `kimberlite removals status --now`, then use --renew now");
@@ -129,20 +136,20 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         };
         let report = back_up(&mut source, &store, options, &mut show).await;
         progress::end(&bar);
-        let mut out = Output::stdout();
-        out.line(&summary(&report.map_err(failure)?))?;
+        let (report, mut out) = (report.map_err(failure)?, Output::stdout());
+        out.line(&summary(&report))?;
         out.flush()?;
         if store.is_renewal_postponed() {
             warn_of_postponed_renewal();
         }
         if !args.follow {
-            return Ok(());
+            return Ok(ExpectedEnd::position(report.position));
         }
         let (log_id, is_unreachable) = (source.log_id(), Notify::new());
         let (mut store, mut rotations) = (store.clone(), args.keys.watch(keys, interval)?);
         loop {
             let keys = tokio::select! {
-                ended = keep_up(&mut source, &store, options, &is_unreachable) => return ended,
+                failure = keep_up(&mut source, &store, options, &is_unreachable) => return Err(failure),
                 failure = replaced(connection, data_keys, log_id, &is_unreachable, signals) => {
                     return Err(failure);
                 }
@@ -152,8 +159,8 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             store = store.with_encryption(Encryption::Keys(keys));
         }
     };
-    with_source(connection, data_keys, signals, work).await?;
-    if args.verify { verify_backup(&store, signals).await } else { Ok(()) }
+    let reached = with_source(connection, data_keys, signals, work).await?;
+    if args.verify { verify_backup(&store, &reached, signals).await } else { Ok(()) }
 }
 
 fn warn_of_unreported_run(error: &Error) {
@@ -185,7 +192,7 @@ async fn keep_up(
     store: &Store,
     options: BackupOptions,
     is_unreachable: &Notify,
-) -> CliResult<()> {
+) -> Failure {
     let (mut is_behind, mut is_postponed) = (false, store.is_renewal_postponed());
     let mut observe = |state: Result<BackupReport, &Error>| {
         match (state, is_behind) {
@@ -203,7 +210,7 @@ async fn keep_up(
         }
     };
     let Err(error) = follow(source, store, options, &mut observe).await;
-    Err(failure(error))
+    failure(error)
 }
 
 /// Ends once the address serves another database. A client takes that for an outage, so after each

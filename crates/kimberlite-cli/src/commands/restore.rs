@@ -4,14 +4,16 @@ use std::path::PathBuf;
 
 use indicatif::HumanBytes;
 use kimberlite_backup::{
-    LaterRule, ReappliedRemoval, RestoreOptions, RestoreOutcome, RestorePoint, RestoreReport,
-    Store, restore_with, verify,
+    ExpectedEnd, LaterRule, ReappliedRemoval, RestoreOptions, RestoreOutcome, RestorePoint,
+    RestoreReport, Store, restore_with, verify_with,
 };
 
+use super::verify_signed::trusted_keys;
 use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::failure::CliResult;
 use crate::key_options::DataKeyOptions;
 use crate::output::{Output, escape, note, progress};
+use crate::proof_files::read_text;
 use crate::signals::Signals;
 use crate::stores::{BucketOptions, check_no_key, failure, warn_if_inside_database};
 use crate::time;
@@ -24,13 +26,14 @@ use crate::time;
 /// again.
 ///
 /// Erasures, legal holds and locked policies that the backup knows of are reapplied, even if they
-/// came after the restored state.
+/// came after the restored state. A backup that has lost its newest objects looks like an older
+/// one; to detect that, pass --expect-position or --signed-checkpoint.
 ///
 /// The new database is encrypted with the backup's first key, unless --data-key-file,
 /// --data-key-command or --plaintext is given.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
-  kimberlite restore /mnt/backups/clinic ./clinic
+  kimberlite restore /mnt/backups/clinic ./clinic --expect-position 81234
   kimberlite restore s3://backups/clinic ./clinic --at-time 2026-03-01T12:00:00Z
   kimberlite restore s3://backups/clinic ./seven --tenant 7 --at-time 2026-03-01
   kimberlite restore s3://backups/clinic --verify")]
@@ -65,6 +68,19 @@ pub(crate) struct Args {
     #[arg(long, value_name = "POSITION", conflicts_with = "verify")]
     skip_erasures_after: Option<u64>,
 
+    /// Fails unless the backup reaches this position, which `kimberlite backup` has printed. It
+    /// does not select the state to restore
+    #[arg(long, value_name = "POSITION", value_parser = clap::value_parser!(u64).range(1..))]
+    expect_position: Option<u64>,
+
+    /// Fails unless the backup reaches this signed checkpoint; may be repeated
+    #[arg(long, value_name = "FILE", requires = "public_key")]
+    signed_checkpoint: Vec<PathBuf>,
+
+    /// The database's public key, or a file that contains it; repeat to accept any of several
+    #[arg(long, value_name = "KEY", requires = "signed_checkpoint")]
+    public_key: Vec<String>,
+
     /// Reads this generation, instead of the one that ends last
     #[arg(long, value_name = "NUMBER")]
     generation: Option<u64>,
@@ -83,6 +99,27 @@ pub(crate) struct Args {
     data_keys: DataKeyOptions,
 }
 
+impl Args {
+    /// What the backup must reach, and the line that says how far a success has checked its end.
+    fn expected_end(&self) -> CliResult<(ExpectedEnd, String)> {
+        let mut expected = ExpectedEnd::position(self.expect_position.unwrap_or(0));
+        let mut reached = Vec::from_iter(self.expect_position.map(|at| format!("position {at}")));
+        let keys = trusted_keys(&self.public_key, &[])?;
+        for file in &self.signed_checkpoint {
+            let added = expected.add_checkpoint(&read_text(file)?, &keys);
+            added.map_err(|error| failure(error).during(file.display()))?;
+            reached.push(format!("the checkpoint {file:?}"));
+        }
+        let line = match reached.join(" and ").as_str() {
+            "" => "the end of the backup was NOT checked; if its newest objects are lost, so are \
+                   their events and erasures. Check it with --expect-position or --signed-checkpoint"
+                .to_string(),
+            all => format!("the backup reaches {all}; any loss after that was not checked"),
+        };
+        Ok((expected, line))
+    }
+}
+
 /// Restores, and says up to where.
 pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let keys = args.keys.backup_keys(None)?;
@@ -90,7 +127,12 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     if let Some(number) = args.generation {
         store = store.with_generation(number);
     }
-    let Some(folder) = &args.folder else { return verify_backup(&store, signals).await };
+    let (expected_end, end_line) = args.expected_end()?;
+    let Some(folder) = &args.folder else {
+        verify_backup(&store, &expected_end, signals).await?;
+        let mut out = Output::stdout();
+        return out.line(&end_line).and_then(|()| out.finish());
+    };
     check_no_key(&folder.to_string_lossy(), "--data-key-file")?;
     // A destination that is itself a database gets an error instead.
     if let Some(parent) = folder.parent() {
@@ -100,6 +142,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let data_keys = args.data_keys.load()?.or(keys).filter(|_| !args.plaintext);
     options.encryption = encryption(data_keys, args.plaintext);
     (options.skip_erasures_after, options.tenant_id) = (args.skip_erasures_after, args.tenant);
+    options.expected_end = expected_end;
     if let Some(time) = args.at_time {
         note(&format!("restoring the state at {} (UTC)", time::rfc3339(time)));
     }
@@ -128,6 +171,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     if let Some(keys) = options.encryption.keys() {
         out.line(&format!("the database is encrypted with the key {}", keys.current()))?;
     }
+    out.line(&end_line)?;
     print_rules(&mut out, &outcome.later_rules)?;
     print_warnings(&outcome);
     Ok(())
@@ -196,13 +240,17 @@ fn print_removals(out: &mut Output, outcome: &RestoreOutcome) -> CliResult<()> {
 }
 
 /// Verifies a whole backup, and prints its last position.
-pub(super) async fn verify_backup(store: &Store, signals: &Signals) -> CliResult<()> {
+pub(super) async fn verify_backup(
+    store: &Store,
+    expected: &ExpectedEnd,
+    signals: &Signals,
+) -> CliResult<()> {
     let bar = progress::entries_bar("verifying");
     let mut show = |position, end| {
         bar.set_length(end);
         bar.set_position(position);
     };
-    let work = async { verify(store, &mut show).await.map_err(failure) };
+    let work = async { verify_with(store, expected, &mut show).await.map_err(failure) };
     let report = signals.interruptible(work).await;
     progress::end(&bar);
     let RestoreReport { position, timestamp_ns, bytes, backup_position } = report?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Client, HistoryReport, ProvenEvent, verify_checkpoint, verify_proof};
-use kimberlite_proof::{Checkpoint, PublicKey};
+use kimberlite_proof::Checkpoint;
 
 use super::attestations::verify_manifest;
 use super::prove::warn_of_disclosure;
@@ -107,7 +107,8 @@ impl SignedOptions {
         keys: &str,
         trusted_file: &Path,
     ) -> CliResult<(ProvenEvent, &'static str)> {
-        let (text, database_keys) = (read_text(trusted_file)?, self.database_keys()?);
+        let (text, database_keys) =
+            (read_text(trusted_file)?, trusted_keys(&self.public_key, &[])?);
         let in_file =
             |error: kimberlite::Error| Failure::from(error).during(trusted_file.display());
         let trusted = Checkpoint::parse_unverified(&text).map_err(in_file)?;
@@ -124,17 +125,15 @@ impl SignedOptions {
         Ok((event, comparison))
     }
 
-    fn database_keys(&self) -> CliResult<String> {
-        key_lines(self.public_key.iter().map(|value| public_keys("--public-key", value)))
-    }
-
     fn keys(&self) -> CliResult<String> {
-        let witnesses = self.witness_key.iter().map(|value| witness_keys(value));
-        Ok(self.database_keys()? + &key_lines(witnesses)?)
+        trusted_keys(&self.public_key, &self.witness_key)
     }
 }
 
-fn key_lines(lists: impl Iterator<Item = CliResult<Vec<PublicKey>>>) -> CliResult<String> {
+/// The values of `--public-key` and `--witness-key`, as one key per line.
+pub(super) fn trusted_keys(public: &[String], witnesses: &[String]) -> CliResult<String> {
+    let public = public.iter().map(|value| public_keys("--public-key", value));
+    let lists = public.chain(witnesses.iter().map(|value| witness_keys(value)));
     let keys = lists.collect::<CliResult<Vec<_>>>()?.concat();
     Ok(keys.iter().map(|key| format!("{key}\n")).collect())
 }

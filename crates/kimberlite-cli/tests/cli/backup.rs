@@ -1,5 +1,6 @@
 //! `backup`, `restore` and `repair --from` with folders, and with processes that are killed.
 
+use std::path::PathBuf;
 use std::process::Child;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use kimberlite_testbed::{reserve_address, wait_until, wait_until_free};
 use rustix::process::Signal;
 
-use crate::common::{Home, TOKEN, client, failed, server, signal};
+use crate::common::{Home, TOKEN, client, exists, failed, has_residue, server, signal, words};
 
 fn kill_after(mut child: Child, ms: u64) {
     std::thread::sleep(Duration::from_millis(ms));
@@ -133,6 +134,65 @@ fn verification_and_restore_targets() {
     failed(&home.run(&["restore", "backup", "--verify"]), 7, &["SHA-256"]);
     failed(&home.run(&["restore", "backup", "new", "--verify"]), 2, &["--verify"]);
     failed(&home.run(&["restore", "backup"]), 2, &["<DIRECTORY>"]);
+}
+
+/// Runs a backup into a directory, and returns the position that it prints and the files it adds.
+pub fn backup_adding(home: &Home, to: &str) -> (String, Vec<PathBuf>) {
+    fn files(path: PathBuf) -> Vec<PathBuf> {
+        let Ok(children) = path.read_dir() else { return vec![path] };
+        children.flat_map(|child| files(child.unwrap().path())).collect()
+    }
+    let (before, out) = (files(home.path(to)), home.ok(&["backup", to]));
+    let added = files(home.path(to)).into_iter().filter(|file| !before.contains(file));
+    (words(&out)[4].to_string(), added.collect())
+}
+
+/// A backup without its newest objects would restore one event of three, which was erased. A
+/// position or a checkpoint stops that, and the next backup reports the loss once.
+#[test] // slow
+fn a_lost_end_is_detected() {
+    let address = "embedded:db?signing_key_file=sign.key&allow_removal=true".to_string();
+    let home = Home { address, ..Home::new() };
+    let run = |line: &str| home.run(&words(line));
+    home.write("sign.pub", run("key new --signing clinic.example sign.key").out);
+    home.write("other.pub", run("key new --signing clinic.example other.key").out);
+    run("append visits first --create phi --subject p7");
+    home.ok(&words("backup bk"));
+    for line in ["append visits b c", "erase --subject p7 --reference r --yes", "sign --output cp"]
+    {
+        assert_eq!(run(line).code, 0, "{line}");
+    }
+    let (position, newest) = backup_adding(&home, "bk");
+    newest.iter().for_each(|object| std::fs::remove_file(object).unwrap());
+    let checks = [
+        format!("--expect-position {position}"),
+        "--signed-checkpoint cp --public-key sign.pub".to_string(),
+    ];
+    for target in ["unchecked", "--verify"] {
+        assert!(home.ok(&["restore", "bk", target]).contains("end of the backup was NOT checked"));
+    }
+    for (check, target) in checks.iter().flat_map(|check| [(check, "new"), (check, "--verify")]) {
+        failed(&run(&format!("restore bk {target} {check}")), 7, &["does not reach", "deleted"]);
+        assert!(!exists(home.path("new")) && !exists(home.path("new.restoring")));
+    }
+    let loss =
+        format!("warning: the backup in bk has lost objects: it had reached position {position}");
+    failed(&run("backup bk --follow"), 7, &[&loss, "has refilled it"]);
+    home.ok(&words("backup bk"));
+    for target in ["new", "--verify"] {
+        let out = home.ok(&words(&format!("restore bk {target} {}", checks.join(" "))));
+        assert!(out.contains(&format!("reaches position {position} and the checkpoint")), "{out}");
+    }
+    assert!(!has_residue(&home.path("new"), "first"));
+    for (options, code, message) in [
+        ("--signed-checkpoint cp --public-key other.pub", 7, "cp: the checkpoint is not signed"),
+        ("--signed-checkpoint missing --public-key sign.pub", 3, "missing"),
+        ("--signed-checkpoint cp", 2, "--public-key"),
+        ("--public-key sign.pub", 2, "--signed-checkpoint"),
+        ("--expect-position 0", 2, "--expect-position"),
+    ] {
+        failed(&run(&format!("restore bk --verify {options}")), code, &[message]);
+    }
 }
 
 /// Changes one byte of an event in place, because a server may be writing to the file.

@@ -327,6 +327,27 @@ fn open_erasures_outlast_the_leader() {
     dev.stop();
 }
 
+/// A new leader knows how far a backup has come, whether its reports are in the log or in files.
+#[test] // slow
+fn a_gap_outlasts_the_leader() {
+    for options in [&["--allow-removal"][..], &[]] {
+        let (mut home, listen) = (Home::new(), kimberlite_testbed::reserve_address().unwrap());
+        let dev = DevCluster::start_with(&mut home, &listen, options);
+        voters(&home, 3);
+        let mut newest = Vec::new();
+        for _ in 0..2 {
+            home.ok(&words("append visits check-up --create phi --quiet"));
+            newest = crate::backup::backup_adding(&home, "bk").1;
+            change(&home, &["transfer"]);
+        }
+        newest.iter().for_each(|object| std::fs::remove_file(object).unwrap());
+        let result = home.run(&words("backup bk"));
+        assert!(result.code == 7 && result.err.contains("has lost objects"), "{result:?}");
+        home.ok(&words("backup bk"));
+        dev.stop();
+    }
+}
+
 /// A backup of any member's directory blocks requests at once, and can be forgotten.
 #[test] // slow
 fn backups_of_member_directories_block_requests() {

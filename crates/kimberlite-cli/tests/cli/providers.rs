@@ -67,6 +67,22 @@ fn succeeded(result: &CommandResult) {
     assert_eq!(result.code, 0, "{result:?}");
 }
 
+/// A bucket keeps its name, but neither a new nor a forgotten backup in it has a gap.
+#[test]
+fn only_a_known_backup_has_a_gap() {
+    let fixture = Fixture::new();
+    let back_up = || fixture.run(&["backup", S3], &[]);
+    let lose_entries = || fixture.store.state().objects.retain(|name, _| !name.contains("/small/"));
+    succeeded(&back_up());
+    fixture.store.state().objects.clear();
+    succeeded(&back_up());
+    lose_entries();
+    failed(&back_up(), 7, &["has lost objects"]);
+    lose_entries();
+    succeeded(&fixture.run(&["removals", "forget-backup", S3], &[]));
+    succeeded(&back_up());
+}
+
 /// Transient errors are retried, including a write that was stored but not acknowledged. A
 /// console's directory marker does not make the destination non-empty.
 #[test]

@@ -54,6 +54,16 @@ impl Client {
         }
     }
 
+    /// The position in the latest report of the backup at a location, or 0. Needs the admin role on
+    /// all tenants.
+    pub async fn backup_position(&self, location: &str, call: &CallOptions) -> Result<u64, Error> {
+        let backup = BackupState { location: location.into(), ..BackupState::default() };
+        let request = Tagged::from(Request::ReportBackup(ReportBackupRequest { backup }));
+        let request = request.with(tag::QUERIES_BACKUP, true);
+        let answer = self.backend.call(request, Bytes::new(), call, None).await?;
+        Ok(answer.tags.or_default(tag::BACKUP_POSITION))
+    }
+
     /// Takes one step of a tenant's move to another database. Needs the admin role on all tenants.
     pub async fn move_tenant(
         &self,

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::sequencer::CommitGroup;
 use crate::queue::{MoveKind, MoveRequest, ReaderChange, RemovalChange, WriteOperation};
-use crate::state::{Tenant, TenantMove, challenge_prefix, response_line};
+use crate::state::{Command, Tenant, TenantMove, challenge_prefix, response_line};
 
 /// The audit records without which no event or audit record is returned.
 const ACCESS_RECORDS: [&str; 4] = ["access_started", "query_started", "query_logged", "trail_read"];
@@ -43,6 +43,11 @@ impl CommitGroup<'_> {
             | WriteOperation::PassTime { .. }
             | WriteOperation::ExpireProducers => return Ok(()),
             WriteOperation::LedgerHeads { heads, .. } if heads.is_empty() => return Ok(()),
+            WriteOperation::Removal { change: RemovalChange::Notes(notes), .. }
+                if matches!(notes[..], [Command::SetBackup(_)]) =>
+            {
+                return Ok(());
+            }
             // The trail stays open for backups of the whole log, and for denials.
             WriteOperation::Audit { tenant_id, events, .. } => {
                 let checked = self.catalogue.check_not_frozen(*tenant_id);

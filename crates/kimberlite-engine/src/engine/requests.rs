@@ -159,7 +159,7 @@ impl Engine {
             Request::ReportBackup(report) => Box::pin(removal::report_backup(
                 removals(),
                 caller.clone(),
-                report.backup,
+                (report.backup, tags.or_default(tag::QUERIES_BACKUP)),
                 deadline,
             )),
             Request::CopyRemovals(request) => {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite_wire::{
-    BackupState, Error, ErrorCode, ErrorReason, Operation, ReportBackupResponse, Response,
+    BackupState, Error, ErrorCode, ErrorReason, Operation, ReportBackupResponse, Response, tag,
 };
 use serde_json::json;
 
@@ -39,15 +39,17 @@ pub(super) async fn member_reports(
 }
 
 /// What the log, the other members' files and this one's say together, and all files. It blocks.
-pub(super) fn known_backups(
+pub(crate) fn known_backups(
     path: &RemovalPath,
     mut files: Vec<ReportFile>,
 ) -> Result<(Backups, Vec<ReportFile>), Error> {
     // Reports move from files to the log, so the files are read first.
     files.append(&mut own_report_files(path, &[])?);
     let mut known = path.reads.applied.catalogue().removals.backups.clone();
-    // The files of different members have no order, but a renewal shows which report is newer.
-    let newest = |file: &ReportFile| file.report.generations.iter().map(|g| g.number).max();
+    // The files of different members have no order, but a newer report has come further.
+    let newest = |ReportFile { report, .. }: &ReportFile| {
+        (report.generations.iter().map(|g| g.number).max(), report.last_removal)
+    };
     let mut ordered = Vec::<&ReportFile>::new();
     for file in &files {
         let at = ordered.partition_point(|other| newest(other) <= newest(file));
@@ -60,20 +62,27 @@ pub(super) fn known_backups(
 pub(crate) async fn report_backup(
     path: Arc<RemovalPath>,
     caller: Arc<Caller>,
-    mut report: BackupState,
+    (mut report, is_query): (BackupState, bool),
     deadline: Deadline,
 ) -> OperationResult {
     path.reads.applied.check_open()?;
     caller.check_admin_of_all(Operation::ReportBackup)?;
     let mut task = Task::new(path.clone(), caller, deadline);
     let (known, files) = begin(&mut task).await?;
+    let respond = |was_known| Response::ReportBackup(ReportBackupResponse { was_known });
+    if is_query {
+        let mut response = TaggedResponse::new(respond(known.get(&report.location).is_some()));
+        response.tags.set(tag::BACKUP_POSITION, known.position(&report.location));
+        return Ok(response);
+    }
     let forgets = report.generations.is_empty();
     if forgets {
         report.location = known.resolve(&report.location)?;
     }
     report_files::check(&report, &known, path.reads.applied.position())?;
     let (before, report) = (known.get(&report.location), known.merged(report));
-    if before.map_or(!forgets, |before| *before != report) {
+    let is_skipped = |before| path.ledgers.is_read_only && is_progress(&path, before, &report);
+    if before.map_or(!forgets, |before| *before != report && !is_skipped(before)) {
         if path.ledgers.is_read_only {
             let detail = "the database is read-only, so it cannot record or forget a backup";
             return Err(
@@ -87,8 +96,13 @@ pub(crate) async fn report_backup(
                 .await?;
         }
     }
-    let was_known = before.is_some();
-    Ok(TaggedResponse::new(Response::ReportBackup(ReportBackupResponse { was_known })))
+    Ok(TaggedResponse::new(respond(before.is_some())))
+}
+
+/// Whether a report says only that the backup has grown, which affects no erasure request.
+fn is_progress(path: &RemovalPath, before: &BackupState, report: &BackupState) -> bool {
+    before.generations == report.generations
+        && (path.last_removal()..report.last_removal).contains(&before.last_removal)
 }
 
 /// Moves the report files of all members into the log, where they outlast their directories.
@@ -135,8 +149,13 @@ fn uses_removal(path: &RemovalPath) -> bool {
 async fn log(task: &mut Task, report: &BackupState) -> Result<bool, Error> {
     let logged =
         task.path.reads.applied.catalogue().removals.backups.get(&report.location).cloned();
-    task.needs_notes = match logged {
-        Some(logged) if logged == *report => return Ok(true),
+    task.needs_notes = match &logged {
+        Some(logged) if logged == report => return Ok(true),
+        // An audit record would give a continuous backup something new to copy and report.
+        Some(logged) if is_progress(&task.path, logged, report) => {
+            task.notes.push(Command::SetBackup(report.clone()));
+            return task.commit_notes().await.map(|()| true);
+        }
         // Forgetting a report file needs only the audit record.
         None if report.generations.is_empty() => false,
         None if !uses_removal(&task.path) => return Ok(false),
@@ -146,6 +165,7 @@ async fn log(task: &mut Task, report: &BackupState) -> Result<bool, Error> {
     let numbers = Vec::from_iter(report.generations.iter().map(|generation| generation.number));
     let audit = json!({
         "event": "backup_reported", "location": report.location, "generations": numbers,
+        "position": report.last_removal, "previous_position": logged.map(|it| it.last_removal),
     });
     match task.record(Vec::new(), Vec::new(), audit).await {
         Err(error) if error.code == ErrorCode::VersionMismatch => Ok(false),

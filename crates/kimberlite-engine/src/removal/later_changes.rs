@@ -8,7 +8,7 @@ use kimberlite_wire::{BackupState, Error, RemovalRecord};
 
 use super::restore_notes::is_erasure_note;
 use crate::audit::LaterAccesses;
-use crate::state::chains::{ChainCheck, each_block, note_ancestor};
+use crate::state::chains::{ChainCheck, LedgerPrefixes, each_block, note_ancestor};
 use crate::state::stream_names::REQUESTS_STREAM;
 use crate::state::{Command, Hold, PolicyScope, Stage, decode_record, parse_block};
 
@@ -41,6 +41,9 @@ pub struct LaterChanges {
     /// The names of writers that the restored log has left blank, by number.
     #[doc(hidden)]
     pub writer_names: BTreeMap<u32, String>,
+    /// Continues [`ChainCheck::prefixes`].
+    #[doc(hidden)]
+    pub prefixes: LedgerPrefixes,
 }
 
 #[derive(Debug)]
@@ -58,6 +61,7 @@ impl From<&ChainCheck> for LaterChanges {
             ledgers: restored.ledgers.clone(),
             trails: restored.trails.clone(),
             ancestors: restored.ancestors.clone(),
+            prefixes: restored.prefixes.clone(),
             ..LaterChanges::default()
         }
     }
@@ -91,6 +95,7 @@ impl LaterChanges {
                 let block = parse_block(bytes)?;
                 block.verify_content()?;
                 for (offset, record) in (header.first_offset..).zip(block.events()) {
+                    self.prefixes.add(header.tenant_id, record);
                     if let Some(decoded) = decode_record(offset, record)? {
                         self.add_record(entry, header.tenant_id, decoded);
                     }

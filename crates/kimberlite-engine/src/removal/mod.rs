@@ -45,7 +45,7 @@ mod unnotified;
 mod usage;
 
 pub(crate) use self::advance::advance_requests;
-pub(crate) use self::backup_report::{own_report_files, report_backup};
+pub(crate) use self::backup_report::{known_backups, own_report_files, report_backup};
 pub use self::carry_over::LaterRule;
 pub(crate) use self::carry_over::carry_over;
 pub(crate) use self::clock_calls::{clock_status, confirm_clock};

@@ -40,6 +40,11 @@ impl Backups {
         copies.filter(|(id, _)| *id == tenant_id).map(|(_, name)| name.to_string()).collect()
     }
 
+    /// The position that a backup has reported to have reached; 0 if the backup is unknown.
+    pub(crate) fn position(&self, location: &str) -> u64 {
+        self.get(location).map_or(0, |backup| backup.last_removal)
+    }
+
     /// The newest removal whose records any backup has.
     pub(crate) fn last_removal(&self) -> Option<u64> {
         let listed = self.all().filter(|backup| backup.location != UNLISTED_BACKUPS);

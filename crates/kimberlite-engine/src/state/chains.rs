@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::ops::Range;
 
 use kimberlite_log::{Ancestor, EntryKind, LogEntry, SequencerPosition};
+use kimberlite_proof::tree::{Frontier, leaf_hash};
 use kimberlite_proof::{Erase, LedgerEntry, Move};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader, Hash, content_hash, genesis};
 use kimberlite_wire::stored_block::StoredBlock;
@@ -36,6 +37,24 @@ pub struct ChainCheck {
     /// The last entry at which `expired` was empty.
     last_complete: u64,
     last_removal: u64,
+    /// The ledger prefixes to hash. Set them before the first entry.
+    #[doc(hidden)]
+    pub prefixes: LedgerPrefixes,
+}
+
+/// The Merkle trees over the first records of ledgers, by tenant and number of records.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct LedgerPrefixes(pub BTreeMap<(u64, u64), Frontier>);
+
+impl LedgerPrefixes {
+    /// Adds the next record of a tenant's ledger to the trees that are not full.
+    pub(crate) fn add(&mut self, tenant_id: u64, record: &[u8]) {
+        let trees = self.0.range_mut((tenant_id, 0)..=(tenant_id, u64::MAX));
+        for (_, tree) in trees.filter(|((_, size), tree)| tree.size() < *size) {
+            tree.push(leaf_hash(record));
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -89,6 +108,7 @@ impl ChainCheck {
                     let stored = StoredBlock::parse(block)?;
                     let Some(view) = stored.original() else { return Ok(false) };
                     for record in view.events() {
+                        self.prefixes.add(header.tenant_id, record);
                         self.add_record(entry.index, record)?;
                     }
                 }
