@@ -292,16 +292,14 @@ async fn renew(
 
 /// Lists the backup, and notes a gap if it ends before the position that it has reported.
 async fn list_and_compare(source: &mut Source, store: &Store) -> Result<Inventory, Error> {
-    // A new backup in a bucket has the name of the one that it replaces.
     let existed = open_or_create(source, store).await?;
     // The report is read first, because a concurrent run may store and report more.
-    let reported = match find_name(store, &source.log_id()).await?.filter(|_| existed) {
-        Some(name) => source.reported_position(&name).await?,
-        None => 0,
-    };
+    let name = find_name(store, &source.log_id()).await?.unwrap_or_default();
+    let reported = source.reported_position(&name).await?;
     let inventory = Inventory::list(store, source.log_id()).await?;
     let end = inventory.longest().end();
-    if end < reported {
+    // A new backup in a bucket has the name of the one that it replaces.
+    if existed && end < reported {
         source.note_gap(store, &format!("it had reached position {reported}, but ended at {end}"));
     }
     Ok(inventory)

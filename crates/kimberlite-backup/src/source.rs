@@ -38,6 +38,8 @@ pub struct Source {
     on_unreported: fn(&Error),
     /// Whether the latest report has failed.
     is_unreported: bool,
+    /// Whether it is a server of a release that does not track the positions of backups.
+    pub(crate) is_outdated: bool,
     on_gap: Option<fn(&Error)>,
     /// The loss that the current run has found in its destination.
     pub(crate) gap: Option<Error>,
@@ -70,6 +72,7 @@ impl Source {
             is_read_only: false,
             on_unreported,
             is_unreported: false,
+            is_outdated: false,
             on_gap: None,
             gap: None,
         }
@@ -138,10 +141,10 @@ impl Source {
                 blocking(move || engine.backup_position(&name)).await
             }
             SourceKind::Server(server, _) => {
-                match server.client.as_core().backup_position(name, &CallOptions::default()).await {
-                    Err(error) if error.code == ErrorCode::VersionMismatch => Ok(0),
-                    result => result,
-                }
+                let (client, call) = (server.client.as_core(), CallOptions::default());
+                let found = client.backup_position(name, &call).await;
+                self.is_outdated = matches!(&found, Err(e) if e.code == ErrorCode::VersionMismatch);
+                if self.is_outdated { Ok(0) } else { found }
             }
         }
     }

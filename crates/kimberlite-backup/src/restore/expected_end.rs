@@ -1,8 +1,7 @@
 //! Checks that a backup reaches as far as its user knows that it did. Nothing within a backup can
 //! show that, because a backup without its newest objects equals an older one.
 
-use kimberlite_engine::LedgerPrefixes;
-use kimberlite_log::Ancestor;
+use kimberlite_engine::{LaterChanges, LedgerPrefixes};
 use kimberlite_proof::Checkpoint;
 use kimberlite_proof::tree::Frontier;
 use kimberlite_wire::{Error, ErrorCode};
@@ -43,12 +42,12 @@ impl ExpectedEnd {
         self.checkpoints.iter().map(prefix).collect::<Result<_, _>>().map(LedgerPrefixes)
     }
 
-    /// Checks a backup that is intact up to `end`, and whose log continues the `ancestors`.
+    /// Checks a backup that is intact up to `end`. `log` has seen all of its entries.
     pub(super) fn check(
         &self,
         backup: &Catalogue,
         end: u64,
-        (ledgers, ancestors): (&LedgerPrefixes, &[Ancestor]),
+        log: &LaterChanges,
     ) -> Result<(), Error> {
         let short = |expected: String| {
             let detail = format!(
@@ -61,8 +60,8 @@ impl ExpectedEnd {
         };
         let log_id = &backup.generation.log_id;
         for (tenant_id, checkpoint) in &self.checkpoints {
-            let mut logs = ancestors.iter().map(|ancestor| &ancestor.log_id).chain([log_id]);
-            let tree = &ledgers.0[&(*tenant_id, checkpoint.size)];
+            let mut logs = log.ancestors().iter().map(|old| &old.log_id).chain([log_id]);
+            let tree = &log.prefixes.0[&(*tenant_id, checkpoint.size)];
             if !logs.any(|log_id| checkpoint.is_from(log_id, *tenant_id)) {
                 return Err(checkpoint.foreign(log_id));
             } else if tree.size() < checkpoint.size {

@@ -15,7 +15,7 @@ mod writer;
 use std::path::Path;
 use std::sync::Arc;
 
-use kimberlite_engine::{Clock, LaterChanges};
+use kimberlite_engine::Clock;
 use kimberlite_wire::{Error, ErrorCode};
 
 pub use self::expected_end::ExpectedEnd;
@@ -109,8 +109,7 @@ pub async fn restore_with(
     writer.fetch_names(&mut backup).await?;
     let rest = LaterLog::read(&catalogue, &mut writer.history, end.max(later.copied_end), progress)
         .await?;
-    let ledgers = (&rest.changes.prefixes, rest.changes.ancestors());
-    let reached = options.expected_end.check(&catalogue, rest.intact_end(), ledgers);
+    let reached = options.expected_end.check(&catalogue, rest.intact_end(), &rest.changes);
     reached.inspect_err(|_| writer.abandon())?;
     let clock = options.clock.clone();
     blocking(move || writer.finish(end, catalogue.generation.log_id, later, rest, clock)).await
@@ -142,9 +141,7 @@ pub async fn verify_with(
         history = blocking(add).await?;
         progress(history.position(), objects.end);
     }
-    let changes = LaterChanges::from(&history.chains);
-    let ledgers = (&changes.prefixes, changes.ancestors());
-    expected_end.check(&objects.catalogue, history.position(), ledgers)?;
+    expected_end.check(&objects.catalogue, history.position(), &(&history.chains).into())?;
     let copied_end = verify_copies(&objects.catalogue, history.chains.last_removal()).await?;
     let later = LaterRemovals::load(&objects.catalogue, RestorePoint::Latest, None, None).await?;
     later.check_recorded(&mut history.chains)?;
