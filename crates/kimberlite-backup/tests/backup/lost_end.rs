@@ -269,8 +269,8 @@ fn a_continuous_backup_reports_its_position() {
         let ended =
             tokio::time::timeout(TIMEOUT, follow(&mut source, &store, options, &mut ignore));
         assert_refused(ended.await.unwrap(), Corruption, "has refilled it");
-        let sql = "SELECT count(*), sum(data->>'position' < data->>'previous_position') FROM _audit \
-                   WHERE event = 'backup_reported'";
+        let sql = "SELECT count(*), sum(data->>'position' < data->>'previous_position') \
+                   FROM _audit WHERE event = 'backup_reported'";
         assert_eq!(client.query_as::<(i64, i64)>(sql, ()).await.unwrap(), [(2, 1)]);
     });
 }

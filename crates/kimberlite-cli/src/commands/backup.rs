@@ -149,7 +149,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         let (mut store, mut rotations) = (store.clone(), args.keys.watch(keys, interval)?);
         loop {
             let keys = tokio::select! {
-                failure = keep_up(&mut source, &store, options, &is_unreachable) => return Err(failure),
+                ended = keep_up(&mut source, &store, options, &is_unreachable) => return Err(ended),
                 failure = replaced(connection, data_keys, log_id, &is_unreachable, signals) => {
                     return Err(failure);
                 }

@@ -112,7 +112,7 @@ impl Args {
         }
         let line = match reached.join(" and ").as_str() {
             "" => "the end of the backup was NOT checked; if its newest objects are lost, so are \
-                   their events and erasures. Check it with --expect-position or --signed-checkpoint"
+                   their events and erasures. Pass --expect-position or --signed-checkpoint"
                 .to_string(),
             all => format!("the backup reaches {all}; any loss after that was not checked"),
         };
