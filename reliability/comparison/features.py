@@ -87,8 +87,8 @@ FEATURES: dict[str, Callable[[Usage], object]] = {
 }
 
 
-def feature(name: str) -> Callable[[Callable[[Usage], None]], None]:
-    return lambda use: FEATURES.__setitem__(name, use)
+def feature(name: str) -> Callable[[Callable[[Usage], object]], Callable[[Usage], object]]:
+    return lambda use: FEATURES.setdefault(name, use)
 
 
 def _compact(client: Client) -> None:

@@ -23,12 +23,13 @@ use self::fetcher::ObjectFetcher;
 use self::history::VerifiedHistory;
 pub use self::history::{RestorePoint, RestoreReport};
 use self::later_log::LaterLog;
-pub use self::move_end::{finish_move, forget_copy};
+pub use self::move_end::finish_move;
 pub(crate) use self::removals::reapply;
 use self::removals::{LaterRemovals, verify_copies};
 pub use self::removals::{ReappliedRemoval, RestoreOutcome};
 pub use self::tenant_move::{
-    MoveOptions, MoveProgress, MoveStage, MoveState, cancel_move, describe_move, move_tenant,
+    MoveOptions, MoveProgress, MoveStage, MoveState, cancel_move, describe_move, forget_copy,
+    move_tenant,
 };
 use self::writer::RestoreWriter;
 use crate::blocking::blocking;

@@ -1,11 +1,11 @@
-//! Ends a move once its successor is serving, and forgets the copies that no longer exist.
+//! Ends a move once its successor is serving.
 
 use kimberlite::{Client, Config, ExpireOptions, RemovalStatusOptions};
 use kimberlite_engine::source_copy_name;
 use kimberlite_proof::{Move, MoveStep};
-use kimberlite_wire::{Error, MoveEndAction, MoveTenantRequest, Tagged, Tags, tag};
+use kimberlite_wire::{Error, MoveEndAction, MoveTenantRequest};
 
-use super::tenant_move::{MoveState, ask, describe_move, send, sign_with};
+use super::tenant_move::{ask, describe_move, forget_copy, sign_with};
 use crate::server::MemberAccess;
 
 /// Removes a released tenant from its source, despite holds and retention periods, once the
@@ -56,14 +56,6 @@ async fn finish(
         forget_copy(successor, tenant_id, &source_copy_name(record)).await.map_err(at_successor)?;
     }
     Ok(is_removed)
-}
-
-/// States that one of a tenant's [copies](MoveState::copies) has been deleted, so that erasure
-/// requests stop waiting for it. That is audited. The name may omit its `#ID` if it is unique, and
-/// an unknown name changes nothing.
-pub async fn forget_copy(client: &Client, tenant_id: u64, name: &str) -> Result<MoveState, Error> {
-    let forget = Tagged { body: request(tenant_id, MoveEndAction::Forget), tags: Tags::default() };
-    send(client, forget.with(tag::COPIES, vec![name.to_string()])).await
 }
 
 fn request(tenant_id: u64, action: MoveEndAction) -> MoveTenantRequest {

@@ -12,12 +12,11 @@ use kimberlite_crypto::KeySource;
 use kimberlite_engine::{Engine, LOCAL_PRINCIPAL, SystemClock, has_database_files};
 use kimberlite_proof::{Checkpoint, Move, MoveStep, Signer};
 use kimberlite_wire::{
-    Error, ErrorCode, MoveAction, MoveTenantRequest, MoveTenantResponse, Request, Response, Role,
-    Tagged, Tags, tag,
+    Error, ErrorCode, MoveAction, MoveEndAction, MoveTenantRequest, MoveTenantResponse, Request,
+    Response, Role, Tagged, Tags, tag,
 };
 
 use super::history::RestorePoint;
-use super::move_end::forget_copy;
 use super::writer::RestoreWriter;
 use crate::blocking::blocking;
 use crate::directory::{DataDirectory, inspect};
@@ -110,6 +109,16 @@ pub async fn describe_move(client: &Client, tenant_id: u64) -> Result<MoveState,
 /// Ends a tenant's freeze, if it has one. TENANT_MOVED if it has been released.
 pub async fn cancel_move(client: &Client, tenant_id: u64) -> Result<MoveState, Error> {
     ask(client, request(tenant_id, MoveAction::Cancel)).await
+}
+
+/// States that one of a tenant's [copies](MoveState::copies) has been deleted, so that erasure
+/// requests stop waiting for it. That is audited. The name may omit its `#ID` if it is unique, and
+/// an unknown name changes nothing.
+pub async fn forget_copy(client: &Client, tenant_id: u64, name: &str) -> Result<MoveState, Error> {
+    let action = MoveEndAction::Forget.number();
+    let body = MoveTenantRequest { tenant_id, action, ..MoveTenantRequest::default() };
+    send(client, Tagged { body, tags: Tags::default() }.with(tag::COPIES, vec![name.to_string()]))
+        .await
 }
 
 /// Copies a tenant into a new directory while it is in use, freezes it for the remainder, makes the
@@ -360,10 +369,7 @@ pub(super) async fn ask(client: &Client, body: MoveTenantRequest) -> Result<Move
     send(client, Tagged { body, tags: Tags::default() }).await
 }
 
-pub(super) async fn send(
-    client: &Client,
-    request: Tagged<MoveTenantRequest>,
-) -> Result<MoveState, Error> {
+async fn send(client: &Client, request: Tagged<MoveTenantRequest>) -> Result<MoveState, Error> {
     let Tagged { body, tags } =
         move_step(client.as_core(), request, &CallOptions::default()).await?;
     let (record, copies) = (Move::decode(&body.record)?, tags.or_default(tag::COPIES));

@@ -27,6 +27,7 @@ mod settings;
 mod signing;
 mod sizing;
 mod successor;
+mod successor_check;
 mod text;
 pub(crate) mod tls;
 mod token_options;

@@ -72,6 +72,10 @@ struct TokenSections {
 }
 
 impl ServerSettings {
+    pub(crate) fn listed_successors(&self) -> Vec<kimberlite_engine::Successor> {
+        self.successors.iter().map(super::SuccessorConfig::to_successor).collect()
+    }
+
     /// Each part is deserialized separately, because `serde(flatten)` would lose the line numbers
     /// of errors and accept unknown keys.
     pub(super) fn from_table(table: Spanned<DeTable<'_>>) -> Result<Self, toml::de::Error> {

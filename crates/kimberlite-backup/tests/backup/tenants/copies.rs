@@ -43,7 +43,7 @@ fn a_copy_is_forgotten() {
     site.move_to("new", MoveStage::Copied).unwrap();
     erase(&site.client(MOVING), "late").unwrap();
     let name = copies(site.old()).remove(0);
-    assert_eq!(forget_a_copy(site.old(), "unknown").unwrap().copies, [name.clone()]);
+    assert_eq!(forget_a_copy(site.old(), "unknown").unwrap().copies, [&*name]);
     assert!(forget_a_copy(site.old(), name.split_once('#').unwrap().0).unwrap().copies.is_empty());
     site.move_to("new", MoveStage::Verified).unwrap();
     site.cancel().unwrap();

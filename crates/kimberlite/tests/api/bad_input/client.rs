@@ -216,6 +216,11 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
         InvalidArgument,
         ["action"]
     );
+    t.refused("move_step", "no action", ErrorCode::InvalidArgument, &["action"], || {
+        let request =
+            kimberlite_wire::Tagged { body: Default::default(), tags: Default::default() };
+        block_on(kimberlite::core::move_step(f.client, request, &NONE))
+    });
     refused!(t, f, copy_removals(0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     let nobody = kimberlite_client::ExpireOptions::default().deleted_tenant(0_u64);
     refused!(t, f, expire(&nobody, &NO_TIME), "tenant 0", InvalidArgument, ["deleted_tenant"]);

@@ -122,6 +122,11 @@ fn servers(t: &mut Table) {
     t.refused("Server::start_with", "no token", invalid, &["token"], || {
         Server::start_with(ServerSettings::default())
     });
+    let in_memory = ServerSettings::from(ServerConfig::development("secret"));
+    t.refused("Server::init", "no directory", invalid, &["data_dir"], || Server::init(&in_memory));
+    t.refused("ServerSettings::check_as_successor", "no key", invalid, &["[signing]"], || {
+        in_memory.check_as_successor(1, Path::new("")).map(drop)
+    });
     t.refused("explain_token", "a long token", ErrorCode::LimitExceeded, &["token"], || {
         let (config, token) = (ServerConfig::development("secret").into(), "a".repeat(1 << 20));
         kimberlite::core::block_on(kimberlite_server::explain_token(&config, &token, 1))

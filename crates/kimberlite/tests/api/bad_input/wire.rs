@@ -353,6 +353,7 @@ fn numbers(table: &mut Table) {
         SubscriptionState: 4;
         ClusterChange: 0;
         MoveAction: 0;
+        MoveEndAction: 0;
         CompletionKind: 0;
         DataClass: 3;
         ErrorCode: 4_000_000_000;
