@@ -10,28 +10,19 @@ import os
 import sys
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, cast
+from typing import Any, Callable, Final, TypeVar, cast
 
 from kimberlite._completions import Completion, Operation, adopted
-from kimberlite._events import Offset, StreamId
+from kimberlite._events import StreamId
 from kimberlite._generated import (
     OPTION_DEFAULTS,
     DataClass,
     InvalidArgumentError,
     InvalidDataClassError,
 )
-from kimberlite._generated_abi import (
-    CALL_OPTIONS,
-    CALL_STALE,
-    CREATE_EXACT_NAME,
-    STREAM_INFO,
-    STREAM_LIST,
-)
+from kimberlite._generated_abi import CALL_OPTIONS, CALL_STALE, CREATE_EXACT_NAME
 from kimberlite._logging import log_by_default
-from kimberlite._native import check, quick, string_at, u64, utf8
-
-if TYPE_CHECKING:
-    from kimberlite._results import StreamInfo
+from kimberlite._native import check, quick, u64, utf8
 
 T = TypeVar("T")
 
@@ -110,32 +101,6 @@ def create_stream(
     return Operation(
         quick.kmb_submit_stream_create, client, arguments, lambda done: StreamId(done.value0)
     )
-
-
-def _decode_stream(completion: Completion) -> StreamInfo:
-    from kimberlite._results import StreamInfo
-
-    address, _ = STREAM_LIST.unpack(string_at(completion.result, STREAM_LIST.size))
-    fields = STREAM_INFO.unpack(string_at(address, STREAM_INFO.size))
-    stream_id, next_offset, created_ns, last_ns, data_bytes, name, size, data_class, head = fields
-    return StreamInfo(
-        StreamId(stream_id),
-        string_at(name, size).decode(),
-        DataClass(data_class),
-        Offset(next_offset),
-        created_ns,
-        last_ns,
-        data_bytes,
-        head,
-    )
-
-
-def stream_info(client: int, stream: int | str, timeout_ms: int | None) -> Operation[StreamInfo]:
-    call, decode = call_options(timeout_ms), _decode_stream
-    if isinstance(stream, str):
-        text = utf8(stream, "stream")
-        return Operation(quick.kmb_submit_stream_by_name, client, (text, len(text), call), decode)
-    return Operation(quick.kmb_submit_stream_info, client, (u64(stream, "stream"), call), decode)
 
 
 # Connecting and closing.

@@ -1,22 +1,52 @@
-"""The operations that read a stream: a single page, or page by page."""
+"""The operations that read a stream: its state, a single page, or page by page."""
 
 from __future__ import annotations
 
 import ctypes
 from functools import partial
-from typing import Any, Callable
+from typing import TYPE_CHECKING, Any, Callable
 
 from kimberlite._accelerator import accelerated
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation
+from kimberlite._events import Offset, StreamId
 from kimberlite._filters import Texts, packed_filter
-from kimberlite._generated import InvalidArgumentError
-from kimberlite._generated_abi import READ_OPTIONS
+from kimberlite._generated import DataClass, InvalidArgumentError
+from kimberlite._generated_abi import READ_OPTIONS, STREAM_INFO, STREAM_LIST
 from kimberlite._generated_options import BACKWARDS_INDEX, READ_DEFAULTS, Options, pack_read
 from kimberlite._memory import Owned, OwnedPage, memory_of
-from kimberlite._native import check, quick, u64
+from kimberlite._native import check, quick, string_at, u64, utf8
 from kimberlite._operations import call_options, stream_fields
 from kimberlite._pages import Page, decode_page
+
+if TYPE_CHECKING:
+    from kimberlite._results import StreamInfo
+
+
+def _decode_stream(completion: Completion) -> StreamInfo:
+    from kimberlite._results import StreamInfo
+
+    address, _ = STREAM_LIST.unpack(string_at(completion.result, STREAM_LIST.size))
+    fields = STREAM_INFO.unpack(string_at(address, STREAM_INFO.size))
+    stream_id, next_offset, created_ns, last_ns, data_bytes, name, size, data_class, head = fields
+    return StreamInfo(
+        StreamId(stream_id),
+        string_at(name, size).decode(),
+        DataClass(data_class),
+        Offset(next_offset),
+        created_ns,
+        last_ns,
+        data_bytes,
+        head,
+    )
+
+
+def stream_info(client: int, stream: int | str, timeout_ms: int | None) -> Operation[StreamInfo]:
+    call, decode = call_options(timeout_ms), _decode_stream
+    if isinstance(stream, str):
+        text = utf8(stream, "stream")
+        return Operation(quick.kmb_submit_stream_by_name, client, (text, len(text), call), decode)
+    return Operation(quick.kmb_submit_stream_info, client, (u64(stream, "stream"), call), decode)
 
 
 class Selection:

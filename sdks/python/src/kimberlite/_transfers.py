@@ -84,7 +84,7 @@ class TransferStream:
 
     async def info(self) -> StreamInfo:
         """Returns information about the stream."""
-        return await self.step(operations.stream_info(self.client, self.stream_id, self.timeout_ms))
+        return await self.step(reads.stream_info(self.client, self.stream_id, self.timeout_ms))
 
     async def read(self, offset: int, count: int) -> Page:
         """Reads at most this many events."""

@@ -125,7 +125,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         self, stream: StreamId | str, *, timeout_ms: int | None = None
     ) -> StreamInfo:
         """Returns information about a stream, given its id or its name."""
-        return await self._queue.run(operations.stream_info(self._handle, stream, timeout_ms))
+        return await self._queue.run(reads.stream_info(self._handle, stream, timeout_ms))
 
     # Appending.
 

@@ -125,7 +125,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
 
     def stream_info(self, stream: StreamId | str, *, timeout_ms: int | None = None) -> StreamInfo:
         """Returns information about a stream, given its id or its name."""
-        return self._queue.run(operations.stream_info(self._handle, stream, timeout_ms))
+        return self._queue.run(reads.stream_info(self._handle, stream, timeout_ms))
 
     # Appending.
 
