@@ -70,7 +70,11 @@ pub(super) fn json(
     if is_number && settings.nulls.iter().any(|null| null.trim() == text) {
         return Ok("null".to_string());
     }
-    let signed = if is_number { with_plain_sign(text) } else { None };
+    let is_converted = settings.decimal.is_some_and(|decimal| decimal != Decimal::Text);
+    // Without a point or a comma, +4917123 may be a phone number and (12) a footnote.
+    let has_sign = is_number || is_converted && text.contains(['.', ',']);
+    let plus = if text.starts_with('+') { "+" } else { "" };
+    let signed = if has_sign { with_plain_sign(text) } else { None };
     let text = signed.as_deref().unwrap_or(text);
     // Spreadsheets write large and small numbers as 1.1E+02.
     let (text, exponent) = if is_number { split_exponent(text) } else { (text, "") };
@@ -83,7 +87,7 @@ pub(super) fn json(
             "--null TEXT stores null for cells with a text such as n/a; without --number the \
              column stays text",
         )),
-        (Ok(Some(number)), false) if settings.decimal.is_some_and(|d| d != Decimal::Text) => {
+        (Ok(Some(number)), false) if is_converted => {
             // Grouped digits without decimals may also be a code or an address.
             if number != cell.text.trim() && !number.contains('.') {
                 return Err(problem(
@@ -91,7 +95,7 @@ pub(super) fn json(
                     "use --number COLUMN for each numeric column; the others stay as they are",
                 ));
             }
-            Ok(json_string(&number))
+            Ok(json_string(&format!("{plus}{number}")))
         }
         _ => Ok(json_string(&cell.text)),
     }
@@ -301,5 +305,34 @@ mod tests {
             assert_eq!(of(other, b',', None, true), None, "{other}");
         }
         assert_eq!(of("", b',', None, true).as_deref(), Some("null"));
+    }
+
+    /// With --decimal alone, an amount is converted whatever its sign. Other signed cells are not.
+    #[test]
+    fn signed_amounts_are_converted() {
+        let of = |text: &str, decimal| {
+            let settings = CellSettings { decimal, ..CellSettings::default() };
+            json(&cell(text), "n", b';', &settings).ok()
+        };
+        let forms =
+            [("+#", "+"), ("-#", "-"), ("−#", "-"), ("#-", "-"), ("(#)", "-"), (" +# ", "+")];
+        let marks = [
+            (Decimal::Comma, ["1250,75", "1.250,75", "1 250,75"], "1.250"),
+            (Decimal::Point, ["1250.75", "1,250.75", "1'250.75"], "1,250"),
+        ];
+        for (decimal, amounts, grouped) in marks {
+            for (form, sign) in forms {
+                for written in amounts.map(|amount| form.replace('#', amount)) {
+                    assert_eq!(of(&written, Some(decimal)), Some(format!("\"{sign}1250.75\"")));
+                    assert_eq!(of(&written, Some(Decimal::Text)), Some(json_string(&written)));
+                }
+                assert_eq!(of(&form.replace('#', grouped), Some(decimal)), None, "{form}");
+            }
+            for same in
+                ["+4917123", "+49 171 234", "(12)", "12-", "−12", "(a,b)", "+-1,5", "(-1.5)"]
+            {
+                assert_eq!(of(same, Some(decimal)), Some(json_string(same)));
+            }
+        }
     }
 }

@@ -83,6 +83,21 @@ fn numbers_and_times() {
     }
 }
 
+/// A bank statement's credits and debits get one notation, and add up in a proposed view.
+#[test]
+fn signed_amounts_add_up() {
+    let home = Home::new();
+    let text =
+        "phone;amount\n+4917123;-337,49\n(12);+1.250,75\n+4917124;(750,00)\n+4917125;4,20-\n";
+    let ran = import(&home, text, &["--decimal", "comma", "--view", "v"]);
+    assert_eq!(ran.code, 0, "{ran:?}");
+    let query = |sql| home.ok(&["query", sql, "-f", "csv"]);
+    let stored = query("SELECT data ->> 'phone' AS p, data ->> 'amount' AS a FROM s");
+    let expected = "p,a +4917123,-337.49 (12),+1250.75 +4917124,-750.00 +4917125,-4.20 ";
+    assert_eq!(stored.replace("\r\n", " "), expected);
+    assert_eq!(query("SELECT sum(amount) AS total FROM v"), "total\r\n159.06\r\n");
+}
+
 /// Before anything is written, the columns that hold only numbers are named, with the options that
 /// store them as numbers.
 #[test]
