@@ -1,7 +1,9 @@
 //! Time zones, and the calendar periods in them.
 
 use std::cell::RefCell;
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use chrono::{Datelike, NaiveDate};
 
@@ -10,11 +12,19 @@ use super::text::parse_offset;
 
 const DAY_SECONDS: i64 = 86_400;
 const MAX_NAME_BYTES: usize = 64;
-const MAX_CACHED_ZONES: usize = 64;
+/// The time zone database has about 600 names, so only unusual spellings fill the cache.
+const MAX_CACHED_ZONES: usize = 1_024;
+
+/// The rules of each zone as the process first read them. All threads use these, so that they agree
+/// after an update of the time zone database.
+static SHARED: Mutex<BTreeMap<String, tz::TimeZone>> = Mutex::new(BTreeMap::new());
+/// Counts how often `SHARED` was full and has been emptied.
+static GENERATION: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// SQL functions look up their zone for every row.
-    static RECENT: RefCell<Vec<TimeZone>> = const { RefCell::new(Vec::new()) };
+    /// Copies from one generation of `SHARED`. SQL functions look up their zone for every row, and
+    /// would contend for a lock or a shared reference count.
+    static COPIES: RefCell<(u64, BTreeMap<Arc<str>, TimeZone>)> = RefCell::default();
 }
 
 /// A fixed offset, or a zone from the operating system's time zone database.
@@ -32,19 +42,33 @@ impl TimeZone {
 
     /// Parses `UTC`, `+01:00` or `Europe/Berlin`.
     pub fn parse(name: &str) -> Result<TimeZone, &'static str> {
-        RECENT.with_borrow_mut(|recent| {
-            if let Some(zone) = recent.iter().find(|zone| &*zone.name == name) {
-                return Ok(zone.clone());
+        Self::cached(name, || match parse_offset(name.as_bytes()) {
+            Some(offset) => tz::TimeZone::fixed(offset).ok(),
+            None if Self::is_region(name) => tz::TimeZone::from_posix_tz(name).ok(),
+            None => None,
+        })
+        .ok_or(Self::ADVICE)
+    }
+
+    fn cached(name: &str, load: impl FnOnce() -> Option<tz::TimeZone>) -> Option<TimeZone> {
+        COPIES.with_borrow_mut(|(generation, copies)| {
+            let current = GENERATION.load(Ordering::Acquire);
+            if std::mem::replace(generation, current) != current {
+                copies.clear();
             }
-            let rules = match parse_offset(name.as_bytes()) {
-                Some(offset) => tz::TimeZone::fixed(offset).ok(),
-                None if Self::is_region(name) => tz::TimeZone::from_posix_tz(name).ok(),
-                None => None,
-            };
-            let zone = TimeZone { name: name.into(), rules: Arc::new(rules.ok_or(Self::ADVICE)?) };
-            recent.truncate(MAX_CACHED_ZONES - 1);
-            recent.push(zone.clone());
-            Ok(zone)
+            if let Some(zone) = copies.get(name) {
+                return Some(zone.clone());
+            }
+            let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
+            let rules = shared.get(name).cloned().or_else(load)?;
+            if shared.len() == MAX_CACHED_ZONES && !shared.contains_key(name) {
+                shared.clear();
+                GENERATION.fetch_add(1, Ordering::Release);
+            }
+            shared.insert(name.into(), rules.clone());
+            let zone = TimeZone { name: name.into(), rules: Arc::new(rules) };
+            copies.insert(zone.name.clone(), zone.clone());
+            Some(zone)
         })
     }
 
@@ -150,5 +174,38 @@ impl Period {
         ];
         let found = all.into_iter().find(|(_, own)| own.as_bytes().eq_ignore_ascii_case(name));
         found.map(|(period, _)| period)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The offset that this thread uses for a zone whose file now has the offset `on_disk`.
+    fn offset(name: &str, on_disk: i32) -> Option<i64> {
+        TimeZone::cached(name, || tz::TimeZone::fixed(on_disk).ok())?.offset_at_utc(0)
+    }
+
+    /// Threads agree on a zone whose file changes, both before and after the cache overflows. One
+    /// test shows both, because the cache belongs to the process.
+    #[test]
+    fn threads_agree_after_an_update() {
+        let elsewhere = |on_disk| std::thread::spawn(move || offset("Test/Zone", on_disk)).join();
+        assert_eq!(offset("Test/Zone", 3_600), Some(3_600));
+        assert_eq!(elsewhere(7_200).unwrap(), Some(3_600));
+        let locked = SHARED.lock().unwrap();
+        assert_eq!(offset("Test/Zone", 7_200), Some(3_600), "a repeated lookup needs no lock");
+        drop(locked);
+
+        let fill = || {
+            for number in 0..3 * MAX_CACHED_ZONES {
+                assert_eq!(offset(&format!("Test/{number}"), 0), Some(0));
+            }
+            COPIES.with_borrow(|(_, copies)| copies.len())
+        };
+        assert!(std::thread::spawn(fill).join().unwrap() <= MAX_CACHED_ZONES + 1);
+        assert!(SHARED.lock().unwrap().len() <= MAX_CACHED_ZONES);
+        assert_eq!(elsewhere(7_200).unwrap(), Some(7_200));
+        assert_eq!(offset("Test/Zone", 0), Some(7_200));
     }
 }
