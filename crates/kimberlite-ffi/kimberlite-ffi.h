@@ -2801,6 +2801,18 @@ KmbError kmb_append_with_key(KmbClient *client,
                              KmbDetail **detail_out);
 
 /**
+ * Returns the Arrow type for a type name from DESCRIBE, such as date32 for calendar_date. SDKs use
+ * it to convert the times, dates and booleans that kmb_cursor_arrow exports as numbers and
+ * strings. It is the null type if the name is unknown or the type depends on the values.
+ *
+ * name: UTF-8. schema_out: receives the type; the caller calls its release.
+ */
+KmbError kmb_arrow_type_find(const char *name,
+                             size_t name_len,
+                             ArrowSchema *schema_out,
+                             KmbDetail **detail_out);
+
+/**
  * Frees raw blocks. Call it only once; NULL is ignored.
  */
 void kmb_blocks_free(KmbBlocks *blocks);

@@ -6,6 +6,7 @@
 //! `rewrite::coercion`, and no code reads the rendered text.
 #![forbid(unsafe_code)]
 
+mod arrow_type;
 mod column_type;
 mod decimal;
 mod errors;
@@ -19,6 +20,7 @@ mod syntax;
 mod time;
 mod tree;
 
+pub use arrow_type::ArrowType;
 pub use column_type::{ColumnType, Converted, Notation};
 pub use decimal::{Decimal, DecimalError, DecimalSum, DecimalType};
 pub use errors::not_allowed;

@@ -61,8 +61,13 @@ impl World {
         if kind == 5 {
             let mut schema: Schema = unsafe { std::mem::zeroed() };
             let out = (&raw mut schema).cast();
-            let error =
-                self.called(|detail| unsafe { kmb_cursor_arrow_schema(cursor, out, detail) });
+            let name = format!("decimal({attributes},2)");
+            let error = self.called(|detail| unsafe {
+                match attributes % 4 {
+                    3 => kmb_arrow_type_find(name.as_ptr().cast(), name.len(), out, detail),
+                    _ => kmb_cursor_arrow_schema(cursor, out, detail),
+                }
+            });
             assert_eq!(schema.release.is_some(), error == KMB_OK, "the output matches the status");
             if let Some(release) = schema.release {
                 unsafe { release(&raw mut schema) };

@@ -13,6 +13,7 @@ from typing import Any
 
 import pandas as pd
 import polars as pl
+import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
 
@@ -122,6 +123,27 @@ def test_a_view_keeps_its_types() -> None:
     arrow = pl.read_ipc(run("query", "SELECT * FROM v", "--format=arrow"))
     assert arrow.schema == pl.DataFrame(table).schema
     assert arrow.rows() == pl.DataFrame(table).rows() == [row, (None,) * 4]
+
+
+@pytest.mark.parametrize("condition", ["id = 1", "id > 9"])
+def test_every_writer_keeps_its_released_types(condition: str) -> None:
+    """The writers share one mapping, and differ only in which times they convert."""
+    columns = "d date, b boolean, t timestamp, n timestamp_ns, j json, r real, m decimal(5,2)"
+    view = "SELECT id, '2026-01-02' d, 1 b, time t, time_ns n, '[]' j, 2 r, '1.50' m FROM visits"
+    run("views", "create", "v", view, "--columns", columns)
+    sql = f"SELECT d, b, t, n, j, r, m, date(t), datetime(t), length(j) FROM v WHERE {condition}"
+    common = ["string", "double", "decimal128(5, 2)"]
+    declared = ["date32[day]", "bool", MICROS, NANOS, *common]
+    assert types_of(table_of("query", sql)) == [*declared, "string", "string", "int64"]
+    computed = ["string", "string", "int64"] if condition == "id = 1" else ["null"] * 3
+    file = pa.ipc.open_file(run("query", sql, "--format=arrow"))
+    assert types_of(file) == [*declared, *computed]
+    with Client.connect(["embedded:db"], 1) as client:
+        for query in client.query, client.query_cursor:
+            plain = ["string", "int64", "int64", "int64", *common, *computed]
+            assert types_of(query(sql).to_arrow()) == plain
+            typed = [*declared, "date32[day]", "timestamp[us]", "int64"]
+            assert types_of(query(sql, arrow_types=True).to_arrow()) == typed
 
 
 def test_an_empty_result_has_types() -> None:

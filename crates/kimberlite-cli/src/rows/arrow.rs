@@ -10,8 +10,9 @@ use arrow_array::{ArrayRef, BooleanArray, Int64Array, NullArray, RecordBatch, Re
 use arrow_ipc::writer::FileWriter;
 use arrow_schema::{ArrowError, DataType, Field, Schema};
 use kimberlite::ValueRef;
+use kimberlite_sql::ArrowType;
 
-use super::column_type::{ColumnType, decimal_units};
+use super::column_type::decimal_units;
 use super::columnar::{ColumnarFile, cell_bytes};
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
@@ -29,8 +30,8 @@ pub(super) struct ArrowFile {
 impl ColumnarFile for ArrowFile {
     const TYPED_ROWS: usize = 4_096;
 
-    fn create(columns: &[(String, ColumnType)]) -> CliResult<ArrowFile> {
-        let column = |(name, column_type): &(String, ColumnType)| {
+    fn create(columns: &[(String, ArrowType)]) -> CliResult<ArrowFile> {
+        let column = |(name, column_type): &(String, ArrowType)| {
             let mut builder = ColumnBuilder::new(*column_type);
             (Field::new(name, builder.finish(0).data_type().clone(), true), builder)
         };
@@ -73,7 +74,7 @@ impl ArrowFile {
 
 enum ColumnBuilder {
     Null,
-    Int(Int64Builder, ColumnType),
+    Int(Int64Builder, ArrowType),
     Float(Float64Builder),
     Decimal(Decimal128Builder),
     Text(StringBuilder),
@@ -81,21 +82,22 @@ enum ColumnBuilder {
 }
 
 impl ColumnBuilder {
-    fn new(column_type: ColumnType) -> ColumnBuilder {
+    fn new(column_type: ArrowType) -> ColumnBuilder {
         match column_type {
-            ColumnType::Null => ColumnBuilder::Null,
-            ColumnType::Int
-            | ColumnType::Time
-            | ColumnType::TimeNs
-            | ColumnType::Date
-            | ColumnType::Bool => ColumnBuilder::Int(Int64Builder::new(), column_type),
-            ColumnType::Float => ColumnBuilder::Float(Float64Builder::new()),
-            ColumnType::Decimal(own) => {
+            // No value converts to the last two types.
+            ArrowType::Null | ArrowType::UInt64 | ArrowType::DateTime => ColumnBuilder::Null,
+            ArrowType::Int64
+            | ArrowType::Timestamp
+            | ArrowType::TimestampNs
+            | ArrowType::Date
+            | ArrowType::Bool => ColumnBuilder::Int(Int64Builder::new(), column_type),
+            ArrowType::Float64 => ColumnBuilder::Float(Float64Builder::new()),
+            ArrowType::Decimal(own) => {
                 let data_type = DataType::Decimal128(own.precision, own.scale.cast_signed());
                 ColumnBuilder::Decimal(Decimal128Builder::new().with_data_type(data_type))
             }
-            ColumnType::Text | ColumnType::Json => ColumnBuilder::Text(StringBuilder::new()),
-            ColumnType::Bytes => ColumnBuilder::Bytes(BinaryBuilder::new()),
+            ArrowType::Utf8 => ColumnBuilder::Text(StringBuilder::new()),
+            ArrowType::Binary => ColumnBuilder::Bytes(BinaryBuilder::new()),
         }
     }
 
@@ -129,16 +131,16 @@ impl ColumnBuilder {
     }
 }
 
-fn typed(cells: Int64Array, column_type: ColumnType) -> ArrayRef {
+fn typed(cells: Int64Array, column_type: ArrowType) -> ArrayRef {
     match column_type {
-        ColumnType::Time => {
+        ArrowType::Timestamp => {
             Arc::new(cells.reinterpret_cast::<TimestampMicrosecondType>().with_timezone("UTC"))
         }
-        ColumnType::TimeNs => {
+        ArrowType::TimestampNs => {
             Arc::new(cells.reinterpret_cast::<TimestampNanosecondType>().with_timezone("UTC"))
         }
-        ColumnType::Date => Arc::new(cells.unary::<_, Date32Type>(|days| days as i32)),
-        ColumnType::Bool => Arc::new(BooleanArray::from_unary(&cells, |flag| flag == 1)),
+        ArrowType::Date => Arc::new(cells.unary::<_, Date32Type>(|days| days as i32)),
+        ArrowType::Bool => Arc::new(BooleanArray::from_unary(&cells, |flag| flag == 1)),
         _ => Arc::new(cells),
     }
 }

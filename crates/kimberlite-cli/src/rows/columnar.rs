@@ -5,8 +5,9 @@
 //! position and the remedy.
 
 use kimberlite::{Column, QueryResult, ValueRef};
+use kimberlite_sql::ArrowType;
 
-use super::column_type::ColumnType;
+use super::column_type::{convert, widened};
 use super::format::{RowWriter, unique_names};
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
@@ -19,7 +20,7 @@ pub(crate) trait ColumnarFile: Sized {
     /// The number of rows that determine the column types.
     const TYPED_ROWS: usize;
 
-    fn create(columns: &[(String, ColumnType)]) -> CliResult<Self>;
+    fn create(columns: &[(String, ArrowType)]) -> CliResult<Self>;
     /// Adds a row. Each cell is NULL or has its column's representation.
     fn push(&mut self, out: &mut Output, row: &[ValueRef<'_>]) -> CliResult<()>;
     fn finish(&mut self, out: &mut Output) -> CliResult<()>;
@@ -35,7 +36,7 @@ pub(super) fn cell_bytes(cell: &ValueRef<'_>) -> usize {
 }
 
 pub(super) struct ColumnarWriter<F> {
-    columns: Vec<(String, ColumnType)>,
+    columns: Vec<(String, ArrowType)>,
     /// The first rows, until the types are known.
     held: Vec<QueryResult>,
     held_rows: usize,
@@ -45,10 +46,10 @@ pub(super) struct ColumnarWriter<F> {
 }
 
 impl<F: ColumnarFile> ColumnarWriter<F> {
-    pub(super) fn new(columns: &[Column], described: &[Option<ColumnType>]) -> Self {
+    pub(super) fn new(columns: &[Column], described: &[Option<ArrowType>]) -> Self {
         let types = columns.iter().enumerate().map(|(index, column)| {
             let described = described.get(index).copied().flatten();
-            described.or(ColumnType::declared(column)).unwrap_or(ColumnType::Null)
+            described.or(ArrowType::named(&column.declared_type)).unwrap_or(ArrowType::Null)
         });
         let columns = unique_names(columns).into_iter().zip(types).collect();
         Self { columns, held: Vec::new(), held_rows: 0, held_bytes: 0, file: None, rows_done: 0 }
@@ -64,7 +65,7 @@ impl<F: ColumnarFile> ColumnarWriter<F> {
         for row in rows.rows() {
             for (index, (_, column_type)) in self.columns.iter_mut().enumerate() {
                 let value = row.value(index)?;
-                *column_type = column_type.with(ColumnType::of(value));
+                *column_type = widened(*column_type, value);
                 self.held_bytes += cell_bytes(&value);
             }
         }
@@ -101,13 +102,13 @@ impl<F: ColumnarFile> RowWriter for ColumnarWriter<F> {
 fn converted<'a>(
     value: ValueRef<'a>,
     name: &str,
-    column_type: ColumnType,
+    column_type: ArrowType,
     row: u64,
 ) -> CliResult<ValueRef<'a>> {
-    column_type.convert(value).map_err(|found| {
-        let wider = column_type.with(ColumnType::of(value));
-        let wanted = if wider == column_type { ColumnType::Text } else { wider };
-        let (current, wanted) = (column_type.name(), wanted.name());
+    convert(column_type, value).map_err(|found| {
+        let wider = widened(column_type, value);
+        let wanted = if wider == column_type { ArrowType::Utf8 } else { wider };
+        let (current, wanted) = (column_type.sql_name(), wanted.sql_name());
         let message =
             format!("column {name:?} is {current}, but row {row} (from 0) contains {found}");
         Failure::usage(message)

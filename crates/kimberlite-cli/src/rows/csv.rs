@@ -3,8 +3,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Column, QueryResult, ValueRef};
+use kimberlite_sql::ArrowType;
 
-use super::column_type::{ColumnType, displayed, is_decimal};
+use super::column_type::{displayed, is_decimal};
 use super::format::{RowFormat, RowWriter};
 use super::{formulas, spreadsheet};
 use crate::failure::CliResult;
@@ -131,8 +132,8 @@ fn warn_of_formula(text: &str) {
 
 /// Whether a spreadsheet should read the cell as a date or a time. No formula starts with a digit.
 fn is_time(column: &Column, text: &str) -> bool {
-    let declared = ColumnType::declared(column);
-    matches!(declared, Some(ColumnType::Date | ColumnType::Time | ColumnType::TimeNs))
+    let declared = ArrowType::named(&column.declared_type);
+    matches!(declared, Some(ArrowType::Date | ArrowType::Timestamp | ArrowType::TimestampNs))
         && text.starts_with(|c: char| c.is_ascii_digit())
 }
 

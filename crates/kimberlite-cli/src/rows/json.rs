@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Column, QueryResult, ValueRef};
 use serde_json::value::RawValue;
 
-use super::column_type::{ColumnType, displayed, is_decimal};
+use super::column_type::{displayed, is_decimal};
 use super::format::{RowWriter, unique_names};
 use crate::failure::CliResult;
 use crate::output::events::json_string;
@@ -43,9 +43,7 @@ impl RowWriter for JsonWriter {
                 }
                 line.push_str(key);
                 match displayed(row.value(index)?, column, &mut buffer) {
-                    ValueRef::String(json)
-                        if ColumnType::declared(column) == Some(ColumnType::Json) =>
-                    {
+                    ValueRef::String(json) if column.declared_type == "JSON" => {
                         push_json(&mut line, json)
                     }
                     ValueRef::String(digits) if is_decimal(column, digits) => line.push_str(digits),

@@ -15,9 +15,10 @@ mod table;
 use std::io::{self, IsTerminal};
 
 use kimberlite::{Column, QueryResult, Value};
+use kimberlite_sql::ArrowType;
 
 use self::arrow::ArrowFile;
-pub(crate) use self::column_type::{ColumnType, displayed};
+pub(crate) use self::column_type::{described, displayed};
 pub(crate) use self::columnar::ColumnarFile;
 use self::columnar::ColumnarWriter;
 pub(crate) use self::format::{RowFormat, RowWriter};
@@ -31,7 +32,7 @@ pub(crate) fn writer(
     format: RowFormat,
     raw: bool,
     columns: &[Column],
-    described: &[Option<ColumnType>],
+    described: &[Option<ArrowType>],
 ) -> Box<dyn RowWriter> {
     match format {
         RowFormat::Table => Box::new(table::TableWriter::new(columns, raw)),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite::ValueRef;
+use kimberlite_sql::ArrowType;
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical, ZstdLevel};
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::ByteArray;
@@ -11,7 +12,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type;
 
-use super::column_type::{ColumnType, decimal_units};
+use super::column_type::decimal_units;
 use super::columnar::{ColumnarFile, cell_bytes};
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
@@ -27,7 +28,7 @@ pub(crate) struct ParquetFile {
 impl ColumnarFile for ParquetFile {
     const TYPED_ROWS: usize = 100_000;
 
-    fn create(columns: &[(String, ColumnType)]) -> CliResult<ParquetFile> {
+    fn create(columns: &[(String, ArrowType)]) -> CliResult<ParquetFile> {
         let fields = columns.iter().map(field).collect::<Result<_>>().map_err(failed)?;
         let schema =
             Type::group_type_builder("schema").with_fields(fields).build().map_err(failed)?;
@@ -75,25 +76,28 @@ impl ParquetFile {
     }
 }
 
-fn field((name, column_type): &(String, ColumnType)) -> Result<Arc<Type>> {
+fn field((name, column_type): &(String, ArrowType)) -> Result<Arc<Type>> {
     let utc = |unit| (Physical::INT64, Some(LogicalType::timestamp(true, unit)));
     let (physical, logical) = match column_type {
-        ColumnType::Null => (Physical::INT32, Some(LogicalType::Unknown)),
-        ColumnType::Int => (Physical::INT64, None),
-        ColumnType::Float => (Physical::DOUBLE, None),
-        ColumnType::Bool => (Physical::BOOLEAN, None),
-        ColumnType::Date => (Physical::INT32, Some(LogicalType::Date)),
-        ColumnType::Text | ColumnType::Json => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
-        ColumnType::Bytes => (Physical::BYTE_ARRAY, None),
-        ColumnType::Time => utc(TimeUnit::MICROS),
-        ColumnType::TimeNs => utc(TimeUnit::NANOS),
-        ColumnType::Decimal(own) => {
+        // No value converts to the last two types.
+        ArrowType::Null | ArrowType::UInt64 | ArrowType::DateTime => {
+            (Physical::INT32, Some(LogicalType::Unknown))
+        }
+        ArrowType::Int64 => (Physical::INT64, None),
+        ArrowType::Float64 => (Physical::DOUBLE, None),
+        ArrowType::Bool => (Physical::BOOLEAN, None),
+        ArrowType::Date => (Physical::INT32, Some(LogicalType::Date)),
+        ArrowType::Utf8 => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
+        ArrowType::Binary => (Physical::BYTE_ARRAY, None),
+        ArrowType::Timestamp => utc(TimeUnit::MICROS),
+        ArrowType::TimestampNs => utc(TimeUnit::NANOS),
+        ArrowType::Decimal(own) => {
             let logical = LogicalType::decimal(own.scale.into(), own.precision.into());
             (Physical::FIXED_LEN_BYTE_ARRAY, Some(logical))
         }
     };
     let mut field = Type::primitive_type_builder(name, physical).with_logical_type(logical);
-    if let ColumnType::Decimal(own) = column_type {
+    if let ArrowType::Decimal(own) = column_type {
         field =
             field.with_length(16).with_precision(own.precision.into()).with_scale(own.scale.into());
     }

@@ -7,10 +7,11 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use kimberlite::core::{bind_params, param_names};
 use kimberlite::{At, CallOptions, Client, ErrorCode, Value, ValueRef};
+use kimberlite_sql::ArrowType;
 
 use crate::failure::{CliResult, Failure};
 use crate::output::{self, Output};
-use crate::rows::{self, ColumnType, RowFormat};
+use crate::rows::{self, RowFormat};
 
 pub(crate) use fields::{STREAM_COLUMNS, field_hint, json_fields, quoted};
 pub(crate) use split::{is_complete, split};
@@ -86,7 +87,7 @@ async fn describe(
     statement: &str,
     params: &[Value],
     at: At,
-) -> Result<Vec<Option<ColumnType>>, kimberlite::Error> {
+) -> Result<Vec<Option<ArrowType>>, kimberlite::Error> {
     let (sql, options) = (format!("DESCRIBE {statement}"), CallOptions::default());
     let mut types = Vec::new();
     let mut cursor = match client.as_core().query_cursor(&sql, params, at, &options).await {
@@ -101,7 +102,7 @@ async fn describe(
     };
     while let Some(batch) = cursor.next_batch().await? {
         types.extend(batch.rows().map(|row| match row.value(1) {
-            Ok(ValueRef::String(name)) => ColumnType::described(name),
+            Ok(ValueRef::String(name)) => rows::described(name),
             _ => None,
         }));
     }

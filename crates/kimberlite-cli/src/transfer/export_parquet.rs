@@ -1,9 +1,10 @@
 //! Events as the rows of a Parquet file.
 
 use kimberlite::{Attributes, Event, ValueRef};
+use kimberlite_sql::ArrowType;
 
 use crate::failure::{CliResult, Failure};
-use crate::rows::{ColumnType, ColumnarFile, ParquetFile};
+use crate::rows::{ColumnarFile, ParquetFile};
 
 /// The unit of an export's timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -16,18 +17,18 @@ pub(crate) enum TimeUnit {
 }
 
 pub(crate) fn create(unit: TimeUnit) -> CliResult<ParquetFile> {
-    let time = if unit == TimeUnit::Ns { ColumnType::TimeNs } else { ColumnType::Time };
+    let time = if unit == TimeUnit::Ns { ArrowType::TimestampNs } else { ArrowType::Timestamp };
     let columns = [
-        ("offset", ColumnType::Int),
+        ("offset", ArrowType::Int64),
         ("timestamp", time),
-        ("data", ColumnType::Bytes),
-        ("type", ColumnType::Text),
-        ("subject", ColumnType::Text),
-        ("event_id", ColumnType::Text),
+        ("data", ArrowType::Binary),
+        ("type", ArrowType::Utf8),
+        ("subject", ArrowType::Utf8),
+        ("event_id", ArrowType::Utf8),
         ("time", time),
-        ("metadata", ColumnType::Text),
+        ("metadata", ArrowType::Utf8),
         // The JSON functions of DuckDB find nothing in a binary column.
-        ("text", ColumnType::Text),
+        ("text", ArrowType::Utf8),
     ];
     ParquetFile::create(&columns.map(|(name, column_type)| (name.to_string(), column_type)))
 }

@@ -4,9 +4,10 @@
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
 
+use kimberlite_sql::ArrowType;
 use kimberlite_wire::Error;
 
-use super::columns::{ArrowBuffer, ArrowColumn, ArrowType};
+use super::columns::{ArrowBuffer, ArrowColumn, from_format};
 use crate::boundary::quietly;
 
 const NULLABLE: i64 = 2;
@@ -69,7 +70,12 @@ pub(crate) fn schema_of(fields: &[ArrowField]) -> CSchema {
     schema("+s", "", false, children)
 }
 
-fn schema(format: &str, name: &str, nullable: bool, children: Vec<*mut CSchema>) -> CSchema {
+pub(crate) fn schema(
+    format: &str,
+    name: &str,
+    nullable: bool,
+    children: Vec<*mut CSchema>,
+) -> CSchema {
     // SQL allows no NUL in a name; if a server sends one, the name is cut there.
     let until = name.find('\0').unwrap_or(name.len());
     let name = CString::new(&name[..until]).unwrap_or_default();
@@ -199,7 +205,7 @@ pub(crate) unsafe fn wanted_types(
         .map(|index| {
             // SAFETY: there are as many children as Arrow's struct says.
             let format = unsafe { text((**children.add(index)).format) };
-            ArrowType::from_format(&format).ok_or_else(|| {
+            from_format(&format).ok_or_else(|| {
                 Error::invalid(format!(
                     "schema's column {index} has the format {format:?}; use n, b, l, g, u or z: \
                      null, bool, int64, float64, utf8 or binary; or d:P,S for decimal128"

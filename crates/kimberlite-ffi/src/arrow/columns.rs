@@ -4,7 +4,7 @@ use std::ffi::c_void;
 use std::sync::Arc;
 
 use kimberlite_client::Page;
-use kimberlite_sql::{DecimalType, Scalar};
+use kimberlite_sql::{ArrowType, DecimalType, Scalar};
 use kimberlite_wire::Error;
 
 use crate::results::CellRef;
@@ -13,92 +13,19 @@ use crate::results::CellRef;
 /// bits.
 pub(crate) const BATCH_DATA_BYTES: usize = 1 << 30;
 
-/// A column's type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ArrowType {
-    Null,
-    Bool,
-    Int64,
-    UInt64,
-    Float64,
-    Utf8,
-    Binary,
-    /// Nanoseconds since the Unix epoch, UTC.
-    Timestamp,
-    Decimal(DecimalType),
+/// The type with this format, if a column of rows can have it.
+pub(crate) fn from_format(format: &str) -> Option<ArrowType> {
+    use ArrowType::{Binary, Bool, Float64, Int64, Null, Utf8};
+    if let Some(size) = format.strip_prefix("d:") {
+        return declared(&format!("DECIMAL({})", size.strip_suffix(",128").unwrap_or(size)));
+    }
+    [Null, Bool, Int64, Float64, Utf8, Binary].into_iter().find(|own| own.format() == format)
 }
 
-impl ArrowType {
-    pub(crate) fn format(self) -> String {
-        String::from(match self {
-            ArrowType::Null => "n",
-            ArrowType::Bool => "b",
-            ArrowType::Int64 => "l",
-            ArrowType::UInt64 => "L",
-            ArrowType::Float64 => "g",
-            ArrowType::Utf8 => "u",
-            ArrowType::Binary => "z",
-            ArrowType::Timestamp => "tsn:UTC",
-            ArrowType::Decimal(own) => return format!("d:{},{}", own.precision, own.scale),
-        })
-    }
-
-    /// The type of a column of rows with this format.
-    pub(crate) fn from_format(format: &str) -> Option<ArrowType> {
-        if let Some(size) = format.strip_prefix("d:") {
-            let size = size.strip_suffix(",128").unwrap_or(size);
-            return ArrowType::declared(&format!("DECIMAL({size})"));
-        }
-        let types = [
-            ArrowType::Null,
-            ArrowType::Bool,
-            ArrowType::Int64,
-            ArrowType::Float64,
-            ArrowType::Utf8,
-            ArrowType::Binary,
-        ];
-        types.into_iter().find(|arrow_type| arrow_type.format() == format)
-    }
-
-    /// The type of a column that comes from a table, a view or a CAST.
-    pub(crate) fn declared(declared_type: &str) -> Option<ArrowType> {
-        match declared_type {
-            "INTEGER" | "BOOLEAN" | "TIMESTAMP" | "TIMESTAMP_NS" => Some(ArrowType::Int64),
-            // Any row of a NUMERIC column may have a fraction.
-            "REAL" | "NUMERIC" => Some(ArrowType::Float64),
-            "TEXT" | "DATE" | "JSON" => Some(ArrowType::Utf8),
-            "BLOB" => Some(ArrowType::Binary),
-            _ => DecimalType::named(declared_type).map(ArrowType::Decimal),
-        }
-    }
-
-    /// The type that holds the values of both; `None` if no type does.
-    pub(crate) fn joined(self, other: ArrowType) -> Option<ArrowType> {
-        use ArrowType::{Binary, Bool, Float64, Int64, Null, Utf8};
-        match (self, other) {
-            (one, two) if one == two => Some(one),
-            (Null, one) | (one, Null) => Some(one),
-            (Int64, Float64) | (Float64, Int64) => Some(Float64),
-            (Int64, Bool) | (Bool, Int64) => Some(Int64),
-            (Utf8, Binary) | (Binary, Utf8) => Some(Binary),
-            _ => None,
-        }
-    }
-
-    /// The name in errors.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            ArrowType::Null => "null",
-            ArrowType::Bool => "bool",
-            ArrowType::Int64 => "int64",
-            ArrowType::UInt64 => "uint64",
-            ArrowType::Float64 => "float64",
-            ArrowType::Utf8 => "utf8",
-            ArrowType::Binary => "binary",
-            ArrowType::Timestamp => "timestamp",
-            ArrowType::Decimal(_) => "decimal128",
-        }
-    }
+/// The type of a column that comes from a table, a view or a CAST. Programs rely on its times and
+/// booleans being integers, and its dates strings.
+pub(crate) fn declared(declared_type: &str) -> Option<ArrowType> {
+    ArrowType::named(declared_type).map(ArrowType::plain)
 }
 
 /// Memory that an array points to.
@@ -176,11 +103,13 @@ pub(crate) struct ColumnBuilder {
 impl ColumnBuilder {
     pub(crate) fn new(arrow_type: ArrowType) -> ColumnBuilder {
         let values = match arrow_type {
-            ArrowType::Null => Values::Null,
+            // Dates are exported as strings, so no cell fits their types.
+            ArrowType::Null | ArrowType::Date | ArrowType::DateTime => Values::Null,
             ArrowType::Bool => Values::Bool(Vec::new()),
-            ArrowType::Int64 | ArrowType::UInt64 | ArrowType::Timestamp => {
-                Values::Int64(Vec::new())
-            }
+            ArrowType::Int64
+            | ArrowType::UInt64
+            | ArrowType::Timestamp
+            | ArrowType::TimestampNs => Values::Int64(Vec::new()),
             ArrowType::Float64 => Values::Float64(Vec::new()),
             ArrowType::Decimal(own) => Values::Decimal(Vec::new(), own),
             ArrowType::Utf8 | ArrowType::Binary => {
@@ -364,23 +293,5 @@ mod tests {
         for other in [(1 << 53) + 1, i64::MAX, i64::MIN + 1] {
             assert!(!builder.push(CellRef::Int64(other)), "{other}");
         }
-    }
-
-    /// Types join where one holds the values of both, in either order.
-    #[test]
-    fn types_join() {
-        use ArrowType::{Binary, Bool, Float64, Int64, Null, Utf8};
-        let all = [Null, Bool, Int64, Float64, Utf8, Binary];
-        for one in all {
-            assert_eq!(one.joined(Null), Some(one));
-            for two in all {
-                assert_eq!(one.joined(two), two.joined(one));
-            }
-        }
-        assert_eq!(Int64.joined(Float64), Some(Float64));
-        assert_eq!(Bool.joined(Int64), Some(Int64));
-        assert_eq!(Utf8.joined(Binary), Some(Binary));
-        assert_eq!(Int64.joined(Utf8), None);
-        assert_eq!(Bool.joined(Float64), None);
     }
 }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use kimberlite_client::Page;
+use kimberlite_sql::ArrowType;
 use kimberlite_wire::{Attribute, Error};
 
 use super::c_interface::ArrowField;
-use super::columns::{ArrowBuffer, ArrowColumn, ArrowType, BATCH_DATA_BYTES, ColumnBuilder};
+use super::columns::{ArrowBuffer, ArrowColumn, BATCH_DATA_BYTES, ColumnBuilder};
 use super::export::{ArrowBatch, BatchSource};
 use crate::boundary::arguments::slice;
 use crate::calls::wait;
@@ -18,14 +19,14 @@ fn fields() -> Vec<ArrowField> {
         |name: &str, arrow_type| ArrowField { name: name.into(), arrow_type, nullable: false };
     vec![
         field("offset", ArrowType::UInt64),
-        field("timestamp", ArrowType::Timestamp),
+        field("timestamp", ArrowType::TimestampNs),
         field("data", ArrowType::Binary),
     ]
 }
 
 fn attribute_field(attribute: &Attribute) -> ArrowField {
     let arrow_type =
-        if *attribute == Attribute::Time { ArrowType::Timestamp } else { ArrowType::Utf8 };
+        if *attribute == Attribute::Time { ArrowType::TimestampNs } else { ArrowType::Utf8 };
     ArrowField { name: attribute.column().into(), arrow_type, nullable: true }
 }
 

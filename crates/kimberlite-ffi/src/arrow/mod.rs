@@ -8,11 +8,14 @@ mod events;
 mod export;
 mod rows;
 
-use c_interface::{schema_of, wanted_types};
+use std::ffi::c_char;
+
+use c_interface::{schema, schema_of, wanted_types};
 use export::export;
+use kimberlite_sql::ArrowType;
 use kimberlite_wire::Attribute;
 
-use crate::boundary::arguments::{OutParam, null};
+use crate::boundary::arguments::{OutParam, null, text};
 use crate::boundary::boundary;
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
@@ -107,6 +110,26 @@ pub unsafe extern "C" fn kmb_cursor_arrow_schema(
         let state = cursor::get(cursor)?;
         let schema_out = OutParam::new("schema_out", schema_out.cast())?;
         schema_out.write(schema_of(&rows::cursor_fields(&state)?));
+        Ok(())
+    })
+}
+
+/// Returns the Arrow type for a type name from DESCRIBE, such as date32 for calendar_date. SDKs use
+/// it to convert the times, dates and booleans that kmb_cursor_arrow exports as numbers and
+/// strings. It is the null type if the name is unknown or the type depends on the values.
+///
+/// name: UTF-8. schema_out: receives the type; the caller calls its release.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn kmb_arrow_type_find(
+    name: *const c_char,
+    name_len: usize,
+    schema_out: *mut ArrowSchema,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let found = ArrowType::named(text("name", name, name_len)?).unwrap_or(ArrowType::Null);
+        let schema_out = OutParam::new("schema_out", schema_out.cast())?;
+        schema_out.write(schema(&found.format(), "", true, Vec::new()));
         Ok(())
     })
 }

@@ -4,10 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use kimberlite_client::{RowBatch, ValueRef};
+use kimberlite_sql::ArrowType;
 use kimberlite_wire::Error;
 
 use super::c_interface::ArrowField;
-use super::columns::{ArrowType, BATCH_DATA_BYTES, ColumnBuilder, does_not_fit, type_of};
+use super::columns::{BATCH_DATA_BYTES, ColumnBuilder, declared, does_not_fit, type_of};
 use super::export::{ArrowBatch, BatchSource};
 use crate::calls::wait;
 use crate::objects::KmbCursor;
@@ -132,7 +133,7 @@ impl ResultBatches {
                 .enumerate()
                 .map(|(index, (name, column))| {
                     let found = joined(table, index, name, 0, ArrowType::Null)?;
-                    let declared = ArrowType::declared(&column.declared_type.to_string_lossy());
+                    let declared = declared(&column.declared_type.to_string_lossy());
                     Ok(match found {
                         ArrowType::Null => declared.unwrap_or(ArrowType::Null),
                         _ if table.is_decimal(index) => declared.unwrap_or(found),
@@ -191,7 +192,7 @@ fn column_names(cursor: &CursorState) -> Vec<String> {
 pub(crate) fn cursor_fields(cursor: &CursorState) -> Result<Vec<ArrowField>, Error> {
     let columns = cursor.columns();
     let declared: Vec<Option<ArrowType>> =
-        columns.iter().map(|column| ArrowType::declared(&column.declared_type)).collect();
+        columns.iter().map(|column| declared(&column.declared_type)).collect();
     let mut types: Vec<ArrowType> =
         declared.iter().map(|declared| declared.unwrap_or(ArrowType::Null)).collect();
     let (mut rows, mut peeked) = (0, 0);

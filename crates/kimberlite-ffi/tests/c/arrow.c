@@ -259,6 +259,21 @@ static void check_cursor_schema(KmbClient *client) {
   NAMES(KMB_ERR_CLOSED, "cursor", kmb_cursor_arrow_schema(cursor, &schema, DETAIL));
 }
 
+/* A type name from DESCRIBE has the Arrow type that holds its meaning, or else the null type. */
+static void check_named_types(void) {
+  const char *cases[][2] = {{"timestamp", "tsu:UTC"}, {"calendar_date", "tdD"}, {"boolean", "b"},
+                            {"decimal(12,2)", "d:12,2"}, {"decimal(99,2)", "n"}, {"number", "n"},
+                            {"", "n"}};
+  ArrowSchema schema;
+  for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+    OK(kmb_arrow_type_find(cases[i][0], strlen(cases[i][0]), &schema, DETAIL));
+    CHECK(strcmp(schema.format, cases[i][1]) == 0);
+    schema.release(&schema);
+  }
+  NULLED("name", kmb_arrow_type_find(NULL, 4, &schema, DETAIL));
+  NULLED("schema_out", kmb_arrow_type_find("real", 4, NULL, DETAIL));
+}
+
 /* Each selected attribute has a column, even if no event has a value. */
 static void check_attribute_columns(KmbClient *client) {
   uint64_t stream_id = stream_for(client, "arrow_attributes");
@@ -293,6 +308,7 @@ void test_arrow(const Backend *backend) {
   check_events(client, stream_id);
   check_filtered(client);
   check_cursor_schema(client);
+  check_named_types();
   check_attribute_columns(client);
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }

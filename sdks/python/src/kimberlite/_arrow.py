@@ -85,6 +85,12 @@ def schema_capsule(cursor: int) -> object:
     return capsule(partial(waiting.kmb_cursor_arrow_schema, cursor), _SCHEMA_NAME)
 
 
+def type_capsule(name: str) -> object:
+    """Returns a PyCapsule with the Arrow type for a type name from DESCRIBE."""
+    text = name.encode()
+    return capsule(partial(quick.kmb_arrow_type_find, text, len(text)), _SCHEMA_NAME)
+
+
 def schema_address(requested_schema: object | None) -> int | None:
     """Returns the address of the schema that an Arrow consumer requests."""
     if requested_schema is None:
@@ -316,5 +322,6 @@ __all__ = [
     "page_capsule",
     "schema_address",
     "schema_capsule",
+    "type_capsule",
     "with_offsets",
 ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Callable, Final
 
-from kimberlite._arrow import imported
+from kimberlite._arrow import imported, type_capsule
 from kimberlite._generated import InvalidArgumentError
 
 _MICROS_PER_SECOND: Final = 1_000_000
@@ -17,28 +17,13 @@ def _pyarrow() -> Any:
 
 
 def _schema(pa: Any, schema: Any, kinds: Sequence[str | None]) -> Any:
-    types: dict[str | None, Any] = {
-        # Nanoseconds would cover only the years 1678 to 2261.
-        "timestamp": pa.timestamp("us", "UTC"),
-        "timestamp_ns": pa.timestamp("ns", "UTC"),
-        "datetime": pa.timestamp("us"),
-        "date": pa.date32(),
-        "calendar_date": pa.date32(),
-        "boolean": pa.bool_(),
-        "real": pa.float64(),
-    }
-    # A column without values has a type only if it is declared.
-    empty: dict[str | None, Any] = {
-        "integer": pa.int64(),
-        "text": pa.string(),
-        "json": pa.string(),
-        "blob": pa.binary(),
-        **types,
-    }
-    return pa.schema(
-        field.with_type((empty if field.type == pa.null() else types).get(kind, field.type))
-        for field, kind in zip(schema, kinds)
-    )
+    def typed(field: Any, kind: str | None) -> Any:
+        named = pa.DataType._import_from_c_capsule(type_capsule(kind or ""))
+        # The values decide among these: a string that is not UTF-8 makes its column binary.
+        is_plain = named in (pa.null(), pa.int64(), pa.string(), pa.binary())
+        return field if is_plain and field.type != pa.null() else field.with_type(named)
+
+    return pa.schema(map(typed, schema, kinds))
 
 
 def _converted(pa: Any, column: Any, kind: str | None, field: Any) -> Any:

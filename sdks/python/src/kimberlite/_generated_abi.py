@@ -293,6 +293,7 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
             c_void_p,
         ),
     ),
+    ("kmb_arrow_type_find", c_uint32, (c_void_p, c_size_t, c_void_p, c_void_p)),
     ("kmb_blocks_free", None, (c_void_p,)),
     ("kmb_buffer_reserve", c_uint32, (c_size_t, c_void_p, c_void_p)),
     ("kmb_cancel", c_uint32, (c_uint64, c_void_p)),

@@ -113,6 +113,14 @@ class Functions:
         detail_out: Any,
         /,
     ) -> int: ...
+    def kmb_arrow_type_find(
+        self,
+        name: Any,
+        name_len: int,
+        schema_out: Any,
+        detail_out: Any,
+        /,
+    ) -> int: ...
     def kmb_blocks_free(
         self,
         blocks: Any,
