@@ -97,6 +97,12 @@ impl Client {
         self.backend.log_id()
     }
 
+    /// The tenant that the client is connected to.
+    #[doc(hidden)]
+    pub fn tenant_id(&self) -> u64 {
+        self.backend.tenant_id()
+    }
+
     /// Creates a stream, or returns the one with the same name and data class. STREAM_EXISTS if a
     /// stream of another class has the name.
     pub async fn create_stream(

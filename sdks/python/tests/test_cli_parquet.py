@@ -99,6 +99,36 @@ def test_an_export_in_microseconds_rounds_down(commit_ns: int) -> None:
     run("export", "visits", "--time-unit=us", error="only to Parquet")
 
 
+def provenance(*arguments: str, kind: str = "parquet") -> dict[str, str]:
+    data = run(*arguments, "--format", kind)
+    file = pq.read_metadata(BytesIO(data)) if kind == "parquet" else pa.ipc.open_file(data).schema
+    return {key.decode(): value.decode() for key, value in file.metadata.items()}
+
+
+def test_files_record_their_source() -> None:
+    """The position lies between the removals that a file reflects and those that it does not."""
+    sql = "SELECT id FROM visits"
+    commands = [["query", sql], ["read", "visits"], ["tail", "visits"], ["follow", "--limit=1"]]
+    files = [provenance(*one, kind=kind) for one in commands for kind in ("parquet", "arrow")]
+    files.append(provenance("export", "visits"))
+    assert files[-1].pop("kimberlite.stream") == "visits"
+    with Client.connect(["embedded:db?allow_removal=true"], 1) as client:
+        client.release_hold("case")
+        client.erase("later", subject="é")
+        before, after = (row[0] for row in client.query("SELECT position FROM _removals"))
+    log_id = files[0]["kimberlite.log_id"]
+    assert len(bytes.fromhex(log_id)) == 16
+    for file in files:
+        assert before <= int(file.pop("kimberlite.position")) < after
+        assert file == {"kimberlite.log_id": log_id, "kimberlite.tenant_id": "1"}
+    assert provenance("query", sql, f"--at-position={before}")["kimberlite.position"] == str(before)
+    with Client.connect(["embedded:other"], 7):
+        pass
+    other = provenance("query", "SELECT 1", "--address=embedded:other", "--tenant=7")
+    assert other["kimberlite.tenant_id"] == "7"
+    assert other["kimberlite.log_id"] != log_id
+
+
 def test_times_are_utc_timestamps() -> None:
     sql = "SELECT time + 0.5 AS t, time / 3600 * 3600 AS hour, time_ns FROM visits WHERE id = :id"
     run("query", f"-- A comment\n{sql};", "--bind", "id=1", "--output", "times.PARQUET")

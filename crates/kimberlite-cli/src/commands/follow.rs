@@ -97,8 +97,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let filter = filter.stream_prefix(args.prefix.clone().unwrap_or_default());
     let filter = args.class.iter().fold(filter, |filter, class| filter.data_class((*class).into()));
     let work = async |client: Client| {
+        let provenance = signals.interruptible(args.format.provenance(&client)).await?;
+        let writer = EventWriter::new(args.format, args.raw, String::new(), true, provenance);
         let subscription = signals.interruptible(open(args, filter, &client)).await?;
-        follow(args, &subscription, signals).await
+        follow(args, &subscription, writer, signals).await
     };
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
@@ -113,9 +115,13 @@ async fn open(args: &Args, filter: EventFilter, client: &Client) -> CliResult<Su
     Ok(client.subscribe_with(options.filter(filter).skip_expired(args.skip_expired)).await?)
 }
 
-async fn follow(args: &Args, subscription: &Subscription, signals: &Signals) -> CliResult<()> {
+async fn follow(
+    args: &Args,
+    subscription: &Subscription,
+    mut writer: EventWriter,
+    signals: &Signals,
+) -> CliResult<()> {
     let (mut out, tenant) = (Output::stdout(), args.connection.tenant()?);
-    let mut writer = EventWriter::new(args.format, args.raw, String::new(), true);
     let mut output_closed = std::pin::pin!(output::reader_closed());
     let mut left = args.limit.unwrap_or(u64::MAX);
     // With --limit, the user has chosen how many events to commit.

@@ -81,6 +81,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn read(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliResult<()> {
+    let provenance = args.format.provenance(client).await?;
     let info = find_stream(client, &args.stream).await?;
     let from = match args.since {
         Some(since) => {
@@ -93,7 +94,7 @@ async fn read(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliR
     };
     let range = checked_range(from, args.to, info.next_offset, "--from")?;
     let source = args.source.of(args.connection.tenant()?, &info.name);
-    let writer = EventWriter::new(args.format, args.raw, source, false);
+    let writer = EventWriter::new(args.format, args.raw, source, false, provenance);
     let pages = Pages::new(client, StreamId(info.stream_id), range)
         .filter(filter)
         .skip_expired(args.skip_expired);

@@ -77,6 +77,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliResult<()> {
+    let provenance = args.format.provenance(client).await?;
     let info = find_stream(client, &args.stream).await?;
     let id = StreamId(info.stream_id);
     let retained = first_retained(client, &info).await?;
@@ -91,7 +92,7 @@ async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliR
         output::note(&format!("the events before offset {retained} have expired"));
     }
     let source = args.source.of(args.connection.tenant()?, &info.name);
-    let mut writer = EventWriter::new(args.format, args.raw, source, false);
+    let mut writer = EventWriter::new(args.format, args.raw, source, false, provenance);
     if !args.follow {
         let pages = Pages::new(client, id, first..info.next_offset).filter(filter);
         return print(pages.skip_expired(args.skip_expired), writer).await;

@@ -4,7 +4,7 @@ use kimberlite::{Attributes, Column, Event, EventSource, QueryResult, Value};
 
 use crate::failure::CliResult;
 use crate::output::Output;
-use crate::rows::{self, RowFormat, RowWriter, integer, text};
+use crate::rows::{self, Provenance, RowFormat, RowWriter, integer, text};
 use crate::time;
 
 /// The first two columns and the last three are an event's origin.
@@ -32,14 +32,20 @@ pub(super) struct EventRows {
 }
 
 impl EventRows {
-    pub(super) fn new(format: RowFormat, raw: bool, has_origins: bool) -> EventRows {
+    pub(super) fn new(
+        format: RowFormat,
+        raw: bool,
+        has_origins: bool,
+        provenance: Provenance,
+    ) -> EventRows {
         let shown = if has_origins { &COLUMNS[..] } else { &COLUMNS[2..10] };
         let column = |(name, declared): &(&str, &str)| Column {
             name: name.to_string(),
             declared_type: declared.to_string(),
         };
+        let columns = Vec::from_iter(shown.iter().map(column));
         EventRows {
-            writer: rows::writer(format, raw, &Vec::from_iter(shown.iter().map(column)), &[]),
+            writer: rows::writer(format, raw, &columns, &[], provenance),
             names: shown.iter().map(|(name, _)| *name).collect(),
             has_time_type: format.binary_name().is_some(),
             pending: Vec::new(),

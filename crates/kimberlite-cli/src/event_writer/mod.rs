@@ -3,7 +3,7 @@
 mod event_rows;
 
 use clap::ValueEnum;
-use kimberlite::{Attributes, Event, EventSource, Page};
+use kimberlite::{Attributes, Client, Event, EventSource, Page};
 
 use self::event_rows::EventRows;
 use crate::failure::{CliResult, Failure};
@@ -12,7 +12,7 @@ use crate::output::events::{
     for_each_writer_field, push_json, push_text_attributes, push_text_field,
 };
 use crate::output::{Output, cloud_events, escape};
-use crate::rows::{self, RowFormat};
+use crate::rows::{self, Provenance, RowFormat};
 use crate::time;
 
 /// The output format of events.
@@ -58,6 +58,11 @@ impl EventFormat {
         RowFormat::from_str(&self.name(), false).ok().filter(|_| !is_own).map(RowFormat::for_data)
     }
 
+    /// The metadata of the output. Call it before reading any events.
+    pub(crate) async fn provenance(self, client: &Client) -> CliResult<Provenance> {
+        Provenance::before_reading(client, matches!(self, Self::Arrow | Self::Parquet)).await
+    }
+
     /// Rejects binary output to a terminal. With an `objection`, it also rejects the formats that
     /// are complete only when the output ends.
     pub(crate) fn check(self, objection: Option<&str>) -> CliResult<()> {
@@ -91,13 +96,16 @@ impl EventWriter {
         raw: bool,
         source: String,
         has_origins: bool,
+        provenance: Provenance,
     ) -> EventWriter {
         EventWriter {
             format,
             raw,
             source,
             cloud_events: CloudEventWriter::default(),
-            rows: format.of_rows().map(|format| EventRows::new(format, raw, has_origins)),
+            rows: format
+                .of_rows()
+                .map(|format| EventRows::new(format, raw, has_origins, provenance)),
             count: 0,
             line: String::new(),
         }

@@ -1,5 +1,6 @@
 //! Writes rows as an Arrow IPC file.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use arrow_array::builder::{
@@ -13,7 +14,7 @@ use kimberlite::ValueRef;
 use kimberlite_sql::ArrowType;
 
 use super::column_type::decimal_units;
-use super::columnar::{ColumnarFile, cell_bytes};
+use super::columnar::{ColumnarFile, Provenance, cell_bytes};
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
 
@@ -30,13 +31,14 @@ pub(super) struct ArrowFile {
 impl ColumnarFile for ArrowFile {
     const TYPED_ROWS: usize = 4_096;
 
-    fn create(columns: &[(String, ArrowType)]) -> CliResult<ArrowFile> {
+    fn create(columns: &[(String, ArrowType)], provenance: &Provenance) -> CliResult<ArrowFile> {
         let column = |(name, column_type): &(String, ArrowType)| {
             let mut builder = ColumnBuilder::new(*column_type);
             (Field::new(name, builder.finish(0).data_type().clone(), true), builder)
         };
         let (fields, columns): (Vec<_>, _) = columns.iter().map(column).unzip();
-        let writer = FileWriter::try_new(Vec::new(), &Schema::new(fields)).map_err(failed)?;
+        let schema = Schema::new_with_metadata(fields, HashMap::from_iter(provenance.0.clone()));
+        let writer = FileWriter::try_new(Vec::new(), &schema).map_err(failed)?;
         Ok(ArrowFile { writer, columns, rows: 0, bytes: 0 })
     }
 

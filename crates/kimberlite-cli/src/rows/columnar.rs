@@ -4,7 +4,7 @@
 //! type or the type of its first cells. A later cell that does not fit is an error that names its
 //! position and the remedy.
 
-use kimberlite::{Column, QueryResult, ValueRef};
+use kimberlite::{Client, Column, QueryResult, ValueRef};
 use kimberlite_sql::ArrowType;
 
 use super::column_type::{convert, widened};
@@ -15,12 +15,36 @@ use crate::output::Output;
 /// Fewer rows determine the column types if they are larger than this.
 const MAX_HELD_BYTES: usize = 64 << 20;
 
+/// A file's metadata, which says where its rows come from. Listings have none.
+#[derive(Default)]
+pub(crate) struct Provenance(pub(crate) Vec<(String, String)>);
+
+impl Provenance {
+    /// For rows that reflect every removal up to a position.
+    pub(crate) fn at(client: &Client, position: u64) -> Provenance {
+        Provenance(vec![
+            ("kimberlite.log_id".into(), format!("{:032x}", u128::from_be_bytes(client.log_id()))),
+            ("kimberlite.tenant_id".into(), client.as_core().tenant_id().to_string()),
+            ("kimberlite.position".into(), position.to_string()),
+        ])
+    }
+
+    /// For events that are yet to be read. A later position could hide the removal of one that the
+    /// file already has.
+    pub(crate) async fn before_reading(client: &Client, is_needed: bool) -> CliResult<Provenance> {
+        if !is_needed {
+            return Ok(Provenance::default());
+        }
+        Ok(Provenance::at(client, client.query("SELECT 1", ()).await?.position()))
+    }
+}
+
 /// A file format with typed columns. A file is unreadable until it is finished.
 pub(crate) trait ColumnarFile: Sized {
     /// The number of rows that determine the column types.
     const TYPED_ROWS: usize;
 
-    fn create(columns: &[(String, ArrowType)]) -> CliResult<Self>;
+    fn create(columns: &[(String, ArrowType)], provenance: &Provenance) -> CliResult<Self>;
     /// Adds a row. Each cell is NULL or has its column's representation.
     fn push(&mut self, out: &mut Output, row: &[ValueRef<'_>]) -> CliResult<()>;
     fn finish(&mut self, out: &mut Output) -> CliResult<()>;
@@ -37,6 +61,7 @@ pub(super) fn cell_bytes(cell: &ValueRef<'_>) -> usize {
 
 pub(super) struct ColumnarWriter<F> {
     columns: Vec<(String, ArrowType)>,
+    provenance: Provenance,
     /// The first rows, until the types are known.
     held: Vec<QueryResult>,
     held_rows: usize,
@@ -46,18 +71,30 @@ pub(super) struct ColumnarWriter<F> {
 }
 
 impl<F: ColumnarFile> ColumnarWriter<F> {
-    pub(super) fn new(columns: &[Column], described: &[Option<ArrowType>]) -> Self {
+    pub(super) fn new(
+        columns: &[Column],
+        described: &[Option<ArrowType>],
+        provenance: Provenance,
+    ) -> Self {
         let types = columns.iter().enumerate().map(|(index, column)| {
             let described = described.get(index).copied().flatten();
             described.or(ArrowType::named(&column.declared_type)).unwrap_or(ArrowType::Null)
         });
         let columns = unique_names(columns).into_iter().zip(types).collect();
-        Self { columns, held: Vec::new(), held_rows: 0, held_bytes: 0, file: None, rows_done: 0 }
+        Self {
+            columns,
+            provenance,
+            held: Vec::new(),
+            held_rows: 0,
+            held_bytes: 0,
+            file: None,
+            rows_done: 0,
+        }
     }
 
     /// Fixes the types and writes the first rows.
     fn begin(&mut self, out: &mut Output) -> CliResult<()> {
-        self.file = Some(F::create(&self.columns)?);
+        self.file = Some(F::create(&self.columns, &self.provenance)?);
         std::mem::take(&mut self.held).into_iter().try_for_each(|rows| self.rows(out, &rows))
     }
 

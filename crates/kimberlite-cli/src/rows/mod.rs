@@ -19,8 +19,8 @@ use kimberlite_sql::ArrowType;
 
 use self::arrow::ArrowFile;
 pub(crate) use self::column_type::{described, displayed};
-pub(crate) use self::columnar::ColumnarFile;
 use self::columnar::ColumnarWriter;
+pub(crate) use self::columnar::{ColumnarFile, Provenance};
 pub(crate) use self::format::{RowFormat, RowWriter};
 pub(crate) use self::parquet::ParquetFile;
 use crate::failure::{CliResult, Failure};
@@ -33,6 +33,7 @@ pub(crate) fn writer(
     raw: bool,
     columns: &[Column],
     described: &[Option<ArrowType>],
+    provenance: Provenance,
 ) -> Box<dyn RowWriter> {
     match format {
         RowFormat::Table => Box::new(table::TableWriter::new(columns, raw)),
@@ -41,8 +42,10 @@ pub(crate) fn writer(
         RowFormat::Csv | RowFormat::ExactCsv | RowFormat::Excel | RowFormat::ExcelComma => {
             Box::new(csv::CsvWriter::new(columns, raw, format))
         }
-        RowFormat::Arrow => Box::new(ColumnarWriter::<ArrowFile>::new(columns, &[])),
-        RowFormat::Parquet => Box::new(ColumnarWriter::<ParquetFile>::new(columns, described)),
+        RowFormat::Arrow => Box::new(ColumnarWriter::<ArrowFile>::new(columns, &[], provenance)),
+        RowFormat::Parquet => {
+            Box::new(ColumnarWriter::<ParquetFile>::new(columns, described, provenance))
+        }
     }
 }
 
@@ -60,7 +63,7 @@ pub(crate) fn check_printable(format: RowFormat) -> CliResult<()> {
 /// Writes a complete table to standard output.
 pub(crate) fn print(format: RowFormat, table: &QueryResult) -> CliResult<()> {
     let mut out = Output::stdout();
-    let mut writer = writer(format, false, table.columns(), &[]);
+    let mut writer = writer(format, false, table.columns(), &[], Provenance::default());
     writer.rows(&mut out, table)?;
     writer.finish(&mut out)?;
     out.flush()

@@ -8,12 +8,13 @@ use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Phy
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::ByteArray;
 use parquet::errors::{ParquetError, Result};
+use parquet::file::metadata::KeyValue;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type;
 
 use super::column_type::decimal_units;
-use super::columnar::{ColumnarFile, cell_bytes};
+use super::columnar::{ColumnarFile, Provenance, cell_bytes};
 use crate::failure::{CliResult, Failure};
 use crate::output::Output;
 
@@ -28,14 +29,16 @@ pub(crate) struct ParquetFile {
 impl ColumnarFile for ParquetFile {
     const TYPED_ROWS: usize = 100_000;
 
-    fn create(columns: &[(String, ArrowType)]) -> CliResult<ParquetFile> {
+    fn create(columns: &[(String, ArrowType)], provenance: &Provenance) -> CliResult<ParquetFile> {
         let fields = columns.iter().map(field).collect::<Result<_>>().map_err(failed)?;
         let schema =
             Type::group_type_builder("schema").with_fields(fields).build().map_err(failed)?;
+        let metadata = provenance.0.iter().cloned().map(|(key, value)| KeyValue::new(key, value));
         // The statistics of pages would stay in memory until the end.
         let properties = WriterProperties::builder()
             .set_compression(Compression::ZSTD(ZstdLevel::default()))
             .set_statistics_enabled(EnabledStatistics::Chunk)
+            .set_key_value_metadata(Some(metadata.collect()))
             .build();
         let writer = SerializedFileWriter::new(Vec::new(), schema.into(), properties.into());
         let columns = columns.iter().map(|_| ColumnChunk::default()).collect();

@@ -11,7 +11,7 @@ use kimberlite_sql::ArrowType;
 
 use crate::failure::{CliResult, Failure};
 use crate::output::{self, Output};
-use crate::rows::{self, RowFormat};
+use crate::rows::{self, Provenance, RowFormat};
 
 pub(crate) use fields::{STREAM_COLUMNS, field_hint, json_fields, quoted};
 pub(crate) use split::{is_complete, split};
@@ -73,7 +73,9 @@ pub(crate) async fn inspect_statement_rows(
             return Err(hint.iter().fold(explained(error), |it, hint| output::add_hint(it, hint)));
         }
     };
-    let mut writer = rows::writer(style.format, style.raw, cursor.columns(), &described);
+    let provenance = Provenance::at(client, cursor.position());
+    let mut writer =
+        rows::writer(style.format, style.raw, cursor.columns(), &described, provenance);
     while let Some(batch) = cursor.next_batch().await.map_err(explained)? {
         inspect(&batch);
         writer.rows(out, &batch)?;

@@ -4,7 +4,7 @@ use kimberlite::{Attributes, Event, ValueRef};
 use kimberlite_sql::ArrowType;
 
 use crate::failure::{CliResult, Failure};
-use crate::rows::{ColumnarFile, ParquetFile};
+use crate::rows::{ColumnarFile, ParquetFile, Provenance};
 
 /// The unit of an export's timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -16,7 +16,7 @@ pub(crate) enum TimeUnit {
     Us,
 }
 
-pub(crate) fn create(unit: TimeUnit) -> CliResult<ParquetFile> {
+pub(crate) fn create(unit: TimeUnit, provenance: &Provenance) -> CliResult<ParquetFile> {
     let time = if unit == TimeUnit::Ns { ArrowType::TimestampNs } else { ArrowType::Timestamp };
     let columns = [
         ("offset", ArrowType::Int64),
@@ -30,7 +30,10 @@ pub(crate) fn create(unit: TimeUnit) -> CliResult<ParquetFile> {
         // The JSON functions of DuckDB find nothing in a binary column.
         ("text", ArrowType::Utf8),
     ];
-    ParquetFile::create(&columns.map(|(name, column_type)| (name.to_string(), column_type)))
+    ParquetFile::create(
+        &columns.map(|(name, column_type)| (name.to_string(), column_type)),
+        provenance,
+    )
 }
 
 pub(crate) fn row<'a>(

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use kimberlite::{Client, DataClass, ErrorCode, Offset, StreamId, StreamInfo};
+use kimberlite::{Client, DataClass, ErrorCode, Offset, StreamId};
 
 use self::resume::{Resumed, Selection};
 use super::query::{check_destination, output_format};
@@ -17,7 +17,7 @@ use crate::failure::{CliResult, Failure, exit};
 use crate::output::cloud_events::SourceOption;
 use crate::output::progress;
 use crate::output::{self, Output, add_hint};
-use crate::rows::{ColumnarFile, RowFormat};
+use crate::rows::{ColumnarFile, Provenance, RowFormat};
 use crate::signals::Signals;
 use crate::transfer::export_file::{ExportEncoder, ExportFile};
 use crate::transfer::{ExportFormat, export_parquet, raw};
@@ -124,6 +124,8 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()> {
+    let provenance = Provenance::before_reading(client, args.format() == FileFormat::Parquet);
+    let mut provenance = signals.interruptible(provenance).await?;
     let info = signals.interruptible(find_stream(client, &args.stream)).await?;
     let range = checked_range(args.from, args.to, info.next_offset, "--from")?;
     let first = signals.interruptible(first_retained(client, &info)).await?;
@@ -140,7 +142,8 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
         FileFormat::Raw => ExportFormat::Raw,
         FileFormat::CloudEvents => ExportFormat::CloudEvents,
         FileFormat::Parquet => {
-            let copied = copy_to_parquet(client, &info, events.retained, is_open_ended, args);
+            provenance.0.push(("kimberlite.stream".into(), info.name.clone()));
+            let copied = copy_to_parquet(&events, &provenance, is_open_ended, args);
             return signals.interruptible(copied).await;
         }
     };
@@ -273,19 +276,20 @@ async fn copy(
 
 /// An incomplete Parquet file is unreadable, so a failure leaves none.
 async fn copy_to_parquet(
-    client: &Client,
-    info: &StreamInfo,
-    range: std::ops::Range<u64>,
+    events: &Selection<'_>,
+    provenance: &Provenance,
     is_open_ended: bool,
     args: &Args,
 ) -> CliResult<()> {
+    let Selection { client, info, retained: range, .. } = events;
     let (path, unit) = (args.path(), args.time_unit.unwrap_or_default());
     let (stream, count) = (StreamId(info.stream_id), range.end - range.start);
     let mut out = match path {
         Some(path) => Output::create(path, info.data_class == DataClass::Phi.number())?,
         None => Output::stdout(),
     };
-    let (mut file, bar) = (export_parquet::create(unit)?, progress::events_bar("export", count));
+    let mut file = export_parquet::create(unit, provenance)?;
+    let bar = progress::events_bar("export", count);
     let mut pages = Pages::new(client, stream, range.clone());
     while let Some(page) = pages.next().await? {
         for (event, attributes) in page.events_with_attributes() {
