@@ -620,6 +620,8 @@ pub mod tag {
     pub const COPIES: Tag<Vec<String>> = Tag::new(48, false);
     /// For Check: the `copies` have no events yet, so earlier erasures do not wait for them.
     pub const COPIES_ARE_EMPTY: Tag<bool> = Tag::new(49, false);
+    /// The step needs a server that keeps protected events until the successor has confirmed the move. It has no other effect.
+    pub const NEEDS_CONFIRMATION: Tag<bool> = Tag::new(50, true);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -874,5 +876,11 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::COPIES_ARE_EMPTY.number,
         requests: &[Operation::MoveTenant],
         is_valid: |bytes| is_valid(tag::COPIES_ARE_EMPTY, bytes),
+    },
+    TaggedField {
+        name: "needs_confirmation",
+        number: tag::NEEDS_CONFIRMATION.number,
+        requests: &[Operation::MoveTenant],
+        is_valid: |bytes| is_valid(tag::NEEDS_CONFIRMATION, bytes),
     },
 ];

@@ -2,8 +2,8 @@
 
 use kimberlite::{Client, Config, ExpireOptions, RemovalStatusOptions};
 use kimberlite_engine::source_copy_name;
-use kimberlite_proof::{Move, MoveStep};
-use kimberlite_wire::{Error, MoveEndAction, MoveTenantRequest};
+use kimberlite_proof::{Checkpoint, Move, MoveStep};
+use kimberlite_wire::{Error, ErrorCode, MoveEndAction, MoveTenantRequest};
 
 use super::tenant_move::{ask, describe_move, forget_copy, sign_with};
 use crate::server::MemberAccess;
@@ -13,6 +13,7 @@ use crate::server::MemberAccess;
 ///
 /// Returns `true` if the events have also left the source's files; the successor's erasure requests
 /// then stop waiting for them. Otherwise, call this again after the source's compaction.
+/// RETAINED if the source is a restored copy, because the original may still have the events.
 ///
 /// `successor` has the token and the TLS settings of an admin of all its tenants. Its addresses and
 /// tenant are ignored.
@@ -45,6 +46,8 @@ async fn finish(
     at_successor: &(dyn Fn(Error) -> Error + Sync),
 ) -> Result<bool, Error> {
     let source_checkpoint = sign_with(source, request(tenant_id, MoveEndAction::Challenge)).await?;
+    let is_original =
+        Checkpoint::parse_unverified(&source_checkpoint)?.is_from(&record.source_log_id, tenant_id);
     let respond =
         MoveTenantRequest { source_checkpoint, ..request(tenant_id, MoveEndAction::Respond) };
     let successor_checkpoint = sign_with(successor, respond.clone()).await.map_err(at_successor)?;
@@ -52,7 +55,15 @@ async fn finish(
     ask(source, MoveTenantRequest { action, successor_checkpoint, ..respond }).await?;
     source.expire(&ExpireOptions::default().deleted_tenant(tenant_id)).await?;
     let is_removed = source.removal_status(&RemovalStatusOptions::default()).await?.is_removed;
-    if is_removed {
+    if is_removed && !is_original {
+        let detail = format!(
+            "tenant {tenant_id} is removed here, but this database was restored or repaired, so \
+             the successor still waits for the original. Finish the move there too, or if it has \
+             been destroyed, run `kimberlite tenants forget-copy {tenant_id} {}` on the successor",
+            source_copy_name(record)
+        );
+        return Err(Error::new(ErrorCode::Retained, detail));
+    } else if is_removed {
         forget_copy(successor, tenant_id, &source_copy_name(record)).await.map_err(at_successor)?;
     }
     Ok(is_removed)

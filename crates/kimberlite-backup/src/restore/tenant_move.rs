@@ -143,10 +143,11 @@ pub async fn move_tenant(
     let mut mover = Mover { client, directory, options, successor_key: keys.join("\n"), progress };
     let state = describe_move(client, tenant_id).await?;
     let is_released = state.step() == Some(MoveStep::Released);
-    let freeze = state.record.as_ref().filter(|record| record.step == MoveStep::Frozen);
+    let freeze = state.record.as_ref().filter(|record| record.is_frozen());
     if let Some(freeze) = freeze.filter(|freeze| freeze.addresses != options.addresses) {
+        let advice = if is_released { "which can no longer change" } else { "or cancel it" };
         return Err(Error::invalid(format!(
-            "tenant {tenant_id} is frozen for a move to {}; give those addresses, or cancel it",
+            "tenant {tenant_id} is frozen for a move to {}; give those addresses, {advice}",
             freeze.addresses
         )));
     }
@@ -319,7 +320,18 @@ impl Mover<'_> {
         let release =
             MoveTenantRequest { successor_checkpoint, ..request(tenant_id, MoveAction::Release) };
         // A repeated release keeps the first checkpoint, which other keys may have signed too.
-        let mut source = ask(self.client, release).await?;
+        // An earlier release, which can lead at any time, would let protected events be deleted.
+        let release = Tagged { body: release, tags: Tags::default() };
+        let release = release.with(tag::NEEDS_CONFIRMATION, copy.has_protection(tenant_id));
+        let mut source = send(self.client, release).await.map_err(|mut error| {
+            if error.code == ErrorCode::VersionMismatch {
+                error.detail = format!(
+                    "tenant {tenant_id} has a hold or a retention period, so it can move only \
+                     after every server of the old database is upgraded"
+                );
+            }
+            error
+        })?;
         let successor_checkpoint = source.record.clone().unwrap_or_default().successor_checkpoint;
         // An earlier release did not name the directory.
         if ![instance, String::new()].contains(&Checkpoint::extension(&successor_checkpoint)?) {
@@ -369,16 +381,26 @@ pub(super) async fn ask(client: &Client, body: MoveTenantRequest) -> Result<Move
     send(client, Tagged { body, tags: Tags::default() }).await
 }
 
+/// An earlier release gives VERSION_MISMATCH for the steps that end a move.
+async fn exchange(
+    client: &Client,
+    mut request: Tagged<MoveTenantRequest>,
+) -> Result<Tagged<MoveTenantResponse>, Error> {
+    if MoveEndAction::from_number(request.body.action).is_some() {
+        request.tags.set(tag::NEEDS_CONFIRMATION, true);
+    }
+    move_step(client.as_core(), request, &CallOptions::default()).await
+}
+
 async fn send(client: &Client, request: Tagged<MoveTenantRequest>) -> Result<MoveState, Error> {
-    let Tagged { body, tags } =
-        move_step(client.as_core(), request, &CallOptions::default()).await?;
+    let Tagged { body, tags } = exchange(client, request).await?;
     let (record, copies) = (Move::decode(&body.record)?, tags.or_default(tag::COPIES));
     Ok(MoveState { record, is_deleted: body.is_deleted, copies })
 }
 
 /// Returns the checkpoint that a database signs for a step.
 pub(super) async fn sign_with(client: &Client, step: MoveTenantRequest) -> Result<String, Error> {
-    Ok(client.as_core().move_tenant(step, &CallOptions::default()).await?.checkpoint)
+    Ok(exchange(client, Tagged { body: step, tags: Tags::default() }).await?.body.checkpoint)
 }
 
 async fn ask_copy(

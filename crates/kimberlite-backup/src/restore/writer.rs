@@ -214,6 +214,7 @@ impl RestoreWriter {
         later.complete_from(&mut rest, &self.history.chains)?;
         later.check_recorded(&mut self.history.chains)?;
         rest.changes.writer_names.extend(self.history.filter.iter().flat_map(TenantFilter::names));
+        self.tenant_id.into_iter().for_each(|tenant_id| rest.changes.report_source_of(tenant_id));
         let parent = Ancestor { log_id: original, position: report.position };
         self.log.set_ancestors(&[rest.changes.ancestors(), &[parent]].concat())?;
         self.log.finish()?;

@@ -209,7 +209,17 @@ async fn run_move(args: &MoveArgs, client: &Client) -> CliResult<()> {
         note(&describe(tenant, &state));
     }
     match result.map_err(failure)? {
-        MoveStage::Removed => conclude(client, None, args.now).await,
+        MoveStage::Removed => {
+            if !args.directory.exists() {
+                note(&format!(
+                    "warning: {:?} does not exist, and tenant {tenant} had already been removed \
+                     here. Unless you have transferred that directory, restore the tenant from a \
+                     backup",
+                    args.directory
+                ));
+            }
+            conclude(client, None, args.now).await
+        }
         MoveStage::Activated => print(&format!(
             "kept the events of tenant {tenant} in the old database, because some are protected\n\
              next: once the new server is running, run `kimberlite tenants finish-move {tenant}`"
@@ -352,7 +362,8 @@ fn print_copies(tenant: u64, state: &MoveState) {
         let names = Vec::from_iter(state.copies.iter().map(|name| escape::text(name)));
         note(&format!(
             "erasure requests wait for these copies until the move is finished, or you delete them \
-             and run `kimberlite tenants forget-copy {tenant} COPY`:\n  {}",
+             and run `kimberlite tenants forget-copy {tenant} COPY`. A path shows where a copy \
+             was written; never delete a database that has since replaced it there.\n  {}",
             names.join("\n  ")
         ));
     }

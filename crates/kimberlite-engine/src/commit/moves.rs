@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::sequencer::CommitGroup;
 use crate::queue::{MoveKind, MoveRequest, ReaderChange, RemovalChange, WriteOperation};
-use crate::state::{Command, Tenant, TenantMove, challenge_prefix, response_line};
+use crate::state::{Command, SOURCE_COPY, Tenant, TenantMove, challenge_prefix, response_line};
 
 /// The audit records without which no event or audit record is returned.
 const ACCESS_RECORDS: [&str; 4] = ["access_started", "query_started", "query_logged", "trail_read"];
@@ -112,6 +112,15 @@ impl CommitGroup<'_> {
             // An earlier release would delete the tenant without a confirmation.
             let detail = "protected events can be moved only after every member is upgraded";
             return Err(Error::new(ErrorCode::VersionMismatch, detail));
+        }
+        // Only this database can confirm the previous move, and only while it serves the tenant.
+        let copies = self.catalogue.removals.backups.copies(tenant_id);
+        if terms.step == MoveStep::Frozen && copies.iter().any(|it| it.starts_with(SOURCE_COPY)) {
+            let detail = format!(
+                "tenant {tenant_id} cannot move again before its previous move has ended, because \
+                 {reason}. Run `kimberlite tenants finish-move` on the database that it came from"
+            );
+            return Err(Error::new(ErrorCode::Retained, detail));
         }
         let listed = step.successors.as_deref();
         if listed.is_none_or(|all| all.iter().any(|it| it.covers(tenant_id, terms))) {

@@ -335,8 +335,9 @@ impl Situation<'_> {
                 if let Some((tenant_id, name)) = copy.filter(|_| may_contain) {
                     let detail = format!(
                         "a move's copy {name:?} may contain removed events; finish the move \
-                         (`kimberlite tenants finish-move {tenant_id}`), or delete the copy and \
-                         run `kimberlite tenants forget-copy`"
+                         (`kimberlite tenants finish-move {tenant_id}`), or run `kimberlite \
+                         tenants forget-copy` once the copy is deleted. Keep a database that has \
+                         since replaced it at that path"
                     );
                     all.push(Blocker { name: name.to_string(), ..Blocker::new("copy", detail) });
                 } else if may_contain && location == UNLISTED_BACKUPS {

@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use kimberlite_log::{Ancestor, EntryDraft, EntryKind, LogEntry, SequencerPosition};
-use kimberlite_proof::{LedgerEntry, Move, Policy};
-use kimberlite_wire::{BackupState, Error, RemovalRecord};
+use kimberlite_proof::{LedgerEntry, Move, MoveStep, Policy};
+use kimberlite_wire::{BackupGeneration, BackupState, Error, RemovalRecord};
 
 use super::restore_notes::is_erasure_note;
 use crate::audit::LaterAccesses;
 use crate::state::chains::{ChainCheck, LedgerPrefixes, each_block, note_ancestor};
 use crate::state::stream_names::REQUESTS_STREAM;
-use crate::state::{Command, Hold, PolicyScope, Stage, decode_record, parse_block};
+use crate::state::{
+    Command, Hold, PolicyScope, Stage, copy_location, decode_record, parse_block, source_copy_name,
+};
 
 /// The removals, holds, policies, restores and accesses in the entries that a restore leaves out.
 #[derive(Debug, Default)]
@@ -127,6 +129,18 @@ impl LaterChanges {
             }
             filing.is_lost |= !ids.contains(&filing.id);
         }
+    }
+
+    /// If these entries release a tenant, its restored copy may replace a lost successor. It must
+    /// then count the source as a copy, as that successor did.
+    #[doc(hidden)]
+    pub fn report_source_of(&mut self, tenant_id: u64) {
+        let release = self.moves.get(&tenant_id).filter(|it| it.step == MoveStep::Released);
+        self.backup_reports.extend(release.map(|release| BackupState {
+            location: copy_location(tenant_id, &source_copy_name(release)),
+            last_removal: 0,
+            generations: vec![BackupGeneration { number: 0, position: u64::MAX, clean_through: 0 }],
+        }));
     }
 
     /// The logs that the whole log continues, oldest first.

@@ -34,10 +34,13 @@ impl fmt::Display for Successor {
     }
 }
 
+/// The start of every [`source_copy_name`].
+pub(crate) const SOURCE_COPY: &str = "old-database#";
+
 /// The name under which a successor knows the copy that its source still has.
 #[doc(hidden)]
 pub fn source_copy_name(record: &Move) -> String {
-    format!("old-database#{}", hex(&record.source_log_id[..4]))
+    format!("{SOURCE_COPY}{}", hex(&record.source_log_id[..4]))
 }
 
 /// The start of a challenge's extension line, which ends with the time in nanoseconds.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kimberlite::{ExpireOptions, PlaceHoldOptions, SetPolicyOptions};
 use kimberlite_proof::Checkpoint;
 use kimberlite_wire::MoveEndAction::{self, Challenge, Confirm, Respond};
-use kimberlite_wire::MoveTenantRequest;
+use kimberlite_wire::{MoveAction, MoveTenantRequest};
 
 use super::evidence::send;
 use super::*;
@@ -192,7 +192,55 @@ fn a_lost_successor_is_replaced() {
     let freeze = site.old().engine().last_move(MOVING).unwrap().position;
     site.restore("whole", RestorePoint::Position(freeze - 1), Some(MOVING)).unwrap();
     let whole = site.serve_at_address("whole");
+    let knows_source = || copies(&whole).iter().any(|name| name.starts_with("old-database#"));
     site.finish().unwrap();
-    assert!(!site.keeps(HELD));
+    assert!(!site.keeps(HELD) && knows_source());
+    assert_eq!((site.finish(), knows_source()), (Ok(true), false));
     assert_eq!(subjects(&connect(&whole, MOVING, "operator").unwrap()), ["held", "last"]);
+}
+
+/// A restored copy of the source cannot vouch for the files of the original.
+#[test]
+fn a_restored_source_leaves_the_original_listed() {
+    let mut site = protected(true).listed();
+    site.move_to("new", MoveStage::Removed).unwrap();
+    let successor = site.serve_at_address("new");
+    site.place.back_up("db").unwrap();
+    site.restore("restored", RestorePoint::Latest, None).unwrap();
+    let mut settings = site.settings("db");
+    settings.data_dir = site.place.path("restored");
+    let restored = Server::start_with(settings).unwrap();
+    let original = site.server.replace(restored);
+    assert_eq!(site.finish(), Ok(false));
+    assert_refused(site.finish(), ErrorCode::Retained, "waits for the original");
+    assert!(copies(&successor)[0].starts_with("old-database#"));
+    site.server = original;
+    assert_eq!([site.finish(), site.finish()], [Ok(false), Ok(true)]);
+    assert!(copies(&successor).is_empty());
+}
+
+/// The first source could never finish once its successor has given the tenant away.
+#[test]
+fn a_second_move_waits_for_the_end_of_the_first() {
+    let site = protected(true).listed();
+    site.move_to("new", MoveStage::Removed).unwrap();
+    let successor = site.serve_at_address("new");
+    let (addresses, successor_key) = (site.address.clone(), public_key("new"));
+    let (tenant_id, action) = (MOVING, MoveAction::Freeze.number());
+    let freeze =
+        MoveTenantRequest { tenant_id, action, addresses, successor_key, ..Default::default() };
+    assert_refused(send(&successor, freeze.clone()), ErrorCode::Retained, "previous move");
+    assert_eq!([site.finish(), site.finish()], [Ok(false), Ok(true)]);
+    assert_refused(send(&successor, freeze), ErrorCode::Retained, "listed successor");
+}
+
+/// A repeated command must not seem to have corrected the addresses of a release.
+#[test]
+fn the_addresses_of_a_release_stay() {
+    let mut site = Site::new();
+    visit(&site.client(MOVING), "ann").unwrap();
+    site.move_to("new", MoveStage::Activated).unwrap();
+    site.address = "127.0.0.1:9".into();
+    let repeated = site.move_to("new", MoveStage::Removed);
+    assert_refused(repeated, ErrorCode::InvalidArgument, "can no longer change");
 }
