@@ -44,8 +44,13 @@ fn public_key(name: &str) -> String {
 
 impl Site {
     fn new() -> Site {
-        let (place, address) = (Place::new(), kimberlite_testbed::reserve_address().unwrap());
-        let mut site = Site { server: None, place, address, successors: String::new() };
+        Site::at(kimberlite_testbed::reserve_address().unwrap())
+    }
+
+    /// `address` is the successor's.
+    fn at(address: String) -> Site {
+        let mut site =
+            Site { server: None, place: Place::new(), address, successors: String::new() };
         for name in ["db", "new"] {
             std::fs::write(site.place.path(&format!("{name}.key")), key_file(name)).unwrap();
         }

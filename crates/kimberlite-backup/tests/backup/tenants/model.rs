@@ -41,7 +41,10 @@ struct Run {
 
 impl Run {
     fn new(seed: u64, is_protected: bool) -> Run {
-        let site = if is_protected { Site::new().listed() } else { Site::new() };
+        // A reservation lasts as long as the process, and a long run would exhaust the ports.
+        thread_local!(static ADDRESS: String = kimberlite_testbed::reserve_address().unwrap());
+        let site = Site::at(ADDRESS.with(String::clone));
+        let site = if is_protected { site.listed() } else { site };
         visit(&site.client(1), "stranger").unwrap();
         visit(&site.client(MOVING), FIRST).unwrap();
         if is_protected {

@@ -137,7 +137,7 @@ impl World {
             let own = self.calls.iter().filter(|call| call.request.reference == reference);
             let repeats =
                 own.filter(|call| needs_settling || (has("unmatched") && call.has_typo()));
-            for call in Vec::from_iter(repeats.cloned()) {
+            for call in Vec::from_iter(repeats.filter(|call| self.has_offsets(call)).cloned()) {
                 self.file(call.request.clone(), call.corrected(), true);
             }
             if needs_settling {
@@ -157,6 +157,18 @@ impl World {
             }
         }
         self.attempt(|node| kimberlite::core::block_on(node.engine.run_erasures()));
+    }
+
+    /// A restore may have gone back to before the events that a call names by their offsets.
+    fn has_offsets(&self, Call { request, .. }: &Call) -> bool {
+        request.offsets.iter().all(|offset| {
+            let condition = format!("id = {} AND next_offset > {offset}", request.stream_id);
+            !self
+                .node
+                .column(&format!("SELECT name FROM _streams WHERE {condition}"))
+                .unwrap()
+                .is_empty()
+        })
     }
 
     fn decide(&mut self, reference: &str, decision: &ErasureDecision) {
