@@ -164,7 +164,11 @@ pub fn postgres(root: &Path) -> Result<(), String> {
 pub fn sql_postgres(root: &Path) -> Result<(), String> {
     install_requirements(root, "requirements-dev.txt")?;
     native::build_all(root)?;
-    check(root, &mut plain(root)?, words!("pytest --capture=no tests/check_sql_postgres.py"))
+    check(
+        root,
+        &mut plain(root)?,
+        words!("pytest --capture=no tests/check_sql_postgres.py tests/check_sql_signatures.py"),
+    )
 }
 
 /// Runs the tests at full size, then on the oldest and the newest Python.

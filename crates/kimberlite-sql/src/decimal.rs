@@ -151,7 +151,7 @@ impl DecimalError {
             }
             Self::Inexact => {
                 "is a floating-point number that may have lost digits (convert a field, as in \
-                 data ->> 'amount', before any other operation, including DISTINCT and UNION, or \
+                 data ->> 'amount', before any arithmetic, or \
                  store it as a string)"
             }
         }
@@ -344,9 +344,10 @@ impl Decimal {
     /// The integer or real with the same value. If it `may_round`, the nearest real also counts.
     pub fn to_number(self, may_round: bool) -> Option<Scalar<'static>> {
         let is_whole = self.units % 10_i128.pow(self.scale.into()) == 0;
-        if let (Ok(integer), true) =
-            (self.to_integer(), is_whole && (!may_round || self.scale == 0))
-        {
+        // A real would round a larger integer.
+        let is_wanted =
+            |integer: &i64| !may_round || self.scale == 0 || integer.unsigned_abs() > 1 << 53;
+        if let Some(integer) = self.to_integer().ok().filter(|it| is_whole && is_wanted(it)) {
             return Some(Scalar::Integer(integer));
         }
         let real = Scalar::Real(self.to_string().parse().ok()?);

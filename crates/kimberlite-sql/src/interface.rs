@@ -33,8 +33,9 @@ pub trait Catalog: Send {
     /// Whether an earlier run of this query found many rows for each value of a key.
     fn is_crowded(&self, key: JoinKey) -> bool;
 
-    /// Assigns a number to a JSON path, if tables can return it as a column.
-    fn path_column(&mut self, path: &str) -> Option<usize>;
+    /// Assigns a number to a JSON path, if tables can return it as a column. If it `is_written`,
+    /// that column returns a real as a blob with the digits that the event has.
+    fn path_column(&mut self, path: &str, is_written: bool) -> Option<usize>;
 
     /// Whether that table, named in lower case, has a complete index on a JSON path.
     fn has_field_index(&mut self, table: &str, path: &str) -> bool;

@@ -28,10 +28,10 @@ pub use interface::{
     ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, FOUND_MARK, Index, JoinKey, Lookup,
     Plan, SortType, ViewDefinition,
 };
-pub use rewrite::{StringForm, plan};
+pub use rewrite::{StringForm, function_names, plan};
 pub use scalar::Scalar;
 pub use syntax::quote;
 pub use time::{
-    ImpliedUnits, ParsedTime, Period, TimeError, TimeForm, TimeHints, TimePrecision, TimeScale,
-    TimeZone, is_time_pattern, parse_offset,
+    ImpliedUnits, Modifier, ParsedTime, Period, TimeError, TimeForm, TimeHints, TimePrecision,
+    TimeScale, TimeZone, is_time_pattern, parse_offset,
 };

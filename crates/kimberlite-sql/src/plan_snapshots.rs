@@ -38,11 +38,12 @@ impl Catalog for Streams {
         false
     }
 
-    fn path_column(&mut self, path: &str) -> Option<usize> {
-        if !self.paths.iter().any(|known| known == path) {
-            self.paths.push(path.into());
+    fn path_column(&mut self, path: &str, is_written: bool) -> Option<usize> {
+        let path = format!("{path} {is_written}");
+        if !self.paths.contains(&path) {
+            self.paths.push(path.clone());
         }
-        self.paths.iter().position(|known| known == path)
+        self.paths.iter().position(|known| *known == path)
     }
 
     fn has_field_index(&mut self, _: &str, path: &str) -> bool {

@@ -10,13 +10,13 @@ SELECT count(*) AS n FROM orders WHERE date(timestamp) = '2026-01-31'
 --> types: n
 
 SELECT max(at, '2026-01-01') AS since, k FROM v WHERE k = 416
---> SELECT "max"(CAST(kimberlite_convert("v"."at#2", 4, 0, 'v.at') AS INTEGER), (1767225600)) AS "since#7", CAST("v"."precise#4" AS TEXT) AS "#8" FROM (SELECT +"rates".kimberlite_0 AS "k#1", +"rates".kimberlite_1 AS "at#2", +"rates".kimberlite_2 AS "x#3", iif((typeof(+"rates".kimberlite_0) = 'real'), ("rates".data -> 'k'), +"rates".kimberlite_0) AS "precise#4", iif((typeof(+"rates".kimberlite_1) = 'real'), ("rates".data -> 'at'), +"rates".kimberlite_1) AS "precise#5", iif((typeof(+"rates".kimberlite_2) = 'real'), ("rates".data -> 'x'), +"rates".kimberlite_2) AS "precise#6" FROM main."rates" AS "rates") AS "v"
--->   WHERE (CAST("v"."precise#4" AS TEXT) = CAST(416 AS TEXT))
+--> SELECT "max"(CAST(kimberlite_convert("v"."at#2", 4, 0, 'v.at') AS INTEGER), (1767225600)) AS "since#7", CAST("v"."k#1" AS TEXT) AS "#8" FROM (SELECT +"rates".kimberlite_1 AS "k#1", +"rates".kimberlite_2 AS "at#2", +"rates".kimberlite_4 AS "x#3" FROM main."rates" AS "rates") AS "v"
+-->   WHERE (CAST("v"."k#1" AS TEXT) = CAST(416 AS TEXT))
 --> types: since TIMESTAMP, k TEXT
 
 -- Decimals are summed exactly, and sorted by their keys.
 SELECT k, sum(x * 1.5) AS total FROM v GROUP BY k HAVING max(x) > 0 ORDER BY 2
---> SELECT CAST("v"."precise#4" AS TEXT) AS "#7", "kimberlite_decimal_sum"(kimberlite_decimal('*', kimberlite_to_decimal("v"."precise#6", 9, 2, 'v.x'), '1.5', 3)) AS "total#8" FROM (SELECT +"rates".kimberlite_0 AS "k#1", +"rates".kimberlite_1 AS "at#2", +"rates".kimberlite_2 AS "x#3", iif((typeof(+"rates".kimberlite_0) = 'real'), ("rates".data -> 'k'), +"rates".kimberlite_0) AS "precise#4", iif((typeof(+"rates".kimberlite_1) = 'real'), ("rates".data -> 'at'), +"rates".kimberlite_1) AS "precise#5", iif((typeof(+"rates".kimberlite_2) = 'real'), ("rates".data -> 'x'), +"rates".kimberlite_2) AS "precise#6" FROM main."rates" AS "rates") AS "v" GROUP BY CAST("v"."precise#4" AS TEXT) HAVING (kimberlite_decimal_key(kimberlite_from_key("max"(kimberlite_decimal_key(kimberlite_to_decimal("v"."precise#6", 9, 2, 'v.x'))), 2)) > kimberlite_decimal_key('0')) ORDER BY kimberlite_decimal_key("kimberlite_decimal_sum"(kimberlite_decimal('*', kimberlite_to_decimal("v"."precise#6", 9, 2, 'v.x'), '1.5', 3)))
+--> SELECT CAST("v"."k#1" AS TEXT) AS "#7", "kimberlite_decimal_sum"(kimberlite_decimal('*', kimberlite_to_decimal("v"."x#3", 9, 2, 'v.x'), '1.5', 3)) AS "total#8" FROM (SELECT +"rates".kimberlite_1 AS "k#1", +"rates".kimberlite_2 AS "at#2", +"rates".kimberlite_4 AS "x#3" FROM main."rates" AS "rates") AS "v" GROUP BY CAST("v"."k#1" AS TEXT) HAVING (kimberlite_decimal_key(kimberlite_from_key("max"(kimberlite_decimal_key(kimberlite_to_decimal("v"."x#3", 9, 2, 'v.x'))), 2)) > kimberlite_decimal_key('0')) ORDER BY kimberlite_decimal_key("kimberlite_decimal_sum"(kimberlite_decimal('*', kimberlite_to_decimal("v"."x#3", 9, 2, 'v.x'), '1.5', 3)))
 --> types: k TEXT, total DECIMAL(38,3)
 
 -- The largest table is scanned, and the others become lookups with their own filters.
@@ -44,8 +44,8 @@ SELECT id FROM orders WHERE data ->> 'indexed' IN ('a', 'b')
 
 -- A latest-before condition searches a sorted lookup.
 SELECT (SELECT q.x FROM v q WHERE q.k = t.k AND q.at <= t.at ORDER BY q.at DESC LIMIT 1) AS x FROM v t
---> SELECT (SELECT kimberlite_to_decimal("q".c2, 9, 2, 'v.x') AS "#14" FROM main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, kimberlite_key(CAST("q"."precise#11" AS TEXT)), CAST(kimberlite_convert("q"."at#9", 4, 0, 'v.at') AS INTEGER), "q"."precise#11", "q"."precise#13"))) FROM (SELECT +"rates#7".kimberlite_0 AS "k#8", +"rates#7".kimberlite_1 AS "at#9", +"rates#7".kimberlite_2 AS "x#10", iif((typeof(+"rates#7".kimberlite_0) = 'real'), ("rates#7".data -> 'k'), +"rates#7".kimberlite_0) AS "precise#11", iif((typeof(+"rates#7".kimberlite_1) = 'real'), ("rates#7".data -> 'at'), +"rates#7".kimberlite_1) AS "precise#12", iif((typeof(+"rates#7".kimberlite_2) = 'real'), ("rates#7".data -> 'x'), +"rates#7".kimberlite_2) AS "precise#13" FROM main."rates" AS "rates#7") AS "q")))) AS "q"
--->   WHERE (("q".kimberlite_key = kimberlite_key(CAST("t"."precise#4" AS TEXT))) AND ((CAST("q".c1 AS TEXT) = CAST("t"."precise#4" AS TEXT)) AND ("q".c0 <= CAST(kimberlite_convert("t"."at#2", 4, 0, 'v.at') AS INTEGER)))) ORDER BY "q".c0 DESC LIMIT 1) AS "x#16" FROM (SELECT +"rates".kimberlite_0 AS "k#1", +"rates".kimberlite_1 AS "at#2", +"rates".kimberlite_2 AS "x#3", iif((typeof(+"rates".kimberlite_0) = 'real'), ("rates".data -> 'k'), +"rates".kimberlite_0) AS "precise#4", iif((typeof(+"rates".kimberlite_1) = 'real'), ("rates".data -> 'at'), +"rates".kimberlite_1) AS "precise#5", iif((typeof(+"rates".kimberlite_2) = 'real'), ("rates".data -> 'x'), +"rates".kimberlite_2) AS "precise#6" FROM main."rates" AS "rates") AS "t"
+--> SELECT (SELECT kimberlite_to_decimal("q".c2, 9, 2, 'v.x') AS "#14" FROM main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, kimberlite_key(CAST("q"."k#8" AS TEXT)), CAST(kimberlite_convert("q"."at#9", 4, 0, 'v.at') AS INTEGER), "q"."k#8", "q"."x#10"))) FROM (SELECT +"rates#7".kimberlite_1 AS "k#8", +"rates#7".kimberlite_2 AS "at#9", +"rates#7".kimberlite_4 AS "x#10" FROM main."rates" AS "rates#7") AS "q")))) AS "q"
+-->   WHERE (("q".kimberlite_key = kimberlite_key(CAST("t"."k#1" AS TEXT))) AND ((CAST("q".c1 AS TEXT) = CAST("t"."k#1" AS TEXT)) AND ("q".c0 <= CAST(kimberlite_convert("t"."at#2", 4, 0, 'v.at') AS INTEGER)))) ORDER BY "q".c0 DESC LIMIT 1) AS "x#16" FROM (SELECT +"rates".kimberlite_1 AS "k#1", +"rates".kimberlite_2 AS "at#2", +"rates".kimberlite_4 AS "x#3" FROM main."rates" AS "rates") AS "t"
 --> types: x DECIMAL(9,2)
 
 -- Only a call of random is volatile, not its name in a string.
@@ -62,4 +62,31 @@ EXPLAIN QUERY PLAN SELECT a.id FROM orders a, items b WHERE a.data ->> 'k' < b.d
 
 DESCRIBE SELECT x / 3 AS third, at + 60 AS later FROM v
 --> SELECT column1 AS name, column2 AS type FROM (VALUES ('third', 'decimal(38,16)'), ('later', 'timestamp'))
+--> types:
+
+-- A time window is searched, and other ranges and conditions between two tables are flagged.
+EXPLAIN QUERY PLAN SELECT count(*) FROM v d JOIN v s ON s.k = d.k AND s.at BETWEEN d.at AND d.at + 3600
+--> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#14" FROM (SELECT +"rates".kimberlite_1 AS "k#1", +"rates".kimberlite_2 AS "at#2", +"rates".kimberlite_4 AS "x#3" FROM main."rates" AS "rates") AS "d"
+-->   CROSS JOIN main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, kimberlite_key(CAST("s"."k#8" AS TEXT)), CAST(kimberlite_convert("s"."at#9", 4, 0, 'v.at') AS INTEGER), "s"."k#8"))) FROM (SELECT +"rates#7".kimberlite_1 AS "k#8", +"rates#7".kimberlite_2 AS "at#9", +"rates#7".kimberlite_4 AS "x#10" FROM main."rates" AS "rates#7") AS "s")))) AS "s"
+-->   WHERE ((("s".kimberlite_key = kimberlite_key(CAST("d"."k#1" AS TEXT))) AND (CAST("s".c1 AS TEXT) = CAST("d"."k#1" AS TEXT))) AND (("s".c0 >= CAST(kimberlite_convert("d"."at#2", 4, 0, 'v.at') AS INTEGER)) AND ("s".c0 <= (CAST(kimberlite_convert("d"."at#2", 4, 0, 'v.at') AS INTEGER) + 3600))))
+--> types:
+EXPLAIN QUERY PLAN SELECT count(*) FROM v d JOIN v s ON s.k = d.k AND s.at - d.at BETWEEN 0 AND 3600
+--> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#14" FROM (SELECT +"rates".kimberlite_1 AS "k#1", +"rates".kimberlite_2 AS "at#2", +"rates".kimberlite_4 AS "x#3" FROM main."rates" AS "rates") AS "d"
+-->   CROSS JOIN main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, kimberlite_key(CAST("s"."k#8" AS TEXT)), "s"."k#8", "s"."at#9"))) FROM (SELECT +"rates#7".kimberlite_1 AS "k#8", +"rates#7".kimberlite_2 AS "at#9", +"rates#7".kimberlite_4 AS "x#10" FROM main."rates" AS "rates#7") AS "s")))) AS "s"
+-->   WHERE ((("s".kimberlite_key = kimberlite_key(CAST("d"."k#1" AS TEXT))) AND (CAST("s".c0 AS TEXT) = CAST("d"."k#1" AS TEXT))) AND (((CAST(kimberlite_convert("s".c1, 4, 0, 'v.at') AS INTEGER) - CAST(kimberlite_convert("d"."at#2", 4, 0, 'v.at') AS INTEGER)) >= 0) AND ((CAST(kimberlite_convert("s".c1, 4, 0, 'v.at') AS INTEGER) - CAST(kimberlite_convert("d"."at#2", 4, 0, 'v.at') AS INTEGER)) <= 3600)))
+--> QUADRATIC if many rows of "s" share a key: a range narrows them only on a column that is declared as integer, real, date or timestamp, or in a window such as b.at BETWEEN a.at AND a.at + 60
+--> types:
+EXPLAIN QUERY PLAN SELECT count(*) FROM orders a JOIN orders b ON b.id > a.id
+--> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#1" FROM main."orders" AS "a" INNER JOIN main."orders" AS "b" ON ("b".id > "a".id)
+--> QUADRATIC: no equality finds the rows of "b", so each outer row reads all
+--> types:
+EXPLAIN QUERY PLAN SELECT count(*) FROM orders a JOIN orders b ON b.id BETWEEN a.id AND a.id + 2
+--> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#1" FROM main."orders" AS "a" INNER JOIN main."orders" AS "b" ON (("b".id >= "a".id) AND ("b".id <= ("a".id + 2)))
+--> types:
+EXPLAIN QUERY PLAN SELECT count(*) FROM orders a JOIN orders b ON b.subject LIKE a.subject || '%'
+--> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#1" FROM main."orders" AS "a" INNER JOIN main."orders" AS "b" ON ("b".kimberlite$subject LIKE ("a".kimberlite$subject || '%'))
+--> QUADRATIC: no equality finds the rows of "b", so each outer row reads all
+--> types:
+EXPLAIN QUERY PLAN SELECT count(*) FROM orders a JOIN orders b ON b.id = a.id + 1 OR b.id = a.id + 2
+--> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#1" FROM main."orders" AS "a" INNER JOIN main."orders" AS "b" ON (("b".id = ("a".id + 1)) OR ("b".id = ("a".id + 2)))
 --> types:

@@ -12,8 +12,8 @@ WORDS = set(re.findall(r"\w+", " ".join([*(form.template for form in FORMS), *QU
 
 
 def test_it_has_every_function_that_the_engine_allows():
-    source = (ROOT / "crates/kimberlite-engine/src/sql/statement/authorizer.rs").read_text()
-    allowed = set(re.findall(r'"(\w+)"', source.partition("const FUNCTIONS")[2].partition("];")[0]))
+    page = (ROOT / "docs/reference/sql-functions.md").read_text()
+    allowed = set(re.findall(r"`([a-z]\w+)`", page.partition("## Scalar functions")[2]))
     assert "coalesce" in allowed
     assert not allowed - WORDS
 

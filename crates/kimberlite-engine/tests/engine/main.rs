@@ -66,6 +66,7 @@ mod sql_numeric;
 mod sql_page;
 mod sql_position_order;
 mod sql_safety;
+mod sql_signatures;
 mod sql_sorting;
 mod sql_subjects;
 mod sql_support;

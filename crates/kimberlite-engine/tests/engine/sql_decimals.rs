@@ -144,6 +144,7 @@ fn long_numbers_keep_their_digits() {
         .unwrap();
     for sql in [
         "SELECT x FROM v",
+        "SELECT y FROM v",
         "SELECT z FROM v",
         "SELECT decimal(replace(data ->> 'x', ',', '.'), 20, 2) FROM t",
         "SELECT decimal('' || (data ->> 'x'), 20, 2) FROM t",
@@ -156,7 +157,6 @@ fn long_numbers_keep_their_digits() {
     ] {
         assert_eq!(run(&admin, sql, &[]), ["12345678901234500.01"], "{sql}");
     }
-    assert!(admin.query("SELECT y FROM v").unwrap_err().detail.contains("may have lost digits"));
     admin.append(admin.stream("u"), &[br#"{"x": 12345678901234.56}"#]).unwrap();
     admin.set_view("w", "SELECT -(data ->> 'x') AS x FROM u", "x decimal(18, 2)").unwrap();
     for sql in ["SELECT x FROM w", "SELECT decimal(abs(data ->> 'x'), 18, 2) FROM u"] {

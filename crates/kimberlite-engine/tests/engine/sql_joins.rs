@@ -301,6 +301,30 @@ fn open_intervals_are_searched() {
     assert_eq!(integers(&shop(), &format!("{TABLES} {sql}")), [196]);
 }
 
+/// A window whose ends are computed is searched from either table, with the rows of all pairs.
+#[test]
+fn windows_are_searched() {
+    let points = "(SELECT n, CAST(nullif(id, 77) AS INTEGER) AS x FROM i) p";
+    let starts = "(SELECT n, CAST(nullif(id, 5) AS INTEGER) AS at, id % 9 / 2.0 AS width FROM i) b";
+    let only_near = "abs(iif(x > at + 9 OR x < at - 9, -9223372036854775807 - 1, 1))";
+    for range in [
+        "p.x BETWEEN b.at AND b.at + 8",
+        "p.x > b.at - 4 AND b.at + 4 >= p.x",
+        "p.x >= b.at AND p.x < b.at + b.width",
+        "b.at BETWEEN p.x - 8 AND p.x",
+        "p.x * 2 BETWEEN b.at * 2 AND b.at * 2 + 9",
+    ] {
+        for (outer, inner) in [(points, starts), (starts, points)] {
+            let from =
+                format!("SELECT count(b.n + p.n) FROM {outer} LEFT JOIN {inner} ON b.n = p.n");
+            let searched = format!("{TABLES} {from} AND {only_near} AND {range}");
+            let expected = integers(&shop(), &format!("{TABLES} {from} AND iif({range}, 1, 0)"));
+            assert_eq!(integers(&shop(), &searched), expected, "{range} from {outer}");
+            assert!(expected[0] > 100, "{range}");
+        }
+    }
+}
+
 /// Overflows if a join pairs a value `x` with an interval that is not near it.
 const ONLY_NEAR: &str = "abs(iif(x > until OR x < since, -9223372036854775807 - 1, 1))";
 
@@ -323,7 +347,9 @@ fn open_limits_are_searched_from_both_sides() {
                 };
                 let range = format!("{start} AND {end}");
                 let unsorted = (["p.x", "b.since", "b.until"].iter())
-                    .fold(range.clone(), |sql, name| sql.replace(name, &format!("({name} + 0)")));
+                    .fold(range.clone(), |sql, name| {
+                        sql.replace(name, &format!("({name} ->> '$')"))
+                    });
                 assert_eq!(count(&guard, &unsorted), Err(ErrorCode::QueryExecution), "{range}");
                 let expected = count("1", &unsorted).unwrap();
                 assert_eq!(count(&guard, &range), Ok(expected), "{range} from {outer}");

@@ -39,6 +39,9 @@ impl Graph<'_> {
         // SQLite combines a table's own indexes itself, which a lookup on either side prevents.
         if !all.iter().any(|(_, found)| found.keys.iter().all(|[own, _]| has_index(own))) {
             all.into_iter().for_each(|(at, found)| self.nodes[at].alternatives.push(found));
+        } else {
+            let joined = self.nodes.iter_mut().filter(|node| node.tables & tables != 0);
+            joined.for_each(|node| node.has_indexed_alternatives = true);
         }
     }
 

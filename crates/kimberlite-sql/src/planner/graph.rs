@@ -49,12 +49,14 @@ pub(super) struct Bound {
     pub(super) is_upper: bool,
     /// The other operand.
     pub(super) probe: Sql,
-    /// Whether the statement only implies it, by an OR that lets an interval's limit be NULL.
+    /// Whether the statement only implies it, as by an OR that lets an interval's limit be NULL.
     pub(super) is_open: bool,
     /// Whether the bound is valid only if another bound rejects a NULL in the same column.
     pub(super) needs_value: bool,
     /// Whether reading it involves no computation that could fail.
     pub(super) is_stored: bool,
+    /// Whether `own` is an expression, such as the end of a time window.
+    pub(super) is_computed: bool,
 }
 
 /// Keys of which a joined row matches at least one.
@@ -82,6 +84,8 @@ pub(super) struct Node {
     pub(super) is_single: bool,
     /// Whether a join condition reads one of its indexed columns.
     pub(super) may_use_index: bool,
+    /// Whether it is joined by an OR, each branch of which has an index.
+    pub(super) has_indexed_alternatives: bool,
     pub(super) estimate: Estimate,
     pub(super) keys: Vec<Link>,
     pub(super) alternatives: Vec<Alternatives>,
@@ -276,6 +280,7 @@ impl<'a> Graph<'a> {
                 is_open: true,
                 needs_value,
                 is_stored: false,
+                is_computed: false,
             };
             node.bounds.push(bound(&filled[side], false));
             node.bounds.extend((side != limit).then(|| bound(column, true)));
@@ -320,7 +325,7 @@ impl<'a> Graph<'a> {
 
     /// Tables see a comparison only if it `is_term` by itself.
     fn add_links(&mut self, compared: &Compared, owner: Option<usize>, is_term: bool) {
-        let Compared { sides: [left, right], comparison, is_direct, is_by_value, sortable } =
+        let Compared { sides: [left, right], comparison, is_direct, is_by_value, sortable, order } =
             compared;
         // In a RIGHT or FULL JOIN, SQLite checks some conditions again with its own operator.
         let is_exact = is_term
@@ -335,7 +340,14 @@ impl<'a> Graph<'a> {
         ] {
             let (own, probe) = (self.without_aliases(own), self.without_aliases(probe));
             let (reads, (needs, is_costly)) = (self.reads(&own), self.reads(&probe));
-            let Some(node) = self.node_of(reads.0, owner) else { continue };
+            let Some(node) = self.node_of(reads.0, owner) else {
+                // No table can be searched by an operand such as `a.at - b.at`.
+                let mixed = self.nodes.iter_mut().filter(|node| node.tables & reads.0 != 0);
+                for node in mixed.filter(|_| !comparison.is_equality()) {
+                    node.unsorted_ranges |= reads.0 & !node.tables;
+                }
+                continue;
+            };
             let column = own.as_column().filter(|_| *is_direct && is_term).map(|it| it.info);
             let index = column.filter(|_| *comparison == Equal).map(|column| column.facts.index);
             let is_stored = column.is_some_and(|it| it.facts.evaluation == Evaluation::Stored);
@@ -351,24 +363,28 @@ impl<'a> Graph<'a> {
                 let (matches_null, is_costly) = (*comparison == Is, is_costly || reads.1);
                 let link = Link { own, probe, needs, matches_null, replaces, index, is_costly, id };
                 node.keys.push(link);
-            } else if comparison.is_equality() {
-                continue;
-            } else if let Some(Sortable { sort_type, .. }) = sortable
-                && node.bounds.len() < MAX_LINKS
-            {
-                let is_upper = matches!(comparison, Less | LessOrEqual);
+            } else if !comparison.is_equality() {
+                let is_computed = sortable.is_none();
+                let order = order.filter(|_| is_term && !reads.1 && !is_costly);
+                let sort_type = sortable.map(|it| it.sort_type).or(order);
+                let sort_type = sort_type.filter(|_| node.bounds.len() < MAX_LINKS);
+                node.unsorted_ranges |= if is_computed || sort_type.is_none() { needs } else { 0 };
+                let Some(sort_type) = sort_type else { continue };
+                // A computed number can be an integer or a real. Rounding both sides keeps their order.
+                let is_rounded = is_computed && sort_type == SortType::Real;
+                let [own, probe] =
+                    [own, probe].map(|sql| if is_rounded { sql.cast("REAL") } else { sql });
                 node.bounds.push(Bound {
                     own,
                     needs,
                     sort_type,
-                    is_upper,
+                    is_upper: matches!(comparison, Less | LessOrEqual),
                     probe,
-                    is_open: false,
+                    is_open: is_computed,
                     needs_value: false,
                     is_stored,
+                    is_computed,
                 });
-            } else {
-                node.unsorted_ranges |= needs;
             }
         }
     }

@@ -112,6 +112,11 @@ pub(crate) fn choose_order<'a>(graph: &'a Graph<'_>) -> Order<'a> {
     Order { steps, starts, has_avoidable_index, warnings }
 }
 
+/// Whether the bounds restrict rows from both sides.
+fn is_window<'a>(mut bounds: impl Iterator<Item = &'a Bound>) -> bool {
+    bounds.next().is_some_and(|first| bounds.any(|other| other.is_upper != first.is_upper))
+}
+
 /// The row that `EXPLAIN QUERY PLAN` adds if a step may be quadratic.
 fn warning(graph: &Graph<'_>, step: &Step<'_>, alias: &str) -> Option<String> {
     let is_large = |node: &Node| {
@@ -121,7 +126,15 @@ fn warning(graph: &Graph<'_>, step: &Step<'_>, alias: &str) -> Option<String> {
     let repeats = graph.is_repeated
         || graph.nodes.iter().any(|outer| outer.tables & step.placed != 0 && is_large(outer));
     (repeats && is_large(node)).then_some(())?;
-    if !step.is_connected && step.keys.is_empty() && !node.may_use_index {
+    let mut indexed = node.bounds.iter().filter(|bound| {
+        let column = bound.own.as_column().filter(|_| bound.needs & !step.placed == 0);
+        column.is_some_and(|column| column.info.facts.index != Index::None)
+    });
+    // A subquery may stop at the first row of a range, whereas a join reads all of it.
+    let seeks = if graph.is_repeated { indexed.next().is_some() } else { is_window(indexed) };
+    let has_key = !step.keys.is_empty()
+        || node.may_use_index && (node.has_indexed_alternatives || step.alternatives.is_some());
+    if !step.is_connected && !has_key && !seeks {
         return Some(format!(
             "QUADRATIC: no equality finds the rows of {alias}, so each outer row reads all"
         ));
@@ -140,10 +153,12 @@ fn warning(graph: &Graph<'_>, step: &Step<'_>, alias: &str) -> Option<String> {
              alone; comparing +subject or +type scans it once, but is audited as a read of all rows"
         ));
     }
-    (node.unsorted_ranges & step.placed != 0 && !step.keys.is_empty() && !is_unique).then(|| {
+    let is_narrow = is_unique || step.is_lookup && is_window(step.bounds.iter().copied());
+    (node.unsorted_ranges & step.placed != 0 && !step.keys.is_empty() && !is_narrow).then(|| {
         format!(
             "QUADRATIC if many rows of {alias} share a key: a range narrows them only on a column \
-             that is declared as integer, real, date or timestamp, not on an expression of it"
+             that is declared as integer, real, date or timestamp, or in a window such as \
+             b.at BETWEEN a.at AND a.at + 60"
         )
     })
 }
@@ -203,7 +218,12 @@ fn step<'a>(graph: &'a Graph<'_>, at: usize, placed: Tables, runs_once: bool) ->
     let fanout = if node.owner.is_some() { fanout.max(1.0) } else { fanout };
     let is_connected = has_index || node.is_lateral || is_lookup && has_key;
     let is_crowded = !keys.is_empty() && keys.iter().all(|key| (graph.context.is_crowded)(key.id));
-    let bounds = node.bounds.iter().filter(|bound| has_key && bound.needs & !placed == 0).collect();
+    let ready = || node.bounds.iter().filter(|bound| has_key && bound.needs & !placed == 0);
+    // An expression is computed for all rows, which pays only if it closes a window.
+    let closes = |bound: &Bound| {
+        is_window(ready()) && ready().all(|it| it.is_computed || it.is_upper != bound.is_upper)
+    };
+    let bounds = ready().filter(|bound| !bound.is_computed || closes(bound)).collect();
     let (node, avoidable_keys) = (at, Vec::new());
     Step {
         node,

@@ -1,59 +1,194 @@
-//! Arithmetic on times. SQLite reads a date string as its year, which is rarely intended.
+//! Arithmetic on numbers and times. SQLite reads a date string as its year, which is rarely
+//! intended, and knows nothing about units.
 
-use super::operand::{Kind, NUMBER, Operand};
+use super::call::Call;
+use super::operand::Operand;
+use super::types::{Constant, Role, Type, Unit};
+use crate::decimal::Decimal;
 use crate::errors::Result;
 use crate::time::TimeForm;
 use crate::tree::{Sql, call};
+
+/// Units that differ by this factor are seconds and nanoseconds, even if one has been scaled.
+const OTHER_UNIT_RATIO: f64 = 1e7;
 
 /// Makes a query fail if `value` is a date string at run time, unless `other` is a year.
 pub(super) fn unless_date(value: &Operand, other: impl Into<Sql>) -> Sql {
     call!("kimberlite_not_date", &value.sql, other)
 }
 
-fn is_date(operand: &Operand) -> bool {
-    matches!(operand.kind, Kind::Formatted("date" | "datetime"))
-        || operand.time().is_some() && operand.string.iter().any(|text| text.contains('-'))
-}
-
 /// Adding 0 and subtracting a year are deliberate uses of a date's year.
-fn is_days(operand: &Operand) -> bool {
-    operand.kind == NUMBER && operand.is_constant && operand.sql.as_literal() != Some("0")
+fn is_days(value: &Operand) -> bool {
+    let is_amount =
+        value.value_type.is_numeric() && value.value_type.time_form() == TimeForm::Other;
+    is_amount && value.is_constant && value.sql.as_literal() != Some("0")
 }
 
-pub(super) fn sum(left: &Operand, is_plus: bool, right: &Operand) -> Result<Operand> {
-    let is_time = |operand: &Operand| is_date(operand) || matches!(operand.kind, Kind::Time { .. });
-    let misuses = |date, other| is_date(date) && (is_days(other) || is_time(other));
-    if misuses(left, right) || misuses(right, left) {
-        let advice =
-            "write date(x, '-7 days'), or julianday(a) - julianday(b) for a number of days";
-        return Err(right.rejected("would be combined with only the year of", "a date", advice));
-    }
-    let (mut a, mut b) = (left.sql.clone(), right.sql.clone());
-    if left.kind == Kind::Any && (is_days(right) || is_time(right)) {
-        a = unless_date(left, "0");
-    } else if right.kind == Kind::Any && !is_plus && (is_time(left) || left.kind == Kind::Any) {
-        b = unless_date(right, &left.sql);
-    }
-    // A time plus or minus a duration is a time.
-    let kind = match (left.kind, right.kind) {
-        (Kind::Time { nanos: false }, Kind::Number(TimeForm::Seconds)) => NUMBER,
-        (Kind::Time { .. }, Kind::Number(TimeForm::Nanoseconds)) => NUMBER,
-        (Kind::Time { .. } | Kind::JulianDay, Kind::Number(_)) if is_plus || right.is_constant => {
-            left.kind
-        }
-        (Kind::Number(_), Kind::Time { .. }) if is_plus => right.kind,
-        (Kind::Number(_), NUMBER) if right.is_constant => left.kind,
-        _ => NUMBER,
+/// Rejects a sum that would use only a date's year, now or when a row shows it.
+fn check_dates(call: &mut Call<'_>) -> Result<()> {
+    let [left, right] = &mut call.arguments[..] else { return Ok(()) };
+    let is_time = |value: &Operand| value.is_date() || value.value_type.instant().is_some();
+    let is_zero = |value: &Operand| value.sql.as_literal() == Some("0");
+    let misuses = |date: &Operand, other| match date.value_type {
+        Type::Clock => !is_zero(other),
+        _ => date.is_date() && (is_days(other) || is_time(other)),
     };
-    let sql = a.infix(if is_plus { "+" } else { "-" }, b);
-    Ok(Operand::new(sql, kind).scaled_like([left, right]))
+    if misuses(left, right) || misuses(right, left) {
+        return Err(right.only_the_year());
+    }
+    let is_untyped = |value: &Operand| value.value_type.is_open() && !value.is_text();
+    let may_be_days = |date: &Operand, other: &Operand| date.is_date() && !other.is_constant;
+    let (a, b) = (left.sql.clone(), right.sql.clone());
+    if may_be_days(left, right) {
+        left.sql = unless_date(left, b);
+    } else if is_untyped(left) && (is_days(right) || is_time(right)) {
+        left.sql = unless_date(left, "0");
+    }
+    let subtracts_date =
+        call.name == "-" && is_untyped(right) && (is_time(left) || is_untyped(left));
+    if may_be_days(right, left) || subtracts_date && !is_days(right) && !is_time(right) {
+        right.sql = unless_date(right, a);
+    }
+    Ok(())
 }
 
-/// Tracks the unit of a time through a multiplication, or a division if `exponent` is -1.
-pub(super) fn product(sql: Sql, left: &Operand, exponent: i32, right: &Operand) -> Operand {
-    let factor = if left.is_constant && exponent == 1 { left } else { right };
+/// Any of the operators `+`, `-`, `*`, `/` and `%`. The result keeps track of a time's unit.
+pub(super) fn numbers(call: &mut Call<'_>) -> Result<Operand> {
+    if matches!(call.name, "+" | "-") {
+        check_dates(call)?;
+    }
+    let mut result = Operand::new(call.sql(), Type::Number).scaled_like(&call.arguments);
+    let (left, right) = (&call.arguments[0], &call.arguments[1]);
+    let factor = if left.is_constant && call.name == "*" { left } else { right };
     let factor = factor.sql.as_literal().and_then(|text| text.parse().ok()).unwrap_or(f64::NAN);
-    let mut product = Operand::new(sql, NUMBER).scaled_like([left, right]);
-    product.scale.iter_mut().for_each(|scale| scale.0 *= factor.powi(exponent));
-    product
+    match (call.name, &mut result.scale) {
+        ("*", Some(scale)) => scale.0 *= factor,
+        ("/", Some(scale)) => scale.0 /= factor,
+        ("%", scale) => *scale = None,
+        _ => {}
+    }
+    Ok(result)
+}
+
+/// `%` with a real. SQLite's operator would first truncate both operands to integers.
+pub(super) fn remainder(call: &mut Call<'_>) -> Result<Operand> {
+    let reals = call.arguments.iter().map(|value| value.sql.cast("REAL"));
+    Ok(Operand::new(Sql::call("mod", reals.collect()), Type::Real))
+}
+
+fn constant_of(value: &Operand) -> Constant {
+    if let Type::Constant(constant) = value.value_type {
+        constant
+    } else {
+        Constant::new(0.0, true)
+    }
+}
+
+pub(super) fn constants(call: &mut Call<'_>) -> Result<Operand> {
+    let result = numbers(call)?;
+    let (left, right) = (&call.arguments[0], &call.arguments[1]);
+    let (a, b) = (constant_of(left), constant_of(right));
+    let is_integer = a.is_integer && b.is_integer;
+    let shifted =
+        if right.is_constant && b.form == TimeForm::Other { a.form } else { TimeForm::Other };
+    let (value, form) = match call.name {
+        "+" => (a.value + b.value, shifted),
+        "-" => (a.value - b.value, shifted),
+        "*" => (a.value * b.value, TimeForm::Other),
+        "/" => (a.value / b.value, TimeForm::Other),
+        _ if is_integer => return Ok(Operand { value_type: Type::Whole, ..result }),
+        _ => return Ok(result),
+    };
+    // SQLite continues with a real where an integer would overflow.
+    let (is_integer, has_time) = (is_integer && value.abs() < 9e18, a.has_time || b.has_time);
+    let exact = left.exact.zip(right.exact).filter(|_| call.name != "/").and_then(|(a, b)| {
+        let scale = a.own_type().arithmetic(call.name, b.own_type())?.scale;
+        a.apply(call.name.as_bytes(), b, scale).ok()?
+    });
+    let value_type = Type::Constant(Constant { value, is_integer, form, has_time });
+    Ok(Operand { value_type, exact, ..result })
+}
+
+/// `-x` of a constant.
+pub(super) fn negated(call: &mut Call<'_>) -> Result<Operand> {
+    let (inner, own) = (&call.arguments[0], constant_of(&call.arguments[0]));
+    let is_integer = own.is_integer && own.value.abs() < 9e18;
+    let negated = Constant { value: -own.value, is_integer, form: TimeForm::Other, ..own };
+    let (is_constant, exact) = (inner.is_constant, inner.exact.map(Decimal::negated));
+    Ok(Operand { is_constant, exact, ..Operand::new(call.sql(), Type::Constant(negated)) })
+}
+
+/// `+` and `-` with a timestamp or a duration. If seconds meet nanoseconds, the result has seconds.
+pub(super) fn shift(call: &mut Call<'_>) -> Result<Operand> {
+    let (mut result, is_plus) = (numbers(call)?, call.name == "+");
+    let (left, right) = (&call.arguments[0], &call.arguments[1]);
+    let is_point = |value: &Operand| matches!(value.value_type, Type::Time(it, _) if it.is_point());
+    let is_left = matches!(left.value_type, Type::Time(..)) && (is_point(left) || !is_point(right));
+    let (time, other) = if is_left { (left, right) } else { (right, left) };
+    let Type::Time(role, mut unit) = time.value_type else { return Ok(result) };
+    if time.unit().zip(other.unit()).is_some_and(|(a, b)| a != b) {
+        let [a, b] = [left, right].map(|value| value.in_unit(Unit::Nanos).sql);
+        (result.sql, unit) = (a.infix(call.name.to_string(), b).infix("/", "1e9"), Unit::Seconds);
+    } else if let Some(scale) =
+        other.time_scale().filter(|_| role.is_point() && time.unit().is_some())
+        && (scale.0 / unit.scale().0).abs().log10().abs() >= OTHER_UNIT_RATIO.log10()
+        && scale.0.is_normal()
+    {
+        let advice = "add or subtract the times first, and scale the result";
+        return Err(other.rejected("is in a different unit from", &time.label, advice));
+    }
+    let role = if is_left || is_plus { shifted(role, unit, is_plus, other) } else { None };
+    let value_type = Type::Time(role.unwrap_or(Role::TimestampOrDuration), unit);
+    Ok(Operand { value_type, scale: time.unit().map(|_| unit.scale()).or(result.scale), ..result })
+}
+
+/// The role of `time + other` or `time - other`, if it is certain.
+fn shifted(role: Role, unit: Unit, is_plus: bool, other: &Operand) -> Option<Role> {
+    let (is_timestamp, is_amount) = match other.value_type {
+        // A count of nanoseconds, such as 60 * 1000000000, may look like Unix seconds.
+        Type::Constant(Constant { value, has_time: true, .. }) => {
+            (unit == Unit::Seconds || TimeForm::of(value) == TimeForm::Nanoseconds, true)
+        }
+        Type::Time(own, _) => (own.is_timestamp(), !own.is_point()),
+        Type::Periods(..) => (false, false),
+        own => (false, own.is_numeric()),
+    };
+    let is_fixed = matches!(other.value_type, Type::Constant(_) | Type::Time(Role::Duration, _));
+    let stays = other.value_type.is_plain_number() && (is_plus || other.is_constant);
+    match role {
+        _ if role.is_timestamp() && is_timestamp && !is_plus => Some(Role::Duration),
+        _ if !is_amount => None,
+        Role::Timestamp if stays && !is_timestamp => Some(role),
+        Role::Numeric { .. } if stays && !is_timestamp => Some(Role::Numeric { is_integer: false }),
+        _ => (role.is_timestamp() && (is_plus || is_fixed)).then_some(Role::Computed),
+    }
+}
+
+/// `+` and `-` with a Julian day.
+pub(super) fn shift_days(call: &mut Call<'_>) -> Result<Operand> {
+    let (result, days) = (numbers(call)?, &call.arguments[1]);
+    let stays = days.value_type.is_plain_number() && (call.name == "+" || days.is_constant);
+    Ok(Operand { value_type: if stays { Type::JulianDay } else { Type::Number }, ..result })
+}
+
+/// `time / 3600`
+pub(super) fn periods(call: &mut Call<'_>) -> Result<Operand> {
+    let (result, length) = (numbers(call)?, constant_of(&call.arguments[1]).value);
+    let Type::Time(_, unit) = call.arguments[0].value_type else { return Ok(result) };
+    Ok(Operand { value_type: Type::Periods(unit, length), ..result })
+}
+
+/// `time / 3600 * 3600`
+pub(super) fn from_periods(call: &mut Call<'_>) -> Result<Operand> {
+    let result = numbers(call)?;
+    let value_type = match [call.arguments[0].value_type, call.arguments[1].value_type] {
+        [Type::Periods(unit, length), Type::Constant(factor)]
+        | [Type::Constant(factor), Type::Periods(unit, length)]
+            if factor.value == length =>
+        {
+            Type::Time(Role::Computed, unit)
+        }
+        _ => Type::Number,
+    };
+    Ok(Operand { value_type, ..result })
 }

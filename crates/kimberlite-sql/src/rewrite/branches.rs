@@ -6,15 +6,13 @@
 
 use super::conversion::Conversion;
 use super::decimals;
-use super::operand::{Kind, NUMBER, Operand};
-use super::types::ValueType::{self, Constant, Declared, Time, TimeOrUntyped};
+use super::operand::Operand;
+use super::types::{Role, Type, Unit};
 use crate::column_type::{ColumnType, Converted, Notation};
 use crate::errors::Result;
 use crate::scalar::Scalar;
 use crate::time::{NANOS_PER_DAY, TimeForm};
-use crate::tree::{Sql, Trait, call, sql};
-
-const DATE: Kind = Kind::Formatted("date");
+use crate::tree::{Sql, call, sql};
 
 /// How an expression chooses among its branches.
 #[derive(Clone, Copy, PartialEq)]
@@ -29,17 +27,26 @@ pub(super) enum Choice {
 
 /// Converts all branches to the type of the most specific one.
 pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()> {
-    if branches.iter().any(|branch| branch.kind == Kind::Decimal) {
+    if branches.iter().any(|branch| branch.decimal_type().is_some()) {
         decimals::unify(branches)?;
-        if branches.iter().all(|branch| branch.value_type != ValueType::Real) {
+        if branches.iter().all(|branch| branch.value_type != Type::Real) {
             return Ok(());
         }
     }
+    let has_date = branches.iter().any(|branch| branch.is_date());
     let candidates = branches.iter().take(if choice == Choice::First { 1 } else { usize::MAX });
-    let Some(target) = candidates.filter_map(|it| Target::of(it)).max_by_key(Target::rank) else {
-        return Ok(());
-    };
-    for branch in branches.iter_mut().filter(|branch| branch.kind != Kind::Null) {
+    let target =
+        candidates.filter_map(|it| Target::of(it, choice, has_date)).max_by_key(Target::rank);
+    let has_unit = |unit| branches.iter().any(|branch| branch.unit() == Some(unit));
+    // Durations in both units become seconds, unless a timestamp decides.
+    if has_unit(Unit::Seconds) && has_unit(Unit::Nanos) {
+        let unit = target.as_ref().and_then(|it| it.value_type.instant()).unwrap_or(Unit::Seconds);
+        let is_amount =
+            |it: &Operand| matches!(it.value_type, Type::Time(own, _) if !own.is_point());
+        branches.iter_mut().filter(|it| is_amount(it)).for_each(|it| **it = it.in_unit(unit));
+    }
+    let Some(target) = target else { return Ok(()) };
+    for branch in branches.iter_mut().filter(|branch| branch.value_type != Type::Null) {
         match target.convert(branch, choice) {
             Some(converted) => **branch = converted,
             None if choice == Choice::Ranked => {
@@ -52,50 +59,25 @@ pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()>
     Ok(())
 }
 
-/// For a `result` that is chosen or composed from `branches`, its [`Operand::as_written`] form.
-/// `choose` applies the same operation to the branches' own written forms.
-pub(super) fn written_choice(
-    result: &Operand,
-    branches: &[Operand],
-    choose: impl FnOnce(Vec<Sql>) -> Sql,
-) -> Option<Sql> {
-    let has_digits =
-        result.kind == Kind::Any && branches.iter().any(|it| it.as_written().is_some());
-    let may_repeat = !result.sql.has(Trait::Query) && !result.sql.has(Trait::Random);
-    let written = branches.iter().map(|it| it.as_written().unwrap_or(&it.sql).clone());
-    (has_digits && may_repeat).then(|| choose(written.collect()))
-}
-
 /// The SQL by which ORDER BY sorts a value, if that differs from the value itself.
 pub(super) fn sort_key(value: &Operand) -> Option<Sql> {
     match value.value_type {
-        TimeOrUntyped { nanos } => {
-            Some(call!("kimberlite_time", &value.sql, if nanos { 1_i64 } else { 1_000_000_000 }))
-        }
-        ValueType::Decimal(_) => Some(decimals::key(&value.sql)),
+        Type::TimeOrUntyped(unit) => Some(call!("kimberlite_time", &value.sql, unit.nanos())),
+        Type::Decimal(_) => Some(decimals::key(&value.sql)),
         _ => None,
     }
 }
 
-/// The type to which branches convert.
+/// The type to which branches convert, and what is known about the branch that determines it.
 struct Target {
-    to: ColumnType,
-    /// The type and the label of the branch that determines it.
-    value_type: ValueType,
+    value_type: Type,
+    is_declared: bool,
     label: String,
-}
-
-/// Whether a value is Unix time in nanoseconds or in seconds; `None` if it is neither.
-fn is_in_nanos(value: &Operand) -> Option<bool> {
-    match (value.value_type.plain(), value.kind) {
-        (Time { nanos }, _) | (_, Kind::Time { nanos }) => Some(nanos),
-        _ => None,
-    }
 }
 
 /// Whether only the rows can tell a value's type, as for a JSON field.
 pub(super) fn is_untyped(value: &Operand) -> bool {
-    value.kind == Kind::Any && value.string.is_none() && !value.is_text()
+    value.value_type.is_open() && value.string.is_none() && !value.is_text()
 }
 
 /// Whether a string differs from how a number of the type is written, as '007' does.
@@ -105,128 +87,146 @@ fn may_be_label(text: &str, is_real: bool) -> bool {
 }
 
 impl Target {
-    fn of(branch: &Operand) -> Option<Target> {
-        use ColumnType::{Date, Integer, Real, Text, Timestamp, TimestampNs};
-        let time = |nanos| if nanos { TimestampNs } else { Timestamp };
-        let (to, value_type) = match (branch.value_type, is_in_nanos(branch)) {
-            (own @ Declared(to @ (Integer | Real | Text | Date | Timestamp | TimestampNs)), _) => {
-                (to, own)
+    /// `has_date` says whether any branch is a date, next to which `time - n` must be a time.
+    fn of(branch: &Operand, choice: Choice, has_date: bool) -> Option<Target> {
+        let value_type = match branch.value_type {
+            Type::Time(role, unit) if role.is_point() => Type::Time(Role::Timestamp, unit),
+            Type::Time(Role::TimestampOrDuration, unit) if has_date && branch.unit().is_some() => {
+                Type::Time(Role::Timestamp, unit)
             }
-            (ValueType::Real, _) => (Real, ValueType::Real),
-            (ValueType::Text, _) => (Text, ValueType::Text),
-            (TimeOrUntyped { nanos }, _) | (_, Some(nanos)) => (time(nanos), Time { nanos }),
-            _ if branch.kind == DATE => (Date, ValueType::Unknown),
+            Type::TimeOrUntyped(unit) => Type::Time(Role::Timestamp, unit),
+            own @ (Type::Real | Type::Date) => own,
+            _ if branch.is_from_text() => Type::Text,
+            _ if branch.column_type() == Some(ColumnType::Integer) => Type::Integer,
+            // A constant has no type of its own that it could impose.
+            Type::Constant(_) => return None,
+            own if own.is_numeric() && choice == Choice::Ranked => {
+                // No string sorts correctly with a number that is computed from a time.
+                if branch.time_scale().is_some() { Type::Whole } else { Type::Number }
+            }
             _ => return None,
         };
-        Some(Target { to, value_type, label: branch.label.clone() })
+        Some(Target { value_type, is_declared: branch.is_declared, label: branch.label.clone() })
     }
 
     /// A type outranks those that convert to it.
-    fn rank(&self) -> (Option<usize>, bool) {
-        use ColumnType::{Date, Integer, Real, Text, Timestamp, TimestampNs};
-        let order = [Text, Integer, Real, Date, Timestamp, TimestampNs];
-        (order.iter().position(|to| *to == self.to), matches!(self.value_type, Declared(_)))
+    fn rank(&self) -> (u8, bool) {
+        let rank = match self.value_type {
+            Type::Text => 0,
+            Type::Number | Type::Whole => 1,
+            Type::Integer => 2,
+            Type::Real => 3,
+            Type::Date => 4,
+            Type::Time(_, Unit::Seconds) => 5,
+            _ => 6,
+        };
+        (rank, self.is_declared)
     }
 
     /// The branch as a value of this type, or as one that ranks correctly with it.
     fn convert(&self, branch: &Operand, choice: Choice) -> Option<Operand> {
         let is_ranked = choice == Choice::Ranked;
-        match self.to {
-            ColumnType::Timestamp | ColumnType::TimestampNs => self.time(branch, is_ranked),
-            ColumnType::Date => self.date(branch, is_ranked),
-            ColumnType::Text if branch.string.is_some() || branch.is_text() => {
-                Some(self.relabeled(branch))
+        match self.value_type {
+            Type::Time(_, unit) => self.time(branch, unit, is_ranked),
+            Type::Date => self.date(branch, is_ranked),
+            // An attribute keeps its type, so that its index applies to a compound query.
+            Type::Text if branch.value_type == Type::Label && self.is_declared => {
+                Some(Operand { is_declared: true, ..branch.clone() })
             }
-            ColumnType::Text => (is_ranked && is_untyped(branch)).then(|| self.converted(branch)),
+            Type::Text if branch.string.is_some() || branch.is_text() => {
+                Some(self.relabeled(branch.clone()))
+            }
+            Type::Text => (is_ranked && is_untyped(branch)).then(|| self.converted(branch)),
+            // As in a comparison, a string is a number if it spells one, and otherwise greater.
+            Type::Number if is_untyped(branch) || branch.is_text() => {
+                Some(Operand::new(call!("kimberlite_number", &branch.sql, "1"), Type::Untyped))
+            }
+            Type::Number => self.number(branch, is_ranked).or_else(|| Some(branch.clone())),
             _ => self.number(branch, is_ranked),
         }
     }
 
-    fn relabeled(&self, branch: &Operand) -> Operand {
-        Operand { value_type: self.value_type, ..branch.clone() }
+    fn relabeled(&self, branch: Operand) -> Operand {
+        Operand { value_type: self.value_type, is_declared: self.is_declared, ..branch }
     }
 
     /// A branch that is converted in each row, where a value of another type is an error.
     fn converted(&self, branch: &Operand) -> Operand {
-        let converted = Conversion::of_branch(self.to).apply(branch.clone());
-        Operand { value_type: self.value_type, ..converted }
+        let to = self.value_type.column_type().unwrap_or(ColumnType::Text);
+        self.relabeled(Conversion::of_branch(to).apply(branch.clone()))
     }
 
-    fn constant(&self, sql: Sql, kind: Kind) -> Operand {
-        Operand { is_constant: true, value_type: self.value_type, ..Operand::new(sql, kind) }
+    fn constant(&self, sql: Sql) -> Operand {
+        self.relabeled(Operand { sql, is_constant: true, ..Operand::default() })
     }
 
-    fn time(&self, branch: &Operand, is_ranked: bool) -> Option<Operand> {
-        let nanos = self.to == ColumnType::TimestampNs;
-        let (kind, unit_ns) = (Kind::Time { nanos }, if nanos { 1 } else { 1_000_000_000 });
+    fn time(&self, branch: &Operand, unit: Unit, is_ranked: bool) -> Option<Operand> {
+        let unit_ns = i128::from(unit.nanos());
         if let Some(time) = branch.time() {
-            let count = i64::try_from(time.nanos.div_euclid(unit_ns)).ok()?;
-            return Some(self.constant(sql!("({})", count), kind));
+            return Some(
+                self.constant(sql!("({})", i64::try_from(time.nanos.div_euclid(unit_ns)).ok()?)),
+            );
         }
-        match (is_in_nanos(branch), branch.kind) {
-            (Some(own), _) if own == nanos => Some(branch.clone()),
-            (Some(_), _) | (_, Kind::Formatted("date" | "datetime")) => {
-                Some(self.converted(branch))
+        match branch.value_type {
+            Type::Time(role, own) if role.is_point() && own != unit => Some(self.converted(branch)),
+            Type::Date | Type::DateTime => Some(self.converted(branch)),
+            Type::Constant(own) if branch.is_constant && own.form != TimeForm::Other => {
+                let is_time = own.form.unit_ns() == Some(unit_ns);
+                is_time.then(|| Operand { value_type: self.value_type, ..branch.clone() })
             }
-            (_, Kind::Number(form)) if branch.is_constant && form != TimeForm::Other => {
-                let is_time = form.unit_ns() == Some(unit_ns);
-                is_time.then(|| Operand { kind, value_type: Time { nanos }, ..branch.clone() })
-            }
-            (_, Kind::Number(_) | Kind::Integer) => Some(branch.clone()),
-            (_, Kind::Any | Kind::TimeDigits) if is_ranked && branch.string.is_none() => {
+            Type::JulianDay => None,
+            own if own.is_numeric() => Some(branch.clone()),
+            own if is_ranked
+                && branch.string.is_none()
+                && (own.is_open() || own == Type::TimeDigits) =>
+            {
                 Some(self.converted(branch))
             }
             // The value may not be a time, so it is converted only where it is ranked.
             _ => is_untyped(branch)
-                .then(|| Operand { value_type: TimeOrUntyped { nanos }, ..branch.clone() }),
+                .then(|| Operand { value_type: Type::TimeOrUntyped(unit), ..branch.clone() }),
         }
     }
 
     fn date(&self, branch: &Operand, is_ranked: bool) -> Option<Operand> {
-        let is_declared = self.value_type != ValueType::Unknown;
         let day = branch.time().filter(|time| time.is_date() && time.nanos % NANOS_PER_DAY == 0);
         if let (Some(_), Some(text)) = (day, &branch.string)
             && let Converted::Date(day) =
-                self.to.convert(Scalar::Text(text.as_bytes()), &Notation::default())
-            && (is_ranked || is_declared || day == *text)
+                ColumnType::Date.convert(Scalar::Text(text.as_bytes()), &Notation::default())
+            && (is_ranked || self.is_declared || day == *text)
         {
-            return Some(self.constant(format!("'{day}'").into(), DATE));
+            return Some(self.constant(format!("'{day}'").into()));
         }
-        match branch.kind {
-            DATE => Some(self.relabeled(branch)),
-            _ if is_ranked && is_declared && is_untyped(branch) => Some(self.converted(branch)),
+        match branch.value_type {
+            Type::Date => Some(self.relabeled(branch.clone())),
+            _ if is_ranked && self.is_declared && is_untyped(branch) => {
+                Some(self.converted(branch))
+            }
             // Strings that begin with a date sort correctly with it.
-            Kind::Formatted("datetime") => Some(branch.clone()),
-            Kind::Any if !is_declared || branch.time().is_some() => Some(branch.clone()),
-            _ => (!is_declared).then(|| branch.clone()),
+            Type::DateTime => Some(branch.clone()),
+            _ if is_ranked && branch.time_scale().is_some() => None,
+            _ => (!self.is_declared || branch.time().is_some()).then(|| branch.clone()),
         }
     }
 
     fn number(&self, branch: &Operand, is_ranked: bool) -> Option<Operand> {
-        let is_real = self.to == ColumnType::Real;
-        let real = |sql: &Sql| self.constant(sql.cast("REAL"), NUMBER);
+        let (own, is_real) = (branch.value_type, self.value_type == Type::Real);
+        let real = || self.constant(branch.sql.cast("REAL"));
         match &branch.string {
-            None if is_real && matches!(branch.value_type, Constant { .. }) => {
-                Some(real(&branch.sql))
-            }
+            None if is_real && matches!(own, Type::Constant(_)) => Some(real()),
             // An integer would stay one, and a later division would truncate it.
-            None if is_real
-                && branch.kind.is_numeric()
-                && branch.value_type.plain() != ValueType::Real =>
-            {
-                Some(Operand { is_constant: false, ..real(&branch.sql) })
+            None if is_real && own.is_numeric() && own != Type::Real => {
+                Some(Operand { is_constant: false, ..real() })
             }
-            None if branch.kind.is_numeric() => Some(branch.clone()),
+            None if own.is_numeric() => Some(branch.clone()),
             Some(text) if !is_ranked && may_be_label(text, is_real) => None,
             Some(text) => match Scalar::Text(text.as_bytes()).number()? {
-                Scalar::Integer(number) if !is_real => {
-                    Some(self.constant(sql!("({})", number), NUMBER))
-                }
-                _ if is_real => Some(real(&branch.sql)),
-                _ => Some(Operand::new(real(&branch.sql).sql, NUMBER)),
+                Scalar::Integer(number) if !is_real => Some(self.constant(sql!("({})", number))),
+                _ if is_real => Some(real()),
+                _ => Some(Operand::new(real().sql, Type::Number)),
             },
-            None => (is_ranked && branch.kind == Kind::Any)
-                .then(|| Operand::new(call!("kimberlite_number", &branch.sql), NUMBER)),
+            None => (is_ranked && (own.is_open() || matches!(own, Type::Label | Type::TimeDigits)))
+                .then(|| Operand::new(call!("kimberlite_number", &branch.sql), Type::Number)),
         }
     }
 }

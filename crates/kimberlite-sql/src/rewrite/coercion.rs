@@ -5,8 +5,8 @@
 
 use super::arithmetic::unless_date;
 use super::decimals;
-use super::operand::{Kind, Operand};
-use super::types::ValueType;
+use super::operand::Operand;
+use super::types::{Role, Type, Unit};
 use crate::column_type::{ColumnType, boolean};
 use crate::errors::Result;
 use crate::interface::Comparison;
@@ -40,24 +40,28 @@ fn direct(left: impl Into<Sql>, right: impl Into<Sql>) -> Pair {
 
 /// Of two operands, the one with the higher precedence converts the other.
 fn precedence(operand: &Operand) -> u8 {
-    match operand.kind {
-        Kind::Null => 9,
+    match operand.value_type {
+        Type::Null => 9,
         _ if operand.is_constant || operand.string.is_some() => 0,
-        Kind::Time { .. } => 8,
-        Kind::Integer => 7,
-        Kind::Bytes => 6,
-        Kind::Label => 5,
-        Kind::JulianDay | Kind::TimeDigits => 4,
-        Kind::Formatted(_) | Kind::Json => 3,
-        Kind::Any if operand.is_from_text() => 2,
-        Kind::Any | Kind::Number(_) | Kind::Decimal => 1,
+        own if own.instant().is_some() => 8,
+        Type::StoredInteger => 7,
+        Type::Blob => 6,
+        Type::Label => 5,
+        Type::JulianDay | Type::TimeDigits => 4,
+        Type::Date | Type::DateTime | Type::Clock | Type::Json => 3,
+        Type::Text => 2,
+        _ => 1,
     }
 }
 
 pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
-    let kinds = [left.kind, right.kind];
-    if kinds.contains(&Kind::Decimal) && !kinds.contains(&Kind::Null) {
+    let types = [left.value_type, right.value_type];
+    if left.decimal_type().or(right.decimal_type()).is_some() && !types.contains(&Type::Null) {
         return decimals::comparable(left, right).map(|[left, right]| direct(left, right));
+    } else if left.unit().zip(right.unit()).is_some_and(|(a, b)| a != b)
+        && types.iter().any(|own| own.instant().is_none())
+    {
+        return Ok(direct(left.in_unit(Unit::Nanos).sql, right.in_unit(Unit::Nanos).sql));
     }
     let pair = if precedence(left) >= precedence(right) {
         convert(left, comparison, right)?
@@ -91,83 +95,87 @@ fn cast(operand: &Operand, target: &'static str) -> Sql {
 
 fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<Pair> {
     let string = other.string.as_deref();
-    let is_date = other.time().is_some() || matches!(other.kind, Kind::Formatted(_));
+    let (own, its) = (typed.value_type, other.value_type);
+    let is_date = other.time().is_some() || its.formatter().is_some();
     let has_dash = string.is_some_and(|text| text.contains('-'));
+    let is_text_column = typed.column_type() == Some(ColumnType::Text);
     let unchanged = || direct(&typed.sql, &other.sql);
     let by_value = |right: Sql| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
-    if typed.kind == Kind::Any
-        && !typed.is_from_text()
+    if let Some(unit) = own.instant() {
+        return to_time(typed, unit, comparison, other);
+    } else if own.is_open()
+        && own != Type::Text
         && let Some(pair) = to_local_time(typed, comparison, other)
     {
         return Ok(pair);
     }
-    Ok(match (typed.kind, other.kind) {
-        (Kind::Null, _) => unchanged(),
-        _ if typed.value_type == ValueType::Declared(ColumnType::Boolean) && string.is_some() => {
+    Ok(match (own, its) {
+        (Type::Null, _) => unchanged(),
+        (Type::Boolean, _) if typed.is_declared && string.is_some() => {
             let flag = string.and_then(|text| boolean(Scalar::Text(text.as_bytes())));
             let rejected =
                 || other.rejected("is not a boolean, unlike", &typed.label, "write true or false");
             direct(&typed.sql, u8::from(flag.ok_or_else(rejected)?))
         }
-        (Kind::Time { nanos }, _) => to_time(typed, nanos, comparison, other)?,
-        (Kind::Integer, _) if !is_date => unchanged(),
-        (Kind::Bytes, _) if !typed.is_constant => direct(cast(typed, "BLOB"), cast(other, "BLOB")),
-        (kind, Kind::Bytes) if kind.is_numeric() || typed.is_constant => unchanged(),
-        (_, Kind::Bytes) => direct(&typed.sql, cast(other, "TEXT")),
-        (Kind::Label, kind) if kind == Kind::Label || string.is_some() => unchanged(),
+        (Type::StoredInteger, _) if !is_date => unchanged(),
+        (Type::Blob, _) if !typed.is_constant => direct(cast(typed, "BLOB"), cast(other, "BLOB")),
+        (_, Type::Blob) if own.is_numeric() || typed.is_constant => unchanged(),
+        (_, Type::Blob) => direct(&typed.sql, cast(other, "TEXT")),
+        (Type::Label, _) if its == Type::Label || string.is_some() => unchanged(),
         // A CAST to a number makes SQLite convert the attribute instead.
-        (Kind::Label, Kind::Number(_)) if !other.declared_type.is_empty() => unchanged(),
-        (Kind::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
-        (Kind::Any, Kind::Any) if typed.is_from_text() => match string {
-            Some(_) => unchanged(),
-            None => direct(&typed.sql, cast(other, "TEXT")),
-        },
-        (Kind::Any, Kind::Number(_)) if typed.is_declared_text() && !comparison.is_equality() => {
+        (Type::Label, _) if its.is_plain_number() && !other.declared_type.is_empty() => unchanged(),
+        (Type::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
+        (Type::Text, _) if string.is_some() => unchanged(),
+        (Type::Text, _) if its.is_open() => direct(&typed.sql, cast(other, "TEXT")),
+        (Type::Text, _) if is_text_column && its.is_plain_number() && !comparison.is_equality() => {
             Pair { left: call!("kimberlite_number", &typed.sql), ..by_value(unrounded(other)) }
         }
         // The code 0416 is not 416.
-        (Kind::Any, Kind::Number(_))
-            if typed.is_declared_text() && other.numeric_type().is_whole() =>
-        {
+        (Type::Text, _) if is_text_column && its.is_whole() => {
             direct(&typed.sql, cast(other, "TEXT"))
         }
-        (Kind::JulianDay | Kind::TimeDigits, _) if is_date => {
+        (Type::JulianDay | Type::TimeDigits, _) if is_date => {
             let advice = "compare timestamp itself, or date(timestamp)";
             let problem = "is a time in a different format from";
             return Err(other.rejected(problem, &typed.label, advice));
         }
-        (Kind::Formatted("datetime"), Kind::Number(form)) if form.unit_ns().is_some() => {
-            by_value(other.sql.clone())
+        // By value, the size of a time near 1970 would not reveal its unit.
+        (Type::Date | Type::DateTime, Type::Time(role, unit))
+            if role != Role::Duration && other.unit().is_some() && !typed.is_constant =>
+        {
+            direct(call!("kimberlite_time", &typed.sql, unit.nanos()), &other.sql)
         }
-        (Kind::Formatted(function), _) if other.is_constant => {
-            direct(&typed.sql, to_formatted(typed, function, comparison, other)?)
+        (Type::DateTime, _) if its.time_form().unit_ns().is_some() => by_value(other.sql.clone()),
+        (Type::Date | Type::DateTime | Type::Clock, _) if other.is_constant => {
+            direct(&typed.sql, to_formatted(typed, comparison, other)?)
         }
-        (Kind::Formatted(_), Kind::Formatted(_)) => unchanged(),
-        (Kind::Json, _) if string.is_some_and(|text| !may_be_json(text)) => {
+        _ if own.formatter().is_some() && its.formatter().is_some() => unchanged(),
+        (Type::Json, _) if string.is_some_and(|text| !may_be_json(text)) => {
             let advice = "use ->>, which returns a string without its quotes";
             let problem = "is not JSON, so it never equals";
             return Err(other.rejected(problem, "the result of ->", advice));
         }
-        (Kind::Json, Kind::Number(_)) => {
+        (Type::Json, _) if its.is_plain_number() => {
             Pair { left: typed.sql.infix("->>", "'$'"), ..by_value(other.sql.clone()) }
         }
-        (Kind::Any | Kind::Formatted(_), Kind::Number(TimeForm::DateDigits))
-            if !comparison.is_equality() =>
+        _ if (own.is_open() || own.formatter().is_some())
+            && its.time_form() == TimeForm::DateDigits
+            && !comparison.is_equality() =>
         {
             Pair { left: unless_date(typed, "0"), ..by_value(other.sql.clone()) }
         }
         // Other comparisons by value reject ambiguous times themselves.
-        (Kind::Any, _)
-            if has_dash
-                && (if comparison.is_equality() { is_date } else { is_date_prefix(other) }) =>
+        _ if own.is_open()
+            && has_dash
+            && (if comparison.is_equality() { is_date } else { is_date_prefix(other) }) =>
         {
             Pair { left: call!("kimberlite_certain", &typed.sql), ..by_value(other.sql.clone()) }
         }
-        (Kind::Number(_), _) if has_dash && is_date => match in_unit_of(typed, other) {
+        _ if own.is_plain_number() && has_dash && is_date => match in_unit_of(typed, other) {
             Some(number) => direct(&typed.sql, number),
             None => by_value(other.sql.clone()),
         },
-        (a, b) if a.is_numeric() && b.is_numeric() => unchanged(),
+        _ if own.is_numeric() && its.is_numeric() => unchanged(),
         _ if typed.declared_type == "TEXT" && other.declared_type == "TEXT" => unchanged(),
         // This string is neither a number nor a time, so no rule applies to it.
         _ if string.is_some_and(is_plain) => unchanged(),
@@ -202,7 +210,7 @@ fn unrounded(operand: &Operand) -> Sql {
 
 /// A constant time in the unit of a number that is computed from a time, if that is exact.
 fn in_unit_of(number: &Operand, constant: &Operand) -> Option<i128> {
-    let (scale, nanos) = (number.scale?, constant.time()?.nanos);
+    let (scale, nanos) = (number.time_scale()?, constant.time()?.nanos);
     let is_unit = |unit_ns: &i128| scale.matches(TimeScale(1e9 / *unit_ns as f64));
     let unit_ns = [1, 1_000, 1_000_000, 1_000_000_000].into_iter().find(is_unit)?;
     (nanos % unit_ns == 0).then_some(nanos / unit_ns)
@@ -256,37 +264,36 @@ pub(super) fn whole_day(time: &Operand, day: &Operand) -> kimberlite_wire::Error
 }
 
 /// Converts to Unix time, and rejects what could only match everything or nothing.
-fn to_time(time: &Operand, nanos: bool, comparison: Comparison, other: &Operand) -> Result<Pair> {
+fn to_time(time: &Operand, unit: Unit, comparison: Comparison, other: &Operand) -> Result<Pair> {
+    let nanos = unit == Unit::Nanos;
     if let Some(constant) = other.time() {
         return to_instant(time, nanos, comparison, other, constant);
     }
     let number = other.string.as_ref().map(|text| Scalar::Text(text.as_bytes()).number());
-    let kind = number.flatten().map_or(other.kind, |number| Kind::Number(number.time_form()));
+    let (number, its) = (number.flatten(), other.value_type);
+    let form = number.map_or(its.time_form(), Scalar::time_form);
     let is_column = !time.declared_type.is_empty();
-    let (problem, advice) = match kind {
-        Kind::Formatted("date") if comparison.is_equality() => return Err(whole_day(time, other)),
-        Kind::Time { .. } if kind != time.kind => (
+    let (problem, advice) = match its {
+        Type::Date if comparison.is_equality() => return Err(whole_day(time, other)),
+        _ if its.instant().is_some_and(|own| own != unit) => (
             "is in a different unit from",
             "compare seconds with seconds, or nanoseconds with nanoseconds",
         ),
-        Kind::Number(TimeForm::DateDigits) if is_column => {
+        _ if form == TimeForm::DateDigits && is_column => {
             ("would be a time in 1970 when compared with", "write a day, such as '2026-01-01'")
         }
-        Kind::Number(form) if nanos && is_column && form.unit_ns() > Some(1) => {
+        _ if nanos && is_column && form.unit_ns() > Some(1) => {
             ("is not in nanoseconds, unlike", "write '2026-01-31T12:00:00Z', or compare timestamp")
         }
-        Kind::Number(form) if !nanos && form != TimeForm::Seconds && form.unit_ns().is_some() => (
+        _ if !nanos && form != TimeForm::Seconds && form.unit_ns().is_some() => (
             "is not in seconds, unlike",
             "divide milliseconds by 1000, or write '2026-01-31T12:00:00Z'",
         ),
-        Kind::JulianDay | Kind::Formatted("time") => ("is not a Unix time, unlike", USE_TIME),
-        _ if other.kind.is_numeric() => return Ok(direct(&time.sql, &other.sql)),
-        Kind::Number(_) => return Ok(direct(&time.sql, cast(other, "NUMERIC"))),
+        Type::JulianDay | Type::Clock => ("is not a Unix time, unlike", USE_TIME),
+        _ if its.is_numeric() => return Ok(direct(&time.sql, &other.sql)),
+        _ if number.is_some() => return Ok(direct(&time.sql, cast(other, "NUMERIC"))),
         _ if other.is_constant => ("is not a time and cannot be compared with", USE_TIME),
-        _ => {
-            let unit_ns = if nanos { 1_i64 } else { 1_000_000_000 };
-            return Ok(direct(&time.sql, call!("kimberlite_time", &other.sql, unit_ns)));
-        }
+        _ => return Ok(direct(&time.sql, call!("kimberlite_time", &other.sql, unit.nanos()))),
     };
     Err(other.rejected(problem, &time.label, advice))
 }
@@ -302,7 +309,7 @@ fn to_instant(
     if constant.is_date() && comparison.is_equality() {
         return Err(whole_day(time, other));
     }
-    let exact = time.nanos().filter(|_| constant.has_fraction());
+    let exact = time.nanos.as_ref().filter(|_| constant.has_fraction());
     let Some(column) = exact.or(nanos.then_some(&time.sql)) else {
         return Ok(direct(&time.sql, constant.seconds()));
     };
@@ -317,12 +324,8 @@ fn to_instant(
 }
 
 /// Converts a constant to the format of the function `date`, `time` or `datetime`.
-fn to_formatted(
-    formatted: &Operand,
-    function: &'static str,
-    comparison: Comparison,
-    constant: &Operand,
-) -> Result<Sql> {
+fn to_formatted(formatted: &Operand, comparison: Comparison, constant: &Operand) -> Result<Sql> {
+    let function = formatted.value_type.formatter().unwrap_or("datetime");
     // A day has no zone, so a comparison with one uses the constant's own clock.
     let time = constant.time().map(|time| match function == "date" || time.is_date() {
         true => ParsedTime { nanos: time.local_nanos(), offset_seconds: None, ..time },
@@ -339,7 +342,7 @@ fn to_formatted(
         } else if function == "date" && is_strict && time.nanos % NANOS_PER_DAY != 0 {
             let advice = "use a day such as '2026-01-31', or compare timestamp itself";
             return Err(constant.rejected("has a time of day, unlike", &formatted.label, advice));
-        } else if formatted.value_type == ValueType::Declared(ColumnType::Date)
+        } else if formatted.column_type() == Some(ColumnType::Date)
             && time.nanos % NANOS_PER_DAY != 0
         {
             // A local midnight that was converted to UTC may be on the previous day.

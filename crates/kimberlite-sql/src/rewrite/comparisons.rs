@@ -5,14 +5,16 @@ use std::slice;
 
 use sqlite3_parser::ast::Expr;
 
-use super::branches::{Choice, sort_key, unify, written_choice};
+use super::branches::{Choice, sort_key, unify};
 use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day};
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
-use super::operand::{Kind, Operand, trees};
-use super::state::{Relation, Rewriter, Usage};
+use super::operand::{Operand, trees};
+use super::state::{Column, Relation, Rewriter, Usage};
+use super::types::Type;
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison::{self, *};
+use crate::interface::SortType;
 use crate::planner::MAX_ALTERNATIVES;
 use crate::tree::{Compared, Membership, Shape, Sortable, Sought, Sql, Trait, call, sql};
 
@@ -41,7 +43,8 @@ impl<'a> Rewriter<'a> {
     /// A parameter that is compared with a string attribute has the same plan for every string.
     pub(super) fn note_plain_string(&mut self, column: &Operand, value: &Operand) {
         let is_parameter = value.string.is_some() && value.sql.as_parameter().is_some();
-        self.plan.interpreted_strings -= usize::from(is_parameter && column.kind == Kind::Label);
+        self.plan.interpreted_strings -=
+            usize::from(is_parameter && column.value_type == Type::Label);
     }
 
     pub(super) fn compare(
@@ -53,7 +56,7 @@ impl<'a> Rewriter<'a> {
         if !left.fields.is_empty() || !right.fields.is_empty() {
             return self.compare_rows(left, comparison, right);
         } else if let (Is | IsNot, Some("true" | "false")) = (comparison, right.sql.as_literal()) {
-            return Ok(left.sql.infix(comparison.symbol(), &right.sql));
+            return Ok(left.checked().infix(comparison.symbol(), &right.sql));
         }
         let pair = self.pair(left, comparison, right)?;
         if let Some(range) = self.day_range(left, comparison, right) {
@@ -77,10 +80,14 @@ impl<'a> Rewriter<'a> {
             let sort_type = operand.sort_type().filter(|_| operand.sql == *sql)?;
             Some(Sortable { sort_type, is_converted: operand.is_converted })
         });
-        let is_by_value = !is_direct || left.kind.is_numeric() && right.kind.is_numeric();
+        let is_numeric = left.value_type.is_numeric() && right.value_type.is_numeric();
+        let is_by_value = !is_direct || is_numeric;
+        let is_dated = [left, right].iter().all(|side| side.value_type == Type::Date);
+        let order = is_numeric.then_some(SortType::Real).or(is_dated.then_some(SortType::Date));
+        let order = order.filter(|_| is_direct);
         let sides = [pair.left, pair.right];
         sql.meaning_mut().compared =
-            Some(Compared { sides, comparison, is_direct, is_by_value, sortable });
+            Some(Compared { sides, comparison, is_direct, is_by_value, sortable, order });
         Ok(sql)
     }
 
@@ -103,9 +110,7 @@ impl<'a> Rewriter<'a> {
             is_plain &= pair.method == Method::Direct && pair.left == a.sql && pair.right == b.sql;
         }
         if is_plain || left.is_volatile() || right.is_volatile() {
-            if !is_plain
-                && fields().any(|(a, b)| a.kind == Kind::Decimal || b.kind == Kind::Decimal)
-            {
+            if !is_plain && fields().any(|(a, b)| a.decimal_type().or(b.decimal_type()).is_some()) {
                 let message = "a row value with a decimal cannot call random; compare its fields";
                 return Err(syntax_error(message, Some(left.at)));
             }
@@ -142,12 +147,12 @@ impl<'a> Rewriter<'a> {
     ) -> Result<Sql> {
         let (value, low, high) = (self.expr(value)?, self.expr(low)?, self.expr(high)?);
         let is_one_day = low.time().is_some_and(|low| low.is_date() && Some(low) == high.time());
-        if is_one_day && matches!(value.kind, Kind::Time { .. }) {
+        if is_one_day && value.value_type.instant().is_some() {
             return Err(whole_day(&value, &low));
         } else if value.is_volatile() {
             let (low, high) =
                 (self.pair(&value, GreaterOrEqual, &low)?, self.pair(&value, LessOrEqual, &high)?);
-            let value = if value.kind == Kind::Decimal { low.left } else { value.sql };
+            let value = if value.decimal_type().is_some() { low.left } else { value.sql };
             return Ok(sql!("({} BETWEEN {} AND {})", value, low.right, high.right));
         }
         let low = self.compare(&value, GreaterOrEqual, &low)?;
@@ -167,7 +172,10 @@ impl<'a> Rewriter<'a> {
             let (when, then) = (self.expr(when)?, self.expr(then)?);
             let condition = match &base {
                 Some(base) => self.compare(base, Equal, &when)?,
-                None if volatile.kind == Kind::Decimal => self.pair(&volatile, Equal, &when)?.right,
+                None if volatile.decimal_type().is_some() => {
+                    self.pair(&volatile, Equal, &when)?.right
+                }
+                None if volatile.sql.is_empty() => when.checked(),
                 None => when.sql,
             };
             keywords.push(Sql::list(" ", ["WHEN".into(), condition, "THEN".into()]));
@@ -185,8 +193,8 @@ impl<'a> Rewriter<'a> {
             parts.push("END".into());
             Sql::list(" ", parts)
         };
-        let result = Operand::one_of(choose(trees(&results)), results.iter());
-        Ok(Operand { precise: written_choice(&result, &results, choose), ..result })
+        let write = || choose(results.iter().map(Operand::written).collect());
+        Ok(Operand::one_of(choose(trees(&results)), results.iter(), write))
     }
 
     pub(super) fn in_list(&mut self, left: &'a Expr<'a>, items: &'a [Expr<'a>]) -> Result<Sql> {
@@ -225,7 +233,7 @@ impl<'a> Rewriter<'a> {
             let is_plain = item.explicit_collation.is_none()
                 && (item.is_constant
                     || pair.method == Method::Direct
-                        && (!item.kind.is_numeric() || left.kind.is_numeric()));
+                        && (!item.value_type.is_numeric() || left.value_type.is_numeric()));
             if is_plain && !matches!(pair.method, Method::Range(_)) {
                 let key = (pair.left, pair.method == Method::Direct);
                 // Unusual lists may convert it in many ways, and earlier ones need not be shared.
@@ -267,8 +275,11 @@ impl<'a> Rewriter<'a> {
             return Err(syntax_error(&message, Some(left.at)));
         }
         self.plan.has_row_in |= expected > 1;
-        let columns: Vec<_> =
-            query.columns.into_iter().map(|c| Operand { precise: None, ..c.value }).collect();
+        let stored = Vec::from_iter(query.columns.iter().map(|column| column.value.sql.clone()));
+        let mut columns = query.columns;
+        columns.iter_mut().for_each(Column::convert);
+        let columns =
+            Vec::from_iter(columns.into_iter().map(|c| Operand { nanos: None, ..c.value }));
         let operands = || fields.iter().zip(&columns);
         let mut pairs = Vec::new();
         for (field, column) in operands() {
@@ -295,7 +306,7 @@ impl<'a> Rewriter<'a> {
         let first = [lefts[0].clone(), rights[0].clone()];
         let mut sql = if is_by_value {
             self.in_set(lefts, rights, &query.sql)
-        } else if rights == trees(&columns) {
+        } else if rights == stored {
             Sql::row(lefts).infix("IN", query.sql.subquery())
         } else {
             let converted = sql!("SELECT {} FROM ({})", Sql::list(", ", rights), &query.sql);

@@ -4,11 +4,12 @@
 use std::rc::Rc;
 
 use super::decimals;
-use super::operand::{Kind, NUMBER, Operand};
-use super::types::ValueType;
+use super::digits::Need;
+use super::operand::Operand;
+use super::types::Type;
 use crate::column_type::ColumnType;
 use crate::syntax::{Declaration, string_literal};
-use crate::tree::{IndexedField, Shape, Sql, call};
+use crate::tree::{IndexedField, Sql, call};
 
 #[derive(Clone, Debug)]
 pub(super) struct Conversion {
@@ -33,7 +34,7 @@ impl Conversion {
     /// The call that converts a value. An expression's own unit overrides the declared one.
     fn call(&self, value: &Operand) -> Sql {
         let Declaration { unit_ns, format, zone, is_strict, or_null, .. } = &*self.declared;
-        let (number, unit_ns) = (self.to as u8, time_unit_ns(value).or(*unit_ns).unwrap_or(0));
+        let (number, unit_ns) = (self.to as u8, value.unit_ns().or(*unit_ns).unwrap_or(0));
         let mut arguments =
             vec![value.sql.clone(), number.into(), unit_ns.into(), (&self.label).into()];
         if format.is_some() || zone.is_some() || *is_strict || *or_null {
@@ -51,30 +52,29 @@ impl Conversion {
             let label = if self.declared.or_null { "NULL" } else { &self.label };
             return decimals::converted(digits, to, Some((label, self.declared.is_strict)));
         }
-        let value_type = ValueType::Declared(self.to);
-        let (declared_type, kind) = match self.to {
-            ColumnType::Integer | ColumnType::Boolean => ("INTEGER", NUMBER),
-            ColumnType::Real => ("REAL", NUMBER),
-            ColumnType::Text => ("TEXT", Kind::Any),
-            ColumnType::Timestamp => ("INTEGER", Kind::Time { nanos: false }),
-            ColumnType::TimestampNs => ("INTEGER", Kind::Time { nanos: true }),
-            ColumnType::Date => ("", Kind::Formatted("date")),
-            ColumnType::Json => ("", Kind::Json),
-            ColumnType::Blob => ("BLOB", Kind::Bytes),
+        let declared_type = match self.to {
+            ColumnType::Real => "REAL",
+            ColumnType::Text => "TEXT",
+            ColumnType::Blob => "BLOB",
+            ColumnType::Date | ColumnType::Json => "",
+            _ => "INTEGER",
         };
-        let has_type = match self.to {
-            ColumnType::Integer => value.kind == Kind::Integer,
-            ColumnType::Text => value.kind == Kind::Label,
-            ColumnType::Timestamp | ColumnType::TimestampNs => value.kind == kind,
-            _ => false,
+        let value_type = match (value.value_type, Type::of(self.to)) {
+            (own @ Type::StoredInteger, Type::Integer) | (own @ Type::Label, Type::Text) => own,
+            (_, declared) => declared,
         };
+        let is_stored = matches!(value_type, Type::StoredInteger | Type::Label);
+        let has_type = is_stored
+            || value_type.instant().is_some_and(|it| Some(it) == value.value_type.instant());
         // A stream's own column stays usable for its index.
         if has_type && value.declared_type == declared_type {
-            return Operand { value_type, ..value };
+            return Operand { value_type, is_declared: true, ..value };
         }
         let call = self.call(&value);
         let (sql, column_collation) = match self.to {
-            ColumnType::Text if value.kind != Kind::Bytes => (text(&value), value.column_collation),
+            ColumnType::Text if value.value_type != Type::Blob => {
+                (self.text(&value), value.column_collation)
+            }
             ColumnType::Date => (call, None),
             // This marks the text as JSON for functions such as `json_object`.
             ColumnType::Json => (call!("json", call), None),
@@ -82,7 +82,7 @@ impl Conversion {
         };
         // A condition on the UTC date of a time column becomes a range of that column.
         let is_utc_date = self.to == ColumnType::Date && self.declared.zone.is_none();
-        let precise = value.nanos().filter(|_| is_utc_date).cloned();
+        let nanos = value.nanos.filter(|_| is_utc_date);
         let field = value.field.and_then(|field| match self.to {
             ColumnType::Text => Some(field),
             ColumnType::Integer => Some(IndexedField {
@@ -91,31 +91,16 @@ impl Conversion {
             }),
             _ => None,
         });
-        Operand {
-            field,
-            value_type,
-            declared_type,
-            column_collation,
-            precise,
-            ..Operand::new(sql, kind)
+        let result = Operand::new(sql, Type::of(self.to));
+        Operand { field, is_declared: true, declared_type, column_collation, nanos, ..result }
+    }
+
+    /// A value as text. A JSON number keeps its digits, because the codes 250.10 and 250.1 differ.
+    fn text(&self, value: &Operand) -> Sql {
+        let need = if self.declared.name.is_empty() { Need::Value(0) } else { Need::Text };
+        match value.digits.require(need) {
+            Some(written) => value.collated(written.cast("TEXT")),
+            None => value.sql.cast("TEXT"),
         }
     }
-}
-
-/// A value as text. A JSON number keeps its digits, because the codes 250.10 and 250.1 differ.
-fn text(value: &Operand) -> Sql {
-    match (value.as_written(), value.column_collation) {
-        (None, _) => value.sql.cast("TEXT"),
-        (Some(written), None | Some("BINARY")) => written.cast("TEXT"),
-        (Some(written), Some(name)) => {
-            written.cast("TEXT").within(Shape::Collate(name)).within(Shape::Row)
-        }
-    }
-}
-
-/// The unit of a number that is computed from a time, which its size does not reveal near 1970.
-pub(super) fn time_unit_ns(value: &Operand) -> Option<i64> {
-    let scale = Operand::default().scaled_like([value]).scale.filter(|_| value.kind.is_numeric());
-    let per_second = scale.map(|scale| scale.0).filter(|rate| [1.0, 1e3, 1e6, 1e9].contains(rate));
-    per_second.map(|per_second| (1e9 / per_second) as i64)
 }

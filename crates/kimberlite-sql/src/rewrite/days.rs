@@ -1,12 +1,11 @@
 //! Turns a condition on `date(time)` into a range of the time itself, which has an index.
 
-use super::operand::{Kind, Operand};
+use super::operand::Operand;
 use super::state::Rewriter;
+use super::types::Type::Date;
 use crate::interface::Comparison::{self, *};
 use crate::time::NANOS_PER_DAY;
 use crate::tree::{Sql, call};
-
-const DATE: Kind = Kind::Formatted("date");
 
 /// The first nanosecond of a day that is the same in every row.
 fn start_of(day: &Operand) -> Option<Sql> {
@@ -14,7 +13,7 @@ fn start_of(day: &Operand) -> Option<Sql> {
         return Some((time.local_nanos().div_euclid(NANOS_PER_DAY) * NANOS_PER_DAY).into());
     }
     let is_fixed = day.has_constant_arguments || day.sql.as_literal() == Some("CURRENT_DATE");
-    (day.kind == DATE && is_fixed).then(|| call!("kimberlite_time", &day.sql, "1"))
+    (day.value_type == Date && is_fixed).then(|| call!("kimberlite_time", &day.sql, "1"))
 }
 
 impl Rewriter<'_> {
@@ -26,17 +25,19 @@ impl Rewriter<'_> {
         right: &Operand,
     ) -> Option<Sql> {
         let sides = [(left, comparison, right), (right, comparison.mirrored(), left)];
-        sides.into_iter().filter(|side| side.0.kind == DATE).find_map(|(date, comparison, day)| {
-            let start = start_of(day)?;
-            self.learned.needs_nanos |= date.nanos().is_none();
-            let (nanos, end) = (date.nanos()?, start.infix("+", NANOS_PER_DAY));
-            Some(match comparison {
-                Equal => nanos.infix(">=", start).infix("AND", nanos.infix("<", end)),
-                Less | GreaterOrEqual => nanos.infix(comparison.symbol(), start),
-                LessOrEqual => nanos.infix("<", end),
-                Greater => nanos.infix(">=", end),
-                _ => return None,
-            })
-        })
+        sides.into_iter().filter(|side| side.0.value_type == Date).find_map(
+            |(date, comparison, day)| {
+                let start = start_of(day)?;
+                self.learned.needs_nanos |= date.nanos.is_none();
+                let (nanos, end) = (date.nanos.as_ref()?, start.infix("+", NANOS_PER_DAY));
+                Some(match comparison {
+                    Equal => nanos.infix(">=", start).infix("AND", nanos.infix("<", end)),
+                    Less | GreaterOrEqual => nanos.infix(comparison.symbol(), start),
+                    LessOrEqual => nanos.infix("<", end),
+                    Greater => nanos.infix(">=", end),
+                    _ => return None,
+                })
+            },
+        )
     }
 }

@@ -1,8 +1,10 @@
 //! Expressions with a decimal operand. Their result is a decimal of a known scale, unless another
 //! operand is declared or cast as a real.
 
-use super::operand::{Kind, NUMBER, Operand};
-use super::types::ValueType;
+use super::call::{Call, textual};
+use super::digits::Need;
+use super::operand::{Operand, trees};
+use super::types::Type;
 use crate::decimal::{Decimal, DecimalType, Returned};
 use crate::errors::{Result, syntax_error};
 use crate::scalar::Scalar;
@@ -13,27 +15,21 @@ const OPERAND_SCALE: u8 = 8;
 const ADVICE: &str = "use a number such as 12.50, or convert the decimal with CAST(x AS TEXT)";
 
 pub(super) fn decimal(sql: Sql, own: DecimalType) -> Operand {
-    Operand { value_type: ValueType::Decimal(own), ..Operand::new(sql, Kind::Decimal) }
+    Operand::new(sql, Type::Decimal(own))
 }
 
 fn is_real(value: &Operand) -> bool {
-    value.declared_type == "REAL" || value.value_type.plain() == ValueType::Real
+    value.declared_type == "REAL" || value.value_type == Type::Real
 }
 
 fn real(sql: Sql) -> Operand {
-    Operand { value_type: ValueType::Real, ..Operand::new(sql, NUMBER) }
+    Operand::new(sql, Type::Real)
 }
 
 /// A decimal as a real, or any other operand as it is.
 fn to_real(value: &Operand) -> Operand {
     let cast = || Operand { declared_type: "REAL", ..real(value.sql.cast("REAL")) };
-    if value.kind == Kind::Decimal { cast() } else { value.clone() }
-}
-
-/// The `value` at a path, with a real replaced by the digits that the JSON text has.
-pub(super) fn as_written(json: &Operand, path: &Operand, value: &Sql) -> Sql {
-    let is_real = call!("typeof", value).infix("=", "'real'");
-    call!("iif", is_real, json.sql.infix("->", &path.sql), value)
+    if value.decimal_type().is_some() { cast() } else { value.clone() }
 }
 
 /// An operand with all the digits that it has, and the type that holds them. `None` if it cannot
@@ -44,16 +40,16 @@ pub(super) fn digits(value: &Operand, scale: u8) -> Option<(Sql, DecimalType)> {
         let constant = constant.ok()?;
         return Some((format!("'{constant}'").into(), constant.own_type()));
     }
-    Some(match value.kind {
-        Kind::Decimal => (value.sql.clone(), value.decimal_type()?),
-        Kind::Null => (value.sql.clone(), DecimalType::new(1, 0)?),
-        _ if value.numeric_type().is_whole() => (value.sql.clone(), DecimalType::new(19, 0)?),
-        Kind::Formatted(_) => return None,
-        kind => {
-            let is_computed = kind.is_numeric() && value.sql.as_parameter().is_none();
-            let sql = match value.as_written() {
+    Some(match value.value_type {
+        Type::Decimal(own) => (value.sql.clone(), own),
+        Type::Null => (value.sql.clone(), DecimalType::new(1, 0)?),
+        own if own.is_whole() => (value.sql.clone(), DecimalType::new(19, 0)?),
+        Type::Date | Type::DateTime | Type::Clock => return None,
+        own => {
+            let is_computed = own.is_numeric() && value.sql.as_parameter().is_none();
+            let sql = match value.digits.require(Need::Value(scale)) {
                 Some(written) => written.clone(),
-                None if is_computed || kind == Kind::Json => {
+                None if is_computed || own == Type::Json => {
                     call!("kimberlite_digits", &value.sql, scale)
                 }
                 None => value.sql.clone(),
@@ -67,7 +63,10 @@ pub(super) fn digits(value: &Operand, scale: u8) -> Option<(Sql, DecimalType)> {
 /// instead of being an error.
 fn lenient_digits(value: &Operand, scale: u8) -> Option<(Sql, DecimalType)> {
     let (sql, own) = digits(value, scale)?;
-    Some((if own.is_rounded && value.kind.is_numeric() { sql.cast("TEXT") } else { sql }, own))
+    Some((
+        if own.is_rounded && value.value_type.is_numeric() { sql.cast("TEXT") } else { sql },
+        own,
+    ))
 }
 
 /// The digits of an operand that is used with `other`.
@@ -96,6 +95,16 @@ pub(super) fn cast(value: &Operand, to: DecimalType) -> Result<Operand> {
     Ok(converted(read(value, to.scale).ok_or_else(rejected)?.0, to, None))
 }
 
+/// `decimal(value, precision, scale)`
+pub(super) fn conversion(call: &mut Call<'_>) -> Result<Operand> {
+    match &call.arguments[..] {
+        [value, precision, scale @ ..] if scale.len() < 2 && call.is_plain() => {
+            cast(value, sized(precision, scale.first())?.at_least(Returned::AsDecimal))
+        }
+        _ => Err(syntax_error("write decimal(x, precision, scale)", call.at())),
+    }
+}
+
 /// The type that a precision and an optional scale denote.
 pub(super) fn sized(precision: &Operand, scale: Option<&Operand>) -> Result<DecimalType> {
     let digits = |size: &Operand| size.sql.as_literal()?.parse::<u8>().ok();
@@ -110,7 +119,7 @@ pub(super) fn as_number(value: &Operand) -> Option<Operand> {
     let returned = value.decimal_type()?.returned;
     let may_round = u8::from(returned == Returned::AsNearestReal);
     let sql = call!("kimberlite_from_decimal", &value.sql, may_round);
-    let number = Operand { declared_type: "NUMERIC", ..Operand::new(sql, NUMBER) };
+    let number = Operand { declared_type: "NUMERIC", ..Operand::new(sql, Type::Number) };
     (returned != Returned::AsDecimal).then_some(number)
 }
 
@@ -131,12 +140,16 @@ fn apply(operation: &str, left: impl Into<Sql>, right: impl Into<Sql>, to: Decim
     decimal(call!("kimberlite_decimal", format!("'{operation}'"), left, right, to.scale), to)
 }
 
-/// `left + right`, or with another of the operators `-`, `*`, `/` and `%`.
-pub(super) fn arithmetic(left: &Operand, symbol: &'static str, right: &Operand) -> Result<Operand> {
+/// `left + right`, the same with `-`, `*`, `/` or `%`, or `mod(left, right)`.
+pub(super) fn arithmetic(call: &mut Call<'_>) -> Result<Operand> {
+    let ([left, right], true) = (&call.arguments[..], call.is_plain()) else {
+        return invalid(call);
+    };
+    let symbol = if call.name == "mod" { "%" } else { call.name };
     if is_real(left) || is_real(right) {
-        let [a, b] = [left, right].map(|operand| to_real(operand).sql);
+        let (a, b) = (to_real(left).checked(), to_real(right).checked());
         // SQLite's operator would first truncate both operands to integers.
-        let sql = if symbol == "%" { call!("mod", a, b) } else { a.infix(symbol, b) };
+        let sql = if symbol == "%" { call!("mod", a, b) } else { a.infix(symbol.to_string(), b) };
         return Ok(real(sql));
     }
     let ((a, a_type), (b, b_type)) = (number(left, right)?, number(right, left)?);
@@ -147,14 +160,15 @@ pub(super) fn arithmetic(left: &Operand, symbol: &'static str, right: &Operand) 
     Ok(apply(symbol, a, b, to))
 }
 
-pub(super) fn negated(value: &Operand, own: DecimalType) -> Operand {
-    apply("-", 0_u8, &value.sql, own)
+/// A call with the wrong syntax or number of arguments, which SQLite reports.
+fn invalid(call: &Call<'_>) -> Result<Operand> {
+    Ok(Operand::new(call.sql(), Type::Number))
 }
 
-/// The exact value of arithmetic on constants, which SQLite computes with reals.
-pub(super) fn folded(left: &Operand, symbol: &str, right: &Operand) -> Option<Decimal> {
-    let (a, b) = left.exact.zip(right.exact).filter(|_| !matches!(symbol, "/" | "%"))?;
-    a.apply(symbol.as_bytes(), b, a.own_type().arithmetic(symbol, b.own_type())?.scale).ok()?
+/// `-x`
+pub(super) fn negated(call: &mut Call<'_>) -> Result<Operand> {
+    let value = &call.arguments[0];
+    value.decimal_type().map_or_else(|| invalid(call), |own| Ok(apply("-", 0_u8, &value.sql, own)))
 }
 
 /// Converts the branches of an expression, of which at least one is a decimal, to one type.
@@ -169,90 +183,67 @@ pub(super) fn unify(branches: &mut [&mut Operand]) -> Result<()> {
             as_number(branch).into_iter().for_each(|number| **branch = number);
         }
     }
-    let first = branches.iter().find(|branch| branch.kind == Kind::Decimal);
+    let first = branches.iter().find(|branch| branch.decimal_type().is_some());
     let Some(first) = first.map(|first| Operand::clone(first)) else { return Ok(()) };
     let all = branches.iter().map(|it| number(it, &first)).collect::<Result<Vec<_>>>()?;
     let Some(to) = all.iter().map(|(_, own)| *own).reduce(DecimalType::or) else { return Ok(()) };
     for (branch, (sql, own)) in branches.iter_mut().zip(all) {
-        match branch.kind {
-            Kind::Null => {}
-            Kind::Decimal if own.scale == to.scale => branch.value_type = ValueType::Decimal(to),
+        match branch.value_type {
+            Type::Null => {}
+            Type::Decimal(_) if own.scale == to.scale => branch.value_type = Type::Decimal(to),
             _ => **branch = converted(sql, to, None),
         }
     }
     Ok(())
 }
 
-/// The result of a scalar function that must keep a decimal exact; `None` for other functions.
-pub(super) fn scalar_call(name: &str, arguments: &[Operand]) -> Result<Option<Operand>> {
-    if let ("mod", [left, right]) = (name, arguments) {
-        return arithmetic(left, "%", right).map(Some);
-    }
-    if let ("printf" | "format", [Operand { string: Some(format), .. }, values @ ..]) =
-        (name, arguments)
-    {
-        return check_format(format, values).map(|()| None);
-    }
-    let Some(own) = arguments[0].decimal_type() else { return Ok(None) };
-    let (places, to) = match (name, &arguments[1..]) {
+/// `abs`, `round`, `ceil`, `floor` and `trunc`.
+pub(super) fn rounded(call: &mut Call<'_>) -> Result<Operand> {
+    let (value, name) = (&call.arguments[0], call.name.trim_end_matches("ing"));
+    let Some(own) = value.decimal_type().filter(|_| call.is_plain()) else { return invalid(call) };
+    let (places, to) = match (name, &call.arguments[1..]) {
         ("abs", []) => (Sql::from(0_u8), own),
-        ("round" | "ceil" | "ceiling" | "floor" | "trunc", []) => {
-            (0_u8.into(), DecimalType::widest(0))
-        }
+        (_, []) => (0_u8.into(), DecimalType::widest(0)),
         ("round" | "trunc", [places]) => match places.exact.map(Decimal::to_integer) {
             Some(Ok(count)) => (count.into(), DecimalType::widest(count.clamp(0, 38) as u8)),
             _ => (places.sql.clone(), DecimalType::widest(own.scale)),
         },
-        _ => return Ok(None),
+        _ => return invalid(call),
     };
-    Ok(Some(apply(
-        name.trim_end_matches("ing"),
-        &arguments[0].sql,
-        places,
-        to.at_least(own.returned),
-    )))
+    Ok(apply(name, &value.sql, places, to.at_least(own.returned)))
 }
 
-/// Rejects `printf('%.2f', x)` for a decimal, which it would first convert to a real.
-fn check_format(format: &str, values: &[Operand]) -> Result<()> {
+/// `printf` checks the arguments that it prints as numbers. `%.2f` would round a decimal as a real.
+pub(super) fn formatted(call: &mut Call<'_>) -> Result<Operand> {
+    let [Operand { string: Some(format), .. }, values @ ..] = &mut call.arguments[..] else {
+        return textual(call);
+    };
     let format = format.replace("%%", "");
     let conversions = format.split('%').skip(1).flat_map(|rest| {
         let end = rest.find(|c: char| c.is_ascii_alphabetic() && c != 'l').map_or(0, |at| at + 1);
         // A star takes the width or the precision from an argument.
         rest[..end].matches(|c: char| c == '*' || c.is_ascii_alphabetic() && c != 'l')
     });
-    let is_exact = |value: &Operand| value.kind == Kind::Decimal && as_number(value).is_none();
-    match conversions
-        .zip(values)
-        .find(|(letter, value)| "feEgG".contains(letter) && is_exact(value))
+    for (letter, value) in conversions.zip(values).filter(|(letter, _)| !"cqQswz".contains(letter))
     {
-        Some((_, value)) => Err(value.rejected(
-            "would be rounded as a real by",
-            "printf",
-            "use %s with round(x, 2)",
-        )),
-        None => Ok(()),
+        if "feEgG".contains(letter) && value.decimal_type().is_some() && as_number(value).is_none()
+        {
+            let advice = "use %s with round(x, 2)";
+            return Err(value.rejected("would be rounded as a real by", "printf", advice));
+        }
+        *value = Operand::new(value.checked(), Type::Number);
     }
+    textual(call)
 }
 
-/// Adapts the name and the arguments of a function that ranks or sums decimals. Returns what turns
-/// the whole call, with its window, into the result.
-pub(super) fn aggregate_call(
-    name: &mut String,
-    arguments: &mut [Operand],
-) -> Option<impl FnOnce(Sql) -> Operand + use<>> {
-    let own = arguments.iter().find_map(Operand::decimal_type)?;
-    let original = name.clone();
-    match &**name {
-        "min" | "max" => arguments.iter_mut().for_each(|value| value.sql = key(&value.sql)),
-        "sum" | "total" => *name = "kimberlite_decimal_sum".into(),
-        "avg" => *name = "kimberlite_decimal_avg".into(),
-        _ => return None,
-    }
-    Some(move |call: Sql| match &*original {
-        "sum" => decimal(call, DecimalType { precision: 38, ..own }),
-        "avg" => decimal(call, own.or(DecimalType::UNSIZED)),
-        "total" => Operand::new(call!("ifnull", call.cast("REAL"), "0.0"), NUMBER),
-        _ => decimal(call!("kimberlite_from_key", call, own.scale), own),
+/// `sum`, `avg` and `total`.
+pub(super) fn summed(call: &mut Call<'_>) -> Result<Operand> {
+    let Some(own) = call.arguments[0].decimal_type() else { return invalid(call) };
+    let name = if call.name == "avg" { "kimberlite_decimal_avg" } else { "kimberlite_decimal_sum" };
+    let sql = call.sql_with(name, trees(&call.arguments));
+    Ok(match call.name {
+        "sum" => decimal(sql, DecimalType { precision: 38, ..own }),
+        "avg" => decimal(sql, own.or(DecimalType::UNSIZED)),
+        _ => Operand::new(call!("ifnull", sql.cast("REAL"), "0.0"), Type::Number),
     })
 }

@@ -1,8 +1,7 @@
 //! `DESCRIBE`: the names and types of a query's result columns.
 
-use super::operand::{Kind, Operand};
-use super::types::ValueType;
-use crate::column_type::ColumnType;
+use super::operand::Operand;
+use super::types::{Role, Type};
 use crate::syntax::string_literal;
 use crate::tree::{Sql, sql};
 
@@ -18,30 +17,26 @@ pub(super) fn describe<'a>(columns: impl Iterator<Item = (&'a str, &'a Operand)>
 
 /// The type that results report for a column.
 pub(super) fn declared_type(value: &Operand) -> String {
-    match value.value_type {
-        ValueType::Declared(declared) => declared.name().to_ascii_uppercase(),
-        ValueType::Decimal(own) => own.to_string().to_ascii_uppercase(),
+    match (value.column_type(), value.decimal_type()) {
+        (Some(declared), _) => declared.name().to_ascii_uppercase(),
+        (_, Some(own)) => own.to_string().to_ascii_uppercase(),
         _ => value.declared_type.to_string(),
     }
 }
 
-fn type_name(value: &Operand) -> Option<&'static str> {
-    match value.value_type {
+pub(super) fn type_name(value: &Operand) -> Option<&'static str> {
+    let own = value.value_type;
+    Some(match (own, value.column_type()) {
         // Drivers keep returning strings for the `date` of the function.
-        ValueType::Declared(ColumnType::Date) => return Some("calendar_date"),
-        ValueType::Declared(declared) => return Some(declared.name()),
-        ValueType::Time { nanos } => return Some(if nanos { "timestamp_ns" } else { "timestamp" }),
-        ValueType::Integer => return Some("integer"),
-        ValueType::Text => return Some("text"),
-        _ => {}
-    }
-    Some(match (value.kind, value.declared_type) {
-        (Kind::Formatted(function), _) => function,
-        (Kind::Integer, _) | (Kind::Number(_) | Kind::Time { .. }, "INTEGER") => "integer",
-        (Kind::Number(_) | Kind::Time { .. } | Kind::JulianDay, _) => "number",
-        (Kind::Label | Kind::TimeDigits | Kind::Json, _) | (Kind::Any, "TEXT") => "text",
-        (Kind::Bytes, "BLOB") => "blob",
-        // An expression that is a blob in only some rows also has the kind `Bytes`.
-        (Kind::Bytes | Kind::Any | Kind::Null | Kind::Decimal, _) => return None,
+        (Type::Date, Some(_)) => "calendar_date",
+        (_, Some(declared)) => declared.name(),
+        (Type::Time(role, unit), _) if role.is_timestamp() => unit.column_type().name(),
+        (Type::Integer | Type::StoredInteger, _) => "integer",
+        (Type::Time(Role::Numeric { is_integer: true }, _), _) => "integer",
+        _ if own.is_numeric() && value.declared_type == "INTEGER" => "integer",
+        _ if own.is_numeric() => "number",
+        _ if value.is_text() || matches!(own, Type::TimeDigits | Type::Json) => "text",
+        (Type::Blob, _) if value.declared_type == "BLOB" => "blob",
+        _ => own.formatter()?,
     })
 }

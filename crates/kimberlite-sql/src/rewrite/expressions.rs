@@ -1,19 +1,19 @@
-//! Expressions, and the kinds of their values.
+//! Expressions, and the types of their values.
 
 use std::fmt;
 
 use sqlite3_parser::ast::fmt::ToTokens;
 use sqlite3_parser::ast::{
-    Expr, Literal, Operator, Select, SortedColumn, Type, TypeSize, UnaryOperator,
+    self, Expr, Literal, Operator, Select, SortedColumn, TypeSize, UnaryOperator,
 };
 
-use super::arithmetic::{product, sum};
-use super::branches::written_choice;
+use super::call::Call;
 use super::decimals;
+use super::digits::{self, Digits, Site};
 use super::field_indexes::path_column;
-use super::operand::{Kind, NUMBER, Operand, trees};
+use super::operand::{Operand, trees};
 use super::state::{Column, Rewriter, Usage};
-use super::types::ValueType;
+use super::types::{Constant, Role, Type};
 use crate::decimal::{Decimal, DecimalType};
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::interface::Comparison;
@@ -83,13 +83,19 @@ pub(super) fn keywords(node: &impl ToTokens) -> String {
 
 fn predicate(sql: Sql, is_negated: bool) -> Operand {
     let sql = if is_negated { sql!("(NOT {})", sql) } else { sql };
-    Operand { value_type: ValueType::Whole, ..Operand::new(sql, NUMBER) }
+    Operand::new(sql, Type::Whole)
+}
+
+pub(super) fn site(expr: &Expr<'_>) -> Site {
+    std::ptr::from_ref(expr).addr()
 }
 
 impl<'a> Rewriter<'a> {
     pub(super) fn expr(&mut self, expr: &'a Expr<'a>) -> Result<Operand> {
         let (earlier_at, earlier_collation) = (self.first_at.take(), self.collation.take());
-        let mut operand = self.nested(|rewriter| rewriter.node(unparenthesized(expr)))?;
+        let expr = unparenthesized(expr);
+        let mut operand = self.nested(|rewriter| rewriter.node(expr))?;
+        self.marks.visit(site(expr), &mut operand.digits);
         self.charge(size_of::<Operand>() + operand.string.as_ref().map_or(0, String::len))?;
         operand.at = self.first_at.or(earlier_at).unwrap_or(0);
         operand.explicit_collation = operand.explicit_collation.or(self.collation);
@@ -108,7 +114,7 @@ impl<'a> Rewriter<'a> {
             self.condition = self.scope().is_filtering.then_some(term);
             // Here NULL and false have the same effect, so IN need not tell them apart.
             let found_values = self.found_values;
-            let mut sql = self.term(term)?.sql;
+            let mut sql = self.term(term)?.checked();
             if sql.function() == Some("kimberlite_in") {
                 sql.set_function("kimberlite_has");
             }
@@ -119,14 +125,17 @@ impl<'a> Rewriter<'a> {
     }
 
     fn node(&mut self, expr: &'a Expr<'a>) -> Result<Operand> {
+        let keeps_digits = self.marks.assumed.contains_key(&site(expr));
         match expr {
             Expr::Literal(literal) => Ok(self.literal(literal)),
             Expr::Id(name) => self.column(None, name.0).map(|found| found.0),
             Expr::Qualified(table, name) | Expr::DoublyQualified(_, table, name) => {
                 self.column(Some(table.0), name.0).map(|found| found.0)
             }
-            Expr::Unary(operator, inner) => self.expr(inner).map(|inner| unary(*operator, inner)),
-            Expr::Binary(left, operator, right) => self.binary(left, *operator, right),
+            Expr::Unary(operator, inner) => self.unary(*operator, inner),
+            Expr::Binary(left, operator, right) => {
+                self.binary([left, right], *operator, keeps_digits)
+            }
             Expr::Parenthesized(fields) => self.exprs(fields).map(|fields| Operand {
                 sql: Sql::row(trees(&fields)),
                 fields,
@@ -145,10 +154,11 @@ impl<'a> Rewriter<'a> {
             }
             Expr::FunctionCall { name, distinctness, args, order_by, filter_over } => {
                 let arguments = Some(args.unwrap_or_default());
-                self.call(name.0, *distinctness, arguments, order_by.as_ref(), filter_over.as_ref())
+                let (order, tail) = (order_by.as_ref(), filter_over.as_ref());
+                self.call((name.0, keeps_digits), *distinctness, arguments, order, tail)
             }
             Expr::FunctionCallStar { name, filter_over } => {
-                self.call(name.0, None, None, None, filter_over.as_ref())
+                self.call((name.0, false), None, None, None, filter_over.as_ref())
             }
             Expr::Subquery(select) => self.subquery(select),
             _ => self.test(expr).map(|(sql, is_negated)| predicate(sql, is_negated)),
@@ -194,7 +204,7 @@ impl<'a> Rewriter<'a> {
                 for Column { value, .. } in &mut table.columns {
                     let alias = self.unique_name("");
                     list.push(sql!("{} AS {}", &value.sql, &alias));
-                    value.sql = alias.into();
+                    (value.sql, value.digits) = (alias.into(), Digits::default());
                 }
                 let from = self.table_call(&table.sql, args.unwrap_or_default())?;
                 table.sql = sql!("SELECT {} FROM {}", Sql::list(", ", list), from);
@@ -212,23 +222,27 @@ impl<'a> Rewriter<'a> {
     }
 
     fn literal(&mut self, literal: &Literal<'a>) -> Operand {
-        let (token, kind) = match literal {
+        let (token, value_type) = match literal {
             Literal::Numeric(leaf) | Literal::String(leaf) => {
-                (self.statement.token(leaf), Kind::Any)
+                (self.statement.token(leaf), Type::Untyped)
             }
-            Literal::CurrentDate => (None, Kind::Formatted("date")),
-            Literal::CurrentTime => (None, Kind::Formatted("time")),
-            Literal::CurrentTimestamp => (None, Kind::Formatted("datetime")),
-            _ => (None, Kind::Null),
+            Literal::CurrentDate => (None, Type::Date),
+            Literal::CurrentTime => (None, Type::Clock),
+            Literal::CurrentTimestamp => (None, Type::DateTime),
+            _ => (None, Type::Null),
         };
         let written = |text: String| Sql::leaf(Shape::Literal(text));
-        let Some(token) = token else { return Operand::new(written(keywords(literal)), kind) };
+        let Some(token) = token else {
+            return Operand::new(written(keywords(literal)), value_type);
+        };
         self.first_at = Some(token.at);
-        let (kind, string) = match Scalar::of(token.constant().value(self.params)) {
-            None => (Kind::Null, None),
-            Some(Scalar::Bytes(_)) => (Kind::Bytes, None),
-            Some(Scalar::Text(text)) => (Kind::Any, Some(String::from_utf8_lossy(text).into())),
-            Some(number) => (Kind::Number(number.time_form()), None),
+        let number = |value, is_integer| (Type::Constant(Constant::new(value, is_integer)), None);
+        let (value_type, string) = match Scalar::of(token.constant().value(self.params)) {
+            None => (Type::Null, None),
+            Some(Scalar::Bytes(_)) => (Type::Blob, None),
+            Some(Scalar::Text(text)) => (Type::Untyped, Some(String::from_utf8_lossy(text).into())),
+            Some(Scalar::Integer(value)) => number(value as f64, true),
+            Some(Scalar::Real(value)) => number(value, false),
         };
         self.plan.interpreted_strings += usize::from(token.parameter > 0 && string.is_some());
         let sql = match token.parameter {
@@ -237,26 +251,31 @@ impl<'a> Rewriter<'a> {
         };
         self.found_values += usize::from(token.is_found);
         let sql = if token.is_found { sql.found() } else { sql };
-        let is_number = token.parameter == 0 && kind.is_numeric();
+        let is_number = token.parameter == 0 && value_type.is_numeric();
         let digits = is_number.then(|| token.text.replace('_', ""));
         let exact = digits.and_then(|digits| Decimal::of(Scalar::Text(digits.as_bytes()), 0).ok());
-        let value_type = match Scalar::of(token.constant().value(self.params)) {
-            Some(Scalar::Integer(number)) => ValueType::constant(number as f64, true),
-            Some(Scalar::Real(number)) => ValueType::constant(number, false),
-            _ => ValueType::Unknown,
-        };
         let utc_offset = self.statement.utc_offsets.get(&token.parameter).copied();
-        let constant = Operand::new(sql, kind);
-        Operand { is_constant: true, value_type, string, exact, utc_offset, ..constant }
+        Operand { is_constant: true, string, exact, utc_offset, ..Operand::new(sql, value_type) }
+    }
+
+    fn unary(&mut self, operator: UnaryOperator, inner: &'a Expr<'a>) -> Result<Operand> {
+        let name = match operator {
+            UnaryOperator::BitwiseNot => "~x",
+            UnaryOperator::Negative => "-x",
+            UnaryOperator::Not => "NOT",
+            UnaryOperator::Positive => "+x",
+        };
+        let arguments = vec![self.expr(inner)?];
+        self.apply(&mut Call { name, arguments, syntax: None })
     }
 
     fn binary(
         &mut self,
-        left: &'a Expr<'a>,
+        operands: [&'a Expr<'a>; 2],
         operator: Operator,
-        right: &'a Expr<'a>,
+        keeps_digits: bool,
     ) -> Result<Operand> {
-        let [left, right] = self.operand_pair([left, right])?;
+        let [left, right] = self.operand_pair(operands)?;
         if let Some(comparison) = comparison_of(operator) {
             self.note_plain_string(&left, &right);
             self.note_plain_string(&right, &left);
@@ -266,50 +285,39 @@ impl<'a> Rewriter<'a> {
             }
             return Ok(predicate(self.compare(&left, comparison, &right)?, false));
         }
-        let sql = || left.sql.infix(keywords(&operator), &right.sql);
-        let symbol = match operator {
-            Operator::Add => "+",
-            Operator::Subtract => "-",
-            Operator::Multiply => "*",
-            Operator::Divide => "/",
-            Operator::Modulus => "%",
-            Operator::ArrowRight => return Ok(Operand::new(sql(), Kind::Json)),
-            Operator::ArrowRightShift => return Ok(self.extraction(&left, &right)),
-            Operator::Concat => return Ok(concatenation(sql(), &left, &right)),
-            _ => return Ok(predicate(sql(), false)),
-        };
-        if left.kind == Kind::Decimal || right.kind == Kind::Decimal {
-            return decimals::arithmetic(&left, symbol, &right);
-        }
-        let result = match symbol {
-            "*" => product(sql(), &left, 1, &right),
-            "/" => product(sql(), &left, -1, &right),
-            "%" => Operand::new(sql(), NUMBER),
-            _ => {
-                self.charge(if left.kind == NUMBER { 0 } else { left.sql.size() })?;
-                sum(&left, symbol == "+", &right)?
-            }
-        };
+        let name = keywords(&operator);
         // The type may depend on the values of parameters, as in `time / ? * ?`.
         let is_described = self.statement.is_describe && !self.params.is_empty();
-        self.plan.interpreted_strings += usize::from(is_described);
-        let value_type = left.numeric_type().arithmetic(symbol, right.numeric_type());
-        Ok(Operand { value_type, exact: decimals::folded(&left, symbol, &right), ..result })
+        self.plan.interpreted_strings += usize::from(is_described && is_one_of(&name, "+ - * / %"));
+        let mut call = Call { name: &name, arguments: vec![left, right], syntax: None };
+        let mut result = self.apply(&mut call)?;
+        if let (Operator::ArrowRightShift, [json, path]) = (operator, &call.arguments[..]) {
+            result.field = self.indexed_field(json, path);
+            result.sql = self.table_path(json, path, false).unwrap_or(result.sql);
+            result.digits = self.field_digits(json, path, keeps_digits);
+        }
+        Ok(result)
     }
 
-    /// `json ->> path`
-    fn extraction(&mut self, json: &Operand, path: &Operand) -> Operand {
-        let field = self.indexed_field(json, path);
-        let constant = path.string.as_ref().filter(|_| json.paths_of.is_some());
-        let number = constant.and_then(|path| self.catalog.path_column(path));
-        // The table finds the value without copying the event.
-        let column = number.filter(|_| self.collation.is_none()).and_then(|n| path_column(json, n));
-        let sql = match column {
-            Some(column) => column.within(Shape::Bare),
-            None => json.sql.infix("->>", &path.sql),
-        };
-        let precise = Some(decimals::as_written(json, path, &sql));
-        Operand { field, precise, ..Operand::new(sql, Kind::Any) }
+    /// The column in which a table returns `json ->> path` without copying the event.
+    fn table_path(&mut self, json: &Operand, path: &Operand, is_written: bool) -> Option<Sql> {
+        let path = path.string.as_ref().filter(|_| json.paths_of.is_some())?;
+        let number =
+            self.catalog.path_column(path, is_written).filter(|_| self.collation.is_none());
+        Some(path_column(json, number?)?.within(Shape::Bare))
+    }
+
+    /// The digits of `json ->> path`.
+    pub(super) fn field_digits(
+        &mut self,
+        json: &Operand,
+        path: &Operand,
+        are_kept: bool,
+    ) -> Digits {
+        Digits::of_field(are_kept.then(|| {
+            let column = self.table_path(json, path, true);
+            column.unwrap_or_else(|| digits::extracted(&json.sql, &path.sql))
+        }))
     }
 
     /// The type in `CAST(x AS DECIMAL(12, 2))`.
@@ -323,7 +331,7 @@ impl<'a> Rewriter<'a> {
         decimals::sized(&precision, scale.as_ref())
     }
 
-    fn cast(&mut self, expr: &'a Expr<'a>, target: Option<&'a Type<'a>>) -> Result<Operand> {
+    fn cast(&mut self, expr: &'a Expr<'a>, target: Option<&'a ast::Type<'a>>) -> Result<Operand> {
         let mut inner = self.expr(expr)?;
         let mut name = String::new();
         for word in target.iter().flat_map(|target| target.name.split(' ')) {
@@ -337,53 +345,52 @@ impl<'a> Rewriter<'a> {
         }
         let has = |parts: &str| parts.split(' ').any(|part| name.contains(part));
         let size = target.and_then(|target| target.size.as_ref());
-        match (name.trim_end(), size, inner.kind) {
-            ("DECIMAL" | "NUMERIC", None, Kind::Decimal) => return Ok(inner),
+        match (name.trim_end(), size, inner.value_type) {
+            ("DECIMAL" | "NUMERIC", None, Type::Decimal(_)) => return Ok(inner),
             ("DECIMAL", ..) | ("NUMERIC", Some(_), _) => {
-                self.learned.needs_digits |=
-                    inner.as_written().is_none() && inner.kind == Kind::Any;
                 let to = size.map_or(Ok(DecimalType::UNSIZED), |size| self.decimal_size(size))?;
                 return decimals::cast(&inner, to);
             }
-            (.., Kind::Decimal) if has("INT") => {
+            (.., Type::Decimal(_)) if has("INT") => {
                 inner.sql = call!("kimberlite_decimal_integer", inner.sql);
             }
-            _ if has("BOOL") && !inner.kind.is_numeric() => {
+            _ if has("BOOL") && !inner.value_type.is_numeric() => {
                 self.charge(inner.sql.size())?;
                 let is_true = sql!("lower({}) IN ('true', 't', 'yes', 'y')", &inner.sql);
                 inner.sql = call!("iif", is_true, "1", inner.sql);
             }
             _ => {}
         }
-        let is_time = matches!(inner.kind, Kind::Time { .. });
-        let number = if is_time { inner.kind } else { NUMBER };
-        let (declared_type, kind) = match () {
-            () if has("INT") => ("INTEGER", number),
-            () if has("CHAR CLOB TEXT") => {
-                ("TEXT", if is_time { Kind::TimeDigits } else { Kind::Any })
-            }
-            () if has("BLOB") => ("BLOB", Kind::Bytes),
-            () if has("REAL FLOA DOUB") => ("REAL", number),
-            () => ("NUMERIC", number),
+        let declared_type = match () {
+            () if has("INT") => "INTEGER",
+            () if has("CHAR CLOB TEXT") => "TEXT",
+            () if has("BLOB") => "BLOB",
+            () if has("REAL FLOA DOUB") => "REAL",
+            () => "NUMERIC",
         };
-        let precise = inner.as_written().filter(|_| kind == Kind::Any).map(|it| it.cast("TEXT"));
-        let cast = Operand { precise, ..Operand::new(inner.sql.cast(declared_type), kind) };
-        let value_type = match declared_type {
-            _ if kind.is_numeric() => inner.value_type.cast(declared_type == "REAL"),
-            "TEXT" if inner.is_from_text() => ValueType::Text,
-            _ => ValueType::Unknown,
-        };
-        let cast = Operand { value_type, ..cast.scaled_like([&inner]) };
+        let value_type = cast_type(&inner, declared_type);
+        let inputs = [&inner.digits].into_iter().filter(|_| value_type.is_open());
+        let digits = Digits::from(inputs, || inner.written().cast("TEXT"));
+        let cast = Operand::new(inner.sql.cast(declared_type), value_type).scaled_like([&inner]);
         let field = inner.field.filter(|_| declared_type == "TEXT" && !name.contains("BOOL"));
-        Ok(Operand { declared_type, column_collation: inner.column_collation, field, ..cast })
+        Ok(Operand {
+            declared_type,
+            column_collation: inner.column_collation,
+            field,
+            digits,
+            ..cast
+        })
     }
 
     fn subquery(&mut self, select: &'a Select<'a>) -> Result<Operand> {
         let query = self.select(select, Usage::Value)?;
-        let value = |sql: Sql, Column { value, .. }: &Column| Operand {
-            declared_type: value.declared_type,
-            value_type: value.value_type,
-            ..Operand::new(sql, value.kind).scaled_like([value])
+        let value = |sql: Sql, Column { value, .. }: &Column| {
+            let Operand { declared_type, is_declared, .. } = *value;
+            let result = Operand::new(sql, value.value_type).scaled_like([value]);
+            let mut result =
+                Operand { declared_type, is_declared, digits: value.digits.clone(), ..result };
+            result.open();
+            result
         };
         let mut operand = value(self.scalar_subquery(&query), &query.columns[0]);
         if query.columns.len() > 1 {
@@ -404,32 +411,21 @@ impl<'a> Rewriter<'a> {
     }
 }
 
-/// `left || right` is text if a part is, unless it may build a time, as `day || ' ' || clock` does.
-fn concatenation(sql: Sql, left: &Operand, right: &Operand) -> Operand {
-    let is_chain = matches!(left.sql.shape(), Shape::Infix(symbol) if symbol == "||");
-    let may_be_time =
-        matches!(right.string.as_deref(), Some(" " | "T")) || is_chain && !left.is_from_text();
-    let is_text = (left.is_from_text() || right.is_from_text()) && !may_be_time;
-    let value_type = if is_text { ValueType::Text } else { ValueType::Unknown };
-    let result = Operand { value_type, ..Operand::new(sql, Kind::Any) };
-    let parts = [left.clone(), right.clone()];
-    Operand { precise: written_choice(&result, &parts, |it| it[0].infix("||", &it[1])), ..result }
-}
-
-fn unary(operator: UnaryOperator, inner: Operand) -> Operand {
-    let sql = sql!("({} {})", keywords(&operator), &inner.sql);
-    let number = Operand { is_constant: inner.is_constant, ..Operand::new(&sql, NUMBER) };
-    match (operator, inner.decimal_type()) {
-        (UnaryOperator::Positive, _) if inner.kind != Kind::Integer => {
-            Operand { sql, declared_type: "", data_of: None, ..inner }
-        }
-        (UnaryOperator::Negative, Some(own)) => decimals::negated(&inner, own),
-        (UnaryOperator::Negative, None) => Operand {
-            value_type: ValueType::constant(-1.0, true).arithmetic("*", inner.numeric_type()),
-            exact: inner.exact.map(Decimal::negated),
-            ..number
-        },
-        _ => Operand { value_type: ValueType::Whole, ..number },
+/// The type of a CAST, which may round as in `CAST(time / 60.0 AS INTEGER) * 60`.
+fn cast_type(inner: &Operand, to: &str) -> Type {
+    let is_integer = to == "INTEGER";
+    match (to, inner.value_type, inner.value_type.instant()) {
+        ("BLOB", ..) => Type::Blob,
+        ("TEXT", _, Some(_)) => Type::TimeDigits,
+        ("TEXT", ..) if inner.is_from_text() => Type::Text,
+        ("TEXT", ..) => Type::Untyped,
+        (.., Some(unit)) => Type::Time(Role::Numeric { is_integer }, unit),
+        (_, own @ Type::Periods(..), _) => own,
+        (_, Type::Constant(own), _) => Type::Constant(Constant { is_integer: false, ..own }),
+        ("REAL", Type::Real | Type::Decimal(_), _) => Type::Real,
+        ("REAL", Type::Integer | Type::StoredInteger, _) if inner.is_declared => Type::Real,
+        _ if is_integer => Type::Whole,
+        _ => inner.unit().map_or(Type::Number, |unit| Type::Time(Role::TimestampOrDuration, unit)),
     }
 }
 
@@ -438,7 +434,7 @@ fn check_pattern(value: &Operand, pattern: &Operand) -> Result<()> {
     let text = pattern.string.as_deref().unwrap_or("");
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     let is_date = digits > 0 && text.contains('-') || digits == 4 && text.len() > 4;
-    if is_date && matches!(value.kind, Kind::Time { .. } | Kind::TimeDigits) {
+    if is_date && (value.value_type.instant().is_some() || value.value_type == Type::TimeDigits) {
         let advice = "use datetime(timestamp) LIKE '2026-01%'";
         let problem = "is a pattern for dates and never matches";
         return Err(pattern.rejected(problem, &value.label, advice));

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::operand::{Kind, Operand};
+use super::operand::Operand;
 use super::state::Rewriter;
 use crate::tree::{ColumnInfo, IndexedField, Seek, Shape, Sought, Sql, sql};
 
@@ -11,7 +11,7 @@ impl Rewriter<'_> {
     pub(super) fn indexed_field(&mut self, data: &Operand, path: &Operand) -> Option<IndexedField> {
         let (tables, path) = (data.data_of.as_ref()?, path.string.as_ref()?);
         tables.iter().all(|table| self.catalog.has_field_index(table, path)).then_some(())?;
-        let path = self.catalog.path_column(path)?;
+        let path = self.catalog.path_column(path, false)?;
         // A subquery may have to store this column, and the value is shorter than the event.
         let own = path_column(data, path);
         Some(IndexedField { column: own.unwrap_or(data.sql.clone()), path, is_integer: false })
@@ -35,7 +35,7 @@ impl Rewriter<'_> {
     /// A parameter that may equal an indexed field has one plan for each [`super::StringForm`].
     pub(super) fn note_sought_string(&mut self, field: &Operand, value: &Operand) {
         let is_parameter = value.string.is_some() && value.sql.as_parameter().is_some();
-        let is_untyped = field.field.is_some() && field.kind == Kind::Any;
+        let is_untyped = field.field.is_some() && field.value_type.is_open();
         // The plan contains a local time as a literal, and a form does not show a stated offset.
         let is_local = value.utc_offset.is_some()
             || value.time().is_some_and(|time| time.local_text().is_some());

@@ -181,7 +181,8 @@ impl<'a> Rewriter<'a> {
         let value = match join {
             Join::Full => {
                 unify(&mut [&mut a, &mut b], Choice::Conditional)?;
-                Operand::one_of(call!("coalesce", &a.sql, &b.sql), [&a, &b].into_iter())
+                let write = || call!("coalesce", a.written(), b.written());
+                Operand::one_of(call!("coalesce", &a.sql, &b.sql), [&a, &b].into_iter(), write)
             }
             Join::Right => b,
             _ => a,
@@ -237,6 +238,7 @@ impl<'a> Rewriter<'a> {
         let pairs = columns.iter_mut().zip(numbered);
         for (column, numbered) in pairs.filter(|(column, _)| !column.value.sql.is_empty()) {
             column.title = Some(numbered.name);
+            column.value.sql = column.value.written();
             column.value = self.export(&[column], &mut lists);
         }
         let [list] = lists;

@@ -1,20 +1,25 @@
 //! Resolves names and types in one walk of the syntax, which builds the statement's `tree`.
 //!
 //! `select`, `tables` and `joins` build scopes, which `names` searches. `expressions` and
-//! `functions` infer each operand's kind, and `branches` unifies the types of alternatives.
-//! `comparisons` reduces BETWEEN, IN, CASE and row values to pairs of operands, and `coercion`
-//! decides how each pair is compared. `decimals` has the rules for exact numbers, and `planning`
-//! passes each SELECT to the join planner. `selecting` predicts the scans for the audit trail.
+//! `functions` give each operand its one `types::Type`, by the table in `signatures`, and `branches`
+//! unifies the types of alternatives. `comparisons` reduces BETWEEN, IN, CASE and row values to pairs
+//! of operands, and `coercion` decides how each pair is compared. `digits` keeps a JSON number as it
+//! was written, and `planning` passes each SELECT to the join planner. `selecting` predicts the scans
+//! for the audit trail.
 
 mod arithmetic;
 mod branches;
+mod call;
+mod choices;
 mod coercion;
 mod comparisons;
 mod conversion;
 mod counts;
+mod dates;
 mod days;
 mod decimals;
 mod describe;
+mod digits;
 mod expressions;
 mod field_indexes;
 mod functions;
@@ -22,9 +27,12 @@ mod joins;
 mod names;
 mod operand;
 mod planning;
+#[cfg(test)]
+mod reference;
 mod select;
 mod selecting;
 mod selections;
+mod signatures;
 mod state;
 mod tables;
 mod types;
@@ -37,6 +45,7 @@ use kimberlite_wire::{Column, Error, ErrorCode, Value};
 use sqlite3_parser::Bump;
 
 pub use self::coercion::StringForm;
+pub use self::signatures::function_names;
 use self::state::{Hints, Rewriter, Usage};
 use crate::interface::{Catalog, Plan};
 use crate::syntax::{Statement, unquote};
@@ -78,12 +87,13 @@ fn rewrite(
     let (select, is_explain) = statement.parse(&arena)?;
     let views: Vec<_> = (0..max_views).map(|_| OnceCell::new()).collect();
     let storage = (&arena, &views[..]);
-    let mut rewriter = Rewriter::new(statement, params, catalog, storage, Hints::default());
+    let mut rewriter = Rewriter::new(statement, params, catalog, storage, Default::default());
     let mut query = rewriter.select(select, Usage::Result)?;
     rewriter.finish_names()?;
     let hints = std::mem::take(&mut rewriter.learned);
-    if hints != Hints::default() {
-        rewriter = Rewriter::new(statement, params, rewriter.catalog, storage, hints);
+    if rewriter.marks.learn() || hints != Hints::default() {
+        let learned = (hints, rewriter.marks);
+        rewriter = Rewriter::new(statement, params, rewriter.catalog, storage, learned);
         query = rewriter.select(select, Usage::Result)?;
     }
     let (given, expected) = (params.len(), statement.parameters);

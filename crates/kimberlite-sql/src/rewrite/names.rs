@@ -8,9 +8,9 @@ use std::collections::HashSet;
 use kimberlite_wire::Error;
 use sqlite3_parser::ast::Expr;
 
-use super::operand::{Kind, NUMBER, Operand};
+use super::operand::Operand;
 use super::state::{Column, Rank, Reference, Rewriter, Scope};
-use super::types::ValueType;
+use super::types::Type;
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::syntax::quote;
 use crate::tree::{Shape, Sql, call, sql};
@@ -76,11 +76,8 @@ impl<'a> Rewriter<'a> {
             return Ok((Operand { label, at, ..value }, Some(name)));
         }
         if is_one_of(&label, "true false") {
-            let truth = Operand::new(Sql::leaf(Shape::Literal(name)), NUMBER);
-            return Ok((
-                Operand { is_constant: true, value_type: ValueType::Truth, ..truth },
-                None,
-            ));
+            let truth = Operand::new(Sql::leaf(Shape::Literal(name)), Type::Boolean);
+            return Ok((Operand { is_constant: true, ..truth }, None));
         }
         let hint = if label.starts_with('"') { "; strings take single quotes" } else { "" };
         Err(syntax_error(&format!("no such column: {label}{hint}"), Some(at)))
@@ -103,7 +100,7 @@ impl<'a> Rewriter<'a> {
         if let Some(alias) = aliases.find(|alias| alias.name.eq_ignore_ascii_case(name)) {
             // Nobody filters by a constant label, as in `SELECT 'lab' AS type … WHERE type = ?`.
             let is_label = scope.is_filtering
-                && (alias.value.string.is_some() || alias.value.kind == Kind::Null);
+                && (alias.value.string.is_some() || alias.value.value_type == Type::Null);
             if column.is_none()
                 || (is_attribute && !scope.selected_attributes.contains(name) && !is_label)
             {
@@ -121,8 +118,9 @@ impl<'a> Rewriter<'a> {
             let guard = column.guard("NOTNULL".into(), "qualify it with its table");
             let mut outer = self.find(level, table, name, at)?;
             if let Some((value, _)) = outer.as_mut().filter(|_| is_outer.is_none()) {
-                let sql = call!("coalesce", guard, &value.sql);
-                *value = Operand::one_of(sql, [&*value].into_iter());
+                let guarded = |sql: Sql| call!("coalesce", &guard, sql);
+                let write = || guarded(value.written());
+                *value = Operand::one_of(guarded(value.sql.clone()), [&*value].into_iter(), write);
             }
             return Ok(outer);
         }
@@ -140,12 +138,12 @@ impl<'a> Rewriter<'a> {
         let (start, left) = (self.references.len(), self.expr(exprs[0])?);
         let (middle, right) = (self.references.len(), self.expr(exprs[1])?);
         let (a, b) = self.references[start..].split_at_mut(middle - start);
-        let (own, others, kinds) = match a.first().is_some_and(|used| used.is_contested) {
-            true => (a, b, (left.kind, right.kind)),
-            false => (b, a, (right.kind, left.kind)),
+        let (own, others, types) = match a.first().is_some_and(|used| used.is_contested) {
+            true => (a, b, (left.value_type, right.value_type)),
+            false => (b, a, (right.value_type, left.value_type)),
         };
         // `type = 'a' OR id = 7` and `timestamp - time` are just as likely to mean the attribute.
-        let is_clear = !matches!(kinds, (NUMBER, _) | (_, Kind::Time { .. }));
+        let is_clear = !types.0.is_plain_number() && types.1.instant().is_none();
         if let ([used @ Reference { is_contested: true, .. }], true) = (own, is_clear) {
             used.is_paired |= others.iter().any(|r| !r.is_attribute && r.level == used.level);
         }

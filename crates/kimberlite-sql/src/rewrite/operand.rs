@@ -4,74 +4,26 @@ use std::rc::Rc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::types::ValueType;
+use super::digits::{self, Digits};
+use super::types::{Type, Unit};
 use crate::column_type::ColumnType;
 use crate::decimal::{Decimal, DecimalType};
 use crate::interface::SortType;
-use crate::time::{ParsedTime, TimeForm, TimeScale};
-use crate::tree::{IndexedField, Sql, Trait};
+use crate::time::{ParsedTime, TimeScale};
+use crate::tree::{IndexedField, Shape, Sql, Trait, call};
 
-/// What an expression's values are, unless they are NULL.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) enum Kind {
-    /// Numbers or strings, such as JSON values.
-    #[default]
-    Any,
-    Null,
-    /// A table's integer column.
-    Integer,
-    /// A computed number, or a constant and what it would mean as a time.
-    Number(TimeForm),
-    /// A string with the digits of a [`ValueType::Decimal`].
-    Decimal,
-    /// A string attribute, such as `subject`.
-    Label,
-    Bytes,
-    /// Unix time in seconds or nanoseconds.
-    Time {
-        nanos: bool,
-    },
-    /// The result of the function `date`, `time` or `datetime`.
-    Formatted(&'static str),
-    JulianDay,
-    /// Unix time as a string.
-    TimeDigits,
-    /// The result of `->`, in which strings are quoted.
-    Json,
-}
-
-pub(super) const NUMBER: Kind = Kind::Number(TimeForm::Other);
-
-impl Kind {
-    pub(super) fn is_numeric(self) -> bool {
-        matches!(self, Kind::Integer | Kind::Number(_) | Kind::Time { .. } | Kind::JulianDay)
-    }
-
-    /// The type of a value that is not derived from others, such as a table's column.
-    pub(super) fn own_type(self) -> ValueType {
-        if let Kind::Time { nanos } = self { ValueType::Time { nanos } } else { ValueType::Unknown }
-    }
-
-    /// The kind of a value that comes from either of two expressions.
-    pub(super) fn or(self, other: Kind) -> Kind {
-        match (self, other) {
-            _ if self == other => self,
-            (kind, Kind::Null) | (Kind::Null, kind) => kind,
-            (Kind::Bytes, _) | (_, Kind::Bytes) => Kind::Bytes,
-            (time @ Kind::Time { .. }, NUMBER) | (NUMBER, time @ Kind::Time { .. }) => time,
-            _ if self.is_numeric() && other.is_numeric() => NUMBER,
-            _ => Kind::Any,
-        }
-    }
-}
+const USE_DATES: &str =
+    "write date(x, '-7 days'), or julianday(a) - julianday(b) for a number of days";
 
 /// An expression's tree, and its type.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Operand {
     /// Safe to use with any operator, without parentheses.
     pub(super) sql: Sql,
-    pub(super) kind: Kind,
-    /// The type of a table's column or a CAST.
+    pub(super) value_type: Type,
+    /// Whether it is an unchanged value of a view's typed column.
+    pub(super) is_declared: bool,
+    /// The affinity that SQLite gives a table's column or a CAST.
     pub(super) declared_type: &'static str,
     pub(super) is_constant: bool,
     /// Whether it is a call such as `date('now')`.
@@ -93,11 +45,11 @@ pub(super) struct Operand {
     pub(super) data_of: Option<Rc<[String]>>,
     /// Set if it has the key of an indexed JSON field.
     pub(super) field: Option<IndexedField>,
-    /// The same value before it was rounded; see [`Operand::nanos`] and [`Operand::json`].
-    pub(super) precise: Option<Sql>,
-    /// Set if it is computed from a time.
+    /// For a time in seconds or its `date`, the column with the same time in nanoseconds.
+    pub(super) nanos: Option<Sql>,
+    pub(super) digits: Digits,
+    /// Set if it is computed from a time; see [`Operand::time_scale`].
     pub(super) scale: Option<TimeScale>,
-    pub(super) value_type: ValueType,
     /// Whether it converts one column of a view, and is therefore NULL if that column is.
     pub(super) is_converted: bool,
     /// Whether it is a result column of a subquery.
@@ -110,63 +62,104 @@ pub(super) struct Operand {
 }
 
 impl Operand {
-    pub(super) fn new(sql: impl Into<Sql>, kind: Kind) -> Operand {
-        Operand { sql: sql.into(), kind, ..Operand::default() }
+    pub(super) fn new(sql: impl Into<Sql>, value_type: Type) -> Operand {
+        Operand { sql: sql.into(), value_type, ..Operand::default() }
     }
 
-    /// An expression that returns one of several others.
-    pub(super) fn one_of<'a>(sql: Sql, all: impl Iterator<Item = &'a Self> + Clone) -> Self {
-        let kind = match all.clone().fold(Kind::Null, |kind, choice| kind.or(choice.kind)) {
-            Kind::Integer | Kind::Number(_) => NUMBER,
-            kind => kind,
-        };
-        let types = all.clone().filter(|choice| choice.kind != Kind::Null).map(|choice| {
-            match (choice.value_type, choice.declared_type) {
-                (ValueType::Unknown, "INTEGER") => ValueType::Integer,
-                (known, _) => known,
-            }
+    /// An expression that returns one of several others. `write` builds the same expression from
+    /// their [written](Operand::written) forms.
+    pub(super) fn one_of<'a>(
+        sql: Sql,
+        all: impl Iterator<Item = &'a Self> + Clone,
+        write: impl FnOnce() -> Sql,
+    ) -> Self {
+        let values = all.clone().filter(|choice| choice.value_type != Type::Null);
+        let types = values.clone().map(|choice| match choice.value_type {
+            Type::StoredInteger => Type::Integer,
+            Type::Whole if choice.declared_type == "INTEGER" => Type::Integer,
+            own => own,
         });
-        let value_type = types.reduce(ValueType::or).unwrap_or_default();
-        Operand { value_type, ..Operand::new(sql, kind).scaled_like(all) }
+        let value_type = types.fold(Type::Null, Type::or);
+        let has_type = |it: &Self| it.is_declared && it.column_type() == value_type.column_type();
+        // Any integer is a valid value of an integer column, and `true` of a boolean one.
+        let is_declared = values.clone().any(has_type)
+            && (matches!(value_type, Type::Integer | Type::Boolean)
+                || values.clone().all(has_type));
+        let inputs = all.clone().filter(|_| value_type.is_open()).map(|choice| &choice.digits);
+        let digits = Digits::from(inputs, write);
+        Operand { is_declared, digits, ..Operand::new(sql, value_type).scaled_like(all) }
     }
 
-    /// For a time in seconds or its `date`, the column with the same time in nanoseconds.
-    pub(super) fn nanos(&self) -> Option<&Sql> {
-        self.precise.as_ref().filter(|_| self.kind != Kind::Any)
+    /// Its written form if it has one, and otherwise its value; see [`digits`].
+    pub(super) fn written(&self) -> Sql {
+        self.digits.written.as_ref().unwrap_or(&self.sql).clone()
     }
 
-    /// For a value from JSON, the same value with a real replaced by its written digits.
-    pub(super) fn as_written(&self) -> Option<&Sql> {
-        self.precise.as_ref().filter(|_| self.kind == Kind::Any)
+    /// Turns a column that holds a written form into the value that it stands for.
+    pub(super) fn open(&mut self) {
+        let Some(written) = &mut self.digits.written else { return };
+        *written = self.sql.clone();
+        // Text contains no blob, and keeps its column's affinity this way.
+        if !self.is_text() {
+            self.sql = self.collated(digits::opened(&self.sql));
+        }
+    }
+
+    pub(super) fn collation(&self) -> Option<&'static str> {
+        self.explicit_collation.or(self.column_collation)
+    }
+
+    /// Gives its column's collation to `sql`, which stands for it.
+    pub(super) fn collated(&self, sql: Sql) -> Sql {
+        match self.column_collation {
+            None | Some("BINARY") => sql,
+            Some(name) => sql.within(Shape::Collate(name)).within(Shape::Row),
+        }
     }
 
     pub(super) fn decimal_type(&self) -> Option<DecimalType> {
-        if let ValueType::Decimal(own) = self.value_type { Some(own) } else { None }
+        if let Type::Decimal(own) = self.value_type { Some(own) } else { None }
     }
 
-    /// Whether a view has declared it as text.
-    pub(super) fn is_declared_text(&self) -> bool {
-        self.value_type == ValueType::Declared(ColumnType::Text)
+    /// The type with which a view has declared it.
+    pub(super) fn column_type(&self) -> Option<ColumnType> {
+        self.value_type.column_type().filter(|_| self.is_declared)
     }
 
     /// Whether it is a view's `text` column, or a string that is computed from one.
     pub(super) fn is_from_text(&self) -> bool {
-        self.value_type.plain() == ValueType::Text
+        self.value_type == Type::Text || self.value_type == Type::Label && self.is_declared
     }
 
     /// Whether it is a column or a CAST whose values are strings.
     pub(super) fn is_text(&self) -> bool {
-        self.is_from_text() || self.kind == Kind::Label || self.declared_type == "TEXT"
+        matches!(self.value_type, Type::Text | Type::Label) || self.declared_type == "TEXT"
+    }
+
+    /// Whether it is a string that begins with a date.
+    pub(super) fn is_date(&self) -> bool {
+        matches!(self.value_type, Type::Date | Type::DateTime)
+            || self.string.iter().any(|text| text.contains('-')) && self.time().is_some()
+    }
+
+    /// Its SQL as a number or a condition. SQLite would take a string such as `$103` for 0.
+    pub(super) fn checked(&self) -> Sql {
+        match self.value_type {
+            Type::Json => call!("kimberlite_numeric", call!("kimberlite_digits", &self.sql, "0")),
+            _ if self.is_text() || self.declared_type == "BLOB" => {
+                call!("kimberlite_numeric", &self.sql)
+            }
+            _ => self.sql.clone(),
+        }
     }
 
     /// The type by which a lookup can sort it.
     pub(super) fn sort_type(&self) -> Option<SortType> {
-        match (self.declared_type, self.value_type) {
+        match self.declared_type {
             _ if self.explicit_collation.is_some() => None,
-            ("INTEGER", _) => Some(SortType::Integer),
-            ("REAL", _) => Some(SortType::Real),
-            (_, ValueType::Declared(ColumnType::Date)) => Some(SortType::Date),
-            _ => None,
+            "INTEGER" => Some(SortType::Integer),
+            "REAL" => Some(SortType::Real),
+            _ => (self.column_type() == Some(ColumnType::Date)).then_some(SortType::Date),
         }
     }
 
@@ -175,29 +168,48 @@ impl Operand {
         (self.data_of, self.field) = (None, None);
     }
 
-    /// Its type as an operand of arithmetic.
-    pub(super) fn numeric_type(&self) -> ValueType {
-        match (self.value_type, self.kind) {
-            (ValueType::Unknown, Kind::Integer | Kind::Number(_)) => {
-                let is_whole = self.kind == Kind::Integer || self.declared_type == "INTEGER";
-                if is_whole { ValueType::Whole } else { ValueType::Number }
+    /// Its units per second, if it is computed from a time.
+    pub(super) fn time_scale(&self) -> Option<TimeScale> {
+        match self.value_type {
+            own if own.instant().is_some() => own.instant().map(Unit::scale),
+            Type::TimeDigits => Some(TimeScale(1.0)),
+            Type::JulianDay => Some(TimeScale::DAYS),
+            // The Julian day of 1970-01-01.
+            _ if matches!(self.sql.as_literal(), Some("2440587.5" | "2440588")) => {
+                Some(TimeScale::DAYS)
             }
-            (known, _) => known,
+            _ => self.scale,
         }
     }
 
     pub(super) fn scaled_like<'a>(self, inputs: impl IntoIterator<Item = &'a Operand>) -> Operand {
-        let scale = |input: &Operand| match input.kind {
-            Kind::Time { nanos: true } => Some(TimeScale(1e9)),
-            Kind::Time { .. } | Kind::TimeDigits => Some(TimeScale(1.0)),
-            Kind::JulianDay => Some(TimeScale::DAYS),
-            // The Julian day of 1970-01-01.
-            _ if matches!(input.sql.as_literal(), Some("2440587.5" | "2440588")) => {
-                Some(TimeScale::DAYS)
-            }
-            _ => input.scale,
+        let scale = inputs.into_iter().filter_map(Operand::time_scale).reduce(TimeScale::or);
+        Operand { scale, ..self }
+    }
+
+    /// The nanoseconds in each of its units, which its size does not reveal near 1970.
+    pub(super) fn unit_ns(&self) -> Option<i64> {
+        let per_second = self.time_scale().filter(|_| self.value_type.is_numeric())?.0;
+        [1.0, 1e3, 1e6, 1e9].contains(&per_second).then(|| (1e9 / per_second) as i64)
+    }
+
+    /// The unit of a time, unless it has been scaled, or depends on the value of a parameter.
+    pub(super) fn unit(&self) -> Option<Unit> {
+        let Type::Time(_, unit) = self.value_type else { return None };
+        self.time_scale()?.matches(unit.scale()).then_some(unit)
+    }
+
+    /// A timestamp or a duration in another unit, or any other value as it is.
+    pub(super) fn in_unit(&self, to: Unit) -> Operand {
+        let (Type::Time(role, _), true) = (self.value_type, self.unit().is_some_and(|it| it != to))
+        else {
+            return self.clone();
         };
-        Operand { scale: inputs.into_iter().filter_map(scale).reduce(TimeScale::or), ..self }
+        let sql = match to {
+            Unit::Nanos => self.sql.infix("*", "1000000000"),
+            Unit::Seconds => self.sql.infix("/", "1e9"),
+        };
+        Operand { scale: Some(to.scale()), ..Operand::new(sql, Type::Time(role, to)) }
     }
 
     /// The time that a string constant spells.
@@ -209,6 +221,16 @@ impl Operand {
     /// Whether evaluating it twice may give different values.
     pub(super) fn is_volatile(&self) -> bool {
         self.sql.has(Trait::Random)
+    }
+
+    /// The error for a date that is used as a number, or for a number that is added to one.
+    pub(super) fn only_the_year(&self) -> Error {
+        self.rejected("would be combined with only the year of", "a date", USE_DATES)
+    }
+
+    /// The error for a date as an argument that must be a number.
+    pub(super) fn not_a_number(&self, operation: &str) -> Error {
+        self.rejected("would count as only the year or the hour of a date in", operation, USE_DATES)
     }
 
     /// The error for an operand that cannot be used with `other`. It never quotes a value.

@@ -1,5 +1,6 @@
 //! Passes each SELECT to the planner, and keeps what enclosing queries need to know about it.
 
+use super::digits::opened;
 use super::operand::Operand;
 use super::state::{Column, Relation, Rewriter, Scope};
 use crate::errors::Result;
@@ -52,10 +53,17 @@ impl Rewriter<'_> {
         }
         let mut uses = clauses.to_vec();
         for Column { value, .. } in results.iter_mut() {
-            if !self.hints.needs_precise(value) {
-                value.precise = None;
+            value.nanos.take_if(|_| !self.hints.needs_nanos);
+            // A lookup then stores the field once.
+            if let Some(written) = &value.digits.written
+                && *value.sql.shape() == Shape::Bare
+            {
+                value.sql = opened(written);
             }
-            uses.extend([value.sql.clone(), value.precise.clone().unwrap_or_default()]);
+            let extras =
+                [&value.nanos, &value.digits.written].map(|it| it.clone().unwrap_or_default());
+            uses.push(value.sql.clone());
+            uses.extend(extras);
         }
         let result = |name: &str| results.iter().find(|c| c.alias == name).map(|c| &c.value.sql);
         let mut bytes = sql.size() + uses.iter().map(Sql::size).sum::<usize>();
@@ -93,8 +101,8 @@ impl Rewriter<'_> {
         let is_first = |sql: &Sql| sql.as_column().is_some_and(|it| starts.contains(&it.table));
         let (new_clauses, values) = uses.split_at_mut(clauses.len());
         clauses.swap_with_slice(new_clauses);
-        for (Column { value, facts, .. }, new) in results.iter_mut().zip(values.chunks_mut(2)) {
-            *facts = scope.facts(&value.sql);
+        for (Column { value, facts, .. }, new) in results.iter_mut().zip(values.chunks_mut(3)) {
+            *facts = scope.facts(&value.written());
             if !is_first(&value.sql) {
                 facts.index = Index::None;
             }
@@ -103,7 +111,8 @@ impl Rewriter<'_> {
                 value.forget_index();
             }
             value.sql = std::mem::take(&mut new[0]);
-            value.precise = Some(std::mem::take(&mut new[1])).filter(|sql| !sql.is_empty());
+            [value.nanos, value.digits.written] =
+                [1, 2].map(|at| Some(std::mem::take(&mut new[at])).filter(|sql| !sql.is_empty()));
         }
         Ok(Relation { sql, estimate, outer_probes, selections, columns: Vec::new() })
     }

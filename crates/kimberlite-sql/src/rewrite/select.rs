@@ -7,12 +7,13 @@ use sqlite3_parser::ast::{
 
 use super::branches::{Choice, sort_key, unify};
 use super::decimals::{as_number, decimal};
-use super::expressions::{direction, keywords, unparenthesized};
+use super::digits::{Digits, Need, comparable, opened};
+use super::expressions::{direction, keywords, site, unparenthesized};
 use super::field_indexes::exported_data;
-use super::operand::{Kind, Operand, trees};
+use super::operand::{Operand, trees};
 use super::selections::Selection;
 use super::state::{Alias, Column, Cte, Rank, Relation, Rewriter, Scope, Usage};
-use super::types::ValueType;
+use super::types::Type;
 use crate::errors::{Result, syntax_error, unknown_table};
 use crate::interface::Index;
 use crate::planner::Estimate;
@@ -99,16 +100,23 @@ impl<'a> Rewriter<'a> {
         let others = select.body.compounds.as_deref().unwrap_or_default();
         self.queries += others.len();
         let is_view = self.views.open.last().is_some_and(|view| std::ptr::eq(*view, select));
-        let texts = if is_view { self.views.text_columns.clone() } else { Default::default() };
-        let is_text = |column: &Column| texts.contains(&column.name.to_ascii_lowercase());
-        let mut arms = vec![self.arm(&select.body.select, usage, &|_, own| is_text(own))?];
+        // Knowing what a view's own columns need saves most statements a second walk.
+        let needs = if is_view { self.views.digit_columns.clone() } else { Default::default() };
+        let need_of =
+            |name: &str| needs.iter().find(|it| it.0.eq_ignore_ascii_case(name)).map(|it| it.1);
+        let mut arms = vec![self.arm(&select.body.select, usage, &|_, name| need_of(name))?];
+        // The ORDER BY of a recursive query cannot have the expression that sorts written forms.
+        let may_recur_written = select.order_by.is_none();
         if let Usage::Table(Some(index)) = usage {
-            self.ctes[index].query.columns = recursive_columns(&arms[0]);
+            let has_digits = may_recur_written && !self.marks.assumed.is_empty();
+            self.ctes[index].query.columns = recursive_columns(&arms[0], has_digits);
         }
         for other in others {
             let word = keywords(&other.operator);
-            let is_text = |index, _: &Column| arms[0].columns.get(index).is_some_and(is_text);
-            let arm = self.arm(&other.select, usage, &is_text)?;
+            let need_at = |index, _: &str| {
+                arms[0].columns.get(index).and_then(|it: &Column| need_of(&it.name))
+            };
+            let arm = self.arm(&other.select, usage, &need_at)?;
             if arm.columns.len() != arms[0].columns.len() {
                 let message = format!("the SELECTs of {word} have different numbers of columns");
                 return Err(syntax_error(&message, None));
@@ -150,15 +158,19 @@ impl<'a> Rewriter<'a> {
             Usage::Table(Some(index)) => check_recursion(&self.ctes[index], &arms)?,
             _ => false,
         };
+        let carries_digits = match usage {
+            Usage::Result | Usage::Existence => false,
+            Usage::Table(_) => may_recur_written || !is_recursive,
+            _ => arms[0].columns.len() == 1,
+        };
         for index in 0..arms[0].columns.len() {
-            let is_text = is_text(&arms[0].columns[index]);
-            self.prepare_duplicates(&mut arms, index, keeps_duplicates, is_text)?;
+            self.prepare_column(&mut arms, &mut order, index, keeps_duplicates, carries_digits)?;
         }
         let mut query = self.combine(arms, usage, keeps_duplicates, &mut planned.selections)?;
         let terms = select.order_by.unwrap_or_default().iter().zip(positions);
         let mut has_keys = false;
         for (sql, (term, position)) in order.iter_mut().zip(terms).filter(|_| !others.is_empty()) {
-            if let Some(key) = position.and_then(|index| sort_key(&query.columns[index].value)) {
+            if let Some(key) = position.and_then(|index| result_key(&query.columns[index].value)) {
                 *sql = sql!("{}{}, {}", key, direction(term), &*sql);
                 has_keys = true;
             }
@@ -181,7 +193,7 @@ impl<'a> Rewriter<'a> {
     /// Converts the corresponding columns of planned SELECTs to one type.
     fn unify_arms(&mut self, arms: &mut [Arm], usage: Usage) -> Result<()> {
         for index in 0..arms[0].columns.len() {
-            if arms.len() == 1 && arms[0].columns[index].value.kind != Kind::Decimal {
+            if arms.len() == 1 && arms[0].columns[index].value.decimal_type().is_none() {
                 continue;
             }
             let mut values =
@@ -189,14 +201,24 @@ impl<'a> Rewriter<'a> {
             unify(&mut Vec::from_iter(&mut values), Choice::Conditional)?;
             for (arm, value) in arms.iter_mut().zip(values) {
                 let value = as_number(&value).filter(|_| usage == Usage::Result).unwrap_or(value);
-                self.replace_result(arm, index, value)?;
+                arm.columns[index].facts = match value.sql == arm.columns[index].value.sql {
+                    true => arm.columns[index].facts,
+                    false => ColumnFacts::default(),
+                };
+                self.replace_result(arm, &mut [], index, value)?;
             }
         }
         Ok(())
     }
 
     /// Gives a result column of a planned SELECT another value.
-    fn replace_result(&mut self, arm: &mut Arm, index: usize, value: Operand) -> Result<()> {
+    fn replace_result(
+        &mut self,
+        arm: &mut Arm,
+        order: &mut [Sql],
+        index: usize,
+        value: Operand,
+    ) -> Result<()> {
         let column = &mut arm.columns[index];
         if value.sql != column.value.sql {
             // In the SELECT's own clauses, the alias still means the original value. GROUP BY would
@@ -205,46 +227,46 @@ impl<'a> Rewriter<'a> {
                 true => call!("ifnull", &column.value.sql, "NULL"),
                 false => column.value.sql.clone(),
             };
-            let uses = arm.tail.size() / column.alias.len().max(1);
-            self.charge(uses.saturating_mul(original.size()))?;
-            arm.tail = arm.tail.inline(&|it| (it == column.alias).then(|| original.clone()));
-            column.facts = ColumnFacts::default();
+            for clause in order.iter_mut().chain([&mut arm.tail]).filter(|it| it.has(Trait::Name)) {
+                let uses = clause.size() / column.alias.len().max(1);
+                self.charge(uses.saturating_mul(original.size()))?;
+                *clause = clause.inline(&|it| (it == column.alias).then(|| original.clone()));
+            }
         }
         column.value = value;
         Ok(())
     }
 
-    /// Decides how a column takes part in the search for duplicate rows. A view's text column does
-    /// so as text: the JSON number 250.10 equals the string '250.10', but not the number 250.1.
-    fn prepare_duplicates(
+    /// Replaces a column by its written form if an enclosing query needs that, and decides how the
+    /// column takes part in the search for duplicate rows.
+    fn prepare_column(
         &mut self,
         arms: &mut [Arm],
+        order: &mut [Sql],
         index: usize,
         keeps_duplicates: bool,
-        is_text: bool,
+        carries_digits: bool,
     ) -> Result<()> {
         let values = || arms.iter().map(|arm| &arm.columns[index].value);
-        let has_digits = is_text
-            && (arms.len() > 1 || arms[0].is_distinct)
-            && values().any(|value| value.as_written().is_some())
-            && values().all(|value| value.kind != Kind::Bytes);
-        let collation = values().find_map(|it| it.explicit_collation.or(it.column_collation));
+        // A real blob could not be told from the digits of a number.
+        let carries_digits = carries_digits && values().all(|it| it.value_type != Type::Blob);
+        let need = values().filter_map(|value| value.digits.need).max().filter(|_| carries_digits);
+        let collation = values().find_map(Operand::collation);
         for arm in arms {
             let mut value = arm.columns[index].value.clone();
             let is_compared = arm.is_distinct || !keeps_duplicates;
-            if has_digits {
-                let text = written_text(&value, collation);
-                if is_compared {
-                    value.sql = text.clone();
-                }
-                (value.precise, value.kind) = (Some(text), Kind::Any);
-            } else if is_compared {
-                value.precise = None;
+            if !carries_digits {
+                value.digits = Digits::default();
             }
+            value.sql = match need.filter(|_| is_compared) {
+                Some(need) => comparable(&value.written(), need, collation),
+                None => value.written(),
+            };
+            value.nanos.take_if(|_| is_compared);
             if !keeps_duplicates {
                 value.forget_index();
             }
-            self.replace_result(arm, index, value)?;
+            self.replace_result(arm, order, index, value)?;
         }
         Ok(())
     }
@@ -323,7 +345,7 @@ impl<'a> Rewriter<'a> {
                     false => Operand {
                         explicit_collation: parts[parts.len() - 1].value.explicit_collation,
                         is_exported: false,
-                        precise: None,
+                        nanos: None,
                         ..value
                     },
                 }
@@ -349,44 +371,44 @@ impl<'a> Rewriter<'a> {
         Ok(Relation { sql, columns, ..Relation::default() })
     }
 
-    /// Adds a column to each SELECT's result list, followed by its precise form if an enclosing
-    /// query needs that. Returns the column as that query sees it.
+    /// Adds a column to each SELECT's result list, followed by its time in nanoseconds if an
+    /// enclosing query needs that. Returns the column, which [`Column::convert`] must complete.
     pub(super) fn export(&mut self, parts: &[&Column], lists: &mut [Vec<Sql>]) -> Operand {
         let (first, id) = (&parts[0].value, self.next_id());
         let values = || parts.iter().map(|part| &part.value);
-        let has_one_kind = values().all(|value| value.kind == first.kind);
-        let is_precise = has_one_kind && values().all(|value| self.hints.needs_precise(value));
-        let precise = is_precise.then(|| Sql::from(quote(&format!("precise#{id}"))));
+        let has_one_type = values().all(|value| value.value_type == first.value_type);
+        let has_nanos =
+            self.hints.needs_nanos && has_one_type && values().all(|it| it.nanos.is_some());
+        let nanos = has_nanos.then(|| Sql::from(quote(&format!("precise#{id}"))));
         for (Column { value, alias, .. }, list) in parts.iter().zip(&mut *lists) {
             list.push(sql!("{} AS {}", &value.sql, alias));
-            let named = value.precise.iter().zip(&precise);
+            let named = value.nanos.iter().zip(&nanos);
             list.extend(named.map(|(sql, alias)| sql!("{} AS {}", sql, alias)));
         }
         let operands = Vec::from_iter(values());
         let (field, data_of) = (self.export_field(&operands, lists), exported_data(&operands));
         let agrees = values().all(|value| value.declared_type == first.declared_type);
-        let merged = Operand::one_of(Sql::from(&parts[0].alias), values());
+        let name = || Sql::from(&parts[0].alias);
+        let merged = Operand::one_of(name(), values(), name);
+        let is_stored = has_one_type && first.value_type == Type::StoredInteger;
         Operand {
-            kind: if has_one_kind { first.kind } else { merged.kind },
+            value_type: if is_stored { first.value_type } else { merged.value_type },
             declared_type: if agrees { first.declared_type } else { "" },
-            column_collation: first
-                .explicit_collation
-                .or(first.column_collation)
-                .or(Some("BINARY")),
+            column_collation: first.collation().or(Some("BINARY")),
             is_exported: true,
             field,
             data_of,
-            precise,
+            nanos,
             ..merged
         }
     }
 
-    /// `is_text` says whether the result column at an index is a view's text column.
+    /// `need_of` says what a view needs the digits of a result for, given its index and alias.
     fn arm(
         &mut self,
         select: &'a OneSelect<'a>,
         usage: Usage,
-        is_text: &dyn Fn(usize, &Column) -> bool,
+        need_of: &dyn Fn(usize, &str) -> Option<Need>,
     ) -> Result<Arm> {
         let mut arm = Arm::default();
         match select {
@@ -394,6 +416,7 @@ impl<'a> Rewriter<'a> {
                 self.enter(None)?;
                 let values = self.values(rows.iter().map(|row| &row[..]))?;
                 (arm.tail, arm.columns) = (sql!(" FROM ({})", values.sql), values.columns);
+                arm.columns.iter_mut().for_each(Column::convert);
             }
             OneSelect::Select {
                 distinctness,
@@ -405,7 +428,7 @@ impl<'a> Rewriter<'a> {
                 window_clause,
             } => {
                 let pieces = self.enter(from.as_ref())?;
-                self.results(columns, usage, &mut arm)?;
+                self.results(columns, usage, need_of, &mut arm)?;
                 if usage == Usage::Existence
                     && group_by.is_none()
                     && let [_, ResultColumn::Star] = columns
@@ -425,8 +448,7 @@ impl<'a> Rewriter<'a> {
                 let mut groups = self.exprs(group_by.unwrap_or_default())?;
                 let having = having.map(|condition| self.filter(condition)).transpose()?;
                 if !groups.is_empty() {
-                    let texts = arm.columns.iter().enumerate().filter(|(at, it)| is_text(*at, it));
-                    texts.for_each(|(index, column)| group_as_text(&mut groups, index, column));
+                    arm.columns.iter().enumerate().for_each(|it| group_by_digits(&mut groups, it));
                     if usage == Usage::Result {
                         let results = arm.columns.iter_mut().map(|column| &mut column.value);
                         self.offer_grouping(filter, results.chain(&mut groups));
@@ -442,9 +464,7 @@ impl<'a> Rewriter<'a> {
                 arm.is_distinct = *distinctness == Some(Distinctness::Distinct);
                 // A row that stands for several events has no single time in nanoseconds.
                 for Column { value, .. } in &mut arm.columns {
-                    if (arm.is_distinct || group_by.is_some()) && value.nanos().is_some() {
-                        value.precise = None;
-                    }
+                    value.nanos.take_if(|_| arm.is_distinct || group_by.is_some());
                 }
             }
         }
@@ -466,12 +486,18 @@ impl<'a> Rewriter<'a> {
         }
         let column = |index: usize| {
             let name = format!("column{}", index + 1);
-            let mut value = Operand::one_of(Sql::from(&name), rows.iter().map(|row| &row[index]));
+            let (sql, all) = (Sql::from(&name), rows.iter().map(|row| &row[index]));
+            let mut value = Operand::one_of(sql.clone(), all, || sql);
             value.column_collation = rows[0][index].explicit_collation;
             Column { name, value, alias: self.unique_name(""), ..Column::default() }
         };
-        let columns = (0..rows[0].len()).map(column).collect();
-        let rows = Sql::list(", ", rows.iter().map(|row| Sql::row(trees(row))));
+        let columns: Vec<Column> = (0..rows[0].len()).map(column).collect();
+        let cell = |(value, column): (&Operand, &Column)| match column.value.digits.written {
+            Some(_) => value.written(),
+            None => value.sql.clone(),
+        };
+        let rows =
+            Sql::list(", ", rows.iter().map(|row| Sql::row(row.iter().zip(&columns).map(cell))));
         Ok(Relation { sql: sql!("VALUES {}", rows), columns, ..Relation::default() })
     }
 
@@ -479,6 +505,7 @@ impl<'a> Rewriter<'a> {
         &mut self,
         results: &'a [ResultColumn<'a>],
         usage: Usage,
+        need_of: &dyn Fn(usize, &str) -> Option<Need>,
         arm: &mut Arm,
     ) -> Result<()> {
         let (mut aliases, start) = (Vec::new(), self.references.len());
@@ -493,6 +520,8 @@ impl<'a> Rewriter<'a> {
                 }
                 ResultColumn::Expr(expr, Some(As::As(name) | As::Elided(name))) => {
                     let name = self.statement.name(name.0).text;
+                    let need = need_of(arm.columns.len(), &name);
+                    self.marks.assumed.extend(need.map(|need| (site(unparenthesized(expr)), need)));
                     let (value, alias) = (self.term(expr)?, self.unique_name(&name));
                     aliases.push(Alias {
                         name: name.clone(),
@@ -577,7 +606,11 @@ impl<'a> Rewriter<'a> {
         let is_direct = arms.len() == 1 || matches!(expr, Expr::Literal(Literal::Numeric(_)));
         let is_compound = arms.len() > 1;
         let by_column = |arm: &Arm, index: usize| {
-            let key = sort_key(&arm.columns[index].value).filter(|_| !is_compound);
+            let value = &arm.columns[index].value;
+            // The column will hold its written form, unless DISTINCT turns that into text.
+            let is_text = arm.is_distinct && value.digits.need == Some(Need::Text);
+            let own = (value.digits.written.is_some() && !is_text).then(|| value.sql.clone());
+            let key = sort_key(value).or(own).filter(|_| !is_compound);
             (sorted(key.unwrap_or_else(|| (index + 1).into())), Some(index))
         };
         for arm in arms {
@@ -601,11 +634,12 @@ impl<'a> Rewriter<'a> {
             if is_direct {
                 let value = value?;
                 let position = match (expr, value.value_type) {
-                    (
-                        Expr::Literal(_),
-                        ValueType::Constant { value: number, is_integer: true, .. },
-                    ) if value.sql.as_parameter().is_none() => {
-                        (number as usize).checked_sub(1).filter(|index| *index < arm.columns.len())
+                    (Expr::Literal(_), Type::Constant(number))
+                        if number.is_integer && value.sql.as_parameter().is_none() =>
+                    {
+                        (number.value as usize)
+                            .checked_sub(1)
+                            .filter(|index| *index < arm.columns.len())
                     }
                     _ => None,
                 };
@@ -636,31 +670,43 @@ impl<'a> Rewriter<'a> {
     }
 }
 
-/// A value as text, with the digits of a JSON number as they were written.
-fn written_text(value: &Operand, collation: Option<&'static str>) -> Sql {
-    let text = value.as_written().unwrap_or(&value.sql).cast("TEXT");
-    text.within(Shape::Collate(collation.unwrap_or("BINARY")))
+/// The key by which a compound query sorts a result column before the column itself decides.
+fn result_key(column: &Operand) -> Option<Sql> {
+    let mut value = column.clone();
+    value.open();
+    // All strings tie, so that the term's own collation orders them.
+    let number = column.digits.written.as_ref().map(|_| call!("min", opened(&column.sql), "9e999"));
+    sort_key(&value).or(number)
 }
 
-/// Makes the GROUP BY terms that denote a view's text column, at `index`, compare it as text.
-fn group_as_text(groups: &mut [Operand], index: usize, Column { value, alias, .. }: &Column) {
+/// Makes the GROUP BY terms that denote a result column keep apart what its written form does.
+fn group_by_digits(groups: &mut [Operand], (index, Column { value, alias, .. }): (usize, &Column)) {
+    let Some(written) = &value.digits.written else { return };
     let (alias, position) = (Sql::name(alias), (index + 1).to_string());
-    for key in groups.iter_mut().filter(|_| value.as_written().is_some()) {
+    for key in groups {
         if key.sql == value.sql || key.sql == alias || key.sql.as_literal() == Some(&position) {
-            key.sql = written_text(value, value.explicit_collation.or(value.column_collation));
+            let need = value.digits.need.unwrap_or(Need::Value(0));
+            key.sql = comparable(written, need, value.collation());
         }
     }
 }
 
 /// A recursive reference has the first SELECT's columns, but any values, except for the decimals
-/// of views.
-fn recursive_columns(first: &Arm) -> Vec<Column> {
+/// of views. If the statement `has_digits`, these values may be written forms.
+fn recursive_columns(first: &Arm, has_digits: bool) -> Vec<Column> {
     let column = |column: &Column| {
-        let sql = if column.is_hidden { Sql::default() } else { Sql::from(&column.alias) };
-        let value = match column.value.decimal_type().filter(|_| as_number(&column.value).is_none())
-        {
+        let (sql, own) = (
+            if column.is_hidden { Sql::default() } else { Sql::from(&column.alias) },
+            &column.value,
+        );
+        let value = match own.decimal_type().filter(|_| as_number(own).is_none()) {
             Some(own) => decimal(sql, own),
-            None => Operand::new(sql, column.value.kind.or(Kind::Any)).scaled_like([&column.value]),
+            None if own.value_type == Type::Blob => Operand::new(sql, Type::Blob),
+            None => {
+                let mut digits = own.digits.clone();
+                digits.written = (has_digits && !column.is_hidden).then(|| sql.clone());
+                Operand { digits, ..Operand::new(sql, Type::Untyped).scaled_like([own]) }
+            }
         };
         Column { value, facts: ColumnFacts::default(), ..column.clone() }
     };

@@ -8,6 +8,7 @@ use sqlite3_parser::Bump;
 use sqlite3_parser::ast::{CommonTableExpr, Expr, Select};
 
 use super::conversion::Conversion;
+use super::digits::{Marks, Need};
 use super::operand::Operand;
 use super::selections::Selection;
 use crate::errors::Result;
@@ -56,7 +57,9 @@ pub(super) struct Column {
 }
 
 impl Column {
+    /// Turns a subquery's result into the value that an enclosing query sees.
     pub(super) fn convert(&mut self) {
+        self.value.open();
         if let Some(conversion) = self.conversion.take() {
             self.value = conversion.apply(std::mem::take(&mut self.value));
             self.value.is_converted = true;
@@ -147,17 +150,7 @@ pub(super) struct Cte<'a> {
 pub(super) struct Hints {
     /// Whether a time from a subquery is compared with a fraction of a second.
     pub(super) needs_nanos: bool,
-    /// Whether a JSON value from a subquery becomes a decimal, or a view's text.
-    pub(super) needs_digits: bool,
     pub(super) names: NameHints,
-}
-
-impl Hints {
-    /// Whether a subquery must pass on this value's [`Operand::precise`] form.
-    pub(super) fn needs_precise(&self, value: &Operand) -> bool {
-        self.needs_nanos && value.nanos().is_some()
-            || self.needs_digits && value.as_written().is_some()
-    }
 }
 
 #[derive(Default, PartialEq)]
@@ -184,8 +177,8 @@ pub(super) type ViewStorage<'a> = (&'a Bump, &'a [OnceCell<ParsedView<'a>>]);
 pub(super) struct ViewState<'a> {
     /// The queries of those being expanded, outermost first.
     pub(super) open: Vec<&'a Select<'a>>,
-    /// The lowercase names of the columns that the innermost of those views declares as text.
-    pub(super) text_columns: Vec<String>,
+    /// The lowercase names of the text and decimal columns of the innermost of those views.
+    pub(super) digit_columns: Vec<(String, Need)>,
     pub(super) expanded_bytes: u64,
     /// How many were simple, and their conditions.
     pub(super) simple: usize,
@@ -200,6 +193,7 @@ pub(super) struct Rewriter<'a> {
     pub(super) catalog: &'a mut dyn Catalog,
     pub(super) hints: Hints,
     pub(super) learned: Hints,
+    pub(super) marks: Marks,
     pub(super) plan: Plan,
     pub(super) view_storage: ViewStorage<'a>,
     pub(super) views: ViewState<'a>,
@@ -241,7 +235,7 @@ impl<'a> Rewriter<'a> {
         params: &'a [Value],
         catalog: &'a mut dyn Catalog,
         view_storage: ViewStorage<'a>,
-        hints: Hints,
+        (hints, marks): (Hints, Marks),
     ) -> Self {
         Rewriter {
             statement,
@@ -249,6 +243,7 @@ impl<'a> Rewriter<'a> {
             catalog,
             hints,
             learned: Hints::default(),
+            marks,
             plan: Plan::default(),
             view_storage,
             views: ViewState::default(),

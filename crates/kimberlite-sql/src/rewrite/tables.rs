@@ -4,9 +4,10 @@ use std::collections::HashMap;
 
 use sqlite3_parser::ast::{Materialized, QualifiedName};
 
-use super::operand::{Kind, Operand};
+use super::operand::Operand;
 use super::selections::Selection;
 use super::state::{Column, Rank, Relation, Rewriter, Usage};
+use super::types::{Role, Type, Unit};
 use crate::errors::{Result, is_one_of, syntax_error, unknown_table};
 use crate::interface::ATTRIBUTE_PREFIX;
 use crate::planner::Estimate;
@@ -88,24 +89,23 @@ impl<'a> Rewriter<'a> {
             let declared_type = words.find(|word| *word != "HIDDEN").unwrap_or("");
             let nanos_sql =
                 Some(format!("{stored}_ns")).filter(|n| schema.contains(&format!(" {n} ")));
-            let kind = match declared_type {
-                _ if name.ends_with("_ns") => Kind::Time { nanos: true },
-                _ if nanos_sql.is_some() => Kind::Time { nanos: false },
-                "INTEGER" => Kind::Integer,
-                "TEXT" if name != "text" => Kind::Label,
-                "BLOB" => Kind::Bytes,
-                _ => Kind::Any,
+            let value_type = match declared_type {
+                _ if name.ends_with("_ns") => Type::Time(Role::Timestamp, Unit::Nanos),
+                _ if nanos_sql.is_some() => Type::TIMESTAMP,
+                "INTEGER" => Type::StoredInteger,
+                "TEXT" if name != "text" => Type::Label,
+                "BLOB" => Type::Blob,
+                _ => Type::Untyped,
             };
             let has_paths = name == "data" && schema.contains("kimberlite_0");
             let value = Operand {
                 declared_type,
-                precise: nanos_sql.map(Sql::from),
-                value_type: kind.own_type(),
+                nanos: nanos_sql.map(Sql::from),
                 column_collation: Some("BINARY"),
                 table_column: Some(name),
                 paths_of: has_paths.then(|| stored.into()),
                 data_of: has_paths.then(|| [table.to_ascii_lowercase()].into()),
-                ..Operand::new(stored, kind)
+                ..Operand::new(stored, value_type)
             };
             let rank = match stored.starts_with(ATTRIBUTE_PREFIX) {
                 true => Rank::Attribute,
@@ -197,11 +197,8 @@ impl<'a> Rewriter<'a> {
             name.inspect(|name| *table = name.to_string());
             let collation = value.column_collation.unwrap_or("BINARY");
             let info = ColumnInfo { declared_type: value.declared_type, collation, facts: *facts };
-            let declared_type = if value.nanos().is_some() { "INTEGER" } else { "" };
-            value
-                .precise
-                .iter_mut()
-                .for_each(|it| qualify(it, ColumnInfo { declared_type, ..info }));
+            let nanos = ColumnInfo { declared_type: "INTEGER", ..info };
+            value.nanos.iter_mut().for_each(|it| qualify(it, nanos));
             value.field.iter_mut().for_each(|field| qualify(&mut field.column, ColumnInfo::PLAIN));
             value.paths_of.iter_mut().chain([&mut value.sql]).for_each(|it| qualify(it, info));
         }

@@ -1,176 +1,225 @@
-//! The type rules of `DESCRIBE`. An expression's type depends only on those of its operands.
-//!
-//! A type holds in every row. In contrast, a [`Kind`](super::operand::Kind) says how to compare:
-//! `coalesce(time, 0)` is compared as a time, but is not one.
+//! The type of an expression. It holds in every row, apart from NULL.
 
 use crate::column_type::ColumnType;
 use crate::decimal::DecimalType;
-use crate::errors::is_one_of;
-use crate::time::TimeForm;
-
-const INTEGER_FUNCTIONS: &str =
-    "count dense_rank instr json_array_length length ntile octet_length rank row_number";
-const TEXT_FUNCTIONS: &str = "lower ltrim replace rtrim substr substring trim upper";
+use crate::time::{TimeForm, TimeScale};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) enum ValueType {
+pub(super) enum Type {
+    /// Numbers or strings, such as JSON values. SQLite's rules apply to them.
     #[default]
-    Unknown,
-    Number,
+    Untyped,
+    Null,
+    Boolean,
+    /// A table's integer column, whose index needs SQLite's own operators.
+    StoredInteger,
     Integer,
     /// An integer, unless it has overflowed to a real.
     Whole,
     /// A real that is computed from a view's typed column.
     Real,
-    /// A string that is computed from a view's `text` column.
-    Text,
+    /// An integer or a real.
+    Number,
+    /// A numeric literal or parameter, or arithmetic on those.
+    Constant(Constant),
+    /// A string with exactly the digits of its scale.
     Decimal(DecimalType),
-    /// `has_time` is set if a literal in it is compared as a Unix time, unlike in `7 * 86400`.
-    Constant {
-        value: f64,
-        has_time: bool,
-        is_integer: bool,
-    },
-    /// The literal `true` or `false`.
-    Truth,
-    /// A time in some rows, and a value such as a JSON field in others.
-    TimeOrUntyped {
-        nanos: bool,
-    },
-    Time {
-        nanos: bool,
-    },
-    /// The difference of two times, or a time's remainder.
-    Duration,
-    /// A time divided by a constant.
-    Periods {
-        nanos: bool,
-        length: f64,
-    },
-    /// An unchanged value of a view's column.
-    Declared(ColumnType),
+    /// A number of seconds or nanoseconds.
+    Time(Role, Unit),
+    /// A timestamp divided by this constant.
+    Periods(Unit, f64),
+    JulianDay,
+    /// A timestamp in some rows, and a value such as a JSON field in others.
+    TimeOrUntyped(Unit),
+    /// A string attribute, such as `subject`.
+    Label,
+    /// A view's `text` column, or a string that is computed from one.
+    Text,
+    /// Unix time as a string.
+    TimeDigits,
+    /// The strings that the functions `date`, `datetime` and `time` return.
+    Date,
+    DateTime,
+    Clock,
+    /// JSON text, in which strings are quoted.
+    Json,
+    /// Bytes, at least in some rows.
+    Blob,
 }
 
-use ValueType::*;
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Constant {
+    pub(super) value: f64,
+    pub(super) is_integer: bool,
+    /// What it would mean as a time, as it is written.
+    pub(super) form: TimeForm,
+    /// Whether a literal in it is a Unix time, unlike in `7 * 86400`.
+    pub(super) has_time: bool,
+}
 
-impl ValueType {
-    pub(super) fn constant(value: f64, is_integer: bool) -> ValueType {
-        Constant { value, has_time: TimeForm::of(value).unit_ns().is_some(), is_integer }
+/// What a number of seconds or nanoseconds stands for. Drivers return only the first two as times.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Role {
+    Timestamp,
+    /// A timestamp that may have been rounded to a day, and can therefore equal a date.
+    Computed,
+    /// A timestamp that was cast to a number, or is a number in some rows.
+    Numeric {
+        is_integer: bool,
+    },
+    /// The difference of two timestamps, or a timestamp's remainder.
+    Duration,
+    /// Either of those: `time - n` is a duration if `n` holds Unix time.
+    TimestampOrDuration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Unit {
+    Seconds,
+    Nanos,
+}
+
+use Type::*;
+
+impl Role {
+    pub(super) fn is_timestamp(self) -> bool {
+        matches!(self, Role::Timestamp | Role::Computed)
     }
 
-    /// The type as an operand of arithmetic.
-    pub(super) fn plain(self) -> ValueType {
+    /// Whether it counts from 1970.
+    pub(super) fn is_point(self) -> bool {
+        !matches!(self, Role::Duration | Role::TimestampOrDuration)
+    }
+}
+
+impl Unit {
+    pub(super) fn nanos(self) -> i64 {
+        if self == Unit::Nanos { 1 } else { 1_000_000_000 }
+    }
+
+    pub(super) fn scale(self) -> TimeScale {
+        TimeScale(1e9 / self.nanos() as f64)
+    }
+
+    pub(super) fn column_type(self) -> ColumnType {
+        if self == Unit::Nanos { ColumnType::TimestampNs } else { ColumnType::Timestamp }
+    }
+}
+
+impl Constant {
+    pub(super) fn new(value: f64, is_integer: bool) -> Constant {
+        let form = TimeForm::of(value);
+        Constant { value, is_integer, form, has_time: form.unit_ns().is_some() }
+    }
+}
+
+impl Type {
+    pub(super) const TIMESTAMP: Type = Time(Role::Timestamp, Unit::Seconds);
+
+    /// The type of a view's column.
+    pub(super) fn of(declared: ColumnType) -> Type {
+        match declared {
+            ColumnType::Integer => Integer,
+            ColumnType::Real => Real,
+            ColumnType::Text => Text,
+            ColumnType::Boolean => Boolean,
+            ColumnType::Timestamp => Type::TIMESTAMP,
+            ColumnType::TimestampNs => Time(Role::Timestamp, Unit::Nanos),
+            ColumnType::Date => Date,
+            ColumnType::Json => Json,
+            ColumnType::Blob => Blob,
+        }
+    }
+
+    /// The inverse of [`Type::of`]. A table's own column keeps its type in a view.
+    pub(super) fn column_type(self) -> Option<ColumnType> {
         match self {
-            Declared(ColumnType::Timestamp) => Time { nanos: false },
-            Declared(ColumnType::TimestampNs) => Time { nanos: true },
-            Declared(ColumnType::Integer | ColumnType::Boolean) | Truth => Integer,
-            Declared(ColumnType::Real) => Real,
-            Declared(ColumnType::Text) => Text,
-            Declared(_) => Unknown,
-            other => other,
+            StoredInteger => Some(ColumnType::Integer),
+            Label => Some(ColumnType::Text),
+            _ => ColumnType::ALL.into_iter().map(|it| it.0).find(|it| Type::of(*it) == self),
+        }
+    }
+
+    /// The unit of a time that converts whatever it is compared with.
+    pub(super) fn instant(self) -> Option<Unit> {
+        match self {
+            Time(Role::Timestamp | Role::Numeric { .. }, unit) => Some(unit),
+            _ => None,
+        }
+    }
+
+    /// Whether SQLite holds its values as integers or reals.
+    pub(super) fn is_numeric(self) -> bool {
+        matches!(self, StoredInteger | Time(..) | JulianDay) || self.is_plain_number()
+    }
+
+    /// Whether it is numeric, and is compared as a number whatever the other operand is.
+    pub(super) fn is_plain_number(self) -> bool {
+        match self {
+            Boolean | Integer | Whole | Real | Number | Constant(_) | Periods(..) => true,
+            Time(..) => self.instant().is_none(),
+            _ => false,
+        }
+    }
+
+    pub(super) fn is_integer(self) -> bool {
+        match self {
+            Boolean | StoredInteger | Integer => true,
+            Constant(constant) => constant.is_integer,
+            other => matches!(other, Time(Role::Numeric { is_integer: true }, _)),
         }
     }
 
     pub(super) fn is_whole(self) -> bool {
-        matches!(self.plain(), Integer | Whole | Constant { is_integer: true, .. })
+        self == Whole || self.is_integer()
+    }
+
+    /// Whether its values can be strings of any form, such as the digits of a JSON number.
+    pub(super) fn is_open(self) -> bool {
+        matches!(self, Untyped | TimeOrUntyped(_) | Text)
+    }
+
+    /// What a constant would mean as a time.
+    pub(super) fn time_form(self) -> TimeForm {
+        if let Constant(constant) = self { constant.form } else { TimeForm::Other }
+    }
+
+    /// The function whose format its strings have.
+    pub(super) fn formatter(self) -> Option<&'static str> {
+        match self {
+            Date => Some("date"),
+            DateTime => Some("datetime"),
+            Clock => Some("time"),
+            _ => None,
+        }
     }
 
     /// The type of a value that comes from either of two expressions.
-    pub(super) fn or(self, other: ValueType) -> ValueType {
-        let is_integer =
-            |of: ValueType| matches!(of.plain(), Integer | Constant { is_integer: true, .. });
-        let absorbs = |kept: ValueType, other: ValueType| match kept {
-            Declared(ColumnType::Integer) => is_integer(other),
-            Declared(ColumnType::Boolean) => other == Truth,
-            TimeOrUntyped { nanos } => other.plain() == Time { nanos },
-            _ => false,
-        };
-        match () {
-            () if self == other || absorbs(self, other) => self,
-            () if absorbs(other, self) => other,
-            () if self.plain() == other.plain() => self.plain(),
-            () if is_integer(self) && is_integer(other) => Integer,
+    pub(super) fn or(self, other: Type) -> Type {
+        self.includes(other).or_else(|| other.includes(self)).unwrap_or(match () {
+            () if self.is_integer() && other.is_integer() => Integer,
             () if self.is_whole() && other.is_whole() => Whole,
-            () => Unknown,
-        }
+            () if self.is_numeric() && other.is_numeric() => Number,
+            () => Untyped,
+        })
     }
 
-    /// The type of `self + other`, or with another of the operators `-`, `*`, `/` and `%`.
-    pub(super) fn arithmetic(self, operator: &str, other: ValueType) -> ValueType {
-        match (self.plain(), operator, other.plain()) {
-            (
-                Constant { value: a, has_time: x, is_integer: i },
-                _,
-                Constant { value: b, has_time: y, is_integer: j },
-            ) => {
-                let value = match operator {
-                    "+" => a + b,
-                    "-" => a - b,
-                    "*" => a * b,
-                    "/" => a / b,
-                    _ => return if i && j { Whole } else { Number },
-                };
-                // SQLite continues with a real where an integer would overflow.
-                Constant { value, has_time: x || y, is_integer: i && j && value.abs() < 9e18 }
+    /// The result of [`Type::or`], if this type determines it.
+    fn includes(self, other: Type) -> Option<Type> {
+        let is_amount = other.is_numeric() && other.time_form() == TimeForm::Other;
+        match (self, other) {
+            (_, Null) | (Blob, _) | (Text, Label) => Some(self),
+            _ if self == other => Some(self),
+            (TimeOrUntyped(own), Time(role, unit)) if own == unit && role.is_point() => Some(self),
+            (Time(_, own), Time(_, unit)) if own != unit => None,
+            (Time(Role::Timestamp, _), Time(Role::Computed, _)) => Some(self),
+            (Time(Role::Computed, _), Time(Role::Timestamp, _)) => None,
+            (Time(_, unit), _) if is_amount && self.instant().or(other.instant()).is_some() => {
+                let is_integer = self.is_integer() && other.is_integer();
+                Some(Time(Role::Numeric { is_integer }, unit))
             }
-            (Time { nanos: a }, "-", Time { nanos: b }) if a == b => Duration,
-            // A count of nanoseconds, such as 60 * 1000000000, may look like Unix seconds.
-            (Time { nanos }, "-", Constant { value, has_time: true, .. })
-                if !nanos || TimeForm::of(value) == TimeForm::Nanoseconds =>
-            {
-                Duration
-            }
-            (time @ Time { .. }, "-", Constant { .. } | Duration)
-            | (
-                time @ Time { .. },
-                "+",
-                Constant { .. } | Duration | Number | Real | Integer | Whole,
-            )
-            | (
-                Constant { .. } | Duration | Number | Real | Integer | Whole,
-                "+",
-                time @ Time { .. },
-            ) => time,
-            (Time { .. }, "%", _) | (Duration, "*" | "/", Constant { .. }) => Duration,
-            (Time { nanos }, "/", Constant { value, .. }) => Periods { nanos, length: value },
-            (Periods { nanos, length }, "*", Constant { value, .. })
-            | (Constant { value, .. }, "*", Periods { nanos, length })
-                if value == length =>
-            {
-                Time { nanos }
-            }
-            (Real, _, _) | (_, _, Real) => Real,
-            (a, _, b) if a.is_whole() && b.is_whole() => Whole,
-            _ => Number,
-        }
-    }
-
-    /// The type of a CAST to a number, which may round as in `CAST(time / 60.0 AS INTEGER) * 60`.
-    pub(super) fn cast(self, is_to_real: bool) -> ValueType {
-        match self {
-            Real | Decimal(_) | Declared(ColumnType::Integer | ColumnType::Real) if is_to_real => {
-                Real
-            }
-            Periods { .. } => self,
-            Constant { value, has_time, .. } => Constant { value, has_time, is_integer: false },
-            _ => Unknown,
-        }
-    }
-
-    /// The type of a function's result, given that of its first argument.
-    pub(super) fn of_call(name: &str, first: ValueType) -> ValueType {
-        match (name, first.plain()) {
-            (
-                "avg" | "median" | "round" | "floor" | "ceil",
-                kept @ (Time { .. } | Periods { .. }),
-            ) => kept,
-            // SQLite's sum fails instead of overflowing to a real.
-            ("sum", Integer) => Integer,
-            ("abs" | "sum", whole) if whole.is_whole() => Whole,
-            ("abs" | "avg" | "ceil" | "floor" | "round" | "sum" | "trunc", Real) => Real,
-            (_, Text) if is_one_of(name, TEXT_FUNCTIONS) => Text,
-            _ if is_one_of(name, INTEGER_FUNCTIONS) => Integer,
-            _ => Unknown,
+            (Time(_, unit), _) if is_amount => Some(Time(Role::TimestampOrDuration, unit)),
+            _ => None,
         }
     }
 }

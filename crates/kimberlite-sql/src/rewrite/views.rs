@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, ErrorCode, limit};
 use sqlite3_parser::ast::Select;
 
 use super::conversion::Conversion;
+use super::digits::Need;
 use super::state::{Column, ParsedView, Relation, Rewriter, Usage};
 use crate::column_type::ColumnType::Text;
 use crate::errors::{Result, syntax_error};
@@ -37,23 +38,22 @@ impl<'a> Rewriter<'a> {
         }
         let folded = name.to_ascii_lowercase();
         let declarations = parse_declarations(&saved.columns)?;
-        let needed_digits = self.hints.needs_digits;
-        let keeps_digits = |it: &Declaration| it.decimal.is_some() || it.column_type == Text;
-        self.hints.needs_digits |= declarations.iter().any(keeps_digits);
         let expanded = self.parse_view(&folded, &saved.sql).and_then(|(statement, select)| {
             if self.views.open.iter().any(|open| std::ptr::eq(*open, select)) {
                 return Err(syntax_error("the view refers to itself", None));
             }
             self.views.open.push(select);
-            let texts = declarations.iter().filter(|it| it.column_type == Text);
-            let names = texts.map(|it| it.name.to_ascii_lowercase()).collect();
-            let outer_names = replace(&mut self.views.text_columns, names);
+            let needs = declarations.iter().filter_map(|it| {
+                let need = it.decimal.map(|own| Need::Value(own.scale));
+                let need = need.or((it.column_type == Text).then_some(Need::Text));
+                Some((it.name.to_ascii_lowercase(), need?))
+            });
+            let outer_needs = replace(&mut self.views.digit_columns, needs.collect());
             let query = self.isolated(statement, select);
-            self.views.text_columns = outer_names;
+            self.views.digit_columns = outer_needs;
             self.views.open.pop();
             query
         });
-        self.hints.needs_digits = needed_digits;
         let mut query = expanded.map_err(|error| in_view(error, name, at))?;
         query.columns.retain(|column| !column.is_hidden);
         for (column, source) in query.columns.iter_mut().zip(take(&mut self.views.sources)) {

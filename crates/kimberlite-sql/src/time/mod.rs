@@ -1,6 +1,7 @@
 //! The one interpretation of strings and numbers as times, for SQL, imports, options and the SDKs.
 
 mod form;
+mod modifier;
 mod numbers;
 mod parsed;
 mod pattern;
@@ -8,6 +9,7 @@ mod text;
 mod zone;
 
 pub use form::{TimeForm, TimeScale};
+pub use modifier::Modifier;
 pub use numbers::ImpliedUnits;
 pub(crate) use numbers::{date_digits, is_certain_day, unit_near_1970};
 pub(crate) use parsed::NANOS_PER_DAY;

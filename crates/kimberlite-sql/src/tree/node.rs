@@ -5,10 +5,6 @@ use std::rc::Rc;
 
 use crate::interface::{Comparison, Index, SortType};
 
-/// The name of every aggregate function starts with one of these.
-const AGGREGATES: &str = "avg count group json_group kimberlite_decimal_ max median min percentile \
-    stddev string_agg sum total var";
-
 /// An expression, a clause or a query. The default is empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sql(Option<Rc<Node>>);
@@ -17,8 +13,8 @@ pub(crate) struct Sql(Option<Rc<Node>>);
 struct Node {
     shape: Shape,
     children: Vec<Sql>,
-    /// For a call that the user wrote, its byte in the statement.
-    at: Option<usize>,
+    /// For a call that the user wrote, its byte in the statement and the trait of its function.
+    origin: Option<(usize, Option<Trait>)>,
     meaning: Option<Box<Meaning>>,
     size: usize,
     traits: u16,
@@ -54,7 +50,7 @@ pub(crate) enum Shape {
 }
 
 /// What a node or any of its descendants has.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) enum Trait {
     Column = 1,
     Name = 2,
@@ -131,6 +127,8 @@ pub(crate) struct Compared {
     /// Whether it agrees with [`Scalar::compare`](crate::Scalar::compare).
     pub(crate) is_by_value: bool,
     pub(crate) sortable: [Option<Sortable>; 2],
+    /// The order that both operands follow, even if they are computed.
+    pub(crate) order: Option<SortType>,
 }
 
 /// An operand whose type lets a lookup sort by it.
@@ -189,17 +187,13 @@ impl Sql {
         Sql::located(shape, children, None)
     }
 
-    fn located(shape: Shape, children: Vec<Sql>, at: Option<usize>) -> Sql {
+    fn located(shape: Shape, children: Vec<Sql>, origin: Option<(usize, Option<Trait>)>) -> Sql {
         let mut traits = children.iter().fold(0, |all, child| all | child.traits());
         let (text, own) = match &shape {
             Shape::Word(text) | Shape::Literal(text) => (text.len(), None),
             Shape::Name(name) => (name.len(), Some(Trait::Name)),
             Shape::Column(it) => (it.table.len() + it.name.len(), Some(Trait::Column)),
-            Shape::Call(name) if name.starts_with("random") => (name.len(), Some(Trait::Random)),
-            Shape::Call(name) => {
-                let is_aggregate = AGGREGATES.split(' ').any(|start| name.starts_with(start));
-                (name.len(), at.filter(|_| is_aggregate).map(|_| Trait::Aggregate))
-            }
+            Shape::Call(name) => (name.len(), origin.and_then(|(_, class)| class)),
             Shape::Infix(operator) => (operator.len(), (operator == "IN").then_some(Trait::In)),
             Shape::Collate(name) => (name.len(), Some(Trait::Collation)),
             Shape::Query => (0, Some(Trait::Query)),
@@ -215,7 +209,7 @@ impl Sql {
         }
         let sizes = children.iter().map(|child| child.size().saturating_add(2));
         let size = sizes.fold(text, usize::saturating_add);
-        Sql(Some(Rc::new(Node { shape, children, at, meaning: None, size, traits })))
+        Sql(Some(Rc::new(Node { shape, children, origin, meaning: None, size, traits })))
     }
 
     pub(crate) fn leaf(shape: Shape) -> Sql {
@@ -236,8 +230,13 @@ impl Sql {
     }
 
     /// A call that the user wrote at byte `at`.
-    pub(crate) fn user_call(name: String, arguments: Vec<Sql>, at: usize) -> Sql {
-        Sql::located(Shape::Call(name.into()), arguments, Some(at))
+    pub(crate) fn user_call(
+        name: String,
+        arguments: Vec<Sql>,
+        at: usize,
+        class: Option<Trait>,
+    ) -> Sql {
+        Sql::located(Shape::Call(name.into()), arguments, Some((at, class)))
     }
 
     pub(crate) fn row(fields: impl IntoIterator<Item = Sql>) -> Sql {
@@ -289,7 +288,7 @@ impl Sql {
     }
 
     pub(super) fn at(&self) -> Option<usize> {
-        self.0.as_ref()?.at
+        Some(self.0.as_ref()?.origin?.0)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -444,7 +443,7 @@ impl Sql {
                     children.get_or_insert_with(|| self.children().to_vec())[index] = new;
                 }
             }
-            Some(Sql::located(self.shape().clone(), children?, self.at()))
+            Some(Sql::located(self.shape().clone(), children?, self.0.as_ref()?.origin))
         })
     }
 

@@ -76,7 +76,8 @@ def number(random: Random, value: Any) -> str:
 
 
 def code(random: Random, value: str) -> str:
-    return value if value in ("416", "7", "-5") and random.random() < 0.5 else json.dumps(value)
+    is_number = value in ("416", "416.0", "1e3", "7", "-5") and random.random() < 0.5
+    return value if is_number else json.dumps(value)
 
 
 def flag(random: Random, value: bool) -> str:

@@ -21,6 +21,9 @@ const MAX_STATEMENTS: usize = 64;
 /// SQLite's subtype of texts that are JSON.
 pub(crate) const JSON_SUBTYPE: u32 = b'J' as u32;
 
+/// Stands for `->>` that returns a real as a blob with its digits.
+pub(super) const WRITTEN: &str = "written";
+
 /// An argument of a call.
 #[derive(Clone, Copy)]
 pub(crate) enum BuiltinArgument<'a> {
@@ -81,12 +84,13 @@ struct BuiltinConnection {
 /// The statement that calls a function.
 fn statement_of(name: &str, arguments: &[BuiltinArgument<'_>]) -> String {
     let arguments: Vec<&str> = arguments.iter().map(BuiltinArgument::sql).collect();
-    if matches!((name, &arguments[..]), ("->>" | "json_extract", ["?", "?"])) {
+    if matches!((name, &arguments[..]), ("->>" | "json_extract" | WRITTEN, ["?", "?"])) {
+        let value = if name == WRITTEN { "?1->>?2".into() } else { format!("\"{name}\"(?1,?2)") };
+        let real = if name == WRITTEN { "CAST(?1->?2 AS BLOB)" } else { &value };
         // SQLite rounds integers beyond 64 bits, which keep their digits here.
-        let value = format!("\"{name}\"(?1,?2)");
         return format!(
-            "SELECT CASE WHEN typeof({value})='real' AND ?1->?2 NOT GLOB '*[.eE]*' \
-             THEN (?1->?2)||'' ELSE {value} END"
+            "SELECT CASE WHEN typeof({value})<>'real' THEN {value} \
+             WHEN ?1->?2 GLOB '*[.eE]*' THEN {real} ELSE (?1->?2)||'' END"
         );
     }
     format!("SELECT \"{name}\"({})", arguments.join(","))

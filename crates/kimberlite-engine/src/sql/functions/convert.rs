@@ -1,7 +1,7 @@
 //! The functions that give a value its declared type, or place a time in a zone.
 
 use kimberlite_sql::{
-    ColumnType, Converted, Notation, ParsedTime, Period, Scalar, TimeError, TimeZone,
+    ColumnType, Converted, Modifier, Notation, ParsedTime, Period, Scalar, TimeError, TimeZone,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -12,9 +12,19 @@ use crate::sql::json::scan::is_strict;
 
 pub(super) const FUNCTIONS: [FunctionDefinition; 4] = [
     function(c"kimberlite_convert", -1, convert),
-    function(c"kimberlite_number", 1, number),
+    function(c"kimberlite_number", -1, number),
     function(c"kimberlite_local", 3, |call| local(call).unwrap_or_else(|result| result)),
     function(c"date_trunc", 4, |call| truncate(call).unwrap_or_else(|result| result)),
+];
+
+/// The checks of arguments that only rows can show to be invalid.
+pub(super) const CHECKS: &[FunctionDefinition] = &[
+    function(c"kimberlite_numeric", 1, numeric),
+    function(c"kimberlite_modifier", 2, modifier),
+    function(c"kimberlite_is_zone", 1, |call| {
+        let name = call.text(0).and_then(|name| str::from_utf8(name).ok());
+        FunctionResult::Integer(name.is_some_and(Modifier::is_zone).into())
+    }),
 ];
 
 /// Takes a value, its new type, the unit of a time, the column's name, and optionally the format,
@@ -72,7 +82,8 @@ fn convert(call: &FunctionCall<'_>) -> FunctionResult {
     })
 }
 
-/// Returns the number that a value spells. SQLite would rank any other string above all numbers.
+/// Returns the number that a value spells. Any other string is an error, unless there is a second
+/// argument, because SQLite would rank it above all numbers.
 fn number(call: &FunctionCall<'_>) -> FunctionResult {
     let Some(value) = scalar(call, 0) else { return FunctionResult::Null };
     match (value.number(), value) {
@@ -82,10 +93,37 @@ fn number(call: &FunctionCall<'_>) -> FunctionResult {
             call.return_argument(0)
         }
         (Some(Scalar::Real(number)), _) => call.return_real(number),
+        _ if call.values.len() > 1 => call.return_argument(0),
         _ => FunctionResult::refused(
             "a string that is not a number is compared with a number (declare the column as \
              \"real or null\", or compare it with a string)",
         ),
+    }
+}
+
+/// Returns a value that is or spells a number as it is. SQLite would take any other for its prefix.
+fn numeric(call: &FunctionCall<'_>) -> FunctionResult {
+    if time_value(call, 0).is_some_and(|value| value.number().is_none()) {
+        return FunctionResult::refused(
+            "a string that is not a number is used as a number (declare the column as \"real or \
+             null\", or first remove other characters, as in replace(x, '$', ''))",
+        );
+    }
+    call.return_argument(0)
+}
+
+/// `kimberlite_modifier(modifier, is_utc)` checks a date modifier that differs between rows. If the
+/// time is a timestamp in UTC, those that say so have no effect.
+fn modifier(call: &FunctionCall<'_>) -> FunctionResult {
+    let Some(text) = call.text(0) else { return FunctionResult::Null };
+    match Modifier::of(&String::from_utf8_lossy(text)) {
+        Some(Modifier::Unit | Modifier::Utc) if call.integer(1) == 1 => {
+            call.return_text(b"+0 days")
+        }
+        Some(_) => call.return_argument(0),
+        None => {
+            FunctionResult::refused(&format!("a date modifier is not valid ({})", Modifier::ADVICE))
+        }
     }
 }
 

@@ -3,7 +3,7 @@
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
-use super::builtins::{BuiltinArgument, JSON_SUBTYPE, call_builtin};
+use super::builtins::{BuiltinArgument, JSON_SUBTYPE, WRITTEN, call_builtin};
 use super::call::{FunctionCall, FunctionResult};
 use super::lookups::return_field;
 use crate::sql::json::scan::{self, is_real};
@@ -19,6 +19,8 @@ pub(super) enum ValueFormat {
     SqlOrJson,
     /// As a SQL value; objects and arrays as texts.
     Sql,
+    /// The same, but a real as a blob with its digits.
+    Written,
 }
 
 /// Returns a value of strict JSON.
@@ -30,7 +32,9 @@ pub(super) fn return_value(
     let is_container = matches!(value.first(), Some(b'{' | b'['));
     if format == ValueFormat::Json || is_container {
         let result = call.return_written_text(value.len(), |out| scan::compact(value, out));
-        if format != ValueFormat::Sql && matches!(result, FunctionResult::Set) {
+        if matches!(format, ValueFormat::Json | ValueFormat::SqlOrJson)
+            && matches!(result, FunctionResult::Set)
+        {
             call.set_subtype(JSON_SUBTYPE);
         }
         return result;
@@ -40,6 +44,7 @@ pub(super) fn return_value(
         Some(b't') => FunctionResult::Integer(1),
         Some(b'f') => FunctionResult::Integer(0),
         Some(b'n') | None => FunctionResult::Null,
+        _ if format == ValueFormat::Written && is_real(value) => call.return_blob(value),
         _ => return_number(call, value),
     }
 }
@@ -91,13 +96,15 @@ pub(crate) unsafe fn return_path_column(
     found: Option<FoundValue>,
 ) -> Result<(), Error> {
     let call = FunctionCall { context, values: &[] };
+    let (format, name) =
+        if column.is_written { (ValueFormat::Written, WRITTEN) } else { (ValueFormat::Sql, "->>") };
     let result = match found {
-        Some(Some(range)) => return_value(&call, &text[range], ValueFormat::Sql),
+        Some(Some(range)) => return_value(&call, &text[range], format),
         Some(None) => FunctionResult::Null,
         None => {
             let arguments = [BuiltinArgument::Text(text), BuiltinArgument::Text(column.path())];
             // SAFETY: see above.
-            unsafe { call_builtin(&call, "->>", &arguments, || FunctionResult::Null) }
+            unsafe { call_builtin(&call, name, &arguments, || FunctionResult::Null) }
         }
     };
     // SAFETY: see above.

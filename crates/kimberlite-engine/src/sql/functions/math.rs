@@ -41,6 +41,11 @@ pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
     function(c"pow", 2, |call| binary(call, f64::powf)),
     function(c"power", 2, |call| binary(call, f64::powf)),
     function(c"radians", 1, |call| unary(call, f64::to_radians)),
+    // SQLite's own function does not read bytes.
+    function(c"sign", 1, |call| match Number::from_argument(call, 0).map(Number::to_real) {
+        Some(x) => FunctionResult::Integer(i64::from(x > 0.0) - i64::from(x < 0.0)),
+        None => FunctionResult::Null,
+    }),
     function(c"sin", 1, |call| unary(call, f64::sin)),
     function(c"sinh", 1, |call| unary(call, f64::sinh)),
     function(c"sqrt", 1, |call| unary(call, f64::sqrt)),

@@ -39,6 +39,7 @@ mod times;
 #[allow(unsafe_code)]
 mod variance;
 mod wildcards;
+mod written;
 
 pub(crate) use self::compare::operand_scalar;
 pub(crate) use self::json_result::{return_field_column, return_path_column};

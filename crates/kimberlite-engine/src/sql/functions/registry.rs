@@ -9,6 +9,7 @@ use rusqlite::ffi;
 use super::call::FunctionDefinition;
 use super::{
     compare, convert, decimals, json, json_patch, lookups, math, percentile, text, times, variance,
+    written,
 };
 use crate::sql::running::QueryState;
 
@@ -44,7 +45,7 @@ pub(crate) unsafe fn register_lookups(db: *mut ffi::sqlite3, state: &QueryState)
     }
 }
 
-/// Registers those math, statistics and decimal functions that are `called`. Every statement has
+/// Registers those of the less common functions that are `called`. Every statement has
 /// its own connection, so registering all of them would slow down small queries.
 ///
 /// # Safety
@@ -76,7 +77,12 @@ pub(crate) unsafe fn register_called(
             return code;
         }
     }
-    let scalars = math::FUNCTIONS.iter().chain(decimals::FUNCTIONS).filter(|it| is_called(it.name));
+    let scalars = math::FUNCTIONS
+        .iter()
+        .chain(decimals::FUNCTIONS)
+        .chain(written::FUNCTIONS)
+        .chain(convert::CHECKS)
+        .filter(|it| is_called(it.name));
     // SAFETY: see above.
     unsafe { register_scalars(db, state, scalars.map(|function| (function, PLAIN))) }
 }

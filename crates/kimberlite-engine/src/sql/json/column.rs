@@ -13,6 +13,8 @@ pub(crate) struct PathColumn {
     path: Vec<u8>,
     steps: Vec<PathStep>,
     finder: Option<MemberFinder>,
+    /// Whether it returns a real as a blob with the digits that the event has.
+    pub(crate) is_written: bool,
 }
 
 impl PathColumn {
@@ -23,7 +25,7 @@ impl PathColumn {
             Some(PathStep::Key(key)) => MemberFinder::new(key),
             _ => None,
         };
-        Some(PathColumn { path: path.to_vec(), steps, finder })
+        Some(PathColumn { path: path.to_vec(), steps, finder, is_written: false })
     }
 
     /// The path as the statement wrote it.

@@ -2,160 +2,11 @@
 
 use std::ffi::{CStr, c_char, c_int, c_void};
 
-use kimberlite_sql::not_allowed;
+use kimberlite_sql::{function_names, not_allowed};
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
 use crate::sql::running::QueryState;
-
-/// The functions that a statement may call, sorted. Missing are those that load code, reach the
-/// internals of full-text or R-tree tables, write to a log, or describe how this library was built.
-const FUNCTIONS: &[&str] = &[
-    "->",
-    "->>",
-    "abs",
-    "acos",
-    "acosh",
-    "asin",
-    "asinh",
-    "atan",
-    "atan2",
-    "atanh",
-    "avg",
-    "ceil",
-    "ceiling",
-    "char",
-    "coalesce",
-    "concat",
-    "concat_ws",
-    "cos",
-    "cosh",
-    "count",
-    "cume_dist",
-    "current_date",
-    "current_time",
-    "current_timestamp",
-    "date",
-    "date_trunc",
-    "datetime",
-    "degrees",
-    "dense_rank",
-    "exp",
-    "first_value",
-    "floor",
-    "format",
-    "glob",
-    "group_concat",
-    "hex",
-    "if",
-    "ifnull",
-    "iif",
-    "instr",
-    "json",
-    "json_array",
-    "json_array_insert",
-    "json_array_length",
-    "json_error_position",
-    "json_extract",
-    "json_group_array",
-    "json_group_object",
-    "json_insert",
-    "json_object",
-    "json_patch",
-    "json_pretty",
-    "json_quote",
-    "json_remove",
-    "json_replace",
-    "json_set",
-    "json_type",
-    "json_valid",
-    "jsonb",
-    "jsonb_array",
-    "jsonb_array_insert",
-    "jsonb_extract",
-    "jsonb_group_array",
-    "jsonb_group_object",
-    "jsonb_insert",
-    "jsonb_object",
-    "jsonb_patch",
-    "jsonb_remove",
-    "jsonb_replace",
-    "jsonb_set",
-    "julianday",
-    "lag",
-    "last_value",
-    "lead",
-    "length",
-    "like",
-    "likelihood",
-    "likely",
-    "ln",
-    "log",
-    "log10",
-    "log2",
-    "lower",
-    "ltrim",
-    "max",
-    "median",
-    "min",
-    "mod",
-    "nth_value",
-    "ntile",
-    "nullif",
-    "octet_length",
-    "parse_time",
-    "percent_rank",
-    "percentile",
-    "percentile_cont",
-    "percentile_disc",
-    "pi",
-    "pow",
-    "power",
-    "printf",
-    "quote",
-    "radians",
-    "random",
-    "randomblob",
-    "rank",
-    "replace",
-    "round",
-    "row_number",
-    "rtrim",
-    "sign",
-    "sin",
-    "sinh",
-    "soundex",
-    "sqlite_version",
-    "sqrt",
-    "stddev",
-    "stddev_pop",
-    "stddev_samp",
-    "strftime",
-    "string_agg",
-    "substr",
-    "substring",
-    "subtype",
-    "sum",
-    "tan",
-    "tanh",
-    "time",
-    "timediff",
-    "total",
-    "trim",
-    "trunc",
-    "typeof",
-    "unhex",
-    "unicode",
-    "unistr",
-    "unistr_quote",
-    "unixepoch",
-    "unlikely",
-    "upper",
-    "var_pop",
-    "var_samp",
-    "variance",
-    "zeroblob",
-];
 
 /// SQLite asks this for everything that a statement would do.
 ///
@@ -215,17 +66,16 @@ pub(super) fn refuse_table(name: &[u8]) -> Option<Error> {
     None
 }
 
+/// The table of functions omits those that load code, reach the internals of full-text or R-tree
+/// tables, write to a log, or describe how this library was built.
 fn refuse_function(name: &[u8]) -> Option<Error> {
     let name = String::from_utf8_lossy(name).to_ascii_lowercase();
-    match FUNCTIONS.binary_search(&name.as_str()) {
-        Ok(_) => None,
-        // Only the front end generates these calls.
-        Err(_) if name.starts_with("kimberlite_") => None,
-        Err(_) => {
-            let detail = format!("the function {name:?} is not allowed in queries");
-            Some(Error::new(ErrorCode::QueryExecution, detail))
-        }
-    }
+    // Only the front end generates the calls with this prefix.
+    let is_allowed = name.starts_with("kimberlite_") || function_names().any(|own| own == name);
+    (!is_allowed).then(|| {
+        let detail = format!("the function {name:?} is not allowed in queries");
+        Error::new(ErrorCode::QueryExecution, detail)
+    })
 }
 
 fn action_name(action: c_int) -> &'static str {
@@ -243,13 +93,7 @@ fn action_name(action: c_int) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use super::{FUNCTIONS, refuse_function, refuse_table};
-
-    /// The binary search needs sorted lists.
-    #[test]
-    fn lists_are_sorted() {
-        assert!(FUNCTIONS.is_sorted());
-    }
+    use super::{refuse_function, refuse_table};
 
     /// Names are compared as a whole and without case.
     #[test]

@@ -188,12 +188,15 @@ impl Catalog for Compiler<'_> {
         self.state.feedback().has_crowded_key(key)
     }
 
-    fn path_column(&mut self, path: &str) -> Option<usize> {
-        let known = self.paths.iter().position(|known| known.path() == path.as_bytes());
+    fn path_column(&mut self, path: &str, is_written: bool) -> Option<usize> {
+        let is_it =
+            |known: &PathColumn| known.path() == path.as_bytes() && known.is_written == is_written;
+        let known = self.paths.iter().position(is_it);
         if known.is_some() || self.paths.len() == MAX_PATHS {
             return known;
         }
         self.paths.push(PathColumn::new(path.as_bytes())?);
+        self.paths.last_mut()?.is_written = is_written;
         Some(self.paths.len() - 1)
     }
 
