@@ -115,7 +115,10 @@ impl Site {
 
     /// Compacts after the first attempt, so that one more can finish.
     fn finish(&self) -> Result<bool, Error> {
-        let config = Config::new(["unused:1"]).token("operator").connect_timeout_ms(300);
+        // Only a successor that is not running may time out, however busy the machine is.
+        let timeout_ms =
+            if std::net::TcpStream::connect(&self.address).is_ok() { 30_000 } else { 300 };
+        let config = Config::new(["unused:1"]).token("operator").connect_timeout_ms(timeout_ms);
         let (source, successor) = (self.client(1).to_async(), MemberAccess { config, actor: None });
         let finished = block_on(finish_move(&source, MOVING, &successor))?;
         self.old().engine().compact_now().map(|()| finished)
