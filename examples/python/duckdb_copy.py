@@ -67,15 +67,17 @@ def delete_removed(db: DuckDB, table: str, position: int) -> bool:
 
 def apply_removals(client: Client, db: DuckDB, table: str) -> bool:
     """Returns False if it had to drop the table, which you can then copy again."""
-    [(position, source)] = db.execute(
-        "SELECT pos, source FROM copies WHERE name = ?", [table]
-    ).fetchall()
+    copy = db.execute("SELECT pos, source FROM copies WHERE name = ?", [table]).fetchone()
+    if copy is None:
+        return False
+    position, source = copy
     with client.query_cursor("SELECT * FROM _removals WHERE position > ?", [position]) as cursor:
         db.register("removals", cursor.to_arrow())
         is_same = cursor.position >= position and history(client, position) == source
     if is_same and delete_removed(db, table, position):
         return True
-    db.execute(f"DROP TABLE {table}")
+    db.execute(f"DROP TABLE IF EXISTS {table}")
+    db.execute("DELETE FROM copies WHERE name = ?", [table])
     return False
     # cut-end
 

@@ -175,6 +175,8 @@ impl FieldShape {
 
     fn add_string(&mut self, text: &str, settings: &CellSettings) -> FieldType {
         if text.parse::<f64>().is_ok() {
+            // Without a point, +4917123 may be a phone number.
+            let text = text.strip_prefix('+').filter(|size| size.contains('.')).unwrap_or(text);
             // Keys such as 007 and 12e4 are not quantities.
             let is_hex = text.contains(['e', 'E']) && !text.contains(['.', '+', '-']);
             let is_long_fraction = || {
@@ -536,6 +538,8 @@ mod tests {
             (r#""2026-03-01T08:00:00.5Z" "9999-12-31""#, "text"),
             (r#"1 "2.50" "1E+03""#, "real strict"),
             (r#""12e4""#, "text"),
+            (r#""+50.00" "-3.49""#, "decimal(18,2) strict"),
+            (r#""+4917123""#, "text"),
             ("9007199254740993 0.5", "decimal(38,2)"),
             ("9007199254740993 0.5 1e3", "text"),
             ("123456789012345678901", "json"),

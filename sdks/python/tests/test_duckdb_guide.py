@@ -110,6 +110,7 @@ def test_an_aggregate_is_dropped(db: Any) -> None:
         assert guide.apply_removals(client, db, "counts")
         client.erase_subject("request", "ada")
         assert not guide.apply_removals(client, db, "counts")
+        assert not guide.apply_removals(client, db, "counts")
         assert db.execute("FROM duckdb_tables() WHERE table_name = 'counts'").fetchall() == []
 
 

@@ -132,12 +132,14 @@ pub(crate) fn is_null_marker(text: &str) -> bool {
         || words.iter().any(|word| text.eq_ignore_ascii_case(word))
 }
 
-/// Rewrites the signs of bank statements: `+4`, `−4`, `4-` and `(4)`.
+/// Rewrites the signs of bank statements: `+4`, `4+`, `−4`, `- 4`, `4-` and `(4)`.
 fn with_plain_sign(text: &str) -> Option<String> {
     let in_parentheses = text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
     let negative = in_parentheses.or(text.strip_prefix('−')).or(text.strip_suffix('-'));
-    let positive = text.strip_prefix('+').filter(|size| !size.starts_with('-'));
-    negative.map(|size| format!("-{size}")).or(positive.map(str::to_string))
+    let negative = negative.or(text.strip_prefix("- "));
+    let positive = text.strip_prefix('+').or(text.strip_suffix('+'));
+    let positive = positive.map(str::trim).filter(|size| !size.starts_with('-'));
+    negative.map(|size| format!("-{}", size.trim())).or(positive.map(str::to_string))
 }
 
 /// Divides a number from its exponent, if it has one.
@@ -314,8 +316,17 @@ mod tests {
             let settings = CellSettings { decimal, ..CellSettings::default() };
             json(&cell(text), "n", b';', &settings).ok()
         };
-        let forms =
-            [("+#", "+"), ("-#", "-"), ("−#", "-"), ("#-", "-"), ("(#)", "-"), (" +# ", "+")];
+        let forms = [
+            ("+#", "+"),
+            ("-#", "-"),
+            ("−#", "-"),
+            ("#-", "-"),
+            ("(#)", "-"),
+            (" +# ", "+"),
+            ("+ #", "+"),
+            ("- #", "-"),
+            ("#+", ""),
+        ];
         let marks = [
             (Decimal::Comma, ["1250,75", "1.250,75", "1 250,75"], "1.250"),
             (Decimal::Point, ["1250.75", "1,250.75", "1'250.75"], "1,250"),
