@@ -76,6 +76,7 @@ EXPLAIN QUERY PLAN SELECT count(*) FROM v d JOIN v s ON s.k = d.k AND s.at - d.a
 -->   WHERE ((("s".kimberlite_key = kimberlite_key(CAST("d"."k#1" AS TEXT))) AND (CAST("s".c0 AS TEXT) = CAST("d"."k#1" AS TEXT))) AND (((CAST(kimberlite_convert("s".c1, 4, 0, 'v.at') AS INTEGER) - CAST(kimberlite_convert("d"."at#2", 4, 0, 'v.at') AS INTEGER)) >= 0) AND ((CAST(kimberlite_convert("s".c1, 4, 0, 'v.at') AS INTEGER) - CAST(kimberlite_convert("d"."at#2", 4, 0, 'v.at') AS INTEGER)) <= 3600)))
 --> QUADRATIC if many rows of "s" share a key: a range narrows them only on a column that is declared as integer, real, date or timestamp, or in a window such as b.at BETWEEN a.at AND a.at + 60
 --> types:
+EXPLAIN QUERY PLAN SELECT count(*) FROM v d JOIN v s ON s.k = d.k AND NOT (s.at < d.at OR s.at > d.at + 9)
 EXPLAIN QUERY PLAN SELECT count(*) FROM orders a JOIN orders b ON b.id > a.id
 --> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#1" FROM main."orders" AS "a" INNER JOIN main."orders" AS "b" ON ("b".id > "a".id)
 --> QUADRATIC: no equality finds the rows of "b", so each outer row reads all

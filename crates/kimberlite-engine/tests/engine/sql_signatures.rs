@@ -43,6 +43,7 @@ fn units_are_converted() {
             ("issued % 1000000000 < taken % 7 + 1", "1,1"),
             ("max(issued % 1000000000, taken - taken)", "0.25,0.0"),
             ("taken / 60 * 60 < issued", "1,1"),
+            ("issued + (taken - unixepoch(date(taken))) - issued", "28800000000000,36000000000000"),
             ("time(taken + (issued - taken))", "08:20:00,12:30:00"),
             ("date(max(taken - days * 86400, '2026-01-01'))", "2026-02-27,2026-01-01"),
             (
@@ -53,7 +54,14 @@ fn units_are_converted() {
             ("taken - days * 86400 < date(taken)", "1,1"),
         ],
     );
-    for sql in ["taken + (issued - issued) / 2", "max(taken / 86400, '2026-01-01')"] {
+    for sql in [
+        "taken + (issued - issued) / 2",
+        "max(taken / 86400, '2026-01-01')",
+        "1775001600 - issued",
+        "issued - (taken + decimal(days, 4, 1) * 3600)",
+        "taken + decimal(days, 4, 1) < issued",
+        "(WITH r(t) AS (SELECT issued UNION ALL SELECT t + (taken - taken) FROM r LIMIT 2) SELECT max(t) FROM r)",
+    ] {
         assert_eq!(admin.query(&format!("SELECT {sql} FROM v")).unwrap_err().code, QuerySyntax);
     }
 }
@@ -71,11 +79,23 @@ fn text_must_spell_a_number() {
         ("sum(CASE WHEN x THEN 1 END)", "2"),
         ("max(printf('%d', x))", "7"),
         ("sum(floor(x))", "9.0"),
+        ("sum(coalesce(x, 0))", "9.5"),
+        ("sum(CASE WHEN id > 0 THEN trim(ifnull(x, 0)) ELSE 0 END)", "2.5"),
+        ("sum((SELECT * FROM (SELECT x UNION ALL SELECT 0) LIMIT 1))", "9.5"),
     ] {
         let sql = format!("SELECT CAST({expression} AS TEXT) FROM v");
         assert_eq!(run(&admin, &format!("{sql} WHERE id < 2"), &[]), [expected], "{expression}");
         let error = admin.query(&sql).unwrap_err();
         assert!(error.code == QueryExecution && !error.detail.contains("103"), "{error}");
+    }
+    for excluding in [
+        "SELECT count(*) FROM v WHERE x * 1 > 2 AND length(x) + id < 6",
+        "SELECT count(*) FROM v a WHERE a.id < 2 AND (SELECT max(x * 1) FROM v b WHERE b.x = a.x AND x * 1 > 2)",
+        "SELECT max(n) FROM (SELECT count(x + 0) FILTER (WHERE id < 2) AS n FROM v)",
+        "SELECT max(n) > 9 OR 0 FROM (SELECT sum(x) FILTER (WHERE id < 2) OVER () AS n FROM v)",
+    ] {
+        let expected = if excluding.contains("OVER") { "1" } else { "2" };
+        assert_eq!(run(&admin, excluding, &[]), [expected], "{excluding}");
     }
     let cleaned = "SELECT CAST(sum(replace(x, '$', '')) AS TEXT) FROM v";
     assert_eq!(run(&admin, cleaned, &[]), ["112.5"]);
@@ -175,6 +195,9 @@ fn digits_pass_through_every_clause() {
         admin.set_view("v", &sql.replace('@', "(data ->> 'c')"), "c text").unwrap();
         assert_eq!(run(&admin, "SELECT c FROM v ORDER BY c", &[]).join(","), expected, "{sql}");
     }
+    let twice = "SELECT c, c AS d FROM (SELECT DISTINCT column1 ->> '$' AS c FROM (VALUES ('1.5'), ('1.50')))";
+    admin.set_view("v", twice, "c decimal(4, 2), d text").unwrap();
+    assert_eq!(run(&admin, "SELECT sum(c) FROM v", &[]), ["1.50"]);
     let both = "SELECT decimal(c, 9, 3) || ' ' || upper(c) || ' ' || (c / 2) \
         FROM (SELECT DISTINCT data ->> 'c' AS c FROM t WHERE id = 0)";
     assert_eq!(run(&admin, both, &[]), ["250.100 250.1 125.05"]);

@@ -475,6 +475,24 @@ fn joins_of_phi_by_subject_are_explained() {
     }
 }
 
+/// A join of two streams by a subject with many events is planned again, and then searches its
+/// window. The guard overflows for a distant pair, which the first plans reach only after a while.
+#[test]
+fn windows_by_subject_are_searched() {
+    let admin = root(&memory());
+    for name in ["doses", "samples"] {
+        let stream = admin.create_stream(name, DataClass::NonPhi).unwrap().stream_id;
+        let events = EventBatch::from_events((0..400).map(|_| NewEvent::new("{}").subject("p7")));
+        admin.append_with(stream, ANY, &events.unwrap(), NO_KEY).unwrap();
+        let sql = format!("SELECT subject, id + 0 AS at FROM {name}");
+        admin.set_view(&name[..1], &sql, "at integer").unwrap();
+    }
+    let guard =
+        "abs(iif(min(d.at, s.at) > 99 AND abs(d.at - s.at) > 9, -9223372036854775807 - 1, 1))";
+    let on = format!("s.subject = d.subject AND {guard} AND s.at BETWEEN d.at AND d.at + 1");
+    assert_eq!(run(&admin, &format!("SELECT count(*) FROM d JOIN s ON {on}"), &[]), ["799"]);
+}
+
 /// Days and months follow a zone's clock changes. Windows has no time zone database.
 #[cfg(unix)]
 #[test]

@@ -221,7 +221,17 @@ impl<'a> Graph<'a> {
         for term in conditions.iter().flat_map(Sql::conjuncts) {
             self.add_term(term, owner);
             let implied = implied(term);
-            self.add_open_limit(term, owner);
+            if self.add_open_limit(term, owner).is_none() && term.compared().is_none() {
+                let mut pending = vec![term];
+                // No table can be searched by a range within an OR, a NOT or a CASE.
+                while let Some(part) = pending.pop() {
+                    if part.compared().is_some_and(|it| !it.comparison.is_equality()) {
+                        self.add_unsorted_range(self.reads(&self.without_aliases(part)).0);
+                    } else if *part.shape() != Shape::Query {
+                        pending.extend(part.children());
+                    }
+                }
+            }
             if let Some(compared) = null_safe_equality(term) {
                 self.add_links(&compared, owner, false);
             } else if implied.is_empty() && allows_copies {
@@ -230,6 +240,13 @@ impl<'a> Graph<'a> {
             for compared in implied {
                 self.add_links(compared, owner, term.compared().is_some());
             }
+        }
+    }
+
+    /// Notes an inequality between these tables that compares all pairs of their rows.
+    fn add_unsorted_range(&mut self, tables: Tables) {
+        for node in self.nodes.iter_mut().filter(|node| node.tables & tables != 0) {
+            node.unsorted_ranges |= tables & !node.tables;
         }
     }
 
@@ -299,7 +316,9 @@ impl<'a> Graph<'a> {
         let (reads, is_costly) = self.reads(&sql);
         self.is_repeated |= reads & OUTER != 0;
         let keeps_all_rows = owner.is_some_and(|at| self.block.sources[at].join > Join::Left);
-        let filters = self.node_of(reads, owner).filter(|_| !is_costly && !keeps_all_rows);
+        // A lookup would check rows that the join never reaches.
+        let must_wait = is_costly || keeps_all_rows || sql.has(Trait::Check);
+        let filters = self.node_of(reads, owner).filter(|_| !must_wait);
         let is_hint = sql.function() == Some(HINT);
         let mut index = if is_hint { Index::Selective } else { Index::None };
         for column in sql.mentions().iter().filter_map(|mention| mention.sql.as_column()) {
@@ -342,10 +361,7 @@ impl<'a> Graph<'a> {
             let (reads, (needs, is_costly)) = (self.reads(&own), self.reads(&probe));
             let Some(node) = self.node_of(reads.0, owner) else {
                 // No table can be searched by an operand such as `a.at - b.at`.
-                let mixed = self.nodes.iter_mut().filter(|node| node.tables & reads.0 != 0);
-                for node in mixed.filter(|_| !comparison.is_equality()) {
-                    node.unsorted_ranges |= reads.0 & !node.tables;
-                }
+                self.add_unsorted_range(if comparison.is_equality() { 0 } else { reads.0 });
                 continue;
             };
             let column = own.as_column().filter(|_| *is_direct && is_term).map(|it| it.info);
@@ -365,7 +381,8 @@ impl<'a> Graph<'a> {
                 node.keys.push(link);
             } else if !comparison.is_equality() {
                 let is_computed = sortable.is_none();
-                let order = order.filter(|_| is_term && !reads.1 && !is_costly);
+                let order =
+                    order.filter(|_| is_term && !reads.1 && !is_costly && !own.has(Trait::Check));
                 let sort_type = sortable.map(|it| it.sort_type).or(order);
                 let sort_type = sort_type.filter(|_| node.bounds.len() < MAX_LINKS);
                 node.unsorted_ranges |= if is_computed || sort_type.is_none() { needs } else { 0 };

@@ -9,9 +9,6 @@ use crate::errors::Result;
 use crate::time::TimeForm;
 use crate::tree::{Sql, call};
 
-/// Units that differ by this factor are seconds and nanoseconds, even if one has been scaled.
-const OTHER_UNIT_RATIO: f64 = 1e7;
-
 /// Makes a query fail if `value` is a date string at run time, unless `other` is a year.
 pub(super) fn unless_date(value: &Operand, other: impl Into<Sql>) -> Sql {
     call!("kimberlite_not_date", &value.sql, other)
@@ -56,6 +53,7 @@ fn check_dates(call: &mut Call<'_>) -> Result<()> {
 pub(super) fn numbers(call: &mut Call<'_>) -> Result<Operand> {
     if matches!(call.name, "+" | "-") {
         check_dates(call)?;
+        call.arguments[0].check_same_unit(&call.arguments[1])?;
     }
     let mut result = Operand::new(call.sql(), Type::Number).scaled_like(&call.arguments);
     let (left, right) = (&call.arguments[0], &call.arguments[1]);
@@ -118,7 +116,8 @@ pub(super) fn negated(call: &mut Call<'_>) -> Result<Operand> {
     Ok(Operand { is_constant, exact, ..Operand::new(call.sql(), Type::Constant(negated)) })
 }
 
-/// `+` and `-` with a timestamp or a duration. If seconds meet nanoseconds, the result has seconds.
+/// `+` and `-` with a timestamp or a duration. If seconds meet nanoseconds, the result has
+/// seconds, unless a duration shifts a timestamp, which keeps its unit.
 pub(super) fn shift(call: &mut Call<'_>) -> Result<Operand> {
     let (mut result, is_plus) = (numbers(call)?, call.name == "+");
     let (left, right) = (&call.arguments[0], &call.arguments[1]);
@@ -128,14 +127,17 @@ pub(super) fn shift(call: &mut Call<'_>) -> Result<Operand> {
     let Type::Time(role, mut unit) = time.value_type else { return Ok(result) };
     if time.unit().zip(other.unit()).is_some_and(|(a, b)| a != b) {
         let [a, b] = [left, right].map(|value| value.in_unit(Unit::Nanos).sql);
-        (result.sql, unit) = (a.infix(call.name.to_string(), b).infix("/", "1e9"), Unit::Seconds);
-    } else if let Some(scale) =
-        other.time_scale().filter(|_| role.is_point() && time.unit().is_some())
-        && (scale.0 / unit.scale().0).abs().log10().abs() >= OTHER_UNIT_RATIO.log10()
-        && scale.0.is_normal()
+        result.sql = a.infix(call.name.to_string(), b);
+        let is_shifted =
+            role.is_point() && matches!(other.value_type, Type::Time(Role::Duration, _));
+        if unit == Unit::Seconds || !is_shifted {
+            (result.sql, unit) = (result.sql.infix("/", "1e9"), Unit::Seconds);
+        }
+    } else if (is_left, is_plus, unit) == (false, false, Unit::Nanos)
+        && other.value_type.time_form().unit_ns() > Some(1)
     {
-        let advice = "add or subtract the times first, and scale the result";
-        return Err(other.rejected("is in a different unit from", &time.label, advice));
+        let advice = "write unixepoch('2026-01-31'), or a number of nanoseconds";
+        return Err(other.rejected("is not in nanoseconds, unlike", &time.label, advice));
     }
     let role = if is_left || is_plus { shifted(role, unit, is_plus, other) } else { None };
     let value_type = Type::Time(role.unwrap_or(Role::TimestampOrDuration), unit);

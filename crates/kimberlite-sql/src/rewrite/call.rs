@@ -89,7 +89,8 @@ pub(super) fn textual(call: &mut Call<'_>) -> Result<Operand> {
     let text = |it: &Operand| it.digits.written.as_ref().map_or(it.sql.clone(), |w| w.cast("TEXT"));
     let write = || call.sql_with(call.name, call.arguments.iter().map(text).collect());
     let digits = Digits::from(call.arguments.iter().map(|it| &it.digits), write);
-    Ok(Operand { digits, ..scaled(call)? })
+    let has_text = call.arguments.iter().any(|it| it.has_text || it.is_from_text());
+    Ok(Operand { digits, has_text, ..scaled(call)? })
 }
 
 /// `left || right` is text if a part is, unless it may build a time, as `day || ' ' || clock` does.

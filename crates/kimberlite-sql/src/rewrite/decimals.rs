@@ -130,6 +130,7 @@ pub(super) fn key(digits: &Sql) -> Sql {
 
 /// Both operands of a comparison, in a form that SQLite's operators compare correctly.
 pub(super) fn comparable(left: &Operand, right: &Operand) -> Result<[Sql; 2]> {
+    left.check_same_unit(right)?;
     if is_real(left) || is_real(right) {
         return Ok([to_real(left).sql, to_real(right).sql]);
     }
@@ -146,18 +147,21 @@ pub(super) fn arithmetic(call: &mut Call<'_>) -> Result<Operand> {
         return invalid(call);
     };
     let symbol = if call.name == "mod" { "%" } else { call.name };
+    // A time stays recognizable, so that it is never combined with one in another unit.
+    let times = if matches!(symbol, "+" | "-") { &call.arguments[..] } else { &[] };
+    times.iter().try_for_each(|time| left.check_same_unit(time))?;
     if is_real(left) || is_real(right) {
         let (a, b) = (to_real(left).checked(), to_real(right).checked());
         // SQLite's operator would first truncate both operands to integers.
         let sql = if symbol == "%" { call!("mod", a, b) } else { a.infix(symbol.to_string(), b) };
-        return Ok(real(sql));
+        return Ok(real(sql).scaled_like(times));
     }
     let ((a, a_type), (b, b_type)) = (number(left, right)?, number(right, left)?);
     let Some(to) = a_type.arithmetic(symbol, b_type) else {
         let problem = "would give a product with over 38 digits after the point when multiplied by";
         return Err(right.rejected(problem, &left.label, "round one of them, as in round(x, 8)"));
     };
-    Ok(apply(symbol, a, b, to))
+    Ok(apply(symbol, a, b, to).scaled_like(times))
 }
 
 /// A call with the wrong syntax or number of arguments, which SQLite reports.

@@ -13,13 +13,13 @@ use std::rc::Rc;
 
 use crate::tree::{Shape, Sql, call};
 
-/// What the digits are needed for.
+/// What the digits are needed for. If a field feeds both, its duplicates are those of a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
-    /// A decimal with this scale: 2.50 and 2.5 are duplicates.
-    Value(u8),
     /// A view's text column: 2.50 and '2.50' are duplicates, but 2.5 is not.
     Text,
+    /// A decimal with this scale: 2.50 and 2.5 are duplicates.
+    Value(u8),
 }
 
 /// The address of an expression's syntax, which is the same in both walks.

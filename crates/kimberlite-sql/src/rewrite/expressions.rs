@@ -18,7 +18,7 @@ use crate::decimal::{Decimal, DecimalType};
 use crate::errors::{Result, is_one_of, syntax_error};
 use crate::interface::Comparison;
 use crate::scalar::Scalar;
-use crate::tree::{Shape, Sql, call, sql};
+use crate::tree::{Shape, Sql, Trait, call, sql};
 
 /// Types of other dialects, and what to write instead. SQLite would cast to a number.
 const FOREIGN_TYPES: [(&str, &str); 6] = [
@@ -121,7 +121,9 @@ impl<'a> Rewriter<'a> {
             // A conversion may have replaced the marked parameter with a constant.
             Ok(if self.found_values > found_values { sql.found() } else { sql })
         });
-        Ok(Sql::balanced(&terms.collect::<Result<Vec<_>>>()?, "AND"))
+        let mut terms = terms.collect::<Result<Vec<_>>>()?;
+        terms.sort_by_key(|term| term.has(Trait::Check));
+        Ok(Sql::balanced(&terms, "AND"))
     }
 
     fn node(&mut self, expr: &'a Expr<'a>) -> Result<Operand> {
@@ -385,10 +387,15 @@ impl<'a> Rewriter<'a> {
     fn subquery(&mut self, select: &'a Select<'a>) -> Result<Operand> {
         let query = self.select(select, Usage::Value)?;
         let value = |sql: Sql, Column { value, .. }: &Column| {
-            let Operand { declared_type, is_declared, .. } = *value;
+            let Operand { declared_type, is_declared, has_text, .. } = *value;
             let result = Operand::new(sql, value.value_type).scaled_like([value]);
-            let mut result =
-                Operand { declared_type, is_declared, digits: value.digits.clone(), ..result };
+            let mut result = Operand {
+                declared_type,
+                is_declared,
+                has_text,
+                digits: value.digits.clone(),
+                ..result
+            };
             result.open();
             result
         };

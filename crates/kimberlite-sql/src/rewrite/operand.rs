@@ -12,6 +12,8 @@ use crate::interface::SortType;
 use crate::time::{ParsedTime, TimeScale};
 use crate::tree::{IndexedField, Shape, Sql, Trait, call};
 
+/// Units that differ by this many digits are seconds and nanoseconds, even if one has been scaled.
+const OTHER_UNIT_DIGITS: f64 = 7.0;
 const USE_DATES: &str =
     "write date(x, '-7 days'), or julianday(a) - julianday(b) for a number of days";
 
@@ -23,6 +25,8 @@ pub(super) struct Operand {
     pub(super) value_type: Type,
     /// Whether it is an unchanged value of a view's typed column.
     pub(super) is_declared: bool,
+    /// Whether it is untyped, but text in some rows, as `coalesce(code, 0)` is.
+    pub(super) has_text: bool,
     /// The affinity that SQLite gives a table's column or a CAST.
     pub(super) declared_type: &'static str,
     pub(super) is_constant: bool,
@@ -87,7 +91,8 @@ impl Operand {
                 || values.clone().all(has_type));
         let inputs = all.clone().filter(|_| value_type.is_open()).map(|choice| &choice.digits);
         let digits = Digits::from(inputs, write);
-        Operand { is_declared, digits, ..Operand::new(sql, value_type).scaled_like(all) }
+        let has_text = all.clone().any(|choice| choice.has_text || choice.is_text());
+        Operand { is_declared, has_text, digits, ..Operand::new(sql, value_type).scaled_like(all) }
     }
 
     /// Its written form if it has one, and otherwise its value; see [`digits`].
@@ -146,7 +151,7 @@ impl Operand {
     pub(super) fn checked(&self) -> Sql {
         match self.value_type {
             Type::Json => call!("kimberlite_numeric", call!("kimberlite_digits", &self.sql, "0")),
-            _ if self.is_text() || self.declared_type == "BLOB" => {
+            _ if self.is_text() || self.has_text || self.declared_type == "BLOB" => {
                 call!("kimberlite_numeric", &self.sql)
             }
             _ => self.sql.clone(),
@@ -197,6 +202,23 @@ impl Operand {
     pub(super) fn unit(&self) -> Option<Unit> {
         let Type::Time(_, unit) = self.value_type else { return None };
         self.time_scale()?.matches(unit.scale()).then_some(unit)
+    }
+
+    /// Rejects a sum or a comparison of seconds and nanoseconds that cannot be converted, because
+    /// one side has been scaled, or is not typed as a time.
+    pub(super) fn check_same_unit(&self, other: &Operand) -> Result<(), Error> {
+        let ratio = self.time_scale().zip(other.time_scale()).map_or(1.0, |(a, b)| a.0 / b.0);
+        let is_far = ratio.is_normal() && ratio.abs().log10().abs() >= OTHER_UNIT_DIGITS;
+        // Other numbers may be combined on purpose, as in a key of two parts.
+        let is_time = |it: &Operand| match it.value_type {
+            Type::Time(role, _) => role.is_point(),
+            own => own.is_open() || it.decimal_type().is_some(),
+        };
+        if is_far && (is_time(self) || is_time(other)) && self.unit().and(other.unit()).is_none() {
+            let advice = "convert one of them, as in unixepoch(x) or x / 1e9";
+            return Err(other.rejected("is in a different unit from", &self.label, advice));
+        }
+        Ok(())
     }
 
     /// A timestamp or a duration in another unit, or any other value as it is.

@@ -2,12 +2,12 @@
 //! they are checked, what SQLite runs, and the result's type. Without such a row, the call is an
 //! error. docs/reference/sql-functions.md is generated from it.
 
-use super::call::{self, Call, Implementation, direct, json, scaled, textual};
+use super::call::{self, Call, FunctionSyntax, Implementation, direct, json, scaled, textual};
 use super::operand::Operand;
 use super::types::{Role, Type};
 use super::{arithmetic, choices, dates, decimals};
 use crate::errors::Result;
-use crate::tree::Trait;
+use crate::tree::{Trait, call};
 
 /// What an argument may be.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -249,7 +249,16 @@ impl Row {
         // Decimal arithmetic reads all digits of a string, and checks them itself.
         for (index, value) in call.arguments.iter_mut().enumerate() {
             if matches!(self.takes(index), Number | Condition) && !self.takes.contains(&Decimal) {
-                value.sql = value.checked();
+                let checked = value.checked();
+                // In a window, SQLite evaluates the arguments of the rows that FILTER excludes too.
+                value.sql = match &call.syntax {
+                    Some(FunctionSyntax { filter: Some(filter), window: Some(_), .. })
+                        if checked != value.sql && index == 0 =>
+                    {
+                        call!("iif", filter, checked, "NULL")
+                    }
+                    _ => checked,
+                };
             }
         }
         let first = call.arguments.first().map(|first| first.value_type).unwrap_or_default();

@@ -65,6 +65,8 @@ pub(crate) enum Trait {
     ConstantPart = 128,
     /// Stored data, or a value that the caller has found in it.
     Found = 256,
+    /// A check that fails on text which other conditions may be meant to exclude.
+    Check = 512,
 }
 
 /// A column of a table in a FROM clause.
@@ -193,6 +195,11 @@ impl Sql {
             Shape::Word(text) | Shape::Literal(text) => (text.len(), None),
             Shape::Name(name) => (name.len(), Some(Trait::Name)),
             Shape::Column(it) => (it.table.len() + it.name.len(), Some(Trait::Column)),
+            Shape::Call(name)
+                if matches!(&**name, "kimberlite_numeric" | "kimberlite_modifier") =>
+            {
+                (name.len(), Some(Trait::Check))
+            }
             Shape::Call(name) => (name.len(), origin.and_then(|(_, class)| class)),
             Shape::Infix(operator) => (operator.len(), (operator == "IN").then_some(Trait::In)),
             Shape::Collate(name) => (name.len(), Some(Trait::Collation)),

@@ -17,6 +17,8 @@ pub(crate) enum Crowded {
     Keys(Vec<JoinKey>),
     /// The subjects or types of the table with this name, in lower case.
     Table(String),
+    /// Those of every table that is not audited.
+    Tables,
 }
 
 #[derive(Default)]
@@ -39,9 +41,12 @@ impl JoinFeedback {
 
     /// Returns an error that stops the run, if another plan could use the finding.
     pub(crate) fn report(&mut self, finding: Crowded) -> Result<(), Error> {
+        // A plan by the other table's index leaves the order to SQLite, which may choose as before.
+        let is_repeat = matches!(finding, Crowded::Table(_)) && self.findings.contains(&finding);
+        let finding = if is_repeat { Crowded::Tables } else { finding };
         let is_avoidable = match &finding {
             Crowded::Keys(keys) => !keys.is_empty(),
-            Crowded::Table(_) => self.has_avoidable_index,
+            Crowded::Table(_) | Crowded::Tables => self.has_avoidable_index,
         };
         let is_new = self.findings.len() < MAX_FINDINGS && !self.findings.contains(&finding);
         if !(self.may_restart && is_avoidable && is_new) {
@@ -61,7 +66,11 @@ impl JoinFeedback {
         self.findings.iter().any(|it| matches!(it, Crowded::Keys(keys) if keys.contains(&key)))
     }
 
-    pub(crate) fn has_crowded_table(&self, table: &str) -> bool {
-        self.findings.iter().any(|it| matches!(it, Crowded::Table(name) if name == table))
+    pub(crate) fn has_crowded_table(&self, table: &str, is_audited: bool) -> bool {
+        self.findings.iter().any(|it| match it {
+            Crowded::Table(name) => name == table,
+            Crowded::Tables => !is_audited,
+            Crowded::Keys(_) => false,
+        })
     }
 }

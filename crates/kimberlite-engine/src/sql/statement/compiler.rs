@@ -170,7 +170,7 @@ impl Catalog for Compiler<'_> {
     }
 
     fn index(&self, table: &str, column: &str) -> Index {
-        let is_crowded = self.state.feedback().has_crowded_table(table);
+        let is_crowded = self.state.feedback().has_crowded_table(table, self.is_audited(table));
         match (table, column) {
             (_, "subject" | "type") if is_crowded => Index::None,
             (ALL_EVENTS | ACCESS_TABLE, "subject") | (ALL_EVENTS, "position") => Index::Selective,
