@@ -2,12 +2,12 @@
 
 use chrono::{Datelike, NaiveDate};
 
-use crate::errors::is_one_of;
 use crate::scalar::Scalar::{self, Bytes, Integer, Real, Text};
 use crate::time::{
     ImpliedUnits, NANOS_PER_DAY, ParsedTime, TimeError, TimeHints, TimeZone, is_certain_day,
     unit_near_1970,
 };
+use crate::word_list::is_one_of;
 
 /// From here on, a real may be a rounded integer.
 const EXACT_INTEGERS: f64 = (1_u64 << 53) as f64;

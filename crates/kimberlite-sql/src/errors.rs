@@ -2,6 +2,8 @@
 
 use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 
+use crate::word_list::is_one_of;
+
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
 /// Messages may quote long names.
@@ -49,9 +51,4 @@ pub fn not_allowed(what: &str) -> Error {
 pub(crate) fn dialect_hint(word: &str) -> Option<String> {
     let (_, hint) = DIALECT_HINTS.iter().find(|(words, _)| is_one_of(word, words))?;
     Some(format!("; write {hint}"))
-}
-
-/// Whether a space-separated list contains a word, ignoring case.
-pub(crate) fn is_one_of(word: &str, list: &str) -> bool {
-    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
 }

@@ -19,6 +19,7 @@ mod scalar;
 mod syntax;
 mod time;
 mod tree;
+mod word_list;
 
 pub use arrow_type::ArrowType;
 pub use column_type::{ColumnType, Converted, Notation};

@@ -8,10 +8,10 @@ use sqlite3_parser::ast::{Expr, Literal, OneSelect, ResultColumn, Select, Select
 use super::expressions::{comparison_of, conjuncts, unparenthesized};
 use super::operand::Operand;
 use super::state::{Column, Rewriter};
-use crate::errors::is_one_of;
 use crate::interface::Comparison::{self, GreaterOrEqual, LessOrEqual};
 use crate::interface::{Condition, Constant};
 use crate::tree::Shape;
+use crate::word_list::is_one_of;
 
 impl<'a> Rewriter<'a> {
     /// Finds the conditions of the statement or a view, and whether it only counts rows.

@@ -15,10 +15,11 @@ use super::operand::{Operand, trees};
 use super::state::{Column, Rewriter, Usage};
 use super::types::{Constant, Role, Type};
 use crate::decimal::{Decimal, DecimalType};
-use crate::errors::{Result, is_one_of, syntax_error};
+use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison;
 use crate::scalar::Scalar;
 use crate::tree::{Shape, Sql, call, sql};
+use crate::word_list::is_one_of;
 
 /// Types of other dialects, and what to write instead. SQLite would cast to a number.
 const FOREIGN_TYPES: [(&str, &str); 6] = [

@@ -12,10 +12,11 @@ use super::operand::{Operand, trees};
 use super::selections::Selection;
 use super::state::{Column, Rank, Reference, Relation, Rewriter, Scope, Usage};
 use super::tables::number_duplicates;
-use crate::errors::{Result, is_one_of, syntax_error};
+use crate::errors::{Result, syntax_error};
 use crate::interface::{ATTRIBUTE_PREFIX, Comparison};
 use crate::planner::{Join, Source};
 use crate::tree::{Sql, call, sql};
+use crate::word_list::is_one_of;
 
 /// SQLite's limit.
 const MAX_JOINED_TABLES: usize = 64;

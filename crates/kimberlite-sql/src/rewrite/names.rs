@@ -11,9 +11,10 @@ use sqlite3_parser::ast::Expr;
 use super::operand::Operand;
 use super::state::{Column, Rank, Reference, Rewriter, Scope};
 use super::types::Type;
-use crate::errors::{Result, is_one_of, syntax_error};
+use crate::errors::{Result, syntax_error};
 use crate::syntax::quote;
 use crate::tree::{Shape, Sql, call, sql};
+use crate::word_list::is_one_of;
 
 fn ambiguous(name: &str, at: usize) -> Error {
     syntax_error(&format!("ambiguous column name: {name}; qualify it with its table"), Some(at))

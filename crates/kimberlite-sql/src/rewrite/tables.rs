@@ -8,11 +8,12 @@ use super::operand::Operand;
 use super::selections::Selection;
 use super::state::{Column, Rank, Relation, Rewriter, Usage};
 use super::types::{Role, Type, Unit};
-use crate::errors::{Result, is_one_of, syntax_error, unknown_table};
+use crate::errors::{Result, syntax_error, unknown_table};
 use crate::interface::ATTRIBUTE_PREFIX;
 use crate::planner::Estimate;
 use crate::syntax::quote;
 use crate::tree::{ColumnFacts, ColumnInfo, Evaluation, Shape, Sql, Trait, call, sql};
+use crate::word_list::is_one_of;
 
 const JSON_SCHEMA: &str =
     "(key, value, type, atom, id, parent, fullkey, path, json HIDDEN, root HIDDEN)";

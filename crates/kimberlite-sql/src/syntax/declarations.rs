@@ -5,8 +5,9 @@ use kimberlite_wire::Error;
 use super::tokens::{Token, tokenize, unquote};
 use crate::column_type::ColumnType;
 use crate::decimal::{DecimalType, Returned};
-use crate::errors::{Result, is_one_of};
+use crate::errors::Result;
 use crate::time::{NANOS_PER_DAY, TimeZone, is_time_pattern};
+use crate::word_list::is_one_of;
 
 const UNITS: [(&str, i64); 5] = [
     ("days", NANOS_PER_DAY as i64),

@@ -14,8 +14,9 @@ use sqlite3_parser::lexer::sql::{self, Parser, ParserError};
 use sqlite3_parser::{Bump, FallibleIterator};
 
 use super::tokens::{Token, number_parameters, parameter_offsets, tokenize, unquote};
-use crate::errors::{Result, dialect_hint, is_one_of, not_allowed, syntax_error};
+use crate::errors::{Result, dialect_hint, not_allowed, syntax_error};
 use crate::time::ParsedTime;
+use crate::word_list::is_one_of;
 
 /// The maximum nesting of parentheses, expressions and queries.
 pub(crate) const MAX_DEPTH: usize = 1_000;

@@ -1,7 +1,7 @@
 //! The modifiers of the date functions, such as `'-7 days'`.
 
 use super::zone::TimeZone;
-use crate::errors::is_one_of;
+use crate::word_list::is_one_of;
 
 const WORDS: &str = "ceiling,floor,julianday,localtime,start of day,start of month,start of year,\
     end of day,end of month,end of year,subsec,subsecond";
