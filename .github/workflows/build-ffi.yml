@@ -14,6 +14,7 @@ on:
       - "crates/kimberlite-ffi/**"
       - "crates/kimberlite-log/**"
       - "crates/kimberlite-sql/**"
+      - "crates/kimberlite-value/**"
       - "packaging/**"
       - "xtask/src/cross.rs"
       - "xtask/packaging/**"

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use chrono::{DateTime, SecondsFormat, TimeDelta, Utc};
-use kimberlite_sql::{ParsedTime, TimeHints, TimePrecision};
+use kimberlite_value::{ParsedTime, TimeHints, TimePrecision};
 
 /// Nanoseconds per second.
 pub(crate) const NS: u64 = 1_000_000_000;

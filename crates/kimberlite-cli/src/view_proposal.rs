@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use kimberlite::{Attributes, Client, CreateViewOptions, limit};
-use kimberlite_sql::{ParsedTime, TimeError, TimeHints, TimePrecision};
+use kimberlite_value::{ParsedTime, TimeError, TimeHints, TimePrecision};
 use serde_json::value::RawValue;
 
 use crate::failure::{CliResult, Failure};

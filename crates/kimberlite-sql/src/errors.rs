@@ -1,8 +1,7 @@
 //! Errors that refer to the user's statement.
 
+use kimberlite_value::is_one_of;
 use kimberlite_wire::{Error, ErrorCode, ErrorReason};
-
-use crate::word_list::is_one_of;
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 

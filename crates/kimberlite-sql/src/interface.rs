@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use kimberlite_value::Scalar;
 use kimberlite_wire::{Column, Error, Value};
 
 use crate::errors::{dialect_hint, syntax_error};
-use crate::scalar::Scalar;
 
 /// Marks a schema's columns that were added after its table's first release. Statements omit the
 /// prefix, and their own aliases and columns take precedence.

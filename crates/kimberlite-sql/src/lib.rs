@@ -6,33 +6,24 @@
 //! `rewrite::coercion`, and no code reads the rendered text.
 #![forbid(unsafe_code)]
 
-mod arrow_type;
-mod column_type;
-mod decimal;
 mod errors;
 mod interface;
 #[cfg(test)]
 mod plan_snapshots;
 mod planner;
 mod rewrite;
-mod scalar;
 mod syntax;
-mod time;
 mod tree;
-mod word_list;
 
-pub use arrow_type::ArrowType;
-pub use column_type::{ColumnType, Converted, Notation};
-pub use decimal::{Decimal, DecimalError, DecimalSum, DecimalType};
 pub use errors::not_allowed;
 pub use interface::{
     ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, FOUND_MARK, Index, JoinKey, Lookup,
     Plan, SortType, ViewDefinition,
 };
-pub use rewrite::{StringForm, function_names, plan};
-pub use scalar::Scalar;
-pub use syntax::quote;
-pub use time::{
-    ImpliedUnits, Modifier, ParsedTime, Period, TimeError, TimeForm, TimeHints, TimePrecision,
+pub use kimberlite_value::{
+    ArrowType, ColumnType, Converted, Decimal, DecimalError, DecimalSum, DecimalType, ImpliedUnits,
+    Modifier, Notation, ParsedTime, Period, Scalar, TimeError, TimeForm, TimeHints, TimePrecision,
     TimeScale, TimeZone, is_time_pattern, parse_offset,
 };
+pub use rewrite::{StringForm, function_names, plan};
+pub use syntax::quote;

@@ -11,7 +11,7 @@ use arrow_array::{ArrayRef, BooleanArray, Int64Array, NullArray, RecordBatch, Re
 use arrow_ipc::writer::FileWriter;
 use arrow_schema::{ArrowError, DataType, Field, Schema};
 use kimberlite::ValueRef;
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 
 use super::column_type::decimal_units;
 use super::columnar::{ColumnarFile, Provenance, cell_bytes};

@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, NaiveDate, SecondsFormat};
 use kimberlite::{Column, ValueRef};
-use kimberlite_sql::{ArrowType, DecimalType, Scalar};
+use kimberlite_value::{ArrowType, DecimalType, Scalar};
 
 /// The type of a cell. Programs rely on the booleans of listings being integers.
 pub(super) fn type_of(value: ValueRef<'_>) -> ArrowType {
@@ -64,7 +64,7 @@ pub(super) fn is_decimal(column: &Column, text: &str) -> bool {
 
 /// The digits, without the point, of a decimal that [`convert`] has accepted.
 pub(super) fn decimal_units(text: &[u8]) -> i128 {
-    let number = kimberlite_sql::Decimal::of(Scalar::Text(text), 0);
+    let number = kimberlite_value::Decimal::of(Scalar::Text(text), 0);
     debug_assert!(number.is_ok(), "the cell has been validated");
     number.map_or(0, |number| number.units())
 }

@@ -5,7 +5,7 @@
 //! position and the remedy.
 
 use kimberlite::{Client, Column, QueryResult, ValueRef};
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 
 use super::column_type::{convert, widened};
 use super::format::{RowWriter, unique_names};

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Column, QueryResult, ValueRef};
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 
 use super::column_type::{displayed, is_decimal};
 use super::format::{RowFormat, RowWriter};

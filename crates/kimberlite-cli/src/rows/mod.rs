@@ -15,7 +15,7 @@ mod table;
 use std::io::{self, IsTerminal};
 
 use kimberlite::{Column, QueryResult, Value};
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 
 use self::arrow::ArrowFile;
 pub(crate) use self::column_type::{described, displayed};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite::ValueRef;
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical, ZstdLevel};
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::ByteArray;

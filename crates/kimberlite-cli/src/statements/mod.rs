@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use kimberlite::core::{bind_params, param_names};
 use kimberlite::{At, CallOptions, Client, ErrorCode, Value, ValueRef};
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 
 use crate::failure::{CliResult, Failure};
 use crate::output::{self, Output};

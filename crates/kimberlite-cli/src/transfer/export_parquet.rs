@@ -1,7 +1,7 @@
 //! Events as the rows of a Parquet file.
 
 use kimberlite::{Attributes, Event, ValueRef};
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 
 use crate::failure::{CliResult, Failure};
 use crate::rows::{ColumnarFile, ParquetFile, Provenance};

@@ -342,7 +342,7 @@ impl Hl7Message {
     /// The UTC offset of MSH-7 in seconds, which is the default for the message's other times.
     pub(super) fn offset_seconds(&self) -> Option<i32> {
         let sent = self.raw(self.field(self.segments().next()?, 7), 1, 1);
-        kimberlite_sql::parse_offset(&sent.as_bytes()[sent.rfind(['+', '-'])?..])
+        kimberlite_value::parse_offset(&sent.as_bytes()[sent.rfind(['+', '-'])?..])
     }
 
     /// Decodes escaped delimiters and hexadecimal data. Other sequences stay as they are.

@@ -5,7 +5,7 @@ use std::fmt;
 use clap::builder::RangedU64ValueParser;
 use clap::{ArgGroup, ValueEnum};
 use kimberlite::NewEvent;
-use kimberlite_sql::TimeZone;
+use kimberlite_value::TimeZone;
 
 use super::cells::{self, Decimal};
 use super::encoding::Encoding;

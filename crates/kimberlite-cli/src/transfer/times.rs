@@ -3,7 +3,9 @@
 
 use chrono::{DateTime, NaiveDateTime, Timelike};
 use clap::ValueEnum;
-use kimberlite_sql::{ParsedTime, TimeError, TimeHints, TimePrecision, TimeZone, is_time_pattern};
+use kimberlite_value::{
+    ParsedTime, TimeError, TimeHints, TimePrecision, TimeZone, is_time_pattern,
+};
 
 use crate::time;
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_sql::ParsedTime;
+use kimberlite_value::ParsedTime;
 use kimberlite_wire::{
     ClockStatusResponse, ConfirmClockRequest, ConfirmClockResponse, Error, ErrorCode, Operation,
     Response,

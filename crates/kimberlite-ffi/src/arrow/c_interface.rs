@@ -4,7 +4,7 @@
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::ptr::{null, null_mut};
 
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 use kimberlite_wire::Error;
 
 use super::columns::{ArrowBuffer, ArrowColumn, from_format};

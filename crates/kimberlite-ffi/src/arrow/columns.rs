@@ -4,7 +4,7 @@ use std::ffi::c_void;
 use std::sync::Arc;
 
 use kimberlite_client::Page;
-use kimberlite_sql::{ArrowType, DecimalType, Scalar};
+use kimberlite_value::{ArrowType, DecimalType, Scalar};
 use kimberlite_wire::Error;
 
 use crate::results::CellRef;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kimberlite_client::Page;
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 use kimberlite_wire::{Attribute, Error};
 
 use super::c_interface::ArrowField;

@@ -12,7 +12,7 @@ use std::ffi::c_char;
 
 use c_interface::{schema, schema_of, wanted_types};
 use export::export;
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 use kimberlite_wire::Attribute;
 
 use crate::boundary::arguments::{OutParam, null, text};

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use kimberlite_client::{RowBatch, ValueRef};
-use kimberlite_sql::ArrowType;
+use kimberlite_value::ArrowType;
 use kimberlite_wire::Error;
 
 use super::c_interface::ArrowField;

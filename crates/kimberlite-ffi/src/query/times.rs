@@ -3,7 +3,7 @@
 
 use std::ffi::c_char;
 
-use kimberlite_sql::ParsedTime;
+use kimberlite_value::ParsedTime;
 use kimberlite_wire::{Error, ValueType};
 
 use crate::boundary::arguments::{null, slice, text};

@@ -5,7 +5,7 @@
 use std::ffi::{CString, c_char, c_void};
 
 use kimberlite_client::{PackedCells, QueryResult, ValueType};
-use kimberlite_sql::{DecimalType, Scalar};
+use kimberlite_value::{DecimalType, Scalar};
 use kimberlite_wire::Error;
 
 use crate::boundary::arguments::{OutParam, null};

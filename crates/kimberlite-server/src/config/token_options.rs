@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use kimberlite_engine::Grants;
-use kimberlite_sql::ParsedTime;
+use kimberlite_value::ParsedTime;
 use kimberlite_wire::Error;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};

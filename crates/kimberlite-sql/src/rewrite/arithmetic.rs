@@ -1,12 +1,12 @@
 //! Arithmetic on numbers and times. SQLite reads a date string as its year, which is rarely
 //! intended, and knows nothing about units.
 
+use kimberlite_value::{Decimal, TimeForm};
+
 use super::call::Call;
 use super::operand::Operand;
 use super::types::{Constant, Role, Type, Unit};
-use crate::decimal::Decimal;
 use crate::errors::Result;
-use crate::time::TimeForm;
 use crate::tree::{Sql, call};
 
 /// Units that differ by this factor are seconds and nanoseconds, even if one has been scaled.

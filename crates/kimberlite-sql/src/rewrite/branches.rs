@@ -4,14 +4,13 @@
 //! SQLite ranks every string above every number, so a timestamp and a date string must not meet
 //! unconverted. [`unify`] converts the branches, and [`Operand::one_of`] then infers the result.
 
+use kimberlite_value::{ColumnType, Converted, NANOS_PER_DAY, Notation, Scalar, TimeForm};
+
 use super::conversion::Conversion;
 use super::decimals;
 use super::operand::Operand;
 use super::types::{Role, Type, Unit};
-use crate::column_type::{ColumnType, Converted, Notation};
 use crate::errors::Result;
-use crate::scalar::Scalar;
-use crate::time::{NANOS_PER_DAY, TimeForm};
 use crate::tree::{Sql, call, sql};
 
 /// How an expression chooses among its branches.

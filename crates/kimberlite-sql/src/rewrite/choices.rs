@@ -1,11 +1,12 @@
 //! The functions that return one of their arguments.
 
+use kimberlite_value::Scalar;
+
 use super::branches::{Choice, is_untyped, unify};
 use super::call::Call;
 use super::decimals;
 use super::operand::{Operand, trees};
 use crate::errors::Result;
-use crate::scalar::Scalar;
 use crate::tree::{Sql, call};
 
 /// Converts the arguments at the indexes that `is_branch` selects to one type, and chooses one.

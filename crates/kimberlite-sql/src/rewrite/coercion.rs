@@ -3,17 +3,17 @@
 //! A typed operand, such as a time or an attribute, converts the other one, which keeps the
 //! comparison usable for indexes. Otherwise, [`Scalar::compare`] decides for each row.
 
+use kimberlite_value::{
+    ColumnType, NANOS_PER_DAY, ParsedTime, Scalar, TimeError, TimeForm, TimePrecision, TimeScale,
+    boolean, time_of_day,
+};
+
 use super::arithmetic::unless_date;
 use super::decimals;
 use super::operand::Operand;
 use super::types::{Role, Type, Unit};
-use crate::column_type::{ColumnType, boolean};
 use crate::errors::Result;
 use crate::interface::Comparison;
-use crate::scalar::Scalar;
-use crate::time::{
-    NANOS_PER_DAY, ParsedTime, TimeError, TimeForm, TimePrecision, TimeScale, time_of_day,
-};
 use crate::tree::{Sql, call};
 
 const USE_TIME: &str = "write '2026-01-31', '2026-01-31T12:00:00Z' or datetime('now', '-7 days')";

@@ -3,11 +3,12 @@
 
 use std::rc::Rc;
 
+use kimberlite_value::ColumnType;
+
 use super::decimals;
 use super::digits::Need;
 use super::operand::Operand;
 use super::types::Type;
-use crate::column_type::ColumnType;
 use crate::syntax::{Declaration, string_literal};
 use crate::tree::{IndexedField, Sql, call};
 

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use kimberlite_value::is_one_of;
 use kimberlite_wire::Value;
 use sqlite3_parser::ast::{Expr, Literal, OneSelect, ResultColumn, Select, SelectTable};
 
@@ -11,7 +12,6 @@ use super::state::{Column, Rewriter};
 use crate::interface::Comparison::{self, GreaterOrEqual, LessOrEqual};
 use crate::interface::{Condition, Constant};
 use crate::tree::Shape;
-use crate::word_list::is_one_of;
 
 impl<'a> Rewriter<'a> {
     /// Finds the conditions of the statement or a view, and whether it only counts rows.

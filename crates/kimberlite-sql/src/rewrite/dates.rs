@@ -1,12 +1,12 @@
 //! The date functions: their time zones, modifiers and units.
 
+use kimberlite_value::{Modifier, Period, TimeZone, is_one_of};
+
 use super::call::Call;
 use super::operand::{Operand, trees};
 use super::types::{Role, Type, Unit};
 use crate::errors::{Result, syntax_error};
-use crate::time::{Modifier, Period, TimeZone};
 use crate::tree::{Sql, call};
-use crate::word_list::is_one_of;
 
 fn has_word(values: &[Operand], words: &str) -> bool {
     values.iter().flat_map(|value| &value.string).any(|text| is_one_of(text, words))

@@ -1,10 +1,11 @@
 //! Turns a condition on `date(time)` into a range of the time itself, which has an index.
 
+use kimberlite_value::NANOS_PER_DAY;
+
 use super::operand::Operand;
 use super::state::Rewriter;
 use super::types::Type::Date;
 use crate::interface::Comparison::{self, *};
-use crate::time::NANOS_PER_DAY;
 use crate::tree::{Sql, call};
 
 /// The first nanosecond of a day that is the same in every row.

@@ -1,13 +1,13 @@
 //! Expressions with a decimal operand. Their result is a decimal of a known scale, unless another
 //! operand is declared or cast as a real.
 
+use kimberlite_value::{Decimal, DecimalType, Returned, Scalar};
+
 use super::call::{Call, textual};
 use super::digits::Need;
 use super::operand::{Operand, trees};
 use super::types::Type;
-use crate::decimal::{Decimal, DecimalType, Returned};
 use crate::errors::{Result, syntax_error};
-use crate::scalar::Scalar;
 use crate::tree::{Sql, call};
 
 /// Up to this scale, the digits of a computed real are never taken for a rounding error.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use kimberlite_value::{Decimal, DecimalType, Scalar, is_one_of};
 use sqlite3_parser::ast::fmt::ToTokens;
 use sqlite3_parser::ast::{
     self, Expr, Literal, Operator, Select, SortedColumn, TypeSize, UnaryOperator,
@@ -14,12 +15,9 @@ use super::field_indexes::path_column;
 use super::operand::{Operand, trees};
 use super::state::{Column, Rewriter, Usage};
 use super::types::{Constant, Role, Type};
-use crate::decimal::{Decimal, DecimalType};
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison;
-use crate::scalar::Scalar;
 use crate::tree::{Shape, Sql, call, sql};
-use crate::word_list::is_one_of;
 
 /// Types of other dialects, and what to write instead. SQLite would cast to a number.
 const FOREIGN_TYPES: [(&str, &str); 6] = [

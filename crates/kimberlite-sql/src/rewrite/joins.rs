@@ -2,6 +2,7 @@
 
 use std::mem::take;
 
+use kimberlite_value::is_one_of;
 use sqlite3_parser::ast::{
     As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, SelectTable,
 };
@@ -16,7 +17,6 @@ use crate::errors::{Result, syntax_error};
 use crate::interface::{ATTRIBUTE_PREFIX, Comparison};
 use crate::planner::{Join, Source};
 use crate::tree::{Sql, call, sql};
-use crate::word_list::is_one_of;
 
 /// SQLite's limit.
 const MAX_JOINED_TABLES: usize = 64;

@@ -5,6 +5,7 @@
 
 use std::collections::HashSet;
 
+use kimberlite_value::is_one_of;
 use kimberlite_wire::Error;
 use sqlite3_parser::ast::Expr;
 
@@ -14,7 +15,6 @@ use super::types::Type;
 use crate::errors::{Result, syntax_error};
 use crate::syntax::quote;
 use crate::tree::{Shape, Sql, call, sql};
-use crate::word_list::is_one_of;
 
 fn ambiguous(name: &str, at: usize) -> Error {
     syntax_error(&format!("ambiguous column name: {name}; qualify it with its table"), Some(at))

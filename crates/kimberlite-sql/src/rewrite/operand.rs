@@ -2,14 +2,12 @@
 
 use std::rc::Rc;
 
+use kimberlite_value::{ColumnType, Decimal, DecimalType, ParsedTime, TimeScale};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::digits::{self, Digits};
 use super::types::{Type, Unit};
-use crate::column_type::ColumnType;
-use crate::decimal::{Decimal, DecimalType};
 use crate::interface::SortType;
-use crate::time::{ParsedTime, TimeScale};
 use crate::tree::{IndexedField, Shape, Sql, Trait, call};
 
 const USE_DATES: &str =

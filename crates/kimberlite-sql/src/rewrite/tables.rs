@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use kimberlite_value::is_one_of;
 use sqlite3_parser::ast::{Materialized, QualifiedName};
 
 use super::operand::Operand;
@@ -13,7 +14,6 @@ use crate::interface::ATTRIBUTE_PREFIX;
 use crate::planner::Estimate;
 use crate::syntax::quote;
 use crate::tree::{ColumnFacts, ColumnInfo, Evaluation, Shape, Sql, Trait, call, sql};
-use crate::word_list::is_one_of;
 
 const JSON_SCHEMA: &str =
     "(key, value, type, atom, id, parent, fullkey, path, json HIDDEN, root HIDDEN)";

@@ -1,8 +1,6 @@
 //! The type of an expression. It holds in every row, apart from NULL.
 
-use crate::column_type::ColumnType;
-use crate::decimal::DecimalType;
-use crate::time::{TimeForm, TimeScale};
+use kimberlite_value::{ColumnType, DecimalType, TimeForm, TimeScale};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) enum Type {

@@ -5,13 +5,13 @@
 use std::cell::OnceCell;
 use std::mem::{replace, take};
 
+use kimberlite_value::ColumnType::Text;
 use kimberlite_wire::{Error, ErrorCode, limit};
 use sqlite3_parser::ast::Select;
 
 use super::conversion::Conversion;
 use super::digits::Need;
 use super::state::{Column, ParsedView, Relation, Rewriter, Usage};
-use crate::column_type::ColumnType::Text;
 use crate::errors::{Result, syntax_error};
 use crate::interface::ViewDefinition;
 use crate::syntax::{Declaration, Statement, parse_declarations};

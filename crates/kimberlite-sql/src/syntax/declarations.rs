@@ -1,13 +1,12 @@
 //! Parses a view's column declarations: `amount real, "born on" date unit days or null`.
 
+use kimberlite_value::{
+    ColumnType, DecimalType, NANOS_PER_DAY, Returned, TimeZone, is_one_of, is_time_pattern,
+};
 use kimberlite_wire::Error;
 
 use super::tokens::{Token, tokenize, unquote};
-use crate::column_type::ColumnType;
-use crate::decimal::{DecimalType, Returned};
 use crate::errors::Result;
-use crate::time::{NANOS_PER_DAY, TimeZone, is_time_pattern};
-use crate::word_list::is_one_of;
 
 const UNITS: [(&str, i64); 5] = [
     ("days", NANOS_PER_DAY as i64),

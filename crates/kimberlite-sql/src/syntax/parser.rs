@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 use std::fmt::Write;
 
+use kimberlite_value::{ParsedTime, is_one_of};
 use kimberlite_wire::{Error, limit};
 use sqlite3_parser::ast::{Cmd, Expr, Literal, ResultColumn, Select, Stmt};
 use sqlite3_parser::lexer::sql::TokenType::*;
@@ -15,8 +16,6 @@ use sqlite3_parser::{Bump, FallibleIterator};
 
 use super::tokens::{Token, number_parameters, parameter_offsets, tokenize, unquote};
 use crate::errors::{Result, dialect_hint, not_allowed, syntax_error};
-use crate::time::ParsedTime;
-use crate::word_list::is_one_of;
 
 /// The maximum nesting of parentheses, expressions and queries.
 pub(crate) const MAX_DEPTH: usize = 1_000;

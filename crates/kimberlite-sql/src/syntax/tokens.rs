@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use kimberlite_value::{is_one_of, parse_offset};
 use kimberlite_wire::{Error, Value, limit};
 use sqlite3_parser::lexer::Splitter;
 use sqlite3_parser::lexer::sql::TokenType::{self, *};
@@ -9,8 +10,6 @@ use sqlite3_parser::lexer::sql::{self, Tokenizer};
 
 use crate::errors::{Result, dialect_hint, not_allowed, syntax_error};
 use crate::interface::{Constant, FOUND_MARK};
-use crate::time::parse_offset;
-use crate::word_list::is_one_of;
 
 const OTHER_STATEMENTS: &str = "ALTER ANALYZE ATTACH BEGIN COMMIT CREATE DELETE DETACH DROP END \
     INSERT PRAGMA REINDEX RELEASE REPLACE ROLLBACK SAVEPOINT TRUNCATE UPDATE VACUUM";

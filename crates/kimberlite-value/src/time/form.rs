@@ -17,7 +17,8 @@ pub enum TimeForm {
 }
 
 impl TimeForm {
-    pub(crate) fn of(number: f64) -> TimeForm {
+    #[doc(hidden)]
+    pub fn of(number: f64) -> TimeForm {
         let is_recent = |unit: f64| (315_532_800.0..7_258_118_400.0).contains(&(number / unit));
         match number {
             _ if is_recent(1.0) => TimeForm::Seconds,
@@ -55,7 +56,7 @@ impl TimeScale {
     }
 
     /// The scale of a sum of two numbers, or of a choice between them.
-    pub(crate) fn or(self, other: TimeScale) -> TimeScale {
+    pub fn or(self, other: TimeScale) -> TimeScale {
         match self.matches(other) {
             true => self,
             false if self == TimeScale::DAYS || other == TimeScale::DAYS => TimeScale::DAYS,

@@ -73,7 +73,7 @@ pub struct ImpliedUnits {
 
 impl ImpliedUnits {
     /// Returns `None` if the number says nothing about its column's unit.
-    pub(crate) fn of(number: i64) -> Option<ImpliedUnits> {
+    pub fn of(number: i64) -> Option<ImpliedUnits> {
         const QUARTER_HOUR_NS: i64 = 900_000_000_000;
         let bit = |unit_ns: i64| 1 << unit_ns.trailing_zeros();
         let Ok(time) = ParsedTime::from_integer(number) else {

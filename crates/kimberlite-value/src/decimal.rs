@@ -33,15 +33,17 @@ pub struct DecimalType {
     /// The number of digits after the point.
     pub scale: u8,
     /// Whether its values were rounded to this scale, so that a product need not keep all digits.
-    pub(crate) is_rounded: bool,
-    pub(crate) returned: Returned,
+    pub is_rounded: bool,
+    #[doc(hidden)]
+    pub returned: Returned,
 }
 
 /// How a result column returns a decimal. `CAST(x AS DECIMAL(9, 2))` has always returned a number,
 /// and programs depend on that. Of two operands, the later variant applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(clippy::enum_variant_names)] // `Returned::AsNumber` reads as a phrase.
-pub(crate) enum Returned {
+#[doc(hidden)]
+pub enum Returned {
     /// As an integer or real that has the same digits, or else it fails.
     AsNumber,
     /// As the nearest real, because its scale is not one that the statement chose.
@@ -50,10 +52,11 @@ pub(crate) enum Returned {
 }
 
 impl DecimalType {
-    pub(crate) const ADVICE: &str = "write decimal(12, 2) for 12 digits, of which 2 follow the \
+    #[doc(hidden)]
+    pub const ADVICE: &str = "write decimal(12, 2) for 12 digits, of which 2 follow the \
         point; the most is 38";
     /// The type of a number whose scale is unknown.
-    pub(crate) const UNSIZED: DecimalType = DecimalType {
+    pub const UNSIZED: DecimalType = DecimalType {
         precision: MAX_DIGITS,
         scale: QUOTIENT_SCALE,
         is_rounded: true,
@@ -74,18 +77,18 @@ impl DecimalType {
     }
 
     /// The widest type with this scale.
-    pub(crate) fn widest(scale: u8) -> DecimalType {
+    pub fn widest(scale: u8) -> DecimalType {
         let (scale, returned) = (scale.min(MAX_DIGITS), Returned::AsNumber);
         DecimalType { precision: MAX_DIGITS, scale, is_rounded: false, returned }
     }
 
     /// The same type, which is returned at least as precisely as `returned` says.
-    pub(crate) fn at_least(self, returned: Returned) -> DecimalType {
+    pub fn at_least(self, returned: Returned) -> DecimalType {
         DecimalType { returned: self.returned.max(returned), ..self }
     }
 
     /// A type for the values of both.
-    pub(crate) fn or(self, other: DecimalType) -> DecimalType {
+    pub fn or(self, other: DecimalType) -> DecimalType {
         let scale = self.scale.max(other.scale);
         let whole = (self.precision - self.scale).max(other.precision - other.scale);
         let is_rounded = self.is_rounded || other.is_rounded;
@@ -95,7 +98,7 @@ impl DecimalType {
 
     /// The type of `self + other`, or with `-`, `*`, `/` or `%`. `None` if a product needs more than
     /// 38 digits after the point.
-    pub(crate) fn arithmetic(self, operator: &str, other: DecimalType) -> Option<DecimalType> {
+    pub fn arithmetic(self, operator: &str, other: DecimalType) -> Option<DecimalType> {
         let common = DecimalType { precision: MAX_DIGITS, ..self.or(other) };
         match operator {
             "/" => Some(common.or(DecimalType::UNSIZED)),
@@ -290,7 +293,8 @@ impl Decimal {
         self.units
     }
 
-    pub(crate) fn negated(self) -> Decimal {
+    #[doc(hidden)]
+    pub fn negated(self) -> Decimal {
         Decimal { units: -self.units, ..self }
     }
 

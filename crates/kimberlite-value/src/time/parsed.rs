@@ -3,7 +3,8 @@
 use chrono::{DateTime, FixedOffset, NaiveDate};
 
 pub(crate) const NANOS_PER_SECOND: i128 = 1_000_000_000;
-pub(crate) const NANOS_PER_DAY: i128 = 86_400 * NANOS_PER_SECOND;
+#[doc(hidden)]
+pub const NANOS_PER_DAY: i128 = 86_400 * NANOS_PER_SECOND;
 
 /// The smallest unit that was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -110,19 +111,19 @@ impl ParsedTime {
     }
 
     /// The nanoseconds since 1970 on the clock of its own zone.
-    pub(crate) fn local_nanos(self) -> i128 {
+    pub fn local_nanos(self) -> i128 {
         self.nanos + i128::from(self.offset_seconds.unwrap_or(0)) * NANOS_PER_SECOND
     }
 
     /// The same instant at another offset. A date or a time without a zone is local to that offset.
-    pub(crate) fn at_offset(self, seconds: i32) -> ParsedTime {
+    pub fn at_offset(self, seconds: i32) -> ParsedTime {
         let shift = if self.offset_seconds.is_some() { 0 } else { i128::from(seconds) };
         let nanos = self.nanos - shift * NANOS_PER_SECOND;
         ParsedTime { nanos, offset_seconds: Some(seconds), ..self }
     }
 
     /// Formats it on its own clock, if it has a time of day and an offset other than 0.
-    pub(crate) fn local_text(self) -> Option<String> {
+    pub fn local_text(self) -> Option<String> {
         let offset = self.offset_seconds.filter(|offset| *offset != 0 && !self.is_date())?;
         let fraction = self.nanos.rem_euclid(NANOS_PER_SECOND) as u32;
         let time = DateTime::from_timestamp(self.seconds().try_into().ok()?, fraction)?;
@@ -132,7 +133,7 @@ impl ParsedTime {
     }
 
     /// The nanoseconds of the unit in which its fraction was written; 1 without a fraction.
-    pub(crate) fn unit_ns(self) -> i128 {
+    pub fn unit_ns(self) -> i128 {
         match self.precision {
             // .NET times have 100 ns ticks, and are written with nine digits like all others.
             TimePrecision::Fraction(9) if self.nanos % 100 == 0 => 100,

@@ -74,7 +74,7 @@ impl TimeZone {
 
     /// Whether a name has the form `Area/City`. Abbreviations are ambiguous, POSIX reads UTC+1 as
     /// one hour behind UTC, and other characters could name a file outside the database.
-    pub(crate) fn is_region(name: &str) -> bool {
+    pub fn is_region(name: &str) -> bool {
         name.len() <= MAX_NAME_BYTES
             && name.starts_with(|c: char| c.is_ascii_alphabetic())
             && name.contains('/')

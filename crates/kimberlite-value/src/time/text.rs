@@ -82,7 +82,7 @@ pub fn parse_offset(text: &[u8]) -> Option<i32> {
 }
 
 /// The seconds since midnight of a time of day, such as `8:00` or `17:30:00`.
-pub(crate) fn time_of_day(text: &str) -> Option<i128> {
+pub fn time_of_day(text: &str) -> Option<i128> {
     let mut rest = TimeParser(text.as_bytes().trim_ascii());
     let (nanos, _) = rest.clock(false)?;
     rest.0.is_empty().then_some(nanos / NANOS_PER_SECOND)

@@ -121,7 +121,8 @@ impl ColumnType {
         (Self::Blob, "blob"),
     ];
 
-    pub(crate) fn name(self) -> &'static str {
+    #[doc(hidden)]
+    pub fn name(self) -> &'static str {
         Self::ALL[self as usize].1
     }
 
@@ -202,7 +203,8 @@ fn integer(value: Scalar<'_>) -> Option<i64> {
     }
 }
 
-pub(crate) fn boolean(value: Scalar<'_>) -> Option<bool> {
+#[doc(hidden)]
+pub fn boolean(value: Scalar<'_>) -> Option<bool> {
     let word = if let Text(text) = value { str::from_utf8(text).ok()?.trim_ascii() } else { "" };
     match integer(value) {
         Some(number @ 0..=1) => Some(number == 1),
