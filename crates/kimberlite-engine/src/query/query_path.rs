@@ -8,7 +8,7 @@ use crate::commit::WritePath;
 use crate::options::{EngineOptions, Storage};
 use crate::read::ReadPath;
 use crate::removal::RemovalPath;
-use crate::sql::{QueryLimits, QueryMemory, StatementCache, TemporarySpace};
+use crate::sql::{QueryLimits, QueryMemory, StatementCache, TemporarySpace, system_table};
 
 /// What all queries share.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl QueryPath {
             is_read_only: options.read_only,
             clock: clock.clone(),
             removals: removals.clone(),
-            statements: StatementCache::default(),
+            statements: StatementCache::new(system_table),
             memory: QueryMemory::new(
                 options.query_total_memory_bytes,
                 options.query_tenant_memory_bytes,

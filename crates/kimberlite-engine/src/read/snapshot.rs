@@ -1,5 +1,6 @@
 //! One consistent view of a tenant's streams: what was visible at a position.
 
+use std::any::Any;
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::permissions;
 use crate::sql::{
     Attestation, AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS,
     HoldRow, IndexRow, IndexedPath, NameRange, PolicyRow, PositionedTable, RemovalRow,
-    RetentionRows, Snapshot, StreamDirectory, TableRead,
+    RetentionRows, Snapshot, StreamDirectory, SystemRows, TableRead,
 };
 use crate::state::{AppliedState, CachedPage, FieldIndex, Stream, View, Views};
 use crate::sync::{Mutex, lock};
@@ -231,17 +232,38 @@ impl Snapshot for TenantSnapshot {
         permissions::sees_view(rights, tenant, views, view).then(|| view.clone())
     }
 
-    fn views(&self) -> Vec<Arc<View>> {
-        let all = self.views.iter().flat_map(|views| &views.all);
-        all.filter_map(|view| self.view(&view.name)).collect()
-    }
-
     fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error> {
         if !self.may_read_audit()? {
             return Ok(None);
         }
         let audit = self.applied.catalogue().audit(self.tenant_id)?.clone();
         self.table(&audit)
+    }
+
+    fn indexes(&self) -> Vec<Arc<IndexedPath>> {
+        let mut indexes = self.declared_indexes();
+        indexes.retain(|it| self.may_use(&it.declared) && self.loader.index().has_field(it.id()));
+        indexes
+    }
+
+    fn first_offset(&self, stream_id: u64) -> u64 {
+        self.applied.catalogue().stream(stream_id).map_or(0, |stream| stream.first_offset())
+    }
+
+    fn system_rows(self: Arc<Self>) -> Option<Box<dyn Any>> {
+        Some(Box::new(self as Arc<dyn SystemRows>))
+    }
+
+    fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {
+        permissions::check_streams(&self.applied.catalogue(), self.tenant_id, self.role)?;
+        Ok(Some(Arc::new(self.clone())))
+    }
+}
+
+impl SystemRows for TenantSnapshot {
+    fn views(&self) -> Vec<Arc<View>> {
+        let all = self.views.iter().flat_map(|views| &views.all);
+        all.filter_map(|view| self.view(&view.name)).collect()
     }
 
     fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {
@@ -316,12 +338,6 @@ impl Snapshot for TenantSnapshot {
         Ok(RetentionRows { holds, policies, indexes: indexes.collect(), append_rules })
     }
 
-    fn indexes(&self) -> Vec<Arc<IndexedPath>> {
-        let mut indexes = self.declared_indexes();
-        indexes.retain(|it| self.may_use(&it.declared) && self.loader.index().has_field(it.id()));
-        indexes
-    }
-
     fn erasures(&self, check: &dyn Fn() -> Result<(), Error>) -> Result<Vec<ErasureRow>, Error> {
         permissions::check_retention_tables(self.role, self.grants.as_ref())?;
         if self.as_of != AsOf::Now {
@@ -344,10 +360,6 @@ impl Snapshot for TenantSnapshot {
             (AsOf::Now, ..) => Err(Error::invalid("a read-only query cannot use _attestations")),
             _ => Err(Error::invalid("_attestations cannot be queried as of the past")),
         }
-    }
-
-    fn first_offset(&self, stream_id: u64) -> u64 {
-        self.applied.catalogue().stream(stream_id).map_or(0, |stream| stream.first_offset())
     }
 
     fn removals(&self, positions: Range<u64>) -> Result<Vec<RemovalRow>, Error> {
@@ -388,11 +400,6 @@ impl Snapshot for TenantSnapshot {
             true
         })?;
         failure.map_or(Ok(rows), Err)
-    }
-
-    fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {
-        permissions::check_streams(&self.applied.catalogue(), self.tenant_id, self.role)?;
-        Ok(Some(Arc::new(self.clone())))
     }
 }
 

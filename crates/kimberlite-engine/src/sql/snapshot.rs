@@ -1,5 +1,6 @@
 //! What SQL sees of the database. The engine implements these traits.
 
+use std::any::Any;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -8,10 +9,9 @@ use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, StreamInfo};
 
-use super::erasure_rows::{Attestation, ErasureRow};
 use super::field_keys::IndexedPath;
 use crate::blocks::PartialReads;
-use crate::state::{AppendRule, AppliedState, FieldIndex, Hold, Policy, Stream, View};
+use crate::state::View;
 
 /// One consistent view of a tenant's streams, which never changes.
 pub trait Snapshot: Send + Sync {
@@ -30,23 +30,10 @@ pub trait Snapshot: Send + Sync {
         Ok(None)
     }
 
-    /// The streams that `_access` searches, if the caller may read the audit stream. The caller
-    /// need not be allowed to read their events.
-    #[doc(hidden)]
-    fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {
-        Ok(None)
-    }
-
     /// The saved view with this name, if the caller may see it.
     #[doc(hidden)]
     fn view(&self, _name: &str) -> Option<Arc<View>> {
         None
-    }
-
-    /// The rows of `_views`.
-    #[doc(hidden)]
-    fn views(&self) -> Vec<Arc<View>> {
-        Vec::new()
     }
 
     /// The tenant's indexes on JSON fields that are complete.
@@ -55,93 +42,17 @@ pub trait Snapshot: Send + Sync {
         Vec::new()
     }
 
-    /// The rows of `_append_rules`, `_holds`, `_indexes` and `_policies`, or PERMISSION_DENIED.
-    #[doc(hidden)]
-    fn retention(&self) -> Result<RetentionRows, Error> {
-        Ok(RetentionRows::default())
-    }
-
-    /// The rows of `_erasures`, or PERMISSION_DENIED. `check` fails once the query must stop.
-    #[doc(hidden)]
-    fn erasures(&self, _check: &dyn Fn() -> Result<(), Error>) -> Result<Vec<ErasureRow>, Error> {
-        Ok(Vec::new())
-    }
-
-    /// Records a row of `_attestations`, and returns its id; or PERMISSION_DENIED.
-    #[doc(hidden)]
-    fn attest(&self, _: &Attestation, _: &dyn Fn() -> Result<(), Error>) -> Result<u64, Error> {
-        Err(Error::invalid("this snapshot has no audit trail"))
-    }
-
     /// A stream's first offset that has not expired.
     #[doc(hidden)]
     fn first_offset(&self, _stream_id: u64) -> u64 {
         0
     }
 
-    /// The rows of `_removals` at the first of these positions that have any.
+    /// What the engine's system tables read. Only they know its type.
     #[doc(hidden)]
-    fn removals(&self, _positions: Range<u64>) -> Result<Vec<RemovalRow>, Error> {
-        Ok(Vec::new())
+    fn system_rows(self: Arc<Self>) -> Option<Box<dyn Any>> {
+        None
     }
-}
-
-/// A range of removed events.
-pub struct RemovalRow {
-    pub(crate) id: u64,
-    pub(crate) position: u64,
-    pub(crate) timestamp_ns: u64,
-    pub(crate) stream: Option<Arc<Stream>>,
-    pub(crate) stream_id: u64,
-    pub(crate) offsets: Range<u64>,
-    /// `None` for an expiry.
-    pub(crate) reference: Option<[u8; 32]>,
-}
-
-/// A tenant's holds, policies, indexes and append rules, with the names of their streams.
-#[derive(Default)]
-pub struct RetentionRows {
-    pub(crate) holds: Vec<HoldRow>,
-    pub(crate) policies: Vec<PolicyRow>,
-    pub(crate) indexes: Vec<IndexRow>,
-    pub(crate) append_rules: Vec<AppendRule>,
-}
-
-pub(crate) struct IndexRow {
-    pub(crate) index: Arc<FieldIndex>,
-    pub(crate) is_ready: bool,
-}
-
-pub(crate) struct HoldRow {
-    pub(crate) name: String,
-    pub(crate) stream: String,
-    pub(crate) hold: Hold,
-}
-
-pub(crate) struct PolicyRow {
-    pub(crate) stream: String,
-    pub(crate) prefix: String,
-    pub(crate) policy: Policy,
-}
-
-/// The streams of a tenant whose reads are audited.
-pub struct AuditedStreams {
-    pub(crate) tenant_id: u64,
-    pub(crate) stream_ids: Vec<u64>,
-    /// These and the other streams that the caller's grants allow.
-    pub(crate) listed_ids: Vec<u64>,
-    /// The assumed window of records that do not state theirs.
-    pub(crate) window_ms: u64,
-    /// Those with erased or expired events, and the time of the tenant's newest expiry. Removals
-    /// also apply to a snapshot of the past.
-    pub(crate) with_removals: Vec<Arc<Stream>>,
-    pub(crate) last_expiry_ns: u64,
-    /// The tenant as it is now, whatever the caller's grants.
-    pub(crate) present: Arc<dyn Snapshot>,
-    /// When the last one that had events was deleted; 0 if none was.
-    pub(crate) last_deletion_ns: u64,
-    pub(crate) applied: Arc<AppliedState>,
-    pub(crate) directory: Arc<dyn StreamDirectory>,
 }
 
 /// The events of one stream in a [`Snapshot`].

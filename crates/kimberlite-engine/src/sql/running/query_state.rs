@@ -1,5 +1,6 @@
 //! What the parts of a query share: its snapshot, its limits, and its first error.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicPtr, AtomicU64, Ordering};
@@ -16,8 +17,6 @@ use super::join_feedback::JoinFeedback;
 use super::lookups::Lookups;
 use super::value_sets::ValueSets;
 use crate::errors::overloaded;
-use crate::sql::ErasureRow;
-use crate::sql::RetentionRows;
 use crate::sql::json::PathColumn;
 use crate::sql::resources::MemoryAccount;
 use crate::sql::resources::temporary_space::{QuerySpace, TemporaryFile};
@@ -63,8 +62,8 @@ pub(crate) struct QueryState {
 struct CurrentQuery {
     snapshot: Option<Arc<dyn Snapshot>>,
     streams: Option<Result<Arc<Vec<StreamInfo>>, Error>>,
-    retention: Option<Arc<RetentionRows>>,
-    erasures: Option<Arc<[ErasureRow]>>,
+    /// The results of [`QueryState::load_once`].
+    loaded: Vec<Arc<dyn Any + Send + Sync>>,
     files: Option<Arc<QuerySpace>>,
     footprint: Option<Arc<Footprint>>,
     deadline: Option<Instant>,
@@ -188,25 +187,17 @@ impl QueryState {
         self.query().snapshot.clone().ok_or_else(missing)
     }
 
-    /// The rows of `_holds` and `_policies`, which are read once per query.
-    pub(crate) fn retention(&self) -> Result<Arc<RetentionRows>, Error> {
-        if let Some(rows) = &self.query().retention {
-            return Ok(rows.clone());
-        }
-        let rows = Arc::new(self.snapshot()?.retention()?);
-        Ok(self.query().retention.insert(rows).clone())
-    }
-
-    /// The rows of `_erasures`, which are the same throughout a query.
-    pub(crate) fn erasures(
+    /// The query's one value of type `T`, such as rows that must not change between its scans.
+    pub(crate) fn load_once<T: Any + Send + Sync>(
         &self,
-        check: &dyn Fn() -> Result<(), Error>,
-    ) -> Result<Arc<[ErasureRow]>, Error> {
-        if let Some(rows) = &self.query().erasures {
-            return Ok(rows.clone());
+        load: impl FnOnce() -> Result<T, Error>,
+    ) -> Result<Arc<T>, Error> {
+        if let Some(known) = self.query().loaded.iter().find_map(|it| it.clone().downcast().ok()) {
+            return Ok(known);
         }
-        let rows = self.snapshot()?.erasures(check)?.into();
-        Ok(self.query().erasures.insert(rows).clone())
+        let value = Arc::new(load()?);
+        self.query().loaded.push(value.clone());
+        Ok(value)
     }
 
     /// A temporary file on the disk. `None` if the query has no space there or the file cannot be

@@ -10,14 +10,15 @@ use std::sync::Arc;
 use kimberlite_wire::{Error, Value};
 
 use super::compiled::CompiledStatement;
+use super::compiler::SystemTables;
 use super::idle::IdleStatements;
 use super::prepared::PreparedStatement;
 use crate::sql::{QueryLimits, Snapshot};
 
 /// The cached statements of one database.
-#[derive(Default)]
 pub(crate) struct StatementCache {
     idle: Arc<IdleStatements>,
+    system_tables: SystemTables,
 }
 
 impl fmt::Debug for StatementCache {
@@ -27,7 +28,11 @@ impl fmt::Debug for StatementCache {
 }
 
 impl StatementCache {
-    /// As [`crate::sql::prepare`], but without compiling a statement that is cached.
+    pub(crate) fn new(system_tables: SystemTables) -> StatementCache {
+        StatementCache { idle: Arc::default(), system_tables }
+    }
+
+    /// As [`super::prepared::prepare`], but without compiling a statement that is cached.
     pub(crate) fn prepare(
         &self,
         snapshot: Arc<dyn Snapshot>,
@@ -41,7 +46,7 @@ impl StatementCache {
             .filter(|compiled| compiled.begin(&snapshot, limits));
         let compiled = match idle {
             Some(compiled) => compiled,
-            None => CompiledStatement::new(snapshot, sql, params, limits)?,
+            None => CompiledStatement::new(snapshot, self.system_tables, sql, params, limits)?,
         };
         PreparedStatement::new(compiled, params, limits, Some(Arc::clone(&self.idle)))
     }

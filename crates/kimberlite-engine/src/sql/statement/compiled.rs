@@ -11,7 +11,7 @@ use kimberlite_wire::{Column, Error, ErrorCode, Value};
 use rusqlite::ffi;
 
 use super::bound_stream::BoundStream;
-use super::compiler::Compiler;
+use super::compiler::{Compiler, SystemTables};
 use super::connection::{SqliteConnection, start_sqlite};
 use super::count_bounds::key_bounds;
 use super::sqlite_statement::SqliteStatement;
@@ -39,6 +39,7 @@ const SELECTION_CHECKS: u64 = 10_000;
 /// A compiled statement.
 pub(super) struct CompiledStatement {
     sql: String,
+    system_tables: SystemTables,
     /// The types of its parameters, what numbers mean as times, and how strings compare.
     param_types: Vec<(Discriminant<Value>, TimeForm, StringForm)>,
     /// Whether it is valid only for the values that its string parameters had.
@@ -78,6 +79,7 @@ impl CompiledStatement {
     /// Compiles a statement for a query that begins now.
     pub(super) fn new(
         snapshot: Arc<dyn Snapshot>,
+        system_tables: SystemTables,
         sql: &str,
         params: &[Value],
         limits: &QueryLimits,
@@ -87,7 +89,7 @@ impl CompiledStatement {
         state.begin(Arc::clone(&snapshot), limits);
         let scope = QueryScope::enter(&state);
         let connection = SqliteConnection::open(Arc::clone(&state))?;
-        let mut compiler = Compiler::new(&state);
+        let mut compiler = Compiler::new(&state, system_tables);
         let (statement, plan) = compiler.compile(&connection, sql, params)?;
         let (streams, selections) = (compiler.streams, compiler.selections.take());
         let reads_all_streams = !plan.is_describe && compiler.schemas.contains_key(ALL_EVENTS);
@@ -98,6 +100,7 @@ impl CompiledStatement {
         let views = plan.views.iter().map(|name| snapshot.view(name).ok_or_else(hidden));
         Ok(CompiledStatement {
             sql: sql.to_string(),
+            system_tables,
             param_types: params.iter().map(type_of).collect(),
             depends_on_strings: plan.interpreted_strings > 0,
             columns: plan.columns,
@@ -149,7 +152,7 @@ impl CompiledStatement {
         // SQLite replaces tables and functions only while no statement uses them.
         (self.statement, self.selections) = (SqliteStatement(std::ptr::null_mut()), None);
         self.state.restart();
-        let mut compiler = Compiler::new(&self.state);
+        let mut compiler = Compiler::new(&self.state, self.system_tables);
         self.statement = compiler.compile(&self.connection, &self.sql, params)?.0;
         (self.streams, self.selections) = (compiler.streams, compiler.selections);
         self.statement.bind(params).map(|()| true)

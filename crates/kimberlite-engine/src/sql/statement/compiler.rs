@@ -18,22 +18,36 @@ use crate::sql::json::PathColumn;
 use crate::sql::running::QueryState;
 use crate::sql::tables::virtual_table::VirtualTable;
 use crate::sql::tables::{
-    ASSUMED_EVENTS, ATTESTATIONS_TABLE, AccessTable, AllEventsTable, AttestationsTable, AuditTable,
-    ERASURES_TABLE, ErasuresTable, MAX_PATHS, REMOVALS_TABLE, RemovalsTable, RetentionRow,
-    RetentionTable, StreamListTable, StreamTable, VIEWS_TABLE, ViewsTable,
+    ASSUMED_EVENTS, AllEventsTable, AuditTable, MAX_PATHS, StreamListTable, StreamTable,
 };
-use crate::sql::{ACCESS_TABLE, ALL_EVENTS, EventTable, HoldRow, IndexRow, PolicyRow, STREAM_LIST};
-use crate::state::AppendRule;
+use crate::sql::{ACCESS_TABLE, ALL_EVENTS, EventTable, STREAM_LIST};
 use crate::state::stream_names::is_audit;
 
 /// How many tables one statement may name.
 const MAX_TABLES: usize = 128;
 
-type Registration = Box<dyn FnOnce(&SqliteConnection) -> Result<(), Error> + Send>;
+type Registration = Box<dyn FnOnce(&SqliteConnection, &str) -> Result<(), Error> + Send>;
+
+/// Returns the table with a name, if it is one that shows the engine's state.
+pub(crate) type SystemTables = fn(&str, Arc<QueryState>) -> Result<Option<NewTable>, Error>;
+
+/// A table that is not registered with a connection yet.
+pub(crate) struct NewTable {
+    schema: &'static str,
+    register: Registration,
+}
+
+impl NewTable {
+    pub(crate) fn of<T: VirtualTable + Send>(table: T) -> NewTable {
+        let register: Registration = Box::new(|connection, name| connection.register(name, table));
+        NewTable { schema: T::schema().to_str().unwrap_or_default(), register }
+    }
+}
 
 /// Compiles one statement. Streams that it does not name cost nothing.
 pub(super) struct Compiler<'a> {
     state: &'a Arc<QueryState>,
+    system_tables: SystemTables,
     /// The streams that the statement names.
     pub(super) streams: Vec<Arc<BoundStream>>,
     /// The schemas of all its tables, by name in lower case.
@@ -41,14 +55,14 @@ pub(super) struct Compiler<'a> {
     /// See [`Plan::selections`].
     pub(super) selections: Option<SqliteStatement>,
     /// Planning may run on another thread, which must not use the connection.
-    registrations: Vec<Registration>,
+    registrations: Vec<(String, Registration)>,
     paths: Vec<PathColumn>,
 }
 
 impl<'a> Compiler<'a> {
-    pub(super) fn new(state: &'a Arc<QueryState>) -> Compiler<'a> {
+    pub(super) fn new(state: &'a Arc<QueryState>, system_tables: SystemTables) -> Compiler<'a> {
         let (streams, schemas, registrations, paths) = Default::default();
-        Compiler { state, streams, schemas, selections: None, registrations, paths }
+        Compiler { state, system_tables, streams, schemas, selections: None, registrations, paths }
     }
 
     pub(super) fn compile(
@@ -58,7 +72,9 @@ impl<'a> Compiler<'a> {
         params: &[Value],
     ) -> Result<(SqliteStatement, Plan), Error> {
         let mut plan = kimberlite_sql::plan(sql, params, self)?;
-        self.registrations.drain(..).try_for_each(|register| register(connection))?;
+        self.registrations
+            .drain(..)
+            .try_for_each(|(name, register)| register(connection, &name))?;
         connection.register_plan(&mut plan)?;
         self.state.feedback().has_avoidable_index = plan.has_avoidable_index;
         self.state.set_paths(std::mem::take(&mut self.paths));
@@ -85,10 +101,10 @@ impl<'a> Compiler<'a> {
         Ok((statement, plan))
     }
 
-    fn add<T: VirtualTable + Send + 'static>(&mut self, name: &str, table: T) {
+    fn add(&mut self, name: &str, table: NewTable) {
         let name = name.to_ascii_lowercase();
-        self.schemas.insert(name.clone(), T::schema().to_str().unwrap_or_default());
-        self.registrations.push(Box::new(move |connection| connection.register(&name, table)));
+        self.schemas.insert(name.clone(), table.schema);
+        self.registrations.push((name, table.register));
     }
 
     fn stream(&self, name: &str) -> Option<&Arc<BoundStream>> {
@@ -99,37 +115,19 @@ impl<'a> Compiler<'a> {
     fn find(&mut self, name: &str, at: usize) -> Result<(), Error> {
         let (state, snapshot) = (Arc::clone(self.state), self.state.snapshot()?);
         if name.eq_ignore_ascii_case(STREAM_LIST) {
-            self.add(name, StreamListTable::new(state));
-        } else if name.eq_ignore_ascii_case(HoldRow::TABLE) {
-            self.add(name, RetentionTable::<HoldRow>::new(state)?);
-        } else if name.eq_ignore_ascii_case(PolicyRow::TABLE) {
-            self.add(name, RetentionTable::<PolicyRow>::new(state)?);
-        } else if name.eq_ignore_ascii_case(IndexRow::TABLE) {
-            self.add(name, RetentionTable::<IndexRow>::new(state)?);
-        } else if name.eq_ignore_ascii_case(AppendRule::TABLE) {
-            self.add(name, RetentionTable::<AppendRule>::new(state)?);
-        } else if name.eq_ignore_ascii_case(VIEWS_TABLE) {
-            self.add(name, ViewsTable(state));
-        } else if name.eq_ignore_ascii_case(REMOVALS_TABLE) {
-            self.add(name, RemovalsTable(state));
-        } else if name.eq_ignore_ascii_case(ERASURES_TABLE) {
-            // It has the access rules of `_holds`.
-            state.retention()?;
-            self.add(name, ErasuresTable(state));
-        } else if name.eq_ignore_ascii_case(ATTESTATIONS_TABLE) {
-            self.add(name, AttestationsTable(state));
-        } else if name.eq_ignore_ascii_case(ACCESS_TABLE) {
-            self.add(name, AccessTable::new(state)?);
+            self.add(name, NewTable::of(StreamListTable::new(state)));
+        } else if let Some(table) = (self.system_tables)(name, Arc::clone(&state))? {
+            self.add(name, table);
         } else if name.eq_ignore_ascii_case(ALL_EVENTS) && snapshot.directory()?.is_some() {
-            self.add(name, AllEventsTable::new(state));
+            self.add(name, NewTable::of(AllEventsTable::new(state)));
         } else if let Some(error) = refuse_table(name.as_bytes()) {
             return Err(error);
         } else if let Some(table) = BoundStream::find(&*snapshot, name)? {
             let stream = Arc::new(BoundStream::new(name, table));
             self.streams.push(Arc::clone(&stream));
             match is_audit(name) {
-                true => self.add(name, AuditTable(StreamTable::new(stream, state))),
-                false => self.add(name, StreamTable::new(stream, state)),
+                true => self.add(name, NewTable::of(AuditTable(StreamTable::new(stream, state)))),
+                false => self.add(name, NewTable::of(StreamTable::new(stream, state))),
             }
         } else if is_audit(name) {
             let detail = format!(

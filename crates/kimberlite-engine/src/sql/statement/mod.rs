@@ -8,7 +8,7 @@ mod authorizer;
 mod bound_stream;
 pub(super) mod cache;
 mod compiled;
-mod compiler;
+pub(super) mod compiler;
 #[allow(unsafe_code)]
 mod connection;
 mod count_bounds;

@@ -11,6 +11,7 @@ use kimberlite_wire::{Column, Error, ErrorCode, Value};
 use rusqlite::ffi;
 
 use super::compiled::{CompiledStatement, SHORT_STEPS};
+use super::compiler::SystemTables;
 use super::connection::{RUN_STEPS, SqliteFailure};
 use super::errors;
 use super::idle::IdleStatements;
@@ -39,17 +40,14 @@ pub struct PreparedStatement {
 }
 
 /// Compiles the one statement in `sql`, which may only read, and binds its parameters.
-///
-/// QUERY_SYNTAX, with the byte in the statement, if it is invalid or names what the snapshot does
-/// not have; QUERY_EXECUTION if it would do more than read; INVALID_ARGUMENT if the parameters do
-/// not fit; PERMISSION_DENIED for `_audit` if the snapshot withholds it; LIMIT_EXCEEDED.
-pub fn prepare(
+pub(crate) fn prepare(
     snapshot: Arc<dyn Snapshot>,
+    system_tables: SystemTables,
     sql: &str,
     params: &[Value],
     limits: &QueryLimits,
 ) -> Result<PreparedStatement, Error> {
-    let compiled = CompiledStatement::new(snapshot, sql, params, limits)?;
+    let compiled = CompiledStatement::new(snapshot, system_tables, sql, params, limits)?;
     PreparedStatement::new(compiled, params, limits, None)
 }
 

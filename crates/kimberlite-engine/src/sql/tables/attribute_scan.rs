@@ -159,7 +159,7 @@ impl AttributeScan {
 }
 
 /// Stops a query that may not continue. A timeout that was noted before takes precedence.
-pub(super) fn check(may_continue: bool) -> Result<(), Error> {
+pub(crate) fn check(may_continue: bool) -> Result<(), Error> {
     match may_continue {
         true => Ok(()),
         false => Err(Error::new(ErrorCode::Cancelled, "the query was cancelled")),

@@ -227,7 +227,7 @@ impl BlockReader {
 
     /// An attribute that is a string, as valid UTF-8.
     #[inline(always)]
-    pub(super) fn text_attribute(&mut self, attribute: Attribute, id: u64) -> Result<&[u8], Error> {
+    pub(crate) fn text_attribute(&mut self, attribute: Attribute, id: u64) -> Result<&[u8], Error> {
         self.load_attribute(attribute, id)?;
         self.note_current(id);
         let index = (id - self.current.first_id) as usize;

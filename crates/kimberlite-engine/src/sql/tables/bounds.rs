@@ -213,7 +213,7 @@ impl EventTimeBounds {
 }
 
 /// The part of a range whose values fulfil a condition.
-pub(super) fn narrow_range(
+pub(crate) fn narrow_range(
     range: Range<u64>,
     comparison: Comparison,
     operand: KeyOperand,

@@ -30,18 +30,18 @@ pub(crate) enum Cell<'a> {
 
 impl<'a> Cell<'a> {
     #[inline]
-    pub(super) fn unsigned(value: u64) -> Cell<'a> {
+    pub(crate) fn unsigned(value: u64) -> Cell<'a> {
         Cell::Integer(i64::try_from(value).unwrap_or(i64::MAX))
     }
 
     /// An attribute, which is empty if the event does not have it.
     #[inline]
-    pub(super) fn text_or_null(text: &'a [u8]) -> Cell<'a> {
+    pub(crate) fn text_or_null(text: &'a [u8]) -> Cell<'a> {
         if text.is_empty() { Cell::Null } else { Cell::Text(text) }
     }
 
     #[inline(always)]
-    pub(super) fn output(self, state: &QueryState, output: ColumnOutput<'_>) -> Result<(), Error> {
+    pub(crate) fn output(self, state: &QueryState, output: ColumnOutput<'_>) -> Result<(), Error> {
         let path = |number: u8| &state.paths()[usize::from(number)];
         match self {
             Cell::Null => output.null(),

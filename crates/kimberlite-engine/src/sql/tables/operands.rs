@@ -48,7 +48,7 @@ impl<'a> Operands<'a> {
     }
 
     /// An operand that is a string of at most [`limit::ATTRIBUTE_BYTES`] printable bytes.
-    pub(super) fn short_string(&self, number: usize) -> Option<String> {
+    pub(crate) fn short_string(&self, number: usize) -> Option<String> {
         let (value, mut texts) = (*self.values.get(number)?, Vec::new());
         // SAFETY: the value is valid.
         unsafe {
@@ -59,7 +59,7 @@ impl<'a> Operands<'a> {
     }
 
     /// An operand, converted as for a column with INTEGER affinity.
-    pub(super) fn key(&self, number: usize) -> KeyOperand {
+    pub(crate) fn key(&self, number: usize) -> KeyOperand {
         let Some(&value) = self.values.get(number) else { return KeyOperand::Null };
         // SAFETY: the value is valid, and its text is read before any other call for it.
         unsafe {
@@ -85,7 +85,7 @@ impl<'a> Operands<'a> {
 
     /// The texts to look up for an attribute that equals an operand, which may be the list of an
     /// IN. `None` if only reading every event can tell.
-    pub(super) fn texts(&self, number: usize) -> Option<Vec<Vec<u8>>> {
+    pub(crate) fn texts(&self, number: usize) -> Option<Vec<Vec<u8>>> {
         let (operand, mut texts) = (*self.values.get(number)?, Vec::new());
         let mut value = ptr::null_mut();
         // SAFETY: the operand is valid, and so is each value of its list until the next is asked

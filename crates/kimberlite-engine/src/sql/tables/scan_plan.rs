@@ -15,7 +15,7 @@ use super::virtual_table::MAX_OPERANDS;
 /// in the order of the operands, one for the direction, one for groups, and one for each attribute
 /// that is searched. The operands of these come last.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct ScanPlan {
+pub(crate) struct ScanPlan {
     conditions: u32,
     count: usize,
     /// With groups, this is the direction of the groups.
@@ -46,7 +46,7 @@ const _: () = assert!(BITS * MAX_OPERANDS + 4 <= 32);
 
 impl ScanPlan {
     /// Adds a condition and returns the number of its operand; `None` if the plan is full.
-    pub(super) fn push(&mut self, key: KeyColumn, comparison: Comparison) -> Option<c_int> {
+    pub(crate) fn push(&mut self, key: KeyColumn, comparison: Comparison) -> Option<c_int> {
         if self.count == MAX_OPERANDS {
             return None;
         }
@@ -58,14 +58,14 @@ impl ScanPlan {
         c_int::try_from(self.count - 1).ok()
     }
 
-    pub(super) fn number(self) -> c_int {
+    pub(crate) fn number(self) -> c_int {
         let direction = if self.backwards { BACKWARDS } else { 0 };
         let groups = if self.groups { GROUPS } else { 0 };
         let [types, subjects] = [0, 1].map(|at| if self.searched[at] { SEARCHED[at] } else { 0 });
         (self.conditions | direction | groups | types | subjects).cast_signed()
     }
 
-    pub(super) fn from_number(number: c_int) -> ScanPlan {
+    pub(crate) fn from_number(number: c_int) -> ScanPlan {
         let number = number.cast_unsigned();
         let conditions = number & (BACKWARDS - 1);
         let bits = usize::try_from(u32::BITS - conditions.leading_zeros()).unwrap_or(0);
@@ -84,7 +84,7 @@ impl ScanPlan {
         self.searched_operand(SEARCHED_COLUMNS.len())
     }
 
-    pub(super) fn conditions(self) -> impl Iterator<Item = (KeyColumn, Comparison)> {
+    pub(crate) fn conditions(self) -> impl Iterator<Item = (KeyColumn, Comparison)> {
         (0..self.count).filter_map(move |at| {
             let code =
                 usize::try_from((self.conditions >> (BITS * at)) & 15).ok()?.checked_sub(1)?;
@@ -96,19 +96,19 @@ impl ScanPlan {
 
 /// Estimates how many rows a plan returns, for SQLite's choice between plans. The operands are
 /// unknown while it plans, so that each kind of condition has a fixed share.
-pub(super) struct RowEstimate {
-    pub(super) rows: u64,
+pub(crate) struct RowEstimate {
+    pub(crate) rows: u64,
     pub(super) is_one_row: bool,
     /// How many events are read for them.
     read: u64,
 }
 
 impl RowEstimate {
-    pub(super) fn new(count: u64) -> RowEstimate {
+    pub(crate) fn new(count: u64) -> RowEstimate {
         RowEstimate { rows: count.max(1), is_one_row: false, read: count.max(1) }
     }
 
-    pub(super) fn narrow(&mut self, key: KeyColumn, comparison: Comparison) {
+    pub(crate) fn narrow(&mut self, key: KeyColumn, comparison: Comparison) {
         let share = match (key, comparison) {
             (KeyColumn::Id, Comparison::Equal) => {
                 self.is_one_row = true;
@@ -135,7 +135,7 @@ impl RowEstimate {
         self.read = (self.read / share).max(1);
     }
 
-    pub(super) fn cost(&self) -> f64 {
+    pub(crate) fn cost(&self) -> f64 {
         // The first row costs reading a block, and each further one little.
         20.0 + self.read as f64
     }
@@ -152,7 +152,7 @@ pub(super) fn key_of(column: c_int) -> Option<KeyColumn> {
 }
 
 /// The comparison of SQLite's operator, if it can become a range.
-pub(super) fn comparison_of(operator: u8) -> Option<Comparison> {
+pub(crate) fn comparison_of(operator: u8) -> Option<Comparison> {
     match c_int::from(operator) {
         ffi::SQLITE_INDEX_CONSTRAINT_EQ => Some(Comparison::Equal),
         ffi::SQLITE_INDEX_CONSTRAINT_LT => Some(Comparison::Below),

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
-use super::cell::Cell;
-use super::operands::Operands;
-use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::running::QueryState;
+use crate::sql::system_rows::system_rows;
+use crate::sql::tables::cell::Cell;
+use crate::sql::tables::operands::Operands;
+use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::state::View;
 
 pub(crate) const VIEWS_TABLE: &str = "_views";
@@ -56,7 +57,7 @@ impl TableCursor for ViewsCursor {
 
     fn filter(&mut self, _: i32, _: &Operands<'_>, _: &dyn Fn() -> bool) -> Result<(), Error> {
         if self.rows.is_none() {
-            self.rows = Some(self.state.snapshot()?.views());
+            self.rows = Some(system_rows(&self.state)?.views());
         }
         self.at = 0;
         Ok(())

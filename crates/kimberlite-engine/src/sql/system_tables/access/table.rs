@@ -17,6 +17,7 @@ use super::scan::{AccessScan, ReportSources};
 use super::subject_events::SubjectEvents;
 use super::trail_index::{TrailIndex, hash};
 use crate::sql::running::{ALL_OFFSETS, QueryState, ScanKey};
+use crate::sql::system_rows::system_rows;
 use crate::sql::tables::block_reader::BlockReader;
 use crate::sql::tables::bounds::{Comparison, KeyOperand};
 use crate::sql::tables::cell::Cell as Value;
@@ -213,7 +214,7 @@ impl TableCursor for AccessCursor {
             Some(sources) => sources,
             none => {
                 let mut trail = BlockReader::new(audit_trail(state)?, Arc::clone(state));
-                let audited = state.snapshot()?.audited_streams()?.ok_or_else(denied)?;
+                let audited = system_rows(state)?.audited_streams()?.ok_or_else(denied)?;
                 let removed =
                     RemovedStreams::of(&audited, &mut trail, ChargedMemory::new(state), &check)?;
                 none.insert((trail, Arc::new(ReportSources { audited, removed })))

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
-use super::attribute_scan::check;
-use super::cell::Cell;
-use super::operands::Operands;
-use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::ErasureRow;
 use crate::sql::running::QueryState;
+use crate::sql::system_rows::system_rows;
+use crate::sql::tables::attribute_scan::check;
+use crate::sql::tables::cell::Cell;
+use crate::sql::tables::operands::Operands;
+use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 
 pub(crate) const ERASURES_TABLE: &str = "_erasures";
 
@@ -44,7 +45,7 @@ impl VirtualTable for ErasuresTable {
 
 pub(crate) struct ErasuresCursor {
     state: Arc<QueryState>,
-    rows: Arc<[ErasureRow]>,
+    rows: Arc<Vec<ErasureRow>>,
     at: usize,
 }
 
@@ -61,7 +62,8 @@ impl TableCursor for ErasuresCursor {
     ) -> Result<(), Error> {
         // The rows come from the disk and from other members, so they need a query thread.
         check(!self.state.is_short())?;
-        (self.rows, self.at) = (self.state.erasures(&|| check(may_continue()))?, 0);
+        let load = || system_rows(&self.state)?.erasures(&|| check(may_continue()));
+        (self.rows, self.at) = (self.state.load_once(load)?, 0);
         Ok(())
     }
 

@@ -6,12 +6,17 @@ use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
-use super::cell::Cell;
-use super::operands::Operands;
-use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::running::QueryState;
-use crate::sql::snapshot::{HoldRow, IndexRow, PolicyRow, RetentionRows};
+use crate::sql::system_rows::{HoldRow, IndexRow, PolicyRow, RetentionRows, system_rows};
+use crate::sql::tables::cell::Cell;
+use crate::sql::tables::operands::Operands;
+use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::state::AppendRule;
+
+/// The rows of all these tables, which are read once per query.
+pub(super) fn retention_rows(state: &QueryState) -> Result<Arc<RetentionRows>, Error> {
+    state.load_once(|| system_rows(state)?.retention())
+}
 
 /// A row of one of these tables.
 pub(crate) trait RetentionRow: Sized + 'static {
@@ -123,7 +128,7 @@ pub(crate) struct RetentionTable<R> {
 
 impl<R> RetentionTable<R> {
     pub(crate) fn new(state: Arc<QueryState>) -> Result<RetentionTable<R>, Error> {
-        state.retention()?;
+        retention_rows(&state)?;
         Ok(RetentionTable { state, row: PhantomData })
     }
 }
@@ -140,7 +145,7 @@ impl<R: RetentionRow> VirtualTable for RetentionTable<R> {
     }
 
     fn plan(&self, request: &mut PlanRequest<'_>) {
-        let rows = self.state.retention().map_or(0, |rows| R::all(&rows).len() as u64);
+        let rows = retention_rows(&self.state).map_or(0, |rows| R::all(&rows).len() as u64);
         request.respond(0, rows, 20.0 + rows as f64, false);
     }
 
@@ -164,7 +169,7 @@ impl<R: RetentionRow> TableCursor for RetentionCursor<R> {
 
     fn filter(&mut self, _: i32, _: &Operands<'_>, _: &dyn Fn() -> bool) -> Result<(), Error> {
         // This also checks the role, because a cached statement may run for another caller.
-        (self.rows, self.at) = (self.state.retention()?, 0);
+        (self.rows, self.at) = (retention_rows(&self.state)?, 0);
         Ok(())
     }
 

@@ -6,14 +6,15 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::attribute_scan::check;
-use super::bounds::Comparison;
-use super::cell::Cell;
-use super::operands::Operands;
-use super::scan_plan::comparison_of;
-use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::Attestation;
 use crate::sql::running::QueryState;
+use crate::sql::system_rows::system_rows;
+use crate::sql::tables::attribute_scan::check;
+use crate::sql::tables::bounds::Comparison;
+use crate::sql::tables::cell::Cell;
+use crate::sql::tables::operands::Operands;
+use crate::sql::tables::scan_plan::comparison_of;
+use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 
 pub(crate) const ATTESTATIONS_TABLE: &str = "_attestations";
 
@@ -80,7 +81,7 @@ impl TableCursor for AttestationsCursor {
                 return Err(Error::new(ErrorCode::QueryExecution, detail));
             }
         };
-        let id = self.state.snapshot()?.attest(&attestation, &|| check(may_continue()))?;
+        let id = system_rows(&self.state)?.attest(&attestation, &|| check(may_continue()))?;
         (self.row, self.is_at_end) = (Some((id, attestation)), false);
         Ok(())
     }

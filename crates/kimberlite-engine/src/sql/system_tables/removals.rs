@@ -7,14 +7,15 @@ use std::sync::Arc;
 
 use kimberlite_wire::Error;
 
-use super::attribute_scan::check;
-use super::bounds::{KeyColumn, narrow_range};
-use super::cell::Cell;
-use super::operands::Operands;
-use super::scan_plan::{RowEstimate, ScanPlan, comparison_of};
-use super::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::RemovalRow;
 use crate::sql::running::QueryState;
+use crate::sql::system_rows::system_rows;
+use crate::sql::tables::attribute_scan::check;
+use crate::sql::tables::bounds::{KeyColumn, narrow_range};
+use crate::sql::tables::cell::Cell;
+use crate::sql::tables::operands::Operands;
+use crate::sql::tables::scan_plan::{RowEstimate, ScanPlan, comparison_of};
+use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 
 pub(crate) const REMOVALS_TABLE: &str = "_removals";
 
@@ -94,7 +95,7 @@ impl TableCursor for RemovalsCursor {
 
     fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
         check(!self.state.is_short() && may_continue())?;
-        self.rows = self.state.snapshot()?.removals(self.unread.clone())?.into();
+        self.rows = system_rows(&self.state)?.removals(self.unread.clone())?.into();
         self.unread.start = self.rows.back().map_or(u64::MAX, |last| last.position + 1);
         Ok(())
     }
