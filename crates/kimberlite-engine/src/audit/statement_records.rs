@@ -15,8 +15,7 @@ use serde_json::{Value, json};
 use super::records::{AccessTotals, MAX_SQL_BYTES, StartTerms, add_list, encode_record, recorded};
 use crate::caller::Requester;
 use crate::grants::Grants;
-use crate::sql::{ACCESS_TABLE, ALL_EVENTS, ScannedEvents, TableRead};
-use crate::state::View;
+use crate::sql::{ACCESS_TABLE, ALL_EVENTS, SavedView, ScannedEvents, TableRead};
 
 /// A statement whose rows or error are about to be sent.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,7 +23,7 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) sql: &'a str,
     pub(crate) params: &'a [kimberlite_wire::Value],
     pub(crate) streams: &'a [TableRead],
-    pub(crate) views: &'a [Arc<View>],
+    pub(crate) views: &'a [Arc<dyn SavedView>],
     /// Whether it reads `_events`, and so can see every stream that the grants allow.
     pub(crate) all_streams: bool,
     pub(crate) grants: Option<&'a Grants>,
@@ -86,7 +85,7 @@ impl AuditedStatement {
         put_bytes(&mut input, access.error.map_or("", ErrorCode::name).as_bytes());
         // A replaced view may read other streams, so it needs a new record.
         (access.views.len() as u64).put(&mut input);
-        access.views.iter().for_each(|view| view.version.put(&mut input));
+        access.views.iter().for_each(|view| view.version().put(&mut input));
         // The lookups of one join share a record, because their keys narrow nothing in it.
         let params = if access.sql.contains(FOUND_MARK) { &[] } else { access.params };
         (params.len() as u64).put(&mut input);
@@ -159,7 +158,7 @@ pub(super) fn query_started(
         fields["trail_tables"] = json!(access.trail_tables);
     }
     for view in access.views {
-        fields["views"][view.name.as_str()] = json!(view.version);
+        fields["views"][view.name()] = json!(view.version());
     }
     // Earlier releases recorded what a statement found, and `searched` tells their records apart.
     let is_search = reads_phi || !reports.is_empty();

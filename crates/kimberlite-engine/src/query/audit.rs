@@ -10,8 +10,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, QueryRequest};
 use crate::audit::{AuditTicket, StatementAccess};
 use crate::caller::Caller;
 use crate::read::{AsOf, ReadPath, TenantSnapshot};
-use crate::sql::{ACCESS_TABLE, Footprint, PreparedStatement, TableRead};
-use crate::state::View;
+use crate::sql::{ACCESS_TABLE, Footprint, PreparedStatement, SavedView, TableRead};
 use crate::state::stream_names::{AUDIT_STREAM, is_audit};
 
 /// It copies what the statement reads, because a statement cannot be shared between threads.
@@ -21,7 +20,7 @@ pub(super) struct QueryAudit<'a> {
     request: &'a QueryRequest,
     snapshot: &'a TenantSnapshot,
     tables: Vec<TableRead>,
-    views: Vec<Arc<View>>,
+    views: Vec<Arc<dyn SavedView>>,
     trail_tables: Vec<&'static str>,
     all_streams: bool,
     reads_phi: bool,

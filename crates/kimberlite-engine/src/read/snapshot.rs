@@ -8,6 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, IndexedField};
 use kimberlite_proof::LedgerEntry;
+use kimberlite_sql::ViewDefinition;
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
@@ -23,8 +24,8 @@ use crate::options::DEFAULT_AUDIT_WINDOW_MS;
 use crate::permissions;
 use crate::sql::{
     Attestation, AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS,
-    HoldRow, IndexRow, IndexedPath, NameRange, PolicyRow, PositionedTable, RemovalRow,
-    RetentionRows, Snapshot, StreamDirectory, SystemRows, TableRead,
+    HoldRow, IndexRow, IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RemovalRow,
+    RetentionRows, SavedView, Snapshot, StreamDirectory, SystemRows, TableRead,
 };
 use crate::state::{AppliedState, CachedPage, FieldIndex, Stream, View, Views};
 use crate::sync::{Mutex, lock};
@@ -106,6 +107,14 @@ impl TenantSnapshot {
         let catalogue = self.applied.catalogue();
         let stream = catalogue.tenant(self.tenant_id).and_then(|it| it.by_name(&index.streams));
         stream.is_some_and(|it| grants.allow(Action::Read, &index.streams, it.identity.data_class))
+    }
+
+    fn visible_view(&self, name: &str) -> Option<Arc<View>> {
+        let views = self.views.as_ref()?;
+        let (view, catalogue) = (views.get(name)?, self.applied.catalogue());
+        let (rights, tenant) =
+            ((self.role, self.grants.as_ref()), catalogue.tenant(self.tenant_id)?);
+        permissions::sees_view(rights, tenant, views, view).then(|| view.clone())
     }
 
     fn may_read_audit(&self) -> Result<bool, Error> {
@@ -224,12 +233,8 @@ impl Snapshot for TenantSnapshot {
             .collect()
     }
 
-    fn view(&self, name: &str) -> Option<Arc<View>> {
-        let views = self.views.as_ref()?;
-        let (view, catalogue) = (views.get(name)?, self.applied.catalogue());
-        let (rights, tenant) =
-            ((self.role, self.grants.as_ref()), catalogue.tenant(self.tenant_id)?);
-        permissions::sees_view(rights, tenant, views, view).then(|| view.clone())
+    fn view(&self, name: &str) -> Option<Arc<dyn SavedView>> {
+        Some(self.visible_view(name)?)
     }
 
     fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error> {
@@ -240,10 +245,10 @@ impl Snapshot for TenantSnapshot {
         self.table(&audit)
     }
 
-    fn indexes(&self) -> Vec<Arc<IndexedPath>> {
+    fn indexes(&self) -> Vec<Arc<dyn PathIndex>> {
         let mut indexes = self.declared_indexes();
         indexes.retain(|it| self.may_use(&it.declared) && self.loader.index().has_field(it.id()));
-        indexes
+        indexes.into_iter().map(|index| index as _).collect()
     }
 
     fn first_offset(&self, stream_id: u64) -> u64 {
@@ -260,10 +265,24 @@ impl Snapshot for TenantSnapshot {
     }
 }
 
+impl SavedView for View {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn version(&self) -> u64 {
+        self.version
+    }
+
+    fn definition(&self) -> ViewDefinition {
+        ViewDefinition { sql: self.sql.clone(), columns: self.columns.clone() }
+    }
+}
+
 impl SystemRows for TenantSnapshot {
     fn views(&self) -> Vec<Arc<View>> {
         let all = self.views.iter().flat_map(|views| &views.all);
-        all.filter_map(|view| self.view(&view.name)).collect()
+        all.filter_map(|view| self.visible_view(&view.name)).collect()
     }
 
     fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {

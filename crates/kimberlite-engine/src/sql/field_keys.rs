@@ -3,17 +3,14 @@
 //! Invariant: if a comparison of a field is true for an event, or fails for it, then they share a
 //! key. An index therefore changes neither the rows of a query nor that kind of error.
 
-use std::sync::{Arc, Weak};
-
-use kimberlite_log::{FieldSource, IndexedField};
+use kimberlite_log::IndexedField;
 use kimberlite_sql::{ColumnType, Converted, Notation, Scalar, TimeError};
 
 use super::json::path::{self, PathStep};
 use super::json::{JsonScalar, scan};
-use crate::state::{AppliedState, FieldIndex};
 
 /// Raise this when the keys of any value change. All indexes are then built again.
-const KEYS_VERSION: u64 = 1;
+pub(crate) const KEYS_VERSION: u64 = 1;
 
 /// The key of events whose value only SQLite can tell. Every search includes it.
 pub(super) const UNKNOWN: u64 = 0x8000_0000_0000_0001;
@@ -84,52 +81,22 @@ pub(crate) fn canonical_path(path: &str) -> Option<String> {
     (text != "$" && path::parse(text.as_bytes()).is_some()).then_some(text)
 }
 
-/// A declared index, as the log and queries use it.
+/// The path of an indexed field.
 #[derive(Debug)]
-pub struct IndexedPath {
-    pub(crate) declared: Arc<FieldIndex>,
-    tenant_id: u64,
-    steps: Vec<PathStep>,
-    applied: Weak<AppliedState>,
-}
+pub struct FieldPath(Vec<PathStep>);
 
-impl IndexedPath {
-    pub(crate) fn new(
-        applied: Weak<AppliedState>,
-        tenant_id: u64,
-        declared: &Arc<FieldIndex>,
-    ) -> Arc<IndexedPath> {
-        let steps = path::parse(declared.path.as_bytes()).unwrap_or_default();
-        Arc::new(IndexedPath { declared: declared.clone(), tenant_id, steps, applied })
+impl FieldPath {
+    pub(crate) fn new(canonical: &str) -> FieldPath {
+        FieldPath(path::parse(canonical.as_bytes()).unwrap_or_default())
     }
 
     pub(super) fn has_steps(&self, steps: &[PathStep]) -> bool {
-        self.steps == steps
-    }
-}
-
-impl IndexedField for IndexedPath {
-    fn id(&self) -> u64 {
-        self.declared.id.wrapping_add(KEYS_VERSION)
+        self.0 == steps
     }
 
-    fn covers(&self, tenant_id: u64, stream_id: u64) -> Option<bool> {
-        if tenant_id != self.tenant_id {
-            return Some(false);
-        }
-        let applied = self.applied.upgrade()?;
-        let catalogue = applied.catalogue();
-        let stream = catalogue.knows_stream(stream_id).then(|| catalogue.stream(stream_id))?;
-        Some(stream.is_some_and(|stream| self.declared.includes(&stream.identity.name)))
-    }
-
-    fn has_lost(&self, tenant_id: u64, stream_id: u64) -> bool {
-        let is_gone = |applied: Arc<AppliedState>| applied.catalogue().stream(stream_id).is_none();
-        tenant_id == self.tenant_id && self.applied.upgrade().is_none_or(is_gone)
-    }
-
-    fn visit_keys(&self, data: &[u8], take: &mut dyn FnMut(u64)) {
-        match scan::find(data, &self.steps) {
+    /// Passes the keys of an event's data to `take`.
+    pub(crate) fn visit_keys(&self, data: &[u8], take: &mut dyn FnMut(u64)) {
+        match scan::find(data, &self.0) {
             Some(Some(value)) => visit_value_keys(&data[value], take),
             Some(None) => {}
             None => take(UNKNOWN),
@@ -137,17 +104,15 @@ impl IndexedField for IndexedPath {
     }
 }
 
-/// Tells the log about the indexes of all tenants.
-#[derive(Debug)]
-pub(crate) struct DeclaredIndexes(pub(crate) Weak<AppliedState>);
+/// An index on a JSON field, as queries use it.
+pub trait PathIndex: IndexedField {
+    fn path(&self) -> &FieldPath;
 
-impl FieldSource for DeclaredIndexes {
-    fn fields(&self) -> Option<(u64, Vec<Arc<dyn IndexedField>>)> {
-        let applied = self.0.upgrade()?;
-        let (position, catalogue) = (applied.position(), applied.catalogue());
-        let field = |(tenant_id, index)| IndexedPath::new(self.0.clone(), tenant_id, index) as _;
-        Some((position, catalogue.indexes().map(field).collect()))
-    }
+    /// Whether it includes the stream with this name.
+    fn includes(&self, stream: &str) -> bool;
+
+    /// The prefix of its streams' names, unless it has a single stream.
+    fn prefix(&self) -> Option<&str>;
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 mod erasure_rows;
 mod field_keys;
 mod functions;
+mod indexed_path;
 mod json;
 mod released;
 mod resources;
@@ -26,14 +27,17 @@ use kimberlite_wire::{Error, Value};
 use rusqlite::ffi;
 
 pub(crate) use erasure_rows::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
-pub(crate) use field_keys::{DeclaredIndexes, IndexedPath, canonical_path};
+pub(crate) use field_keys::{PathIndex, canonical_path};
+pub(crate) use indexed_path::{DeclaredIndexes, IndexedPath};
 pub use released::*;
 pub use resources::limits::QueryLimits;
 pub(crate) use resources::shared_memory::QueryMemory;
 pub use resources::shared_memory::SharedMemory;
 pub use resources::temporary_space::TemporarySpace;
 pub(crate) use running::{Footprint, ScannedEvents};
-pub(crate) use snapshot::{BlockVisitor, FEW_STREAMS, NameRange, PositionedTable, StreamDirectory};
+pub(crate) use snapshot::{
+    BlockVisitor, FEW_STREAMS, NameRange, PositionedTable, SavedView, StreamDirectory,
+};
 pub use snapshot::{EventTable, Snapshot, TableRead};
 pub(crate) use statement::cache::StatementCache;
 use statement::compiler::NewTable;

@@ -1,17 +1,18 @@
 //! What SQL sees of the database. The engine implements these traits.
 
 use std::any::Any;
+use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
+use kimberlite_sql::ViewDefinition;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, StreamInfo};
 
-use super::field_keys::IndexedPath;
+use super::field_keys::PathIndex;
 use crate::blocks::PartialReads;
-use crate::state::View;
 
 /// One consistent view of a tenant's streams, which never changes.
 pub trait Snapshot: Send + Sync {
@@ -32,13 +33,13 @@ pub trait Snapshot: Send + Sync {
 
     /// The saved view with this name, if the caller may see it.
     #[doc(hidden)]
-    fn view(&self, _name: &str) -> Option<Arc<View>> {
+    fn view(&self, _name: &str) -> Option<Arc<dyn SavedView>> {
         None
     }
 
     /// The tenant's indexes on JSON fields that are complete.
     #[doc(hidden)]
-    fn indexes(&self) -> Vec<Arc<IndexedPath>> {
+    fn indexes(&self) -> Vec<Arc<dyn PathIndex>> {
         Vec::new()
     }
 
@@ -53,6 +54,15 @@ pub trait Snapshot: Send + Sync {
     fn system_rows(self: Arc<Self>) -> Option<Box<dyn Any>> {
         None
     }
+}
+
+/// One definition of a view. A cached statement is valid while snapshots return the same object.
+pub trait SavedView: Debug + Send + Sync {
+    fn name(&self) -> &str;
+
+    fn version(&self) -> u64;
+
+    fn definition(&self) -> ViewDefinition;
 }
 
 /// The events of one stream in a [`Snapshot`].

@@ -6,7 +6,7 @@ use super::stream_names;
 
 /// One declaration.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct FieldIndex {
+pub(crate) struct FieldIndex {
     /// Differs from that of every other declaration, also of the same field.
     pub(crate) id: u64,
     /// A stream's name, or a prefix followed by `*`.

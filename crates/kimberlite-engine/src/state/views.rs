@@ -6,7 +6,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 /// One definition of a view. In a command, an empty `sql` drops the view.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct View {
+pub(crate) struct View {
     pub(crate) name: String,
     pub(crate) sql: String,
     pub(crate) columns: String,

@@ -20,7 +20,7 @@ use crate::errors::overloaded;
 use crate::sql::json::PathColumn;
 use crate::sql::resources::MemoryAccount;
 use crate::sql::resources::temporary_space::{QuerySpace, TemporaryFile};
-use crate::sql::{IndexedPath, QueryLimits, Snapshot};
+use crate::sql::{PathIndex, QueryLimits, Snapshot};
 
 /// How long to wait before a retry when other queries hold all the memory.
 const RETRY_AFTER_MS: u32 = 200;
@@ -50,7 +50,7 @@ pub(crate) struct QueryState {
     /// The JSON paths that the compiled statement reads as columns.
     paths: OnceLock<Vec<PathColumn>>,
     /// The indexes with which it was compiled, if any could matter.
-    pub(crate) indexes: OnceLock<Vec<Arc<IndexedPath>>>,
+    pub(crate) indexes: OnceLock<Vec<Arc<dyn PathIndex>>>,
     /// Whether tables may count the rows of each group.
     may_group: AtomicBool,
     /// Whether tables may ask the index of attributes.
@@ -177,7 +177,7 @@ impl QueryState {
         Ok(())
     }
 
-    pub(crate) fn indexes(&self) -> &[Arc<IndexedPath>] {
+    pub(crate) fn indexes(&self) -> &[Arc<dyn PathIndex>] {
         self.indexes.get().map_or(&[], Vec::as_slice)
     }
 

@@ -18,9 +18,8 @@ use super::sqlite_statement::SqliteStatement;
 use crate::sql::running::{QueryScope, QueryState, StatementTraits};
 use crate::sql::tables::KeyBounds;
 use crate::sql::{
-    ACCESS_TABLE, ALL_EVENTS, EventTable, IndexedPath, QueryLimits, Snapshot, TableRead,
+    ACCESS_TABLE, ALL_EVENTS, EventTable, PathIndex, QueryLimits, SavedView, Snapshot, TableRead,
 };
-use crate::state::View;
 
 /// A statement is not cached if its connection holds more than this after a query.
 const MAX_IDLE_BYTES: u64 = 512 << 10;
@@ -50,7 +49,7 @@ pub(super) struct CompiledStatement {
     /// Every stream that it reads, each once.
     pub(super) tables: Vec<TableRead>,
     /// The definitions that it was compiled with.
-    pub(super) views: Vec<Arc<View>>,
+    pub(super) views: Vec<Arc<dyn SavedView>>,
     pub(super) view_reads: Vec<String>,
     /// Whether it reads `_events`.
     pub(super) reads_all_streams: bool,
@@ -178,10 +177,11 @@ impl CompiledStatement {
     /// Begins another query. False if the statement has to be compiled again for its snapshot.
     pub(super) fn begin(&self, snapshot: &Arc<dyn Snapshot>, limits: &QueryLimits) -> bool {
         self.state.begin(Arc::clone(snapshot), limits);
-        let is_current =
-            |view: &Arc<View>| snapshot.view(&view.name).is_some_and(|now| Arc::ptr_eq(&now, view));
-        let has_same_indexes = |known: &Vec<Arc<IndexedPath>>| {
-            let id = |index: &Arc<IndexedPath>| index.declared.id;
+        let is_current = |view: &Arc<dyn SavedView>| {
+            snapshot.view(view.name()).is_some_and(|now| Arc::ptr_eq(&now, view))
+        };
+        let has_same_indexes = |known: &Vec<Arc<dyn PathIndex>>| {
+            let id = |index: &Arc<dyn PathIndex>| index.id();
             snapshot.indexes().iter().map(id).eq(known.iter().map(id))
         };
         self.views.iter().all(is_current)

@@ -201,15 +201,14 @@ impl Catalog for Compiler<'_> {
     fn has_field_index(&mut self, table: &str, path: &str) -> bool {
         let of_snapshot = || self.state.snapshot().map(|it| it.indexes()).unwrap_or_default();
         let indexes = self.state.indexes.get_or_init(of_snapshot).iter();
-        let mut usable = indexes.filter(|it| table == ALL_EVENTS || it.declared.includes(table));
+        let mut usable = indexes.filter(|it| table == ALL_EVENTS || it.includes(table));
         usable.any(|index| {
-            PathColumn::new(path.as_bytes()).is_some_and(|it| index.has_steps(it.steps()))
+            PathColumn::new(path.as_bytes()).is_some_and(|it| index.path().has_steps(it.steps()))
         })
     }
 
     fn view(&self, name: &str) -> Option<ViewDefinition> {
-        let view = self.state.snapshot().ok()?.view(name)?;
-        Some(ViewDefinition { sql: view.sql.clone(), columns: view.columns.clone() })
+        Some(self.state.snapshot().ok()?.view(name)?.definition())
     }
 
     fn check_deadline(&self) -> Result<(), Error> {

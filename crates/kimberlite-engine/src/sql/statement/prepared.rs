@@ -18,8 +18,7 @@ use super::idle::IdleStatements;
 use crate::sql::resources::limits::VALUE_BYTES;
 use crate::sql::running::{Footprint, QueryScope};
 use crate::sql::tables::KeyBounds;
-use crate::sql::{EventTable, QueryLimits, Snapshot, TableRead};
-use crate::state::View;
+use crate::sql::{EventTable, QueryLimits, SavedView, Snapshot, TableRead};
 
 /// A batch of rows is passed on once it has this many bytes.
 const BATCH_BYTES: usize = 64 << 10;
@@ -86,7 +85,7 @@ impl PreparedStatement {
     }
 
     /// Every view that the statement uses, directly or indirectly.
-    pub(crate) fn views(&self) -> &[Arc<View>] {
+    pub(crate) fn views(&self) -> &[Arc<dyn SavedView>] {
         &self.compiled.views
     }
 

@@ -166,10 +166,10 @@ impl AllEventsScan {
     ) -> Result<Vec<u64>, Error> {
         // An index can name the streams only if it includes all that the names allow.
         let fields = matcher.and_then(|matcher| matcher.field.as_ref());
-        let mut filters =
-            fields.iter().flat_map(|field| &field.indexes).filter_map(|(index, filter)| {
-                names.implies_prefix(index.declared.prefix()?).then_some(filter)
-            });
+        let mut filters = fields
+            .iter()
+            .flat_map(|field| &field.indexes)
+            .filter_map(|(index, filter)| names.implies_prefix(index.prefix()?).then_some(filter));
         let found = filters.next().and_then(|it| directory.streams_with(it, may_continue));
         if let Some(ids) = found {
             self.cost += READ_COST + LISTING_COST * ids.len() as u64;

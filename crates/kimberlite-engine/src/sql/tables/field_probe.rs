@@ -11,7 +11,7 @@ use kimberlite_sql::Scalar;
 use rusqlite::ffi;
 
 use super::operands::Operands;
-use crate::sql::IndexedPath;
+use crate::sql::PathIndex;
 use crate::sql::field_keys::UNKNOWN;
 use crate::sql::running::QueryState;
 
@@ -26,7 +26,7 @@ pub(super) fn is_seek(operator: u8) -> bool {
 
 pub(super) struct FieldProbe {
     /// The indexes on the field, each with the filter for the wanted keys.
-    pub(super) indexes: Vec<(Arc<IndexedPath>, Arc<AttributeFilter>)>,
+    pub(super) indexes: Vec<(Arc<dyn PathIndex>, Arc<AttributeFilter>)>,
     /// How many events could be scanned instead of one step of the search.
     pub(super) step_events: u64,
 }
@@ -41,8 +41,8 @@ impl FieldProbe {
         keys.sort_unstable();
         keys.dedup();
         let (step_events, keys) = (EVENTS_PER_KEY * keys.len() as u64, Arc::<[u64]>::from(keys));
-        let indexes = state.indexes().iter().filter(|index| index.has_steps(path.steps()));
-        let with_filter = |index: &Arc<IndexedPath>| {
+        let indexes = state.indexes().iter().filter(|index| index.path().has_steps(path.steps()));
+        let with_filter = |index: &Arc<dyn PathIndex>| {
             (index.clone(), Arc::new(AttributeFilter::for_field(index.clone(), keys.clone())))
         };
         let indexes = indexes.map(with_filter).collect();
@@ -51,7 +51,7 @@ impl FieldProbe {
 
     /// The filter for a stream, if an index includes it.
     pub(super) fn filter_for(&self, stream: &str) -> Option<&Arc<AttributeFilter>> {
-        let found = self.indexes.iter().find(|(index, _)| index.declared.includes(stream));
+        let found = self.indexes.iter().find(|(index, _)| index.includes(stream));
         found.map(|(_, filter)| filter)
     }
 }
