@@ -68,6 +68,8 @@ mod disk;
 mod encryption;
 mod entries;
 mod errors;
+#[doc(hidden)]
+pub mod event_directory;
 mod format;
 mod index;
 mod integrity;
@@ -76,9 +78,13 @@ mod last_removal;
 mod lineage;
 mod maintenance;
 mod member;
+#[doc(hidden)]
+pub mod offset_set;
 mod options;
 pub mod os;
 pub mod packed_bytes;
+#[doc(hidden)]
+pub mod partial_reads;
 mod read_only;
 mod reader;
 mod recovery;

@@ -7,6 +7,14 @@ use kimberlite_wire::{Column, Error, Value};
 
 use crate::errors::{dialect_hint, syntax_error};
 
+/// The name of every tenant's audit stream. It is reserved: clients cannot create such a stream.
+pub const AUDIT_STREAM: &str = "_audit";
+
+/// Whether this is the name of the audit stream.
+pub fn is_audit(name: &str) -> bool {
+    name.eq_ignore_ascii_case(AUDIT_STREAM)
+}
+
 /// Marks a schema's columns that were added after its table's first release. Statements omit the
 /// prefix, and their own aliases and columns take precedence.
 pub const ATTRIBUTE_PREFIX: &str = "kimberlite$";

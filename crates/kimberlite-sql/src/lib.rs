@@ -17,8 +17,8 @@ mod tree;
 
 pub use errors::not_allowed;
 pub use interface::{
-    ATTRIBUTE_PREFIX, Catalog, Comparison, Condition, Constant, FOUND_MARK, Index, JoinKey, Lookup,
-    Plan, SortType, ViewDefinition,
+    ATTRIBUTE_PREFIX, AUDIT_STREAM, Catalog, Comparison, Condition, Constant, FOUND_MARK, Index,
+    JoinKey, Lookup, Plan, SortType, ViewDefinition, is_audit,
 };
 pub use kimberlite_value::{
     ArrowType, ColumnType, Converted, Decimal, DecimalError, DecimalSum, DecimalType, ImpliedUnits,

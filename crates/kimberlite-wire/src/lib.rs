@@ -45,6 +45,8 @@ pub mod varint;
 pub use attributes::event::{AsEvent, Attributes, NewEvent};
 pub use attributes::origin::Origin;
 pub use error::{AppendKey, Error};
+#[doc(hidden)]
+pub use error::{overloaded, removed_meanwhile};
 pub use events::batch::EventBatch;
 pub use generated_contract::*;
 pub use generated_messages::*;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_log::BlockLocation;
+use kimberlite_log::event_directory::{EventDirectory, subject_tag};
 use kimberlite_wire::block::{BlockHeader, BlockView};
 
 use super::batch::BlockBatch;
-use super::event_directory::{EventDirectory, subject_tag};
 use super::loader::BlockLoader;
 use super::validation::ExpectedBlock;
 use crate::state::{Stream, parse_block};

@@ -7,12 +7,13 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_log::{EntryKind, EntryView, LogWatch};
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{Error, ErrorCode};
 
-use crate::state::{AppliedState, Command, OffsetSet, decode_record, parse_block};
+use crate::state::{AppliedState, Command, decode_record, parse_block};
 
 /// Empty, and free of cost, unless the log is read-only.
 #[derive(Debug)]

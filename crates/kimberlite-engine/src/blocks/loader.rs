@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{BlockLocation, BlockScan, LogIndex, LogReader};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::stored_block::StoredBlock;
@@ -13,7 +14,6 @@ use tokio::sync::Semaphore;
 use super::buffers::BufferPool;
 use super::damage::Damage;
 use super::later_removals::{LaterRemovals, outdated};
-use super::partial_reads::PartialReads;
 use super::tombstones::is_recorded;
 use super::validation::ExpectedBlock;
 use crate::errors;

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, IndexedField};
 use kimberlite_proof::LedgerEntry;
 use kimberlite_sql::ViewDefinition;
@@ -16,7 +17,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
 use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use super::stream_finder::StreamFinder;
-use crate::blocks::{BlockLoader, BlockSearch, PartialReads};
+use crate::blocks::{BlockLoader, BlockSearch};
 use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::grants::{Action, Grants};

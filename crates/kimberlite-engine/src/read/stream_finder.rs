@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kimberlite_log::AttributeFilter;
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Deletion, LedgerEntry};
 use kimberlite_wire::{Error, ErrorCode, ErrorReason, Place};
 
 use super::removal_records::visit_removals;
 use crate::blocks::{BlockLoader, BlockSearch};
 use crate::state::{
-    AppliedState, DELETION_TYPE, OffsetSet, RecordKey, Stream, Tenant, decode_record, stream_names,
+    AppliedState, DELETION_TYPE, RecordKey, Stream, Tenant, decode_record, stream_names,
 };
 
 /// With more streams, reading the removal records may be cheaper.

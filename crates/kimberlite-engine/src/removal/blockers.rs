@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::Hash;
 use kimberlite_wire::{Attribute, BackupState, Error};
 
@@ -21,8 +22,8 @@ use crate::clock::format_seconds;
 use crate::read::{ReadPath, StreamFinder};
 use crate::sql::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 use crate::state::{
-    Filing, OffsetSet, Selection, Stage, Stream, UNLISTED_BACKUPS, column_values, parse_block,
-    parse_copy, stream_not_found,
+    Filing, Selection, Stage, Stream, UNLISTED_BACKUPS, column_values, parse_block, parse_copy,
+    stream_not_found,
 };
 use crate::wait::block_on;
 

@@ -3,11 +3,12 @@
 //! Their subjects are unknown. A new call finishes one only if it provably selects all that the
 //! other has left. Otherwise, an operator must repeat the call and settle the request.
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::{Attribute, Error};
 
 use super::part::Part;
 use crate::read::ReadPath;
-use crate::state::{CallProgress, ErasureCall, OffsetSet, Selection, column_values, parse_block};
+use crate::state::{CallProgress, ErasureCall, Selection, column_values, parse_block};
 
 /// The ids of the interrupted calls that a part finishes.
 pub(super) fn continued_calls(

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::reference_hash;
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{
@@ -22,7 +23,7 @@ use crate::caller::Caller;
 use crate::ledger::cover_audit;
 use crate::queue::Deadline;
 use crate::response::OperationResult;
-use crate::state::{Filing, OffsetSet, Selection, Stage, stream_names};
+use crate::state::{Filing, Selection, Stage, stream_names};
 
 pub(crate) async fn erase(
     path: Arc<RemovalPath>,

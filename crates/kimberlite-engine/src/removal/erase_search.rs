@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_proof::{Erase, ErasedRange, Hash, SharedBlock};
 use kimberlite_wire::stored_block::StoredBlock;
@@ -15,9 +16,7 @@ use super::rules::Rules;
 use super::subject_matches::SubjectMatches;
 use crate::blocks::{BlockBatch, BlockLoader, BlockSearch, is_authentic, tombstone_hash};
 use crate::read::ReadPath;
-use crate::state::{
-    ErasedId, IdKey, OffsetSet, Stream, StreamNote, column_values, id_hash, parse_block,
-};
+use crate::state::{ErasedId, IdKey, Stream, StreamNote, column_values, id_hash, parse_block};
 
 /// The work of one step, in bytes read.
 const STEP_COST: usize = 16 << 20;

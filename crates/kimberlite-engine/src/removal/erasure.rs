@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Erase, Hash, LedgerEntry, reference_hash};
 use kimberlite_wire::{
     EraseResponse, ErasureFindings, Error, ErrorCode, OffsetRange, SubjectFinding,
@@ -23,8 +24,7 @@ use super::task::{Tally, Task};
 use super::unnotified::{UNNOTIFIED, unnotified_readers};
 use crate::read::ReadPath;
 use crate::state::{
-    CallProgress, Command, ErasureCall, ErasureNote, Filing, OffsetSet, Selection, Stage, Stream,
-    StreamNote,
+    CallProgress, Command, ErasureCall, ErasureNote, Filing, Selection, Stage, Stream, StreamNote,
 };
 
 /// An unmatched subject is looked for in this many of the request's newest open filings.

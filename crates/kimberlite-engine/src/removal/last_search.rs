@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::Hash;
 use kimberlite_wire::Error;
 
@@ -12,7 +13,7 @@ use super::request::RequestState;
 use super::rules::Rules;
 use super::stored_subjects::load;
 use crate::read::ReadPath;
-use crate::state::{Filing, OffsetSet, Stage};
+use crate::state::{Filing, Stage};
 
 /// The filings that one commit changes.
 const FILINGS_PER_COMMIT: usize = 256;

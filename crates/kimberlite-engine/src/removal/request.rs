@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Erase, Hash, LedgerEntry, reference_hash};
 use kimberlite_wire::{Error, Place};
 use serde_json::Value;
 
 use super::task::{Tally, Task};
 use crate::read::{ReadPath, visit_removals};
-use crate::state::{
-    ErasureCall, Filing, Ledger, ListedCount, OffsetSet, RequestNotes, Stage, parse_block,
-};
+use crate::state::{ErasureCall, Filing, Ledger, ListedCount, RequestNotes, Stage, parse_block};
 
 /// How many ranges the closing audit record lists. The ledger has all of them.
 pub(super) const AUDITED_RANGES: usize = 1_024;

@@ -4,6 +4,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Erase, Expire, Hash, LedgerEntry, reference_hash};
 use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, RemovalRecord, Response};
 use serde_json::json;
@@ -18,7 +19,7 @@ use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{Filing, OffsetSet, Stage, Stream};
+use crate::state::{Filing, Stage, Stream};
 
 /// The size limit of a page, unless its first position has more.
 const PAGE_BYTES: usize = 512 << 10;

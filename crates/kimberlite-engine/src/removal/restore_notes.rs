@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_log::{EntryKind, LogEntry};
 use kimberlite_proof::reference_hash;
 use kimberlite_wire::Error;
@@ -14,8 +15,7 @@ use super::stored_subjects::{decode, encode};
 use super::task::Task;
 use crate::state::chains::each_block;
 use crate::state::{
-    CallProgress, Catalogue, Command, ErasureCall, ErasureNote, Filing, OffsetSet, Stage,
-    parse_block,
+    CallProgress, Catalogue, Command, ErasureCall, ErasureNote, Filing, Stage, parse_block,
 };
 
 pub(super) fn is_erasure_note(entry: &LogEntry) -> bool {

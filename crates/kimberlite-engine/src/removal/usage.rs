@@ -4,12 +4,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::BlockLocation;
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::Error;
 
 use crate::blocks::{missing_block, removed_ranges};
 use crate::read::ReadPath;
-use crate::state::{OffsetSet, Stream, block_usage};
+use crate::state::{Stream, block_usage};
 
 /// One lookup lists blocks of up to this size in total, without reading them.
 const LOOKUP_BYTES: usize = 4 << 20;

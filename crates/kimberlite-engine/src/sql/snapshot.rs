@@ -6,13 +6,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
 use kimberlite_sql::ViewDefinition;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, StreamInfo};
 
 use super::field_keys::PathIndex;
-use crate::blocks::PartialReads;
 
 /// One consistent view of a tenant's streams, which never changes.
 pub trait Snapshot: Send + Sync {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Place};
 
 use super::append_rule::AppendRule;
@@ -13,7 +14,6 @@ use super::ledger::Ledger;
 use super::moves::Moves;
 use super::name_summary::NameSummary;
 use super::named_reader::{NamedReader, ReaderRecord};
-use super::offset_set::OffsetSet;
 use super::principals::Principals;
 use super::quota::Quota;
 use super::removals::{RemovalState, RemovedEvents};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::Deletion;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{DataClass, Error, ErrorCode, limit};
@@ -9,7 +10,6 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, limit};
 use super::catalogue::{Catalogue, DeletionSummary, Tenant};
 use super::erasure_notes::ErasedWrites;
 use super::former_streams::FormerStream;
-use super::offset_set::OffsetSet;
 use super::retention::{Policy, PolicyScope};
 use super::stream::Stream;
 use super::stream_names::fold;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Hash, reference_hash};
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::limit;
@@ -11,7 +12,6 @@ use kimberlite_wire::sha256::Sha256;
 
 use super::fields::{fields, put_list, take_list};
 use super::filing::{Filing, Selection, Stage};
-use super::offset_set::OffsetSet;
 
 /// The key of a tenant's [`IdHash`] values.
 pub(crate) type IdKey = [u8; 16];

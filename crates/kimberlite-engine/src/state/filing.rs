@@ -3,10 +3,10 @@
 //! A filing stays in the log permanently, so it never identifies a subject. It also lists no event
 //! that may stay readable, because that event's subject would be linked to the erased offsets.
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 use super::fields::fields;
-use super::offset_set::OffsetSet;
 
 /// What one call selects, apart from the subject's value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

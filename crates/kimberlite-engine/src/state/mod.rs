@@ -32,7 +32,6 @@ mod machine;
 mod moves;
 mod name_summary;
 mod named_reader;
-mod offset_set;
 mod parked;
 mod principals;
 mod producers;
@@ -84,7 +83,6 @@ pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
 pub(crate) use self::moves::{SOURCE_COPY, TenantMove, challenge_prefix, response_line};
 pub use self::moves::{Successor, source_copy_name};
 pub(crate) use self::named_reader::{NamedReader, ReaderRecord, reader_not_found};
-pub(crate) use self::offset_set::OffsetSet;
 pub(crate) use self::parked::SubjectQueue;
 pub(crate) use self::producers::{AppendOutcome, Producers};
 #[cfg(test)]

@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Erase, Expire};
 use kimberlite_wire::block::Hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 use super::backups::Backups;
 use super::erasure_notes::ErasureNotes;
-use super::offset_set::OffsetSet;
 use crate::sync::{Mutex, lock};
 
 /// The removed events of one stream.

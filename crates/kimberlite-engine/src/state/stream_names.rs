@@ -1,9 +1,8 @@
 //! Which names streams may have.
 
+pub(crate) use kimberlite_sql::{AUDIT_STREAM, is_audit};
 use kimberlite_wire::{Error, limit};
 
-/// The name of every tenant's audit stream. It is reserved: clients cannot create such a stream.
-pub(crate) const AUDIT_STREAM: &str = "_audit";
 /// The name of a tenant's ledger, which only the engine writes.
 pub(crate) const LEDGER_STREAM: &str = "_ledger";
 /// The name of the stream with the subjects of open erasure requests, which no client can read.
@@ -17,11 +16,6 @@ const TABLE_FUNCTIONS: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jso
 /// same.
 pub(crate) fn fold(name: &str) -> String {
     name.to_ascii_lowercase()
-}
-
-/// Whether this is the name of the audit stream.
-pub(crate) fn is_audit(name: &str) -> bool {
-    name.eq_ignore_ascii_case(AUDIT_STREAM)
 }
 
 /// Whether only the engine writes the stream with this name.

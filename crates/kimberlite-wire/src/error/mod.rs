@@ -183,6 +183,18 @@ impl Error {
     }
 }
 
+/// OVERLOADED, with the advice to wait that long before trying again.
+pub fn overloaded(detail: impl Into<String>, retry_after_ms: u32) -> Error {
+    let mut error = Error::new(ErrorCode::Overloaded, detail.into());
+    error.retry_after_ms = retry_after_ms;
+    error
+}
+
+/// A retryable error for an operation that a removal has overtaken.
+pub fn removed_meanwhile(stream: &str) -> Error {
+    overloaded(format!("events of stream {stream:?} were removed during the call; try again"), 1)
+}
+
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({}): {}", self.code.name(), self.number, self.code.message())?;

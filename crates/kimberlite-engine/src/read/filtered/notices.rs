@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Hash, LedgerEntry};
 use kimberlite_wire::block::{BlockDraft, write_block};
 use kimberlite_wire::runs::{RunSource, write_run};
@@ -18,7 +19,7 @@ use serde_json::json;
 use crate::read::read_path::ReadPath;
 use crate::read::removal_records::visit_removals;
 use crate::read::stream_finder::StreamFinder;
-use crate::state::{OffsetSet, Stream, parse_block};
+use crate::state::{Stream, parse_block};
 
 /// After this many records, a step ends with the current position.
 const RECORDS_PER_STEP: usize = 1_024;

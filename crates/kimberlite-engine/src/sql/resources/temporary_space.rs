@@ -14,9 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_log::EncryptedTemporaryFile;
 use kimberlite_log::os::disk_space;
-use kimberlite_wire::{Error, ErrorCode};
-
-use crate::errors::overloaded;
+use kimberlite_wire::{Error, ErrorCode, overloaded};
 
 /// How much of the disk stays free for the log.
 const RESERVED_BYTES: u64 = 512 << 20;

@@ -11,8 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use kimberlite_log::offset_set::OffsetSet;
+
 use crate::sql::ALL_EVENTS;
-use crate::state::OffsetSet;
 
 /// Beyond about this many bytes in a query's records, further scans cover their whole stream.
 const MAX_BYTES: usize = 512 << 10;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kimberlite_sql::ImpliedUnits;
-use kimberlite_wire::{Error, ErrorCode, StreamInfo};
+use kimberlite_wire::{Error, ErrorCode, StreamInfo, overloaded};
 use rusqlite::ffi;
 
 use super::current_event::CurrentEvent;
@@ -16,7 +16,6 @@ use super::footprint::Footprint;
 use super::join_feedback::JoinFeedback;
 use super::lookups::Lookups;
 use super::value_sets::ValueSets;
-use crate::errors::overloaded;
 use crate::sql::json::PathColumn;
 use crate::sql::resources::MemoryAccount;
 use crate::sql::resources::temporary_space::{QuerySpace, TemporaryFile};

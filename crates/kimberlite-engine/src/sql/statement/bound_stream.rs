@@ -4,13 +4,13 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates};
+use kimberlite_sql::is_audit;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
-use crate::blocks::PartialReads;
 use crate::sql::{EventTable, Snapshot, TableRead};
-use crate::state::stream_names::is_audit;
 
 /// A plan remains good while a stream has grown or shrunk by at most this power of two.
 const SAME_SIZE_BITS: u32 = 4;

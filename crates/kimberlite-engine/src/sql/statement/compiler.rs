@@ -6,7 +6,7 @@ use std::ffi::CString;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use kimberlite_sql::{Catalog, Index, JoinKey, Plan, ViewDefinition, not_allowed};
+use kimberlite_sql::{Catalog, Index, JoinKey, Plan, ViewDefinition, is_audit, not_allowed};
 use kimberlite_wire::{DataClass, Error, ErrorCode, Value};
 
 use super::authorizer::refuse_table;
@@ -21,7 +21,6 @@ use crate::sql::tables::{
     ASSUMED_EVENTS, AllEventsTable, AuditTable, MAX_PATHS, StreamListTable, StreamTable,
 };
 use crate::sql::{ACCESS_TABLE, ALL_EVENTS, EventTable, STREAM_LIST};
-use crate::state::stream_names::is_audit;
 
 /// How many tables one statement may name.
 const MAX_TABLES: usize = 128;

@@ -8,12 +8,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::block_reader::{BlockReader, READ_COST};
 use super::wanted::EventMatcher;
-use crate::blocks::PartialReads;
 
 /// With a smaller gap between two candidates, reading its blocks is cheaper than another read.
 const MAX_GAP_BYTES: u64 = 2 << 10;

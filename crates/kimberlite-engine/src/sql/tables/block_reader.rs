@@ -5,19 +5,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_log::BlockLocation;
+use kimberlite_log::offset_set::OffsetSet;
+use kimberlite_log::partial_reads::{BlockOutline, PartialBlock, PartialReads, attribute_slot};
 use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockView};
-use kimberlite_wire::{Attribute, Error, Origin};
+use kimberlite_wire::{Attribute, Error, Origin, removed_meanwhile};
 
 use super::attributes::DecodedColumn;
 use super::wanted::SubjectMatcher;
-use crate::blocks::{BlockOutline, PartialBlock, PartialReads, attribute_slot};
-use crate::errors;
 use crate::sql::EventTable;
 use crate::sql::json::{FoundValue, PathColumn, is_strict_block, note_strict_block};
 use crate::sql::running::QueryState;
 use crate::sql::snapshot::corrupt;
-use crate::state::OffsetSet;
 
 /// A scan begins with a small read and doubles it each time, so that a LIMIT reads little and a
 /// long scan takes few reads.
@@ -370,7 +369,7 @@ impl BlockReader {
             Some(0) => {}
             Some(bytes) => self.effort.cost += READ_COST + bytes as u64,
             None if self.table.has_removed(self.current.first_id..self.current.end_id) => {
-                return Err(errors::removed_meanwhile(self.table.name()));
+                return Err(removed_meanwhile(self.table.name()));
             }
             None => {
                 self.table.load(self.current.first_id, 1, false)?;

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::AttributeFilter;
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::Error;
 use memchr::memmem::Finder;
 
@@ -19,7 +20,6 @@ use super::subject_events::{
     ENTRY_BYTES, EventPlace, EventVisitor, streams_with, visit_events, visit_range,
 };
 use crate::sql::{ACCESS_TABLE, AuditedStreams, PositionedTable};
-use crate::state::OffsetSet;
 
 /// The fields by which a caller can be selected.
 pub(super) const CALLER_FIELDS: [&str; 3] = ["principal", "acting_for", "fingerprint"];

@@ -7,24 +7,25 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 /// Maps the start of each range to its end. Ranges are not empty and do not touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct OffsetSet(BTreeMap<u64, u64>);
+pub struct OffsetSet(BTreeMap<u64, u64>);
 
 impl OffsetSet {
     /// Every offset.
-    pub(crate) fn all() -> OffsetSet {
+    pub fn all() -> OffsetSet {
         OffsetSet(BTreeMap::from([(0, u64::MAX)]))
     }
 
     /// The number of offsets.
-    pub(crate) fn count(&self) -> u64 {
+    pub fn count(&self) -> u64 {
         self.ranges().map(|range| range.end - range.start).sum()
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(crate) fn insert(&mut self, mut range: Range<u64>) {
+    pub fn insert(&mut self, mut range: Range<u64>) {
         if range.is_empty() {
             return;
         }
@@ -37,7 +38,7 @@ impl OffsetSet {
         self.0.insert(range.start, range.end);
     }
 
-    pub(crate) fn remove(&mut self, range: Range<u64>) {
+    pub fn remove(&mut self, range: Range<u64>) {
         while let Some((&start, &end)) = self.0.range(..range.end).next_back()
             && end > range.start
             && !range.is_empty()
@@ -49,22 +50,26 @@ impl OffsetSet {
     }
 
     /// The intersection with a range, in ascending order.
-    pub(crate) fn within(&self, range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+    #[inline]
+    pub fn within(&self, range: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         let Range { start: low, end: high } = range;
         let first = self.0.range(..=low).next_back().map_or(low, |(start, _)| *start);
         let near = self.0.range(first..high.max(first));
         near.map(move |(start, end)| low.max(*start)..high.min(*end)).filter(|r| !r.is_empty())
     }
 
-    pub(crate) fn ranges(&self) -> impl Iterator<Item = Range<u64>> {
+    #[inline]
+    pub fn ranges(&self) -> impl Iterator<Item = Range<u64>> {
         self.0.iter().map(|(start, end)| *start..*end)
     }
 
-    pub(crate) fn covers(&self, range: Range<u64>) -> bool {
+    #[inline]
+    pub fn covers(&self, range: Range<u64>) -> bool {
         self.0.range(..=range.start).next_back().is_some_and(|(_, end)| range.end <= *end)
     }
 
-    pub(crate) fn contains(&self, offset: u64) -> bool {
+    #[inline]
+    pub fn contains(&self, offset: u64) -> bool {
         self.covers(offset..offset + 1)
     }
 }

@@ -8,12 +8,12 @@
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kimberlite_log::{BlockLocation, BoundedCache, LogReader};
 use kimberlite_wire::attributes::AttributeSection;
 use kimberlite_wire::block::BLOCK_BODY_BYTES;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
-use super::event_directory::EventDirectory;
+use crate::event_directory::EventDirectory;
+use crate::{BlockLocation, BoundedCache, LogReader};
 
 const PAGE_BYTES: usize = 2 << 10;
 /// A smaller block is read faster with one call than its parts are with three.
@@ -23,22 +23,23 @@ const MAX_READS: u32 = 12;
 
 /// What a complete read has established about a block. Positions count from the block's start.
 #[derive(Debug)]
-pub(crate) struct BlockOutline {
+pub struct BlockOutline {
     /// The beginning of its chain hash.
-    pub(crate) chain: u64,
-    pub(crate) writer_number: u32,
+    pub chain: u64,
+    pub writer_number: u32,
     columns: [Range<u32>; Attribute::ALL.len()],
     page_crcs: Box<[u32]>,
 }
 
 /// The index of an attribute in an array that has an element for each.
-pub(crate) fn attribute_slot(attribute: Attribute) -> usize {
+#[inline]
+pub fn attribute_slot(attribute: Attribute) -> usize {
     usize::from(attribute.number()) - 1
 }
 
 impl BlockOutline {
     /// The outline of a verified block whose attributes begin at `section_at`.
-    pub(crate) fn new(
+    pub fn new(
         block: &[u8],
         (section_at, section): (usize, AttributeSection<'_>),
         chain: u64,
@@ -54,7 +55,8 @@ impl BlockOutline {
     }
 
     /// Where the column of an attribute is; empty if no event has it.
-    pub(crate) fn column(&self, attribute: Attribute) -> Range<usize> {
+    #[inline]
+    pub fn column(&self, attribute: Attribute) -> Range<usize> {
         let column = &self.columns[attribute_slot(attribute)];
         column.start as usize..column.end as usize
     }
@@ -81,13 +83,14 @@ pub struct PartialReads {
 }
 
 impl PartialReads {
-    pub(super) fn new(log: LogReader, cache_bytes: u64) -> PartialReads {
+    pub fn new(log: LogReader, cache_bytes: u64) -> PartialReads {
         let cache = BoundedCache::new(usize::try_from(cache_bytes).unwrap_or(usize::MAX));
         PartialReads { log, cache: Mutex::new(cache) }
     }
 
     /// Whether one event is a small enough part of a block to be read separately.
-    pub(crate) fn suits(block: &BlockLocation) -> bool {
+    #[inline]
+    pub fn suits(block: &BlockLocation) -> bool {
         block.count >= 4 && (MIN_BLOCK_BYTES..=2 * BLOCK_BODY_BYTES).contains(&block.len())
     }
 
@@ -96,18 +99,18 @@ impl PartialReads {
     }
 
     /// Drops all attributes, and all checksums, which could confirm a guess of removed data.
-    pub(crate) fn clear(&self) {
+    pub fn clear(&self) {
         self.cache().retain(|_| false);
     }
 
-    pub(crate) fn remember(&self, block: &BlockLocation, outline: BlockOutline) {
+    pub fn remember(&self, block: &BlockLocation, outline: BlockOutline) {
         let (key, bytes) = ((block.segment, block.start, false), outline.bytes());
         self.cache().insert(key, BlockLayout::Outline(Arc::new(outline)), bytes);
     }
 
     /// `is_retained` is called under the lock, so that no directory of removed events can follow
     /// the [`PartialReads::clear`] of their removal.
-    pub(super) fn remember_directory(
+    pub fn remember_directory(
         &self,
         block: &BlockLocation,
         directory: Arc<EventDirectory>,
@@ -123,13 +126,13 @@ impl PartialReads {
         }
     }
 
-    pub(super) fn directory(&self, block: &BlockLocation) -> Option<Arc<EventDirectory>> {
+    pub fn directory(&self, block: &BlockLocation) -> Option<Arc<EventDirectory>> {
         let layout = self.cache().get(&(block.segment, block.start, true))?.clone();
         if let BlockLayout::Directory(directory) = layout { Some(directory) } else { None }
     }
 
     /// A block of which nothing is read yet; `None` if it has no outline.
-    pub(crate) fn open(self: &Arc<Self>, block: &BlockLocation) -> Option<PartialBlock> {
+    pub fn open(self: &Arc<Self>, block: &BlockLocation) -> Option<PartialBlock> {
         let layout = self.cache().get(&(block.segment, block.start, false))?.clone();
         let BlockLayout::Outline(outline) = layout else { return None };
         let is_read = vec![false; outline.page_crcs.len()];
@@ -138,10 +141,10 @@ impl PartialReads {
 }
 
 /// A block of which some pages have been read.
-pub(crate) struct PartialBlock {
+pub struct PartialBlock {
     source: Arc<PartialReads>,
     block: BlockLocation,
-    pub(crate) outline: Arc<BlockOutline>,
+    pub outline: Arc<BlockOutline>,
     is_read: Vec<bool>,
     reads: u32,
 }
@@ -150,7 +153,7 @@ impl PartialBlock {
     /// Makes a range of `buffer`, which is at least as long as the block, hold the same range of
     /// the block. Returns the number of bytes read, or `None` if they are unreadable or corrupt.
     /// Loading the whole block then reports the reason.
-    pub(crate) fn fetch(
+    pub fn fetch(
         &mut self,
         range: Range<usize>,
         buffer: &mut [u8],

@@ -1,19 +1,21 @@
 //! What is needed to read single events of a large block: their attributes, and the position and
 //! checksum of their data. The data itself always comes from the file.
 
-use kimberlite_log::AttributeFilter;
 use kimberlite_wire::Attribute;
 use kimberlite_wire::block::{BLOCK_BODY_BYTES, BLOCK_HEADER_BYTES, BlockHeader, BlockView};
+
+use crate::AttributeFilter;
 
 /// A value's position and length share 32 bits.
 const LENGTH_BITS: u32 = 13;
 
 /// Distinguishes most subjects within a block. Readers compare the actual values.
-pub(super) fn subject_tag(subject: &[u8]) -> u16 {
+#[inline]
+pub fn subject_tag(subject: &[u8]) -> u16 {
     AttributeFilter::hash_subject(subject) as u16
 }
 
-pub(super) struct EventDirectory {
+pub struct EventDirectory {
     header: BlockHeader,
     tags: Box<[u16]>,
     columns: Box<[Attribute]>,
@@ -32,7 +34,7 @@ impl std::fmt::Debug for EventDirectory {
 
 impl EventDirectory {
     /// `None` if the block has no subjects, or very long or malformed attributes.
-    pub(super) fn new(block: &BlockView<'_>) -> Option<EventDirectory> {
+    pub fn new(block: &BlockView<'_>) -> Option<EventDirectory> {
         let (attributes, count) = (block.attributes(), block.header.count as usize);
         let origin_field = attributes.origin()?.field();
         let section = &block.body()[4 * count + block.data().len()..];
@@ -58,13 +60,13 @@ impl EventDirectory {
         Some(EventDirectory { header, tags, columns, rows, section, origin_field })
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let tables = size_of_val(&*self.tags) + size_of_val(&*self.rows);
         size_of::<EventDirectory>() + tables + self.section.len() + self.origin_field.len()
     }
 
     /// The indexes of the events with one of these distinct tags, in ascending order.
-    pub(super) fn find(&self, tags: &[u16]) -> Vec<usize> {
+    pub fn find(&self, tags: &[u16]) -> Vec<usize> {
         let mut found = Vec::new();
         for tag in tags {
             // `contains` compares many tags at once.
@@ -81,7 +83,7 @@ impl EventDirectory {
 
     /// Appends a block of one event, without hashes or a salt. `read` fills a buffer from a position
     /// in the stored block. `None` if that fails or the data has changed.
-    pub(super) fn write_excerpt(
+    pub fn write_excerpt(
         &self,
         index: usize,
         read: impl FnOnce(u32, &mut [u8]) -> Option<()>,
