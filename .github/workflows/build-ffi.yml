@@ -150,7 +150,7 @@ jobs:
         run: git config --global core.autocrlf false
       - uses: actions/checkout@v7
       - uses: Swatinem/rust-cache@v2
-      - run: cargo test --locked --no-fail-fast --package kimberlite-log --package kimberlite-engine
+      - run: cargo test --locked --no-fail-fast --package kimberlite-log --package kimberlite-sql --package kimberlite-engine
       # Wake-up descriptors and the pinning of the library are also written for each system.
       - if: ${{ !cancelled() }}
         run: cargo test --locked --no-fail-fast --package kimberlite-ffi

@@ -28,10 +28,17 @@ const CRATES: [&str; 6] = [
     "kimberlite-wire",
 ];
 
-/// The starts of accepted findings. The struct is unchanged, but re-exported from another crate.
+/// The starts of accepted findings. The structs and traits are re-exported from other crates.
 /// The three enums list the protocol's operations, and the public crate does not export them.
-const ACCEPTED: [&str; 4] = [
+const ACCEPTED: [&str; 11] = [
     "struct kimberlite_client::LogSubscriber, previously",
+    "struct kimberlite_engine::sql::PreparedStatement, previously",
+    "struct kimberlite_engine::sql::QueryLimits, previously",
+    "struct kimberlite_engine::sql::SharedMemory, previously",
+    "struct kimberlite_engine::sql::TableRead, previously",
+    "struct kimberlite_engine::sql::TemporarySpace, previously",
+    "trait kimberlite_engine::sql::EventTable, previously",
+    "trait kimberlite_engine::sql::Snapshot, previously",
     "variant Operation:",
     "variant Request:",
     "variant Response:",

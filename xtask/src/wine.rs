@@ -116,7 +116,7 @@ pub fn test(root: &Path) -> Result<(), String> {
         rust::run(&rust::compile(&mut cargo, |program| command(root, program))?, filter)
     };
     let results = [
-        tests("-p kimberlite-log -p kimberlite-engine --tests", &[]),
+        tests("-p kimberlite-log -p kimberlite-sql -p kimberlite-engine --tests", &[]),
         tests("-p kimberlite-ffi --tests", &[]),
         tests("-p kimberlite-server --test windows", &["--include-ignored"]),
     ];

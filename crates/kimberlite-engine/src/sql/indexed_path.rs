@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 
 use kimberlite_log::{FieldSource, IndexedField};
+use kimberlite_sql::execution::field_keys::{FieldPath, KEYS_VERSION, PathIndex};
 
-use crate::sql::field_keys::{FieldPath, KEYS_VERSION, PathIndex};
 use crate::state::{AppliedState, FieldIndex};
 
 /// A declared index, as the log and queries use it.

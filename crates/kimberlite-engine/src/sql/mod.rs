@@ -1,59 +1,38 @@
 //! Read-only SQL over one [`Snapshot`] of a tenant's streams.
 //!
 //! [`prepare`] compiles a statement and says which streams it reads, so that the caller can decide
-//! whether to audit it. Invariant: SQLite runs the statement that `kimberlite-sql` generates, reads
-//! only the snapshot and never changes anything.
-//!
-//! Each module uses only those before it: `snapshot`, `json`, `resources`, `running`, `functions`,
-//! `tables`, `statement`, `system_rows`, `system_tables`.
+//! whether to audit it. `kimberlite-sql` plans and runs the statement. This module adds the tables
+//! that show the engine's state, and the access report.
 
 mod erasure_rows;
-mod field_keys;
-mod functions;
 mod indexed_path;
-mod json;
 mod released;
-mod resources;
-mod running;
-mod snapshot;
-mod statement;
 mod system_rows;
 mod system_tables;
-mod tables;
 
 use std::sync::Arc;
 
-use kimberlite_wire::{Error, Value};
-use rusqlite::ffi;
-
-pub(crate) use erasure_rows::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
-pub(crate) use field_keys::{PathIndex, canonical_path};
-pub(crate) use indexed_path::{DeclaredIndexes, IndexedPath};
-pub use released::*;
-pub use resources::limits::QueryLimits;
-pub(crate) use resources::shared_memory::QueryMemory;
-pub use resources::shared_memory::SharedMemory;
-pub use resources::temporary_space::TemporarySpace;
-pub(crate) use running::{Footprint, ScannedEvents};
-pub(crate) use snapshot::{
+pub(crate) use kimberlite_sql::execution::field_keys::{PathIndex, canonical_path};
+pub(crate) use kimberlite_sql::execution::resources::shared_memory::QueryMemory;
+pub(crate) use kimberlite_sql::execution::running::{Footprint, ScannedEvents};
+pub(crate) use kimberlite_sql::execution::snapshot::{
     BlockVisitor, FEW_STREAMS, NameRange, PositionedTable, SavedView, StreamDirectory,
 };
-pub use snapshot::{EventTable, Snapshot, TableRead};
-pub(crate) use statement::cache::StatementCache;
-use statement::compiler::NewTable;
-pub use statement::prepared::PreparedStatement;
+pub(crate) use kimberlite_sql::execution::statement::cache::StatementCache;
+use kimberlite_sql::execution::statement::compiler::NewTable;
+use kimberlite_sql::execution::statement::prepared;
+pub(crate) use kimberlite_sql::execution::{ACCESS_TABLE, ALL_EVENTS};
+pub use kimberlite_sql::{
+    EventTable, PreparedStatement, QueryLimits, SharedMemory, Snapshot, TableRead, TemporarySpace,
+};
+use kimberlite_wire::{Error, Value};
+
+pub(crate) use erasure_rows::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
+pub(crate) use indexed_path::{DeclaredIndexes, IndexedPath};
+pub use released::*;
 pub use system_rows::{AuditedStreams, RetentionRows};
 pub(crate) use system_rows::{HoldRow, IndexRow, PolicyRow, RemovalRow, SystemRows};
 pub(crate) use system_tables::system_table;
-
-/// The encoding of every text that SQLite gets.
-const UTF8: u8 = ffi::SQLITE_UTF8 as u8;
-/// SQLite's name of the table with a tenant's streams.
-const STREAM_LIST: &str = "_streams";
-/// SQLite's name of the table with all of a tenant's events.
-pub(crate) const ALL_EVENTS: &str = "_events";
-/// SQLite's name of the access report.
-pub(crate) const ACCESS_TABLE: &str = "_access";
 
 /// Compiles the one statement in `sql`, which may only read, and binds its parameters.
 ///
@@ -66,5 +45,5 @@ pub fn prepare(
     params: &[Value],
     limits: &QueryLimits,
 ) -> Result<PreparedStatement, Error> {
-    statement::prepared::prepare(snapshot, system_table, sql, params, limits)
+    prepared::prepare(snapshot, system_table, sql, params, limits)
 }

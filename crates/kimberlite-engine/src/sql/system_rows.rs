@@ -3,11 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
+use kimberlite_sql::execution::snapshot::StreamDirectory;
 use kimberlite_wire::Error;
 
 use super::erasure_rows::{Attestation, ErasureRow};
-use super::running::QueryState;
-use super::snapshot::StreamDirectory;
 use crate::state::{AppendRule, AppliedState, FieldIndex, Hold, Policy, Stream, View};
 
 /// The rows of a query's snapshot. A table asks for each scan, because a cached statement may run

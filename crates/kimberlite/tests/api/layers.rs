@@ -163,12 +163,13 @@ fn no_modules_import_each_other() {
     assert!(found.is_empty(), "move what these share below them: {found:#?}");
 }
 
-/// Only the engine's `blocks` module reads segment bytes by position, so nothing can skip its
-/// validation. SQL's `read_at` calls are on temporary files.
+/// Above the log, only the engine's `blocks` module reads segment bytes by position, so nothing can
+/// skip its validation. SQL's `read_at` calls are on temporary files.
 #[test]
 fn only_the_block_reader_reads_stored_blocks() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../kimberlite-engine/src");
-    let (mut pending, mut readers) = (vec![root.clone()], Vec::new());
+    let sql = root.join("../../kimberlite-sql/src");
+    let (mut pending, mut readers) = (vec![root.clone(), sql], Vec::new());
     while let Some(path) = pending.pop() {
         if path.is_dir() {
             pending.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));

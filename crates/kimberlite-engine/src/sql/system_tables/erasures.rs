@@ -3,15 +3,17 @@
 use std::ffi::{CStr, c_int};
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
+use kimberlite_sql::execution::tables::attribute_scan::check;
+use kimberlite_sql::execution::tables::cell::Cell;
+use kimberlite_sql::execution::tables::operands::Operands;
+use kimberlite_sql::execution::tables::virtual_table::{
+    ColumnOutput, PlanRequest, TableCursor, VirtualTable,
+};
 use kimberlite_wire::Error;
 
 use crate::sql::ErasureRow;
-use crate::sql::running::QueryState;
 use crate::sql::system_rows::system_rows;
-use crate::sql::tables::attribute_scan::check;
-use crate::sql::tables::cell::Cell;
-use crate::sql::tables::operands::Operands;
-use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 
 pub(crate) const ERASURES_TABLE: &str = "_erasures";
 

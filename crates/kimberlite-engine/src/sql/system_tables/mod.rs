@@ -9,6 +9,7 @@ mod views;
 
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
 use kimberlite_wire::Error;
 
 use self::access::AccessTable;
@@ -18,7 +19,6 @@ use self::removals::{REMOVALS_TABLE, RemovalsTable};
 use self::retention::{RetentionRow, RetentionTable, retention_rows};
 use self::views::{VIEWS_TABLE, ViewsTable};
 use super::system_rows::{HoldRow, IndexRow, PolicyRow};
-use crate::sql::running::QueryState;
 use crate::sql::{ACCESS_TABLE, NewTable};
 use crate::state::AppendRule;
 
@@ -50,8 +50,10 @@ mod tests {
     use kimberlite_wire::sql_table::{STREAM_COLUMNS, SYSTEM};
 
     use super::*;
-    use crate::sql::tables::virtual_table::VirtualTable;
-    use crate::sql::tables::{AllEventsTable, AuditTable, StreamListTable, StreamTable};
+    use kimberlite_sql::execution::tables::virtual_table::VirtualTable;
+    use kimberlite_sql::execution::tables::{
+        AllEventsTable, AuditTable, StreamListTable, StreamTable,
+    };
 
     fn columns_of<T: VirtualTable>() -> BTreeSet<&'static str> {
         let (_, definitions) = T::schema().to_str().unwrap().split_once('(').unwrap();

@@ -5,17 +5,19 @@ use std::ffi::{CStr, c_int};
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
+use kimberlite_sql::execution::tables::attribute_scan::check;
+use kimberlite_sql::execution::tables::bounds::{KeyColumn, narrow_range};
+use kimberlite_sql::execution::tables::cell::Cell;
+use kimberlite_sql::execution::tables::operands::Operands;
+use kimberlite_sql::execution::tables::scan_plan::{RowEstimate, ScanPlan, comparison_of};
+use kimberlite_sql::execution::tables::virtual_table::{
+    ColumnOutput, PlanRequest, TableCursor, VirtualTable,
+};
 use kimberlite_wire::Error;
 
 use crate::sql::RemovalRow;
-use crate::sql::running::QueryState;
 use crate::sql::system_rows::system_rows;
-use crate::sql::tables::attribute_scan::check;
-use crate::sql::tables::bounds::{KeyColumn, narrow_range};
-use crate::sql::tables::cell::Cell;
-use crate::sql::tables::operands::Operands;
-use crate::sql::tables::scan_plan::{RowEstimate, ScanPlan, comparison_of};
-use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 
 pub(crate) const REMOVALS_TABLE: &str = "_removals";
 

@@ -4,13 +4,15 @@ use std::ffi::{CStr, c_int};
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
+use kimberlite_sql::execution::tables::cell::Cell;
+use kimberlite_sql::execution::tables::operands::Operands;
+use kimberlite_sql::execution::tables::virtual_table::{
+    ColumnOutput, PlanRequest, TableCursor, VirtualTable,
+};
 use kimberlite_wire::Error;
 
-use crate::sql::running::QueryState;
 use crate::sql::system_rows::{HoldRow, IndexRow, PolicyRow, RetentionRows, system_rows};
-use crate::sql::tables::cell::Cell;
-use crate::sql::tables::operands::Operands;
-use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::state::AppendRule;
 
 /// The rows of all these tables, which are read once per query.

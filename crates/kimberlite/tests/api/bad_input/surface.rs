@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use syn::{Fields, FnArg, ImplItem, Item, Signature, UseTree, Visibility};
 
 /// The crates whose hidden items are internal. Users cannot pass input to those.
-const HAVE_INTERNAL_ITEMS: [&str; 3] = ["kimberlite-wire", "kimberlite-log", "kimberlite-engine"];
+const HAVE_INTERNAL_ITEMS: [&str; 4] =
+    ["kimberlite-wire", "kimberlite-log", "kimberlite-sql", "kimberlite-engine"];
 
 /// A module's items, with the path to it.
 struct Module {
@@ -34,7 +35,16 @@ pub fn functions(crate_folder: &str) -> BTreeSet<String> {
     }
     let mut surface = Surface { modules, reached: BTreeMap::new() };
     surface.reach(&[], &[]);
-    surface.functions()
+    let mut names = surface.functions();
+    if crate_folder == "kimberlite-engine" {
+        // The engine re-exports some types of kimberlite-sql, and with them their methods.
+        for method in functions("kimberlite-sql") {
+            let Some((kind, name)) = method.split_once("::") else { continue };
+            let path = ["sql", "kimberlite_sql", kind].map(String::from);
+            names.extend(surface.reached.get(&path[..]).map(|shown| format!("{shown}::{name}")));
+        }
+    }
+    names
 }
 
 fn remove_hidden(items: &mut Vec<Item>) {

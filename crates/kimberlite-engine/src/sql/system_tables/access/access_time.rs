@@ -1,9 +1,9 @@
 //! The time of an access whose record kept the log's time, because the clock was unproven.
 
+use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::Error;
 
 use crate::clock::TOLERANCE_NS;
-use crate::sql::tables::block_reader::BlockReader;
 
 /// The record's clock, unless a later record shows that the clock was ahead.
 pub(super) fn access_ns(

@@ -7,13 +7,13 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use kimberlite_proof::reference_hash;
+use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::{DataClass, Error};
 use memchr::memmem::Finder;
 use serde_json::Value;
 
 use super::memory::ChargedMemory;
 use crate::sql::AuditedStreams;
-use crate::sql::tables::block_reader::BlockReader;
 
 pub(super) struct ErasedRange {
     pub(super) stream_id: u64,

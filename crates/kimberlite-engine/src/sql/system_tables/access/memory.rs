@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
 use kimberlite_wire::Error;
-
-use crate::sql::running::QueryState;
 
 pub(super) struct ChargedMemory {
     state: Arc<QueryState>,

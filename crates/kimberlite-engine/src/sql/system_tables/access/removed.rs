@@ -3,13 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::Error;
 
 use super::coverage::Coverage;
 use super::erasures::{ErasedRange, erased_ranges};
 use super::memory::ChargedMemory;
 use super::record::AccessPart;
-use crate::sql::tables::block_reader::BlockReader;
 use crate::sql::{ALL_EVENTS, AuditedStreams};
 use crate::state::{AppliedState, Stream};
 

@@ -4,6 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
+use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::access_time::access_ns;
@@ -18,8 +20,6 @@ use super::row::{AccessRow, RecordColumns, Tally};
 use super::subject_events::SubjectEvents;
 use super::trail_index::TrailIndex;
 use super::writes::{token_names, written_events};
-use crate::sql::running::QueryState;
-use crate::sql::tables::block_reader::BlockReader;
 use crate::sql::{ALL_EVENTS, AuditedStreams};
 use crate::state::stream_names::AUDIT_STREAM;
 

@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::{AttributeFilter, BlockLocation};
+use kimberlite_sql::execution::running::QueryState;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use super::memory::ChargedMemory;
-use crate::sql::running::QueryState;
 use crate::sql::{EventTable, FEW_STREAMS, PositionedTable, StreamDirectory};
 
 /// The approximate overhead of an entry in a tree, in bytes.

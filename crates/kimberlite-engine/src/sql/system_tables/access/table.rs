@@ -4,6 +4,15 @@ use std::cell::Cell;
 use std::ffi::{CStr, c_int};
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::{ALL_OFFSETS, QueryState, ScanKey};
+use kimberlite_sql::execution::tables::block_reader::BlockReader;
+use kimberlite_sql::execution::tables::bounds::{Comparison, KeyOperand};
+use kimberlite_sql::execution::tables::cell::Cell as Value;
+use kimberlite_sql::execution::tables::operands::Operands;
+use kimberlite_sql::execution::tables::scan_plan::comparison_of;
+use kimberlite_sql::execution::tables::virtual_table::{
+    ColumnOutput, PlanRequest, TableCursor, VirtualTable,
+};
 use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::access_time::first_candidate;
@@ -16,14 +25,7 @@ use super::row::AccessRow;
 use super::scan::{AccessScan, ReportSources};
 use super::subject_events::SubjectEvents;
 use super::trail_index::{TrailIndex, hash};
-use crate::sql::running::{ALL_OFFSETS, QueryState, ScanKey};
 use crate::sql::system_rows::system_rows;
-use crate::sql::tables::block_reader::BlockReader;
-use crate::sql::tables::bounds::{Comparison, KeyOperand};
-use crate::sql::tables::cell::Cell as Value;
-use crate::sql::tables::operands::Operands;
-use crate::sql::tables::scan_plan::comparison_of;
-use crate::sql::tables::virtual_table::{ColumnOutput, PlanRequest, TableCursor, VirtualTable};
 use crate::sql::{ACCESS_TABLE, EventTable};
 
 // `column` knows each by its number, so new ones come last.

@@ -4,6 +4,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
+use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::Error;
 
 use super::coverage::Coverage;
@@ -11,8 +13,6 @@ use super::memory::ChargedMemory;
 use super::record::{AccessPart, AuditRecord, RecordKind};
 use super::removed::RemovedStreams;
 use super::subject_events::SubjectEvents;
-use crate::sql::running::QueryState;
-use crate::sql::tables::block_reader::BlockReader;
 
 /// A record is listed under its subjects or, if it names none, its streams.
 #[derive(Hash)]

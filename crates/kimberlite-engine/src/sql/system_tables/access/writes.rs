@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use kimberlite_sql::execution::running::QueryState;
+use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::{Attribute, Error};
 
 use super::by_caller::CallerFilter;
@@ -16,8 +18,6 @@ use super::record::AuditRecord;
 use super::row::{AccessRow, Tally};
 use super::subject_events::ENTRY_BYTES;
 use crate::sql::AuditedStreams;
-use crate::sql::running::QueryState;
-use crate::sql::tables::block_reader::BlockReader;
 
 /// The names that the records with a caller's fingerprint give to its token.
 pub(super) fn token_names(
