@@ -1,5 +1,6 @@
 //! Errors that refer to the user's statement.
 
+use kimberlite_value::is_one_of;
 use kimberlite_wire::{Error, ErrorCode, ErrorReason};
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
@@ -49,9 +50,4 @@ pub fn not_allowed(what: &str) -> Error {
 pub(crate) fn dialect_hint(word: &str) -> Option<String> {
     let (_, hint) = DIALECT_HINTS.iter().find(|(words, _)| is_one_of(word, words))?;
     Some(format!("; write {hint}"))
-}
-
-/// Whether a space-separated list contains a word, ignoring case.
-pub(crate) fn is_one_of(word: &str, list: &str) -> bool {
-    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
 }

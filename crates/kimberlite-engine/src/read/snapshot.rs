@@ -1,12 +1,15 @@
 //! One consistent view of a tenant's streams: what was visible at a position.
 
+use std::any::Any;
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, IndexedField};
 use kimberlite_proof::LedgerEntry;
+use kimberlite_sql::ViewDefinition;
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
@@ -14,7 +17,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
 use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use super::stream_finder::StreamFinder;
-use crate::blocks::{BlockLoader, BlockSearch, PartialReads};
+use crate::blocks::{BlockLoader, BlockSearch};
 use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::grants::{Action, Grants};
@@ -22,8 +25,8 @@ use crate::options::DEFAULT_AUDIT_WINDOW_MS;
 use crate::permissions;
 use crate::sql::{
     Attestation, AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS,
-    HoldRow, IndexRow, IndexedPath, NameRange, PolicyRow, PositionedTable, RemovalRow,
-    RetentionRows, Snapshot, StreamDirectory, TableRead,
+    HoldRow, IndexRow, IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RemovalRow,
+    RetentionRows, SavedView, Snapshot, StreamDirectory, SystemRows, TableRead,
 };
 use crate::state::{AppliedState, CachedPage, FieldIndex, Stream, View, Views};
 use crate::sync::{Mutex, lock};
@@ -105,6 +108,14 @@ impl TenantSnapshot {
         let catalogue = self.applied.catalogue();
         let stream = catalogue.tenant(self.tenant_id).and_then(|it| it.by_name(&index.streams));
         stream.is_some_and(|it| grants.allow(Action::Read, &index.streams, it.identity.data_class))
+    }
+
+    fn visible_view(&self, name: &str) -> Option<Arc<View>> {
+        let views = self.views.as_ref()?;
+        let (view, catalogue) = (views.get(name)?, self.applied.catalogue());
+        let (rights, tenant) =
+            ((self.role, self.grants.as_ref()), catalogue.tenant(self.tenant_id)?);
+        permissions::sees_view(rights, tenant, views, view).then(|| view.clone())
     }
 
     fn may_read_audit(&self) -> Result<bool, Error> {
@@ -223,17 +234,8 @@ impl Snapshot for TenantSnapshot {
             .collect()
     }
 
-    fn view(&self, name: &str) -> Option<Arc<View>> {
-        let views = self.views.as_ref()?;
-        let (view, catalogue) = (views.get(name)?, self.applied.catalogue());
-        let (rights, tenant) =
-            ((self.role, self.grants.as_ref()), catalogue.tenant(self.tenant_id)?);
-        permissions::sees_view(rights, tenant, views, view).then(|| view.clone())
-    }
-
-    fn views(&self) -> Vec<Arc<View>> {
-        let all = self.views.iter().flat_map(|views| &views.all);
-        all.filter_map(|view| self.view(&view.name)).collect()
+    fn view(&self, name: &str) -> Option<Arc<dyn SavedView>> {
+        Some(self.visible_view(name)?)
     }
 
     fn audit(&self) -> Result<Option<Arc<dyn EventTable>>, Error> {
@@ -242,6 +244,46 @@ impl Snapshot for TenantSnapshot {
         }
         let audit = self.applied.catalogue().audit(self.tenant_id)?.clone();
         self.table(&audit)
+    }
+
+    fn indexes(&self) -> Vec<Arc<dyn PathIndex>> {
+        let mut indexes = self.declared_indexes();
+        indexes.retain(|it| self.may_use(&it.declared) && self.loader.index().has_field(it.id()));
+        indexes.into_iter().map(|index| index as _).collect()
+    }
+
+    fn first_offset(&self, stream_id: u64) -> u64 {
+        self.applied.catalogue().stream(stream_id).map_or(0, |stream| stream.first_offset())
+    }
+
+    fn system_rows(self: Arc<Self>) -> Option<Box<dyn Any>> {
+        Some(Box::new(self as Arc<dyn SystemRows>))
+    }
+
+    fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {
+        permissions::check_streams(&self.applied.catalogue(), self.tenant_id, self.role)?;
+        Ok(Some(Arc::new(self.clone())))
+    }
+}
+
+impl SavedView for View {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn version(&self) -> u64 {
+        self.version
+    }
+
+    fn definition(&self) -> ViewDefinition {
+        ViewDefinition { sql: self.sql.clone(), columns: self.columns.clone() }
+    }
+}
+
+impl SystemRows for TenantSnapshot {
+    fn views(&self) -> Vec<Arc<View>> {
+        let all = self.views.iter().flat_map(|views| &views.all);
+        all.filter_map(|view| self.visible_view(&view.name)).collect()
     }
 
     fn audited_streams(&self) -> Result<Option<AuditedStreams>, Error> {
@@ -316,12 +358,6 @@ impl Snapshot for TenantSnapshot {
         Ok(RetentionRows { holds, policies, indexes: indexes.collect(), append_rules })
     }
 
-    fn indexes(&self) -> Vec<Arc<IndexedPath>> {
-        let mut indexes = self.declared_indexes();
-        indexes.retain(|it| self.may_use(&it.declared) && self.loader.index().has_field(it.id()));
-        indexes
-    }
-
     fn erasures(&self, check: &dyn Fn() -> Result<(), Error>) -> Result<Vec<ErasureRow>, Error> {
         permissions::check_retention_tables(self.role, self.grants.as_ref())?;
         if self.as_of != AsOf::Now {
@@ -344,10 +380,6 @@ impl Snapshot for TenantSnapshot {
             (AsOf::Now, ..) => Err(Error::invalid("a read-only query cannot use _attestations")),
             _ => Err(Error::invalid("_attestations cannot be queried as of the past")),
         }
-    }
-
-    fn first_offset(&self, stream_id: u64) -> u64 {
-        self.applied.catalogue().stream(stream_id).map_or(0, |stream| stream.first_offset())
     }
 
     fn removals(&self, positions: Range<u64>) -> Result<Vec<RemovalRow>, Error> {
@@ -388,11 +420,6 @@ impl Snapshot for TenantSnapshot {
             true
         })?;
         failure.map_or(Ok(rows), Err)
-    }
-
-    fn directory(&self) -> Result<Option<Arc<dyn StreamDirectory>>, Error> {
-        permissions::check_streams(&self.applied.catalogue(), self.tenant_id, self.role)?;
-        Ok(Some(Arc::new(self.clone())))
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::ops::Range;
 
+use kimberlite_value::is_one_of;
 use kimberlite_wire::Value;
 use sqlite3_parser::ast::{Expr, Literal, OneSelect, ResultColumn, Select, SelectTable};
 
 use super::expressions::{comparison_of, conjuncts, unparenthesized};
 use super::operand::Operand;
 use super::state::{Column, Rewriter};
-use crate::errors::is_one_of;
 use crate::interface::Comparison::{self, GreaterOrEqual, LessOrEqual};
 use crate::interface::{Condition, Constant};
 use crate::tree::Shape;

@@ -1,10 +1,11 @@
 //! The date functions: their time zones, modifiers and units.
 
+use kimberlite_value::{Modifier, Period, TimeZone, is_one_of};
+
 use super::call::Call;
 use super::operand::{Operand, trees};
 use super::types::{Role, Type, Unit};
-use crate::errors::{Result, is_one_of, syntax_error};
-use crate::time::{Modifier, Period, TimeZone};
+use crate::errors::{Result, syntax_error};
 use crate::tree::{Sql, call};
 
 fn has_word(values: &[Operand], words: &str) -> bool {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use kimberlite_value::{Decimal, DecimalType, Scalar, is_one_of};
 use sqlite3_parser::ast::fmt::ToTokens;
 use sqlite3_parser::ast::{
     self, Expr, Literal, Operator, Select, SortedColumn, TypeSize, UnaryOperator,
@@ -14,10 +15,8 @@ use super::field_indexes::path_column;
 use super::operand::{Operand, trees};
 use super::state::{Column, Rewriter, Usage};
 use super::types::{Constant, Role, Type};
-use crate::decimal::{Decimal, DecimalType};
-use crate::errors::{Result, is_one_of, syntax_error};
+use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison;
-use crate::scalar::Scalar;
 use crate::tree::{Shape, Sql, Trait, call, sql};
 
 /// Types of other dialects, and what to write instead. SQLite would cast to a number.

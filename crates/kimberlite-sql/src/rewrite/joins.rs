@@ -2,6 +2,7 @@
 
 use std::mem::take;
 
+use kimberlite_value::is_one_of;
 use sqlite3_parser::ast::{
     As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, SelectTable,
 };
@@ -12,7 +13,7 @@ use super::operand::{Operand, trees};
 use super::selections::Selection;
 use super::state::{Column, Rank, Reference, Relation, Rewriter, Scope, Usage};
 use super::tables::number_duplicates;
-use crate::errors::{Result, is_one_of, syntax_error};
+use crate::errors::{Result, syntax_error};
 use crate::interface::{ATTRIBUTE_PREFIX, Comparison};
 use crate::planner::{Join, Source};
 use crate::tree::{Sql, call, sql};

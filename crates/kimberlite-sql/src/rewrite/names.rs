@@ -5,13 +5,14 @@
 
 use std::collections::HashSet;
 
+use kimberlite_value::is_one_of;
 use kimberlite_wire::Error;
 use sqlite3_parser::ast::Expr;
 
 use super::operand::Operand;
 use super::state::{Column, Rank, Reference, Rewriter, Scope};
 use super::types::Type;
-use crate::errors::{Result, is_one_of, syntax_error};
+use crate::errors::{Result, syntax_error};
 use crate::syntax::quote;
 use crate::tree::{Shape, Sql, call, sql};
 

@@ -2,13 +2,14 @@
 
 use std::collections::HashMap;
 
+use kimberlite_value::is_one_of;
 use sqlite3_parser::ast::{Materialized, QualifiedName};
 
 use super::operand::Operand;
 use super::selections::Selection;
 use super::state::{Column, Rank, Relation, Rewriter, Usage};
 use super::types::{Role, Type, Unit};
-use crate::errors::{Result, is_one_of, syntax_error, unknown_table};
+use crate::errors::{Result, syntax_error, unknown_table};
 use crate::interface::ATTRIBUTE_PREFIX;
 use crate::planner::Estimate;
 use crate::syntax::quote;
