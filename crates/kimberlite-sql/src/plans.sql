@@ -77,6 +77,11 @@ EXPLAIN QUERY PLAN SELECT count(*) FROM v d JOIN v s ON s.k = d.k AND s.at - d.a
 --> QUADRATIC if many rows of "s" share a key: a range narrows them only on a column that is declared as integer, real, date or timestamp, or in a window such as b.at BETWEEN a.at AND a.at + 60
 --> types:
 EXPLAIN QUERY PLAN SELECT count(*) FROM v d JOIN v s ON s.k = d.k AND NOT (s.at < d.at OR s.at > d.at + 9)
+--> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#14" FROM (SELECT +"rates".kimberlite_1 AS "k#1", +"rates".kimberlite_2 AS "at#2", +"rates".kimberlite_4 AS "x#3" FROM main."rates" AS "rates") AS "d"
+-->   CROSS JOIN main."_lookup#0"((SELECT ifnull(kimberlite_built(0), (SELECT kimberlite_build(0, total(kimberlite_row(0, kimberlite_key(CAST("s"."k#8" AS TEXT)), "s"."k#8", "s"."at#9"))) FROM (SELECT +"rates#7".kimberlite_1 AS "k#8", +"rates#7".kimberlite_2 AS "at#9", +"rates#7".kimberlite_4 AS "x#10" FROM main."rates" AS "rates#7") AS "s")))) AS "s"
+-->   WHERE (("s".kimberlite_key = kimberlite_key(CAST("d"."k#1" AS TEXT))) AND ((CAST("s".c0 AS TEXT) = CAST("d"."k#1" AS TEXT)) AND (NOT ((CAST(kimberlite_convert("s".c1, 4, 0, 'v.at') AS INTEGER) < CAST(kimberlite_convert("d"."at#2", 4, 0, 'v.at') AS INTEGER)) OR (CAST(kimberlite_convert("s".c1, 4, 0, 'v.at') AS INTEGER) > (CAST(kimberlite_convert("d"."at#2", 4, 0, 'v.at') AS INTEGER) + 9))))))
+--> QUADRATIC if many rows of "s" share a key: a range narrows them only on a column that is declared as integer, real, date or timestamp, or in a window such as b.at BETWEEN a.at AND a.at + 60
+--> types:
 EXPLAIN QUERY PLAN SELECT count(*) FROM orders a JOIN orders b ON b.id > a.id
 --> EXPLAIN QUERY PLAN SELECT "count"(*) AS "#1" FROM main."orders" AS "a" INNER JOIN main."orders" AS "b" ON ("b".id > "a".id)
 --> QUADRATIC: no equality finds the rows of "b", so each outer row reads all
