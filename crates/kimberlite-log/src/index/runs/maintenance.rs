@@ -90,6 +90,10 @@ impl SegmentIndex {
         if self.find_run(serial).is_some() {
             self.discard_locked(&mut self.lock_runs(), serial);
             self.wake_for_runs();
+        } else {
+            // The thread that has replaced it may not have updated the roots yet, and a lookup
+            // would use up its retries on them.
+            self.rebuild_roots();
         }
     }
 
