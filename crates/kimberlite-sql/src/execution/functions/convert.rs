@@ -33,8 +33,11 @@ pub(super) const CHECKS: &[FunctionDefinition] = &[
 fn convert(call: &FunctionCall<'_>) -> FunctionResult {
     let Some(value) = scalar(call, 0) else { return FunctionResult::Null };
     let (column_type, type_name) = ColumnType::ALL[call.integer(1) as usize];
-    let mut notation = Notation { unit_ns: call.integer(2), ..Notation::default() };
     let has_options = call.values.len() > 4;
+    if column_type == ColumnType::Date && !has_options && is_plain_date(value) {
+        return call.return_argument(0);
+    }
+    let mut notation = Notation { unit_ns: call.integer(2), ..Notation::default() };
     if has_options {
         notation.format = call.text(4).and_then(|format| str::from_utf8(format).ok());
         notation.is_strict = call.integer(6) == 1;
@@ -80,6 +83,15 @@ fn convert(call: &FunctionCall<'_>) -> FunctionResult {
              to ignore such values)"
         ),
     })
+}
+
+/// Whether a value is a date as a date column returns it, on a day that every month has. Most dates
+/// are, and so need not be parsed and formatted again.
+fn is_plain_date(value: Scalar<'_>) -> bool {
+    let Scalar::Text(&[b'1'..=b'9', a, b, c, b'-', m, n, b'-', d, e]) = value else { return false };
+    [a, b, c, n, e].iter().all(u8::is_ascii_digit)
+        && (*b"01"..=*b"12").contains(&[m, n])
+        && (*b"01"..=*b"28").contains(&[d, e])
 }
 
 /// Returns the number that a value spells. Any other string is an error, unless there is a second
