@@ -59,7 +59,7 @@ def delete_removed(db: DuckDB, table: str, position: int) -> bool:
     """Applies the removals after a position. Returns False if it cannot identify their rows."""
     later = f"SELECT 1 FROM removals r WHERE r.position > {position}"
     if not {"stream", "id"} <= set(db.table(table).columns):
-        return db.execute(later).fetchone() is None
+        return not db.execute(f"{later} LIMIT 1").fetchall()
     db.execute(f"""DELETE FROM {table} t WHERE EXISTS (
         {later} AND r.stream = t.stream AND t.id >= r.first_offset AND t.id < r.end_offset)""")
     return True
@@ -67,10 +67,10 @@ def delete_removed(db: DuckDB, table: str, position: int) -> bool:
 
 def apply_removals(client: Client, db: DuckDB, table: str) -> bool:
     """Returns False if it had to drop the table, which you can then copy again."""
-    copy = db.execute("SELECT pos, source FROM copies WHERE name = ?", [table]).fetchone()
-    if copy is None:
+    copies = db.execute("SELECT pos, source FROM copies WHERE name = ?", [table]).fetchall()
+    if not copies:
         return False
-    position, source = copy
+    [(position, source)] = copies
     with client.query_cursor("SELECT * FROM _removals WHERE position > ?", [position]) as cursor:
         db.register("removals", cursor.to_arrow())
         is_same = cursor.position >= position and history(client, position) == source

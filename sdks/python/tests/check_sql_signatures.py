@@ -68,9 +68,9 @@ def forms(rows: list[tuple[str, str, str, str]]) -> dict[str, list[tuple[str, st
     found: dict[str, list[tuple[str, str, str]]] = {}
     for names, modes, ours, theirs in rows:
         for name in names.split():
-            calls = [call.replace("@", name.removesuffix("x") if name[0] in "-~" else name)
-                     for call in (ours, theirs or ours)]  # fmt: skip
-            found.setdefault(name, []).append((modes, *calls))
+            symbol = name.removesuffix("x") if name[0] in "-~" else name
+            form = modes, ours.replace("@", symbol), (theirs or ours).replace("@", symbol)
+            found.setdefault(name, []).append(form)
     return found
 
 
