@@ -1,13 +1,13 @@
 //! Arithmetic on numbers and times. SQLite reads a date string as its year, which is rarely
 //! intended, and knows nothing about units.
 
-use kimberlite_value::{Decimal, TimeForm};
+use kimberlite_value::{ColumnType, Decimal, TimeForm};
 
 use super::call::Call;
 use super::operand::Operand;
 use super::types::{Constant, Role, Type, Unit};
 use crate::errors::Result;
-use crate::tree::{Sql, call};
+use crate::tree::{Shape, Sql, call};
 
 /// Makes a query fail if `value` is a date string at run time, unless `other` is a year.
 pub(super) fn unless_date(value: &Operand, other: impl Into<Sql>) -> Sql {
@@ -139,9 +139,33 @@ pub(super) fn shift(call: &mut Call<'_>) -> Result<Operand> {
         let advice = "write unixepoch('2026-01-31'), or a number of nanoseconds";
         return Err(other.rejected("is not in nanoseconds, unlike", &time.label, advice));
     }
+    // A view's author may not have chosen its unit, and nobody means 86,400 nanoseconds.
+    let factor = literal_factor(&other.sql);
+    if time.column_type() == Some(ColumnType::TimestampNs)
+        && other.time_scale().is_none()
+        && factor % 3600.0 == 0.0
+        && (1.0..1e9).contains(&factor)
+    {
+        let advice = "multiply seconds by 1000000000, or declare the column as timestamp";
+        return Err(other.rejected("is not in nanoseconds, unlike", &time.label, advice));
+    }
     let role = if is_left || is_plus { shifted(role, unit, is_plus, other) } else { None };
     let value_type = Type::Time(role.unwrap_or(Role::TimestampOrDuration), unit);
     Ok(Operand { value_type, scale: time.unit().map(|_| unit.scale()).or(result.scale), ..result })
+}
+
+/// The product of the literals in `days * 24 * 3600`, without its sign; 0 if a parameter is among
+/// the factors.
+fn literal_factor(sql: &Sql) -> f64 {
+    match (sql.shape(), sql.children()) {
+        (Shape::Infix(symbol), [a, b]) if symbol == "*" => literal_factor(a) * literal_factor(b),
+        (Shape::Syntax("({} {})"), [_, operand]) | (Shape::List(""), [operand]) => {
+            literal_factor(operand)
+        }
+        (Shape::Literal(text), _) => text.replace('_', "").parse().unwrap_or(0.0),
+        (Shape::Parameter(_), _) => 0.0,
+        _ => 1.0,
+    }
 }
 
 /// The role of `time + other` or `time - other`, if it is certain.
