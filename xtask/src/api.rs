@@ -30,8 +30,9 @@ const CRATES: [&str; 6] = [
 
 /// The starts of accepted findings. The structs and traits are re-exported from other crates.
 /// The three enums list the protocol's operations, and the public crate does not export them.
-const ACCEPTED: [&str; 11] = [
+const ACCEPTED: [&str; 12] = [
     "struct kimberlite_client::LogSubscriber, previously",
+    "struct kimberlite_engine::sql::Prepared, previously",
     "struct kimberlite_engine::sql::PreparedStatement, previously",
     "struct kimberlite_engine::sql::QueryLimits, previously",
     "struct kimberlite_engine::sql::SharedMemory, previously",
