@@ -64,7 +64,8 @@ fn units_are_converted() {
         "issued - 3600 - taken",
         "issued - (taken + decimal(days, 4, 1) * 3600)",
         "taken + decimal(days, 4, 1) < issued",
-        "(WITH r(t) AS (SELECT issued UNION ALL SELECT t + (taken - taken) FROM r LIMIT 2) SELECT max(t) FROM r)",
+        "(WITH r(t) AS (SELECT issued UNION ALL SELECT t + (taken - taken) FROM r LIMIT 2) \
+         SELECT max(t) FROM r)",
     ] {
         assert_eq!(admin.query(&format!("SELECT {sql} FROM v")).unwrap_err().code, QuerySyntax);
     }
@@ -94,7 +95,8 @@ fn text_must_spell_a_number() {
     }
     for excluding in [
         "SELECT count(*) FROM v WHERE x * 1 > 2 AND length(x) + id < 6",
-        "SELECT count(*) FROM v a WHERE a.id < 2 AND (SELECT max(x * 1) FROM v b WHERE b.x = a.x AND x * 1 > 2)",
+        "SELECT count(*) FROM v a WHERE a.id < 2 \
+         AND (SELECT max(x * 1) FROM v b WHERE b.x = a.x AND x * 1 > 2)",
         "SELECT max(n) FROM (SELECT count(x + 0) FILTER (WHERE id < 2) AS n FROM v)",
         "SELECT max(n) > 9 OR 0 FROM (SELECT sum(x) FILTER (WHERE id < 2) OVER () AS n FROM v)",
     ] {
@@ -126,7 +128,9 @@ fn dates_are_not_numbers() {
     }
 }
 
-/// A column can hold a zone or any other modifier, and is checked like a constant.
+/// A column can hold a zone or any other modifier, and is checked like a constant. Windows has no
+/// time zone database.
+#[cfg(unix)]
 #[test]
 fn modifiers_may_differ_between_rows() {
     let admin = root(&memory());

@@ -387,7 +387,7 @@ impl<'a> Graph<'a> {
                 let sort_type = sort_type.filter(|_| node.bounds.len() < MAX_LINKS);
                 node.unsorted_ranges |= if is_computed || sort_type.is_none() { needs } else { 0 };
                 let Some(sort_type) = sort_type else { continue };
-                // A computed number can be an integer or a real. Rounding both sides keeps their order.
+                // A computed number may be an integer or a real. Rounding keeps the order.
                 let is_rounded = is_computed && sort_type == SortType::Real;
                 let [own, probe] =
                     [own, probe].map(|sql| if is_rounded { sql.cast("REAL") } else { sql });

@@ -1,11 +1,11 @@
 //! Resolves names and types in one walk of the syntax, which builds the statement's `tree`.
 //!
 //! `select`, `tables` and `joins` build scopes, which `names` searches. `expressions` and
-//! `functions` give each operand its one `types::Type`, by the table in `signatures`, and `branches`
-//! unifies the types of alternatives. `comparisons` reduces BETWEEN, IN, CASE and row values to pairs
-//! of operands, and `coercion` decides how each pair is compared. `digits` keeps a JSON number as it
-//! was written, and `planning` passes each SELECT to the join planner. `selecting` predicts the scans
-//! for the audit trail.
+//! `functions` give each operand its one `types::Type`, by the table in `signatures`, and
+//! `branches` unifies the types of alternatives. `comparisons` reduces BETWEEN, IN, CASE and row
+//! values to pairs of operands, and `coercion` decides how each pair is compared. `digits` keeps a
+//! JSON number as it was written, and `planning` passes each SELECT to the join planner.
+//! `selecting` predicts the scans for the audit trail.
 
 mod arithmetic;
 mod branches;
