@@ -107,7 +107,7 @@ impl ArrowType {
 mod tests {
     use super::*;
 
-    /// Types join where one holds the values of both, in either order.
+    /// Joining two Arrow types gives the one that holds the values of both, whichever comes first.
     #[test]
     fn types_join() {
         let all = [Null, Bool, Int64, Float64, Utf8, Binary];

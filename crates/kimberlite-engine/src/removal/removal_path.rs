@@ -92,7 +92,7 @@ pub(crate) struct RemovalPath {
     pub(super) is_used: AtomicBool,
     /// Whether the previous process exited without closing, and its maintenance is still to do.
     pub(super) is_abandoned: AtomicBool,
-    /// Whether the last check found stalled tenants, and so has logged them.
+    /// Whether the log already warns of tenants whose removals wait because removal is disabled.
     pub(super) is_stalled: AtomicBool,
 }
 

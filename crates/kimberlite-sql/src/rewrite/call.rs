@@ -6,7 +6,8 @@ use super::types::Type;
 use crate::errors::Result;
 use crate::tree::{Shape, Sql, Trait, call, sql};
 
-/// Builds the result of a call. The row's result type, if it states one, replaces the result's own.
+/// Builds the SQL of a call. The type that it returns counts only if the call's row in the table
+/// of signatures says `Derived`; any other row states the type itself.
 pub(super) type Implementation = fn(&mut Call<'_>) -> Result<Operand>;
 
 #[derive(Default)]

@@ -60,7 +60,8 @@ impl Digits {
         }
     }
 
-    /// Notes that the digits are needed, and returns the written form if this walk has one.
+    /// Marks this expression, and the fields that it comes from, as needing their digits. Returns
+    /// its written form, which may exist only in the second walk over the statement.
     pub(super) fn require(&self, need: Need) -> Option<&Sql> {
         let mut pending = Vec::from_iter(&self.origin);
         while let Some(origin) = pending.pop() {

@@ -47,7 +47,8 @@ pub(super) struct Operand {
     pub(super) data_of: Option<Rc<[String]>>,
     /// Set if it has the key of an indexed JSON field.
     pub(super) field: Option<IndexedField>,
-    /// For a time in seconds or its `date`, the column with the same time in nanoseconds.
+    /// The column `X_ns`, if this operand is the time column `X` or `date(X)`. Comparisons use it
+    /// for fractions of a second, and to turn a day into a range.
     pub(super) nanos: Option<Sql>,
     pub(super) digits: Digits,
     /// Set if it is computed from a time; see [`Operand::time_scale`].

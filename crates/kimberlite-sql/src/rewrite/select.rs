@@ -674,7 +674,8 @@ impl<'a> Rewriter<'a> {
 fn result_key(column: &Operand) -> Option<Sql> {
     let mut value = column.clone();
     value.open();
-    // All strings tie, so that the term's own collation orders them.
+    // A written real is a blob, which would sort after strings, so this key sorts the numbers. It
+    // is infinity for every string, which leaves their order to the ORDER BY term's collation.
     let number = column.digits.written.as_ref().map(|_| call!("min", opened(&column.sql), "9e999"));
     sort_key(&value).or(number)
 }
