@@ -176,6 +176,13 @@ fn number(
         return Ok(Some(text.to_string()));
     }
     let (whole, decimals) = size.split_at(size.find([',', '.']).unwrap_or(size.len()));
+    // Some databases export 0,50 as ,50.
+    if whole.is_empty() && !size.is_empty() && decimal.is_some_and(|it| it != Decimal::Text) {
+        let is_fraction = size.starts_with(',') == (decimal == Some(Decimal::Comma));
+        return Ok(
+            (is_fraction && is_digits(&size[1..])).then(|| format!("{sign}0.{}", &size[1..]))
+        );
+    }
     if whole.contains(THOUSANDS_SEPARATORS) {
         let groups: Vec<&str> = whole.split(THOUSANDS_SEPARATORS).collect();
         let is_grouped = (1..=3).contains(&groups[0].len())
@@ -338,6 +345,10 @@ mod tests {
                     assert_eq!(of(&written, Some(Decimal::Text)), Some(json_string(&written)));
                 }
                 assert_eq!(of(&form.replace('#', grouped), Some(decimal)), None, "{form}");
+                let [own, other] =
+                    [&amounts[0][4..], &grouped[1..]].map(|it| form.replace('#', it));
+                assert_eq!(of(&own, Some(decimal)), Some(format!("\"{sign}0.75\"")));
+                assert_eq!(of(&other, Some(decimal)), Some(json_string(&other)));
             }
             for same in
                 ["+4917123", "+49 171 234", "(12)", "12-", "−12", "(a,b)", "+-1,5", "(-1.5)"]

@@ -192,6 +192,14 @@ fn digits_pass_through_every_clause() {
             "250.10",
         ),
         ("SELECT data ->> fullkey AS c FROM t, json_each(data) WHERE t.id < 3", "250.10,9,V5"),
+        ("SELECT value AS c FROM t, json_each(data)", all),
+        ("SELECT atom AS c FROM t, json_tree(data) WHERE atom NOTNULL", all),
+        ("SELECT value AS c FROM (SELECT * FROM t JOIN t u USING (id), json_each(u.data))", all),
+        (
+            r#"SELECT value AS c FROM json_each('{"x": {"a.\"b": 1.10, "": 2.20, "d": 3.30,
+               "d": 4.5}}', '$.x')"#,
+            "1.10,2.20,3.30,4.5",
+        ),
         ("SELECT max(@) AS c FROM t WHERE id <> 2", "250.10"),
         ("SELECT min(@ COLLATE NOCASE) AS c FROM t WHERE id <> 1", "30.50"),
         // The other clauses see numbers, which sort before strings and by their size.

@@ -8,6 +8,7 @@ use sqlite3_parser::ast::{
 };
 
 use super::branches::{Choice, unify};
+use super::digits::{Digits, Site};
 use super::names::candidates;
 use super::operand::{Operand, trees};
 use super::selections::Selection;
@@ -16,7 +17,7 @@ use super::tables::number_duplicates;
 use crate::errors::{Result, syntax_error};
 use crate::interface::{ATTRIBUTE_PREFIX, Comparison};
 use crate::planner::{Join, Source};
-use crate::tree::{Sql, call, sql};
+use crate::tree::{ColumnInfo, Sql, call, sql};
 
 /// SQLite's limit.
 const MAX_JOINED_TABLES: usize = 64;
@@ -215,6 +216,9 @@ impl<'a> Rewriter<'a> {
         let name = alias.as_ref().map(|(As::As(alias) | As::Elided(alias))| alias).or(name);
         let name = name.map(|name| self.statement.name(name.0).text);
         let alias = self.qualify(&mut table.columns, name.as_deref())?;
+        if table.sql.function().is_some() {
+            self.keep_element_digits(std::ptr::from_ref(source).addr(), &alias, &mut table.columns);
+        }
         if name.is_some() {
             table.columns.retain(|column| !column.is_merged);
         }
@@ -223,6 +227,20 @@ impl<'a> Rewriter<'a> {
         let source =
             Source { sql: table.sql, alias, estimate: table.estimate, ..Source::default() };
         Ok((Piece { source, arguments, on: None, selections }, table.columns))
+    }
+
+    /// Gives the numbers that `json_each` and `json_tree` return their written form, if needed.
+    fn keep_element_digits(&mut self, site: Site, alias: &str, columns: &mut [Column]) {
+        let [json, path] = ["json", "fullkey"].map(|it| Sql::column(alias, it, ColumnInfo::PLAIN));
+        let values = columns.iter_mut().filter(|it| matches!(it.stored, "value" | "atom"));
+        for Column { value, .. } in values {
+            // The path of a repeated key leads to another value.
+            let is_real = call!("typeof", &value.sql).infix("=", "'real'");
+            let is_found = is_real.infix("AND", json.infix("->>", &path).infix("=", &value.sql));
+            let written = call!("iif", is_found, json.infix("->", &path).cast("BLOB"), &value.sql);
+            value.digits = Digits::of_field(Some(written));
+            self.marks.visit(site, &mut value.digits);
+        }
     }
 
     /// A join in parentheses is a subquery whose columns keep their tables' names.

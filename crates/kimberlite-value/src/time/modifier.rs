@@ -1,6 +1,5 @@
 //! The modifiers of the date functions, such as `'-7 days'`.
 
-use super::zone::TimeZone;
 use crate::word_list::is_one_of;
 
 const WORDS: &str = "ceiling,floor,julianday,localtime,start of day,start of month,start of year,\
@@ -30,11 +29,6 @@ impl Modifier {
             text => (WORDS.split(',').any(|word| word == text) || is_shift(text))
                 .then_some(Modifier::Other),
         }
-    }
-
-    /// Whether a first modifier names a time zone instead.
-    pub fn is_zone(text: &str) -> bool {
-        TimeZone::is_region(text)
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) const CHECKS: &[FunctionDefinition] = &[
     function(c"kimberlite_modifier", 2, modifier),
     function(c"kimberlite_is_zone", 1, |call| {
         let name = call.text(0).and_then(|name| str::from_utf8(name).ok());
-        FunctionResult::Integer(name.is_some_and(Modifier::is_zone).into())
+        FunctionResult::Integer(name.is_some_and(TimeZone::is_region).into())
     }),
 ];
 
