@@ -2,7 +2,7 @@
 
 import re
 import tomllib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from comparison.observations import ROW_SEPARATOR, Answer
@@ -17,6 +17,8 @@ class Correction:
     old: str
     new: str
     wrong_result: str
+    is_inherited: bool = False
+    """Whether it is listed for a later commit, so that the old build may lack the fault."""
 
     def __post_init__(self) -> None:
         if not self.wrong_result.strip():
@@ -45,6 +47,7 @@ class Rise:
     reason: str
     factor: float = 1.0
     plus: int = 0
+    is_inherited: bool = False
 
     def __post_init__(self) -> None:
         if not self.reason.strip() or re.search(self.step, "x"):
@@ -60,9 +63,12 @@ KINDS: dict[str, type[Difference]] = {"correction": Correction, "rise": Rise}
 
 
 def load(path: Path, commit: str, sections: list[str]) -> list[Difference]:
-    """Validates the whole file, and returns the entries for one commit."""
-    found = []
+    """Validates the whole file, and returns the entries for one commit and the later ones."""
+    found: list[Difference] = []
+    is_reached = False
     for prefix, tables in tomllib.loads(path.read_text()).items():
+        is_own = commit.startswith(prefix)
+        is_reached |= is_own
         for kind, entries in tables.items():
             for fields in entries:
                 try:
@@ -71,6 +77,6 @@ def load(path: Path, commit: str, sections: list[str]) -> list[Difference]:
                         raise ValueError(f"there is no section {entry.section!r}")
                 except (KeyError, TypeError, ValueError, re.error) as error:
                     raise ValueError(f"{path}: [[{prefix}.{kind}]] is invalid: {error}") from None
-                if commit.startswith(prefix):
-                    found.append(entry)
+                if is_reached:
+                    found.append(replace(entry, is_inherited=not is_own))
     return found

@@ -53,7 +53,7 @@ def section(
         _costs(old, new, [entry for entry in listed if isinstance(entry, Rise)], uses, verdict)
     for entry in listed:
         why = entry.reason if isinstance(entry, Rise) else entry.wrong_result
-        if uses[entry] or not is_complete:
+        if uses[entry] or entry.is_inherited or not is_complete:
             verdict.notes.append(f"listed, {uses[entry]} times: {_shorten(why)}")
         else:
             verdict.failures.append(f"a listed difference matches nothing: {why}")

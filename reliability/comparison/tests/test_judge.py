@@ -120,7 +120,11 @@ def test_the_page_warns_only_of_features_of_later_releases():
 
 
 def test_the_list_of_differences_is_validated(tmp_path: Path):
-    assert differences.load(PACKAGE / "differences.toml", "c4f462cc00", list(SECTIONS))
+    older, newer = (
+        differences.load(PACKAGE / "differences.toml", commit, list(SECTIONS))
+        for commit in ("c4f462cc00", "30f790eb00")
+    )
+    assert 0 < len(newer) == sum(entry.is_inherited for entry in older) < len(older)
     assert not differences.load(PACKAGE / "differences.toml", "0000000000", list(SECTIONS))
     file = tmp_path / "differences.toml"
     file.write_text('[[abc.rise]]\nsection = "cost"\nstep = "a"\nmetric = "m"\nreason = "r"\n')

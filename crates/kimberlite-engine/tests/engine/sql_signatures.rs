@@ -166,6 +166,29 @@ fn decimals_meet_math_functions() {
     );
 }
 
+/// A decimal that comes only from a CAST is a number to other branches and to `typeof`.
+#[test]
+fn a_cast_decimal_is_a_number() {
+    let admin = root(&memory());
+    let table = r#"(SELECT CAST(2.5 AS DECIMAL(9, 2)) AS d, '{"a": "n/a", "b": 0.1}' AS j)"#;
+    for (expression, expected) in [
+        ("coalesce(j ->> 'a', d)", "n/a"),
+        ("coalesce(CAST('12' AS BLOB), d) || ''", "12"),
+        ("coalesce(j -> 'a', d)", "\"n/a\""),
+        ("nullif(d, j ->> 'a')", "Float64(2.5)"),
+        ("coalesce(j ->> 'b', d) + 0.2", "Float64(0.3)"),
+        ("typeof(d) || quote(d) || typeof(decimal(d, 9, 2))", "real2.5text"),
+    ] {
+        assert_eq!(run(&admin, &format!("SELECT {expression} FROM {table}"), &[]), [expected]);
+    }
+    let kept = "coalesce(j ->> 'a', d)";
+    for expression in [&format!("sum({kept})"), &format!("json_array({kept})"), "max(j ->> 'a', d)"]
+    {
+        let error = admin.query(&format!("SELECT {expression} FROM {table}")).unwrap_err();
+        assert!(error.detail.contains("is not a number"), "{expression}: {error}");
+    }
+}
+
 /// The digits of a number reach a text column through every clause, and change nothing on the way.
 #[test]
 fn digits_pass_through_every_clause() {

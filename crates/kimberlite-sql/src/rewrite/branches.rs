@@ -27,7 +27,7 @@ pub(super) enum Choice {
 /// Converts all branches to the type of the most specific one.
 pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()> {
     if branches.iter().any(|branch| branch.decimal_type().is_some()) {
-        decimals::unify(branches)?;
+        decimals::unify(branches, choice == Choice::Ranked)?;
         if branches.iter().all(|branch| branch.value_type != Type::Real) {
             return Ok(());
         }

@@ -110,8 +110,10 @@ pub(super) fn concatenation(call: &mut Call<'_>) -> Result<Operand> {
 pub(super) fn json(call: &mut Call<'_>) -> Result<Operand> {
     let is_aggregate = call.syntax.as_ref().is_some_and(|syntax| syntax.class.is_some());
     for value in &mut call.arguments {
-        if value.decimal_type().is_some() {
-            value.sql = call!("json", &value.sql);
+        if let Some(own) = value.decimal_type() {
+            // The conversion rejects a non-number that a branch has kept.
+            let checked = call!("kimberlite_to_decimal", &value.sql, 38_u8, own.scale);
+            value.sql = call!("json", if own.is_rounded { &checked } else { &value.sql });
         }
         if is_aggregate {
             value.sql = call!("kimberlite_value", &value.sql);

@@ -3,7 +3,7 @@
 
 use kimberlite_value::{Decimal, DecimalType, Returned, Scalar};
 
-use super::call::{Call, textual};
+use super::call::{Call, scaled, textual};
 use super::digits::Need;
 use super::operand::{Operand, trees};
 use super::types::Type;
@@ -123,6 +123,12 @@ pub(super) fn as_number(value: &Operand) -> Option<Operand> {
     (returned != Returned::AsDecimal).then_some(number)
 }
 
+/// A function that depends on its argument's storage class, and sees the one that a query returns.
+pub(super) fn as_returned(call: &mut Call<'_>) -> Result<Operand> {
+    as_number(&call.arguments[0]).into_iter().for_each(|number| call.arguments[0] = number);
+    scaled(call)
+}
+
 /// The bytes by which a decimal is compared and sorted.
 pub(super) fn key(digits: &Sql) -> Sql {
     call!("kimberlite_decimal_key", digits)
@@ -175,8 +181,9 @@ pub(super) fn negated(call: &mut Call<'_>) -> Result<Operand> {
     value.decimal_type().map_or_else(|| invalid(call), |own| Ok(apply("-", 0_u8, &value.sql, own)))
 }
 
-/// Converts the branches of an expression, of which at least one is a decimal, to one type.
-pub(super) fn unify(branches: &mut [&mut Operand]) -> Result<()> {
+/// Converts the branches of an expression, of which at least one is a decimal, to one type. If
+/// that comes only from a CAST, and the branches are not ranked, a non-number keeps its value.
+pub(super) fn unify(branches: &mut [&mut Operand], is_ranked: bool) -> Result<()> {
     if branches.iter().any(|branch| is_real(branch)) {
         branches.iter_mut().for_each(|branch| **branch = to_real(branch));
         return Ok(());
@@ -191,10 +198,17 @@ pub(super) fn unify(branches: &mut [&mut Operand]) -> Result<()> {
     let Some(first) = first.map(|first| Operand::clone(first)) else { return Ok(()) };
     let all = branches.iter().map(|it| number(it, &first)).collect::<Result<Vec<_>>>()?;
     let Some(to) = all.iter().map(|(_, own)| *own).reduce(DecimalType::or) else { return Ok(()) };
+    let keeps_others = !is_ranked && to.returned != Returned::AsDecimal;
     for (branch, (sql, own)) in branches.iter_mut().zip(all) {
         match branch.value_type {
             Type::Null => {}
             Type::Decimal(_) if own.scale == to.scale => branch.value_type = Type::Decimal(to),
+            Type::Blob if keeps_others => branch.value_type = Type::Decimal(to),
+            _ if own.is_rounded && keeps_others => {
+                let json = (branch.value_type == Type::Json).then(|| branch.sql.clone());
+                let arguments = [sql, to.precision.into(), to.scale.into()].into_iter().chain(json);
+                **branch = decimal(Sql::call("kimberlite_if_number", arguments.collect()), to);
+            }
             _ => **branch = converted(sql, to, None),
         }
     }

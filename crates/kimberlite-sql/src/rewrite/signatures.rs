@@ -142,6 +142,7 @@ const SCALARS: &[Row] = &[
     row("concat concat_ws lower ltrim replace rtrim trim upper", &[Any], UNTYPED, textual),
     row("format printf", &[Any], UNTYPED, decimals::formatted),
     row("instr length octet_length", &[Any], INTEGER, direct),
+    row("parse_time quote typeof unistr_quote", &[Decimal, Any], UNTYPED, decimals::as_returned),
     row("glob hex like quote soundex subtype typeof unicode", &[Any], UNTYPED, direct),
     row("sqlite_version unistr unistr_quote", &[Any], UNTYPED, direct),
     row("char", &[Number], UNTYPED, direct),

@@ -3,6 +3,7 @@
 use kimberlite_value::{
     ColumnType, Converted, Decimal, DecimalError, DecimalSum, DecimalType, Notation, Scalar,
 };
+use rusqlite::ffi;
 
 use super::aggregate::{Aggregate, AggregateDefinition, aggregate};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
@@ -14,6 +15,16 @@ type Result<T> = std::result::Result<T, FunctionResult>;
 pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
     function(c"kimberlite_digits", 2, digits),
     function(c"kimberlite_to_decimal", -1, convert),
+    // Like the last, but a non-number stays as it is, or becomes the fourth argument.
+    function(c"kimberlite_if_number", -1, |call| {
+        let to = DecimalType::new(call.integer(1) as u8, call.integer(2) as u8);
+        match scalar(call, 0).zip(to).map(|(value, to)| to.convert(value, true)) {
+            Some(Err(DecimalError::NotANumber)) => {
+                call.return_argument(if call.values.len() > 3 { 3 } else { 0 })
+            }
+            number => number.map_or(FunctionResult::Null, |number| returned(call, number)),
+        }
+    }),
     function(c"kimberlite_decimal", 4, |call| apply(call).unwrap_or_else(|result| result)),
     function(c"kimberlite_decimal_integer", 1, |call| {
         let integer = operand(call, 0, 0).and_then(|number| number.to_integer().map_err(failure));
@@ -21,13 +32,14 @@ pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
     }),
     function(c"kimberlite_from_decimal", 2, |call| {
         match operand(call, 0, 0).map(|number| number.to_number(call.integer(1) == 1)) {
+            _ if call.kind(0) == ffi::SQLITE_BLOB => call.return_argument(0),
             Ok(Some(Scalar::Integer(integer))) => FunctionResult::Integer(integer),
             Ok(Some(Scalar::Real(real))) => call.return_real(real),
             Ok(_) => FunctionResult::refused(
                 "a result has more digits than a number can return (write decimal(x, 38, 2) \
                  instead of CAST, which returns a decimal)",
             ),
-            Err(result) => result,
+            Err(_) => call.return_argument(0),
         }
     }),
     function(c"kimberlite_decimal_key", 1, |call| match operand(call, 0, 0) {
