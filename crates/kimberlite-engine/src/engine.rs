@@ -142,7 +142,13 @@ impl Engine {
             (false, false) => LogRole::Owner,
         };
         let loader = BlockLoader::new(log.clone(), role, &applied, options.index_cache_bytes);
-        loader.index().set_field_source(Arc::new(DeclaredIndexes(Arc::downgrade(&applied))));
+        let index = applied.index.get_or_init(|| loader.index().clone()).clone();
+        let has_format_5 = applied.catalogue().has_format_5;
+        // Before the fields are known, because the index would otherwise drop its copies.
+        if has_format_5 {
+            index.exclude_earlier_releases();
+        }
+        index.set_field_source(Arc::new(DeclaredIndexes(Arc::downgrade(&applied))));
         let cached_loader = loader.with_cache(&applied);
         let reads = Arc::new(ReadPath { applied, audit, loader, cached_loader, pool, log_reads });
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
@@ -178,6 +184,10 @@ impl Engine {
         };
         if let Some(disk) = inner.encrypted_disk.as_ref().filter(|_| !options.read_only) {
             inner.removals.start_conversion(disk);
+        }
+        if has_format_5 && !options.read_only {
+            // This resumes adding or dropping copies.
+            index.exclude_earlier_releases();
         }
         Engine { inner: Arc::new(inner) }
     }

@@ -1,5 +1,6 @@
-//! The engine's methods for background jobs and compression.
+//! The engine's methods for background jobs, compression and the index.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kimberlite_log::Scheduler;
@@ -7,6 +8,7 @@ use kimberlite_wire::Error;
 
 use crate::engine::Engine;
 use crate::sync::lock;
+use crate::wait::block_on;
 
 /// A single node may be a short-lived program, which would abandon the copy that it starts.
 const START_DELAY: Duration = Duration::from_secs(2);
@@ -54,6 +56,29 @@ impl Engine {
         }
         *current = age;
         Ok(())
+    }
+
+    /// Turns the index's copies of small events on or off, which the directory remembers. With
+    /// `None`, they stay as they are: on in a database that this release has created or restored.
+    /// If they are on, earlier releases refuse the database once it has a complete segment. Does
+    /// nothing in a read-only database.
+    pub fn configure_index_copies(&self, enabled: Option<bool>) -> Result<(), Error> {
+        let applied = &self.writes().applied;
+        let Some(index) = applied.index.get().filter(|_| !self.is_read_only()) else {
+            return Ok(());
+        };
+        enabled.map_or(Ok(()), |enabled| index.set_copies(enabled))?;
+        applied.may_require_format_5.store(true, Ordering::Relaxed);
+        // Any job makes the committer add the entry. A cluster waits for its next write.
+        match self.removals().owns_log() && applied.awaits_format_5() {
+            true => block_on(self.probe()),
+            false => Ok(()),
+        }
+    }
+
+    /// Whether the index has copies of the small events in all complete segments.
+    pub fn has_index_copies(&self) -> bool {
+        self.writes().applied.index.get().is_some_and(|index| index.has_all_copies())
     }
 
     /// Compresses the complete segments whose entries have at least this age, without throttling,

@@ -31,6 +31,8 @@ pub struct EmbeddedParameters {
     pub signing_key_file: Option<PathBuf>,
     /// Whether to compress complete segments, if the address says so.
     pub compression: Option<bool>,
+    /// Whether the index holds copies of small events, if the address says so.
+    pub index_copies: Option<bool>,
     /// Whether the client may erase and expire events.
     pub allow_removal: bool,
     /// Whether removal stays disabled until a call needs it.

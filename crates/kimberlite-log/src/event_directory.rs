@@ -103,21 +103,23 @@ impl EventDirectory {
             put_column(*attribute, &self.section[start as usize..][..len as usize], out);
         }
         out.extend_from_slice(&self.origin_field);
-        let header = BlockHeader {
-            body_len: (out.len() - body_at) as u32,
-            body_crc: crc32c::crc32c(&out[body_at..]),
-            count: 1,
-            first_offset: self.header.first_offset + index as u64,
-            ..self.header
-        };
-        out[header_at..body_at].copy_from_slice(&header.encode());
-        out.resize(header_at + header.block_len(), 0);
-        Some(header)
+        let first_offset = self.header.first_offset + index as u64;
+        Some(finish_excerpt(BlockHeader { first_offset, ..self.header }, header_at, out))
     }
 }
 
+/// Completes the block of one event at `at`, whose body ends `out`. Returns its header.
+pub fn finish_excerpt(header: BlockHeader, at: usize, out: &mut Vec<u8>) -> BlockHeader {
+    let (stored, body) = out[at..].split_at_mut(BLOCK_HEADER_BYTES);
+    let (body_len, body_crc) = (body.len() as u32, crc32c::crc32c(body));
+    let header = BlockHeader { body_len, body_crc, count: 1, ..header };
+    stored.copy_from_slice(&header.encode());
+    out.resize(at + header.block_len(), 0);
+    header
+}
+
 /// Appends a column of one value, whose code takes at most two bytes.
-fn put_column(attribute: Attribute, value: &[u8], out: &mut Vec<u8>) {
+pub(crate) fn put_column(attribute: Attribute, value: &[u8], out: &mut Vec<u8>) {
     let code: &[u8] = match 2 * value.len() {
         0 => return,
         code @ ..0x80 => &[code as u8],

@@ -69,6 +69,8 @@ mod encryption;
 mod entries;
 mod errors;
 #[doc(hidden)]
+pub mod event_copies;
+#[doc(hidden)]
 pub mod event_directory;
 mod format;
 mod index;

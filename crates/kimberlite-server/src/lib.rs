@@ -70,10 +70,10 @@ pub use auth::explain::{TokenExplanation, explain_token};
 pub use build_info::register_commit;
 pub use config::{
     AdminConfig, AuditConfig, CacheConfig, ClusterConfig, CompressionConfig, CompressionMode,
-    ConfigText, ConsoleConfig, EncryptionConfig, HttpConfig, LimitsConfig, LogConfig, LogFormat,
-    OidcConfig, Purpose, QueryConfig, RemovalConfig, ResourcesConfig, ServerConfig, ServerSettings,
-    SigningConfig, StorageConfig, SuccessorConfig, TEMPLATE, TlsConfig, TokenConfig, parse_expiry,
-    parse_role,
+    ConfigText, ConsoleConfig, EncryptionConfig, HttpConfig, IndexConfig, IndexCopies,
+    LimitsConfig, LogConfig, LogFormat, OidcConfig, Purpose, QueryConfig, RemovalConfig,
+    ResourcesConfig, ServerConfig, ServerSettings, SigningConfig, StorageConfig, SuccessorConfig,
+    TEMPLATE, TlsConfig, TokenConfig, parse_expiry, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

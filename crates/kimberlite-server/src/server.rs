@@ -116,6 +116,7 @@ impl Server {
         };
         config.note_database()?;
         engine.set_max_open_files(usize::try_from(open_files).unwrap_or(usize::MAX));
+        engine.set_block_cache_bytes(if config.memory { 0 } else { sized.cache.block_bytes });
         set_signing_keys(&engine, signing_keys);
         engine.set_successors(Some(config.listed_successors()));
         engine.configure_removal(config.removal.settings())?;
@@ -124,6 +125,11 @@ impl Server {
             && let Err(error) = engine.configure_compression(config.compression.settings())
         {
             tracing::warn!(%error, "no segment is compressed until the next start");
+        }
+        if !config.memory
+            && let Err(error) = engine.configure_index_copies(config.index.copies.enabled())
+        {
+            tracing::warn!(%error, "index.copies has no effect until the next start");
         }
         cluster.iter().for_each(|cluster| cluster.configure(&config));
         let shared = SharedState::new(&sized, engine, cluster, credentials, runtimes.threads());
@@ -465,7 +471,6 @@ fn open_alone(config: &ServerSettings, options: EngineOptions) -> Result<Engine,
         engine.require_plausible_clock();
     }
     ensure_tenants(&engine, config)?;
-    engine.set_block_cache_bytes(if config.memory { 0 } else { config.cache.block_bytes });
     engine.scrubber().start()?;
     Ok(engine)
 }

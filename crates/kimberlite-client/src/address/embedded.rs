@@ -100,6 +100,9 @@ fn combine(
         _ if parameters.compression.is_some() => {
             Err(invalid(address, "has compression, but a database in memory has no files"))
         }
+        _ if parameters.index_copies.is_some() => {
+            Err(invalid(address, "has index_copies, but a database in memory has no files"))
+        }
         _ => Ok((database, parameters)),
     }
 }

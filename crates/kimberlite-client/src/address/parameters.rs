@@ -9,7 +9,7 @@ use kimberlite_local::EmbeddedParameters;
 
 /// The parameters that errors list.
 pub(super) const SUPPORTED: &str =
-    "read_only, key_file, signing_key_file, compression and allow_removal";
+    "read_only, key_file, signing_key_file, compression, index_copies and allow_removal";
 
 /// Splits a directory or name from its parameters. The error continues a sentence about the
 /// address, and quotes no value.
@@ -35,6 +35,7 @@ pub(super) fn split<'a>(
             }
             "allow_removal" => parameters.allow_removal = boolean(name, rest)?,
             "compression" => parameters.compression = Some(boolean(name, rest)?),
+            "index_copies" => parameters.index_copies = Some(boolean(name, rest)?),
             "key_file" => parameters.key_file = Some(path(name, rest, home)?),
             "signing_key_file" => parameters.signing_key_file = Some(path(name, rest, home)?),
             _ => return Err(format!("has an unknown parameter; it takes only {SUPPORTED}")),
@@ -60,7 +61,7 @@ fn has_value(text: &str) -> bool {
 
 fn is_known(text: &str) -> bool {
     let (name, rest) = split_name(text);
-    matches!(name, "read_only" | "key_file" | "signing_key_file" | "compression" | "allow_removal")
+    SUPPORTED.split([',', ' ']).any(|known| known == name && !matches!(known, "" | "and"))
         && matches!(rest.as_bytes(), [] | [b'=' | b'&', ..])
 }
 
@@ -98,6 +99,7 @@ mod tests {
             key_file: Some("/home/ada/R&D/k%20=1".into()),
             signing_key_file: Some(r"\\?\C:\é".into()),
             compression: None,
+            index_copies: None,
             allow_removal: true,
             is_removal_lazy: false,
         };

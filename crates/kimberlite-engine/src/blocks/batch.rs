@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kimberlite_log::BlockLocation;
 use kimberlite_wire::Error;
-use kimberlite_wire::block::{BlockView, hide_writer_number};
+use kimberlite_wire::block::BlockView;
 use kimberlite_wire::stored_block::StoredBlock;
 
 use super::loader::BlockLoader;
@@ -114,7 +114,7 @@ impl BlockLoader {
         stream: &Stream,
         blocks: &[BlockLocation],
     ) -> Result<Bytes, Error> {
-        let batch = BlockBatch { bytes: self.read((blocks, Some(stream)), hide_writer_number)? };
+        let batch = BlockBatch { bytes: self.read_or_copy(stream, blocks)? };
         batch.into_visible(blocks, |batch, (at, block), tombstone| {
             self.later_removals
                 .check(stream.identity.stream_id, block.first_offset..block.end_offset())?;

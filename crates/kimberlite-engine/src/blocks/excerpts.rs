@@ -1,14 +1,15 @@
-//! Loads a few subjects' events from large blocks, each as a block of its own.
+//! Loads a few subjects' events without their blocks, each as a block of its own.
 //!
-//! The first read of a block validates all of it, and caches its [`EventDirectory`]. Later ones read
-//! and validate only the data of their events.
+//! They come from the index's copies, or else from a large block. The first read of such a block
+//! validates all of it, and caches its [`EventDirectory`]. Later ones read and validate only the
+//! data of their events.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kimberlite_log::BlockLocation;
-use kimberlite_log::event_directory::{EventDirectory, subject_tag};
-use kimberlite_wire::block::{BlockHeader, BlockView};
+use kimberlite_log::event_copies::events_in;
+use kimberlite_log::event_directory::{EventDirectory, finish_excerpt, subject_tag};
+use kimberlite_wire::block::{BLOCK_FLAG_ATTRIBUTES, BLOCK_HEADER_BYTES, BlockHeader};
 
 use super::batch::BlockBatch;
 use super::loader::BlockLoader;
@@ -19,45 +20,94 @@ const MAX_SUBJECTS: usize = 16;
 /// A block is read whole if it has fewer events than this for each wanted one.
 const MIN_EVENTS_PER_MATCH: usize = 32;
 
-/// Blocks and excerpts, one after the other.
+/// An excerpt or a whole block, and its position among the loaded bytes.
+type Loaded = (BlockLocation, usize);
+
+/// Excerpts and blocks of one stream, one after the other.
 pub(crate) struct Excerpts<'a> {
     loader: &'a BlockLoader,
+    stream: &'a Stream,
+    /// Empty if all subjects are wanted.
     tags: Vec<u16>,
     bytes: Vec<u8>,
 }
 
 impl<'a> Excerpts<'a> {
-    /// `None` if these blocks are better read whole.
-    pub(crate) fn new<'b>(
+    /// `None` if there are so many subjects that blocks are better read whole.
+    pub(crate) fn new(
         loader: &'a BlockLoader,
+        stream: &'a Stream,
         subjects: &[String],
-        mut blocks: impl Iterator<Item = &'b BlockLocation>,
     ) -> Option<Excerpts<'a>> {
-        ((1..=MAX_SUBJECTS).contains(&subjects.len()) && blocks.any(is_large)).then_some(())?;
+        (subjects.len() <= MAX_SUBJECTS).then_some(())?;
         let mut tags = Vec::new();
         for tag in subjects.iter().map(|subject| subject_tag(subject.as_bytes())) {
             tags.extend((!tags.contains(&tag)).then_some(tag));
         }
-        Some(Excerpts { loader, tags, bytes: Vec::with_capacity(4 << 10) })
+        Some(Excerpts { loader, stream, tags, bytes: Vec::new() })
     }
 
-    /// Adds a block or its excerpts, and returns their locations within the batch. `None` if it
-    /// has removed events or is damaged, which is not recorded here.
-    pub(crate) fn add(
-        &mut self,
-        stream: &Stream,
-        block: &BlockLocation,
-    ) -> Option<Vec<BlockLocation>> {
-        let (loader, mut whole) = (self.loader, None);
+    /// Adds what stands for a block, given its [copy](BlockLoader::copies). `None` if it has to be
+    /// read as usual, as it does with removed events or damage, which is not recorded here.
+    pub(crate) fn add(&mut self, block: &BlockLocation, copy: &[u8]) -> Option<Vec<Loaded>> {
+        match (copy.is_empty(), self.tags.is_empty()) {
+            (true, true) => None,
+            (false, true) => Some(self.add_whole(block, copy)),
+            (true, false) => self.add_from_log(block),
+            (false, false) => self.add_copied(block, copy),
+        }
+    }
+
+    fn add_whole(&mut self, block: &BlockLocation, bytes: &[u8]) -> Vec<Loaded> {
+        self.bytes.extend_from_slice(bytes);
+        vec![(*block, self.bytes.len() - bytes.len())]
+    }
+
+    fn add_copied(&mut self, block: &BlockLocation, copy: &[u8]) -> Option<Vec<Loaded>> {
+        let (identity, mut loaded) = (&self.stream.identity, Vec::new());
+        self.bytes.reserve(8 << 10);
+        for event in events_in(copy) {
+            let (index, body) = event.filter(|(index, _)| *index < block.count)?;
+            let (first_offset, at) = (block.first_offset + u64::from(index), self.bytes.len());
+            (!self.stream.has_removed(first_offset..first_offset + 1)).then_some(())?;
+            let (body_len, body_crc, count, key_id, content, chain) = Default::default();
+            let header = BlockHeader {
+                flags: BLOCK_FLAG_ATTRIBUTES,
+                tenant_id: identity.tenant_id,
+                stream_id: identity.stream_id,
+                timestamp_ns: block.timestamp_ns,
+                first_offset,
+                body_len,
+                body_crc,
+                count,
+                key_id,
+                content,
+                chain,
+            };
+            self.bytes.resize(at + BLOCK_HEADER_BYTES, 0);
+            self.bytes.extend_from_slice(body);
+            loaded.push((location_of(finish_excerpt(header, at, &mut self.bytes), block), at));
+            // A malformed copy must not count as damage in the log.
+            parse_block(&self.bytes[at..]).ok()?;
+        }
+        // The copies of several subjects follow each other.
+        loaded.sort_unstable_by_key(|(location, _)| location.first_offset);
+        Some(loaded)
+    }
+
+    fn add_from_log(&mut self, block: &BlockLocation) -> Option<Vec<Loaded>> {
+        let (loader, stream, mut whole) = (self.loader, self.stream, None);
         let is_retained = || {
             !stream.has_removed(block.first_offset..block.end_offset())
                 && stream.check_alive().is_ok()
         };
-        is_retained().then_some(())?;
+        (block.count as usize >= MIN_EVENTS_PER_MATCH && is_retained()).then_some(())?;
         let mut directory = loader.partial_reads.directory(block);
         if directory.is_none() {
-            let view = original(stream, block, whole.insert(self.read(block)?))?;
-            directory = is_large(block).then(|| EventDirectory::new(&view)).flatten().map(Arc::new);
+            let bytes = whole.insert(loader.read_start(block, block.len()).ok()?);
+            let view = parse_block(bytes).ok();
+            let view = view.filter(|it| ExpectedBlock::new(stream, block).matches(&it.header))?;
+            directory = EventDirectory::new(&view).map(Arc::new);
             if let Some(directory) = &directory {
                 loader.partial_reads.remember_directory(block, directory.clone(), is_retained);
             }
@@ -66,19 +116,9 @@ impl<'a> Excerpts<'a> {
             && let indexes = directory.find(&self.tags)
             && indexes.len() * MIN_EVENTS_PER_MATCH <= block.count as usize
         {
-            return indexes
-                .into_iter()
-                .map(|index| self.add_event(block, &directory, index))
-                .collect();
+            return indexes.into_iter().map(|at| self.add_event(block, &directory, at)).collect();
         }
-        let read = || self.read(block).filter(|bytes| original(stream, block, bytes).is_some());
-        let (start, whole) = (self.bytes.len() as u32, whole.or_else(read)?);
-        self.bytes.extend_from_slice(&whole);
-        Some(vec![BlockLocation { start, ..*block }])
-    }
-
-    fn read(&self, block: &BlockLocation) -> Option<Bytes> {
-        self.loader.read_start(block, block.len()).ok()
+        Some(self.add_whole(block, &whole?))
     }
 
     fn add_event(
@@ -86,25 +126,21 @@ impl<'a> Excerpts<'a> {
         block: &BlockLocation,
         directory: &EventDirectory,
         index: usize,
-    ) -> Option<BlockLocation> {
-        let start = self.bytes.len() as u32;
+    ) -> Option<Loaded> {
+        let start = self.bytes.len();
         let read = |at, data: &mut [u8]| {
             self.loader.read_one(&BlockLocation { start: block.start + at, ..*block }, data).ok()
         };
-        let BlockHeader { first_offset, body_len, count, .. } =
-            directory.write_excerpt(index, read, &mut self.bytes)?;
-        Some(BlockLocation { first_offset, start, body_len, count, ..*block })
+        Some((location_of(directory.write_excerpt(index, read, &mut self.bytes)?, block), start))
     }
 
-    pub(crate) fn into_batch(self) -> BlockBatch {
-        BlockBatch { bytes: self.bytes.into() }
+    /// `None` if nothing was added.
+    pub(crate) fn into_batch(self) -> Option<BlockBatch> {
+        (!self.bytes.is_empty()).then(|| BlockBatch { bytes: self.bytes.into() })
     }
 }
 
-fn is_large(block: &BlockLocation) -> bool {
-    block.count as usize >= MIN_EVENTS_PER_MATCH
-}
-
-fn original<'a>(stream: &Stream, block: &BlockLocation, bytes: &'a [u8]) -> Option<BlockView<'a>> {
-    parse_block(bytes).ok().filter(|view| ExpectedBlock::new(stream, block).matches(&view.header))
+fn location_of(excerpt: BlockHeader, block: &BlockLocation) -> BlockLocation {
+    let BlockHeader { first_offset, body_len, count, .. } = excerpt;
+    BlockLocation { first_offset, body_len, count, ..*block }
 }

@@ -60,7 +60,7 @@ impl BlockLoader {
         BlockLoader { damage, later_removals, partial_reads, log, role, buffers, held, cache: None }
     }
 
-    /// A loader that prefers cached blocks, and validates them like stored ones.
+    /// A loader that prefers cached blocks and the index's copies, and validates them like stored ones.
     pub(crate) fn with_cache(&self, applied: &AppliedState) -> BlockLoader {
         BlockLoader { cache: Some(applied.block_cache.clone()), ..self.clone() }
     }

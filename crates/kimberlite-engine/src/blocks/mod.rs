@@ -6,6 +6,7 @@
 
 mod batch;
 mod buffers;
+mod copies;
 mod damage;
 mod excerpts;
 mod later_removals;

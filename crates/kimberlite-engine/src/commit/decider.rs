@@ -14,7 +14,7 @@ use crate::audit::AuditRecorder;
 use crate::clock::CommitClock;
 use crate::options::EngineOptions;
 use crate::queue::{CommitJob, CommitQueue, CommitResult, WriteOperation};
-use crate::state::{EngineStateMachine, EntryToApply};
+use crate::state::{Command, EngineStateMachine, EntryToApply};
 use crate::stats::CommitStats;
 
 /// How often idle producers are looked for.
@@ -94,6 +94,11 @@ impl Decider {
                 None => group.add(&job.operation),
             };
             decided.push((job, result));
+        }
+        let has_room = limit.is_none_or(|limit| limit.left.holds(ENTRY_HEADER_BYTES as u64, false));
+        let may_add = !decided.is_empty() && !group.is_full() && group.allows_format_5 && has_room;
+        if may_add && self.machine.applied.awaits_format_5() {
+            group.push_command(&Command::RequireFormat5);
         }
         let (drafts, next_entry) = group.finish();
         (drafts, next_entry, decided)

@@ -39,6 +39,10 @@ pub(crate) struct AppliedState {
     /// The committer waits while this is locked.
     pub(crate) tails: Mutex<TailCache>,
     pub(crate) block_cache: Arc<BlockCache>,
+    /// The log's index, unless this state only serves to write checkpoints.
+    pub(crate) index: OnceLock<LogIndex>,
+    /// Whether this engine may add the entry that copies in the index require.
+    pub(crate) may_require_format_5: AtomicBool,
     position: AtomicU64,
     /// Woken when the position has grown, and when the engine closes.
     pub(crate) waiters: Waiters,
@@ -63,6 +67,8 @@ impl AppliedState {
             streams_by_segment: Mutex::default(),
             tails: Mutex::default(),
             block_cache: Arc::default(),
+            index: OnceLock::new(),
+            may_require_format_5: AtomicBool::new(false),
             position: AtomicU64::new(0),
             waiters: Waiters::default(),
             reader_waiters: Waiters::default(),
@@ -76,6 +82,12 @@ impl AppliedState {
 
     pub(crate) fn of_member() -> AppliedState {
         AppliedState { may_lag: true, ..AppliedState::new() }
+    }
+
+    /// Whether the index waits for an entry that earlier releases refuse.
+    pub(crate) fn awaits_format_5(&self) -> bool {
+        self.may_require_format_5.load(Ordering::Relaxed)
+            && self.index.get().is_some_and(LogIndex::awaits_exclusion)
     }
 
     /// The tenants and streams. The committer waits while this is held.

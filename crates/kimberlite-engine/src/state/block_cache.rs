@@ -141,6 +141,14 @@ impl BlockCache {
         }
     }
 
+    /// How many of these blocks precede the last ones that it has among the newest.
+    pub(crate) fn count_older(&self, blocks: &[BlockLocation]) -> usize {
+        let cached = self.newest.read().unwrap_or_else(PoisonError::into_inner);
+        let is_older =
+            |block| !cached.bytes_at(block).is_some_and(|it| it.starts_with(&BLOCK_MAGIC));
+        blocks.iter().rposition(is_older).map_or(0, |last| last + 1)
+    }
+
     /// Copies the first and the last of these blocks into `buffer`, as far as they are cached.
     /// Returns the indexes of those between them.
     pub(crate) fn copy_ends(&self, blocks: &[BlockLocation], buffer: &mut [u8]) -> Range<usize> {

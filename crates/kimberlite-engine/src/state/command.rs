@@ -75,6 +75,8 @@ pub(crate) enum Command {
     SetFiling { tenant_id: u64, reference: Hash, filing: Filing },
     /// Replaces what is known about a backup. It needs member format 3.
     SetBackup(BackupState),
+    /// Only makes earlier releases refuse the log, so that the index may hold copies of events.
+    RequireFormat5,
 }
 
 impl Command {
@@ -192,6 +194,7 @@ impl Command {
                 reference.put(out_ref);
                 filing.put(out_ref);
             }
+            Command::RequireFormat5 => 41u8.put(out_ref),
             Command::SetBackup(backup) => {
                 14u8.put(out_ref);
                 backup.put(out_ref);
@@ -239,6 +242,7 @@ impl Command {
             Command::ExpireProducers { .. }
             | Command::NumberPrincipal { .. }
             | Command::NamePrincipal { .. }
+            | Command::RequireFormat5
             | Command::SetBackup(_) => None,
         }
     }
@@ -278,6 +282,7 @@ impl Command {
                 tenant_id: u64::take(reader)?,
                 principal: String::take(reader)?,
             },
+            41 => Command::RequireFormat5,
             5 => Command::ExpireProducers { producer_ids: Vec::take(reader)? },
             6 => Command::NumberPrincipal { principal: String::take(reader)? },
             30 => Command::NamePrincipal {
@@ -362,6 +367,7 @@ mod tests {
             },
             Command::OpenProducer { producer_id: 3, tenant_id: 7, principal: "ann".to_string() },
             Command::ExpireProducers { producer_ids: vec![1, 2, 9] },
+            Command::RequireFormat5,
             Command::CreateLedger { tenant_id: 7, stream_id: 3 },
             Command::ConfirmClock { tenant_id: 7, clock_ns: 9 },
             Command::SetView { tenant_id: 7, view: View { version: 2, ..View::default() } },

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, PoisonError};
 
-use kimberlite_log::{EntryKind, RequestRow, SequencerPosition};
+use kimberlite_log::{EntryKind, LogIndex, RequestRow, SequencerPosition};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{DataClass, Error, ErrorCode};
@@ -231,7 +231,9 @@ impl EngineStateMachine {
         let command = Command::decode(body)?;
         self.has_format_2 |= Command::is_format_2(body);
         let mut catalogue = self.applied.catalogue_mut();
-        catalogue.has_format_5 |= Command::is_format_5(body);
+        if Command::is_format_5(body) && !std::mem::replace(&mut catalogue.has_format_5, true) {
+            self.applied.index.get().into_iter().for_each(LogIndex::exclude_earlier_releases);
+        }
         match command {
             Command::CreateTenant { tenant_id, audit_stream_id } => {
                 catalogue.create_tenant(tenant_id, audit_stream_id, timestamp_ns, index);
@@ -289,6 +291,7 @@ impl EngineStateMachine {
                 catalogue.change_quota(tenant_id, change, index);
             }
             Command::SetBackup(backup) => catalogue.removals.backups.set(backup),
+            Command::RequireFormat5 => {}
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),
             Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),
             Command::NamePrincipal { number, principal } => {

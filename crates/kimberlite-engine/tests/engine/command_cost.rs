@@ -31,7 +31,7 @@ fn append_round(client: &Client, stream: u64, round: usize) {
 }
 
 /// The offset of each event in a response, and everything else about it.
-fn received(client: &Client, request: Request) -> Result<Vec<(u64, String)>, Error> {
+pub fn received(client: &Client, request: Request) -> Result<Vec<(u64, String)>, Error> {
     let bytes = drain(client.call(request)?.payload.unwrap(), 1 << 18)?;
     let (mut rest, mut events) = (&bytes[..], Vec::new());
     while let Some((run, len)) = RunView::parse(rest)? {
@@ -305,4 +305,26 @@ fn repeated_reads_fill_the_block_cache() {
     client.engine.set_block_cache_bytes(1 << 20);
     let reads = [0; 3].map(|_| work_of(|| assert_eq!(client.data(stream).len(), 5)).reads);
     assert!(reads[0] > 0 && reads[2] == 0, "{reads:?}");
+}
+
+/// A subject's newest event takes a few reads, however many events it has.
+#[test]
+fn a_limit_bounds_the_reads() {
+    let folder = tempfile::tempdir().unwrap();
+    let admin = root(&counted(folder.path(), 64 << 20));
+    let stream_id = admin.stream("readings");
+    (0..100).for_each(|round| append_round(&admin, stream_id, round));
+    let newest = |subject| {
+        let (filter, before_offset) = (filter(&[], &[subject]), u64::MAX);
+        let request = ReadBackwardsRequest {
+            stream_id,
+            filter,
+            before_offset,
+            max_events: 1,
+            ..Default::default()
+        };
+        work_of(|| assert_eq!(received(&admin, Request::ReadBackwards(request)).unwrap().len(), 1))
+    };
+    newest("s/1");
+    assert_eq!(newest("s/2").reads, 1);
 }

@@ -46,7 +46,7 @@ fn settle(site: &Site) {
 }
 
 /// Runs a whole pass of the scrub, and returns the number of mismatches so far.
-fn scrub(site: &Site) -> u64 {
+pub fn scrub(site: &Site) -> u64 {
     let scrubber = site.engine.scrubber();
     let passes = scrubber.stats().passes;
     while scrubber.stats().passes == passes {
@@ -90,12 +90,21 @@ fn seal_part(run: &mut [u8], at: usize, levels: u8) {
 
 /// A copy of the database in which someone has edited the merged run and corrected its checksums.
 fn with_edited_run(disk: &FaultyDisk, edit: impl FnOnce(&mut Vec<u8>)) -> FaultyDisk {
-    let (disk, mut run) = (disk.duplicate(), disk.content(MERGED).unwrap());
+    with_edited_file(disk, MERGED, edit)
+}
+
+/// The same for any run in one file.
+pub fn with_edited_file(
+    disk: &FaultyDisk,
+    name: &str,
+    edit: impl FnOnce(&mut Vec<u8>),
+) -> FaultyDisk {
+    let (disk, mut run) = (disk.duplicate(), disk.content(name).unwrap());
     edit(&mut run);
     seal_part(&mut run, 80, 2);
     let crc = crc32c::crc32c(&run[8..96]);
     run[4..8].copy_from_slice(&crc.to_le_bytes());
-    disk.set_content(MERGED, &run);
+    disk.set_content(name, &run);
     disk
 }
 
@@ -157,7 +166,7 @@ fn files_of_another_state_are_replaced() {
     settle(&site);
     site.engine.close();
     let after = site.disk.duplicate();
-    let keys = |disk: &FaultyDisk| BTreeSet::from_iter(run_keys(&disk.content(MERGED).unwrap()));
+    let keys = |disk: &FaultyDisk| BTreeSet::from_iter(run_keys(disk, MERGED));
     assert!(!keys(&before).is_subset(&keys(&after)));
 
     let (stale, old_checkpoints) = (after.duplicate(), names(&before, "state-"));

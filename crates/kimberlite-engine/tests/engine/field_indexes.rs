@@ -233,8 +233,8 @@ fn a_lookup_reads_only_candidates() {
 }
 
 fn field_key_count(disk: &FaultyDisk) -> usize {
-    let runs = names(disk, "index-").into_iter().filter_map(|name| disk.content(&name));
-    runs.flat_map(|run| run_keys(&run)).filter(|key| key.0 >> 56 == 8).count()
+    let runs = names(disk, "index-").into_iter();
+    runs.flat_map(|run| run_keys(disk, &run)).filter(|key| key.0 >> 56 == 8).count()
 }
 
 /// Erasing an event removes its key, and dropping the index removes all keys.

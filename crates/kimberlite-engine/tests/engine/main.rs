@@ -29,6 +29,7 @@ mod gated_disk;
 mod grants;
 mod hashed_writers;
 mod history_checks;
+mod index_copies;
 mod index_size;
 mod later_fields;
 mod ledger;

@@ -102,6 +102,7 @@ impl Message for OpenOptions {
         put_option(out, parameters.key_file.as_deref(), put_path);
         put_option(out, parameters.signing_key_file.as_deref(), put_path);
         put_option(out, parameters.compression, |out, enabled| enabled.put(out));
+        put_option(out, parameters.index_copies, |out, enabled| enabled.put(out));
         parameters.allow_removal.put(out);
         parameters.is_removal_lazy.put(out);
         self.tenant_id.put(out);
@@ -123,6 +124,7 @@ impl Message for OpenOptions {
                 key_file: take_option(reader, take_path)?,
                 signing_key_file: take_option(reader, take_path)?,
                 compression: take_option(reader, bool::take)?,
+                index_copies: take_option(reader, bool::take)?,
                 allow_removal: bool::take(reader)?,
                 is_removal_lazy: bool::take(reader)?,
             },
@@ -188,6 +190,7 @@ mod tests {
                 key_file: (index > 0).then(|| "data.keys".into()),
                 signing_key_file: (index < 2).then(|| "sign.key".into()),
                 compression: (index > 1).then_some(index == 2),
+                index_copies: (index > 0).then_some(index == 3),
                 allow_removal: index == 1,
                 is_removal_lazy: index == 2,
             };

@@ -60,6 +60,7 @@ impl LinkedDatabase {
             let mut compression = CompressionSettings::default();
             compression.enabled = parameters.compression;
             engine.configure_compression(compression)?;
+            engine.configure_index_copies(parameters.index_copies)?;
         }
         if let Err(error) = engine.resume_maintenance() {
             tracing::warn!(%error, "due events could not be expired after opening");

@@ -275,6 +275,10 @@ impl Compactor {
         pass.finish(&mut work.progress)?;
         lock(&self.status).obstacle = None;
         self.check_segments(&work.progress);
+        if self.encrypted_disk.get().is_some() && self.index.has_copies() {
+            // The background work on runs may have waited for this pass.
+            self.index.wake_for_runs();
+        }
         tracing::info!(position = work.progress.through, "removed events are deleted from disk");
         Ok(CompactionStep::Worked(Duration::ZERO))
     }

@@ -9,6 +9,7 @@ use super::compactor::Compactor;
 use crate::encryption::converter::ConversionGate;
 use crate::encryption::disk::EncryptedDisk;
 use crate::format::file_names::{self, RESERVE, SPARE};
+use crate::index::run_state::CopyGate;
 
 struct CompactionGate<F> {
     compactor: Weak<Compactor>,
@@ -24,7 +25,14 @@ impl Compactor {
         start: impl Fn() + Send + 'static,
     ) {
         self.encrypted_disk.get_or_init(|| disk.clone());
+        self.index.set_copy_gate(Arc::new(Arc::downgrade(self)));
         disk.set_gate(Box::new(CompactionGate { compactor: Arc::downgrade(self), start }));
+    }
+}
+
+impl CopyGate for Weak<Compactor> {
+    fn is_closed(&self) -> bool {
+        self.upgrade().is_some_and(|it| it.would_reencrypt(it.status().compacted_through))
     }
 }
 

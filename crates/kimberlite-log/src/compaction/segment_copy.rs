@@ -102,7 +102,8 @@ impl SegmentCopy {
         let has_footer = plan.is_some() && segment <= index.indexed();
         copy.footer = has_footer.then(|| {
             let previous = index.stored_root(FooterId::of_segment(segment));
-            index.footer_builder(segment).compacted_through(through).replacing(previous)
+            let builder = index.footer_builder(segment).with_copies(index.has_copies());
+            builder.compacted_through(through).replacing(previous)
         });
         Ok(copy)
     }

@@ -110,14 +110,19 @@ impl ChunkDecoder {
             let content = chunk::decode(stored, chunk.range.start, out.len());
             return Ok(content.map(|content| out.copy_from_slice(&content)).is_some());
         }
+        Ok(self.decompress(|zstd| zstd.decode(stored, chunk.range.start, out))?.is_some())
+    }
+
+    /// Lends a decompressor to `work`.
+    pub(crate) fn decompress<T>(&self, work: impl FnOnce(&mut Decompressor) -> T) -> io::Result<T> {
         let reused = lock(&self.idle).pop();
         let mut decompressor = reused.map_or_else(Decompressor::new, Ok)?;
-        let decoded = decompressor.decode(stored, chunk.range.start, out);
+        let decoded = work(&mut decompressor);
         let mut idle = lock(&self.idle);
         if idle.len() < MAX_IDLE_DECOMPRESSORS {
             idle.push(decompressor);
         }
-        Ok(decoded.is_some())
+        Ok(decoded)
     }
 }
 

@@ -27,6 +27,8 @@ pub(crate) struct OpenFiles {
     files: RwLock<NumberMap<FileId, OpenFile>>,
     /// Counts uses, as a clock for `last_use`.
     uses: AtomicU64,
+    /// Counts the calls of `close`.
+    closes: AtomicU64,
     max_files: AtomicUsize,
 }
 
@@ -34,7 +36,8 @@ pub(crate) struct OpenFiles {
 enum FileId {
     Segment(u64),
     Footer(FooterId),
-    Run(RunId),
+    /// With the number of the part, or 0.
+    Run(RunId, u32),
 }
 
 impl FileId {
@@ -42,7 +45,7 @@ impl FileId {
         match self {
             FileId::Segment(number) => file_names::segment(number),
             FileId::Footer(id) => file_names::footer(id.level, id.number),
-            FileId::Run(id) => file_names::run(id),
+            FileId::Run(id, number) => file_names::run_file(id, number),
         }
     }
 }
@@ -64,6 +67,7 @@ impl OpenFiles {
             reserve: Arc::default(),
             files: RwLock::default(),
             uses: AtomicU64::new(0),
+            closes: AtomicU64::new(0),
         }
     }
 
@@ -89,13 +93,13 @@ impl OpenFiles {
         files.get(&FileId::Segment(segment)).map(|open| Arc::clone(&open.file))
     }
 
-    /// The file of a run, which is opened if necessary.
-    pub(crate) fn run(&self, id: RunId) -> io::Result<Arc<dyn DiskFile>> {
-        self.get(FileId::Run(id))
+    /// A file of a run, which is opened if necessary.
+    pub(crate) fn run(&self, id: RunId, number: u32) -> io::Result<Arc<dyn DiskFile>> {
+        self.get(FileId::Run(id, number))
     }
 
-    pub(crate) fn close_run(&self, id: RunId) {
-        self.close(FileId::Run(id));
+    pub(crate) fn close_run(&self, id: RunId, number: u32) {
+        self.close(FileId::Run(id, number));
     }
 
     /// The file of a footer, which is opened if necessary.
@@ -109,6 +113,11 @@ impl OpenFiles {
     }
 
     fn close(&self, id: FileId) {
+        self.closes.fetch_add(1, Ordering::SeqCst);
+        self.remove(id);
+    }
+
+    fn remove(&self, id: FileId) {
         let closed = self.files.write().unwrap_or_else(PoisonError::into_inner).remove(&id);
         // Closing a deleted file frees its space, which is too slow to do under the lock.
         drop(closed);
@@ -128,11 +137,16 @@ impl OpenFiles {
                 return Ok(Arc::clone(&found.file));
             }
         }
+        let closes = self.closes.load(Ordering::SeqCst);
         let file = wait_for_disk(|| match id {
             FileId::Segment(number) => self.disk.reopen_segment(number),
-            FileId::Footer(_) | FileId::Run(_) => self.disk.open(&id.name()),
+            FileId::Footer(_) | FileId::Run(..) => self.disk.open(&id.name()),
         })?;
         self.add(id, &file);
+        // The run may have been deleted meanwhile, and a descriptor would keep its events on disk.
+        if matches!(id, FileId::Run(..)) && self.closes.load(Ordering::SeqCst) != closes {
+            self.remove(id);
+        }
         Ok(file)
     }
 

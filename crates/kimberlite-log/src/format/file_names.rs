@@ -25,6 +25,9 @@ pub(crate) const MERGING: &str = "index.unfinished";
 pub(crate) const COMPACTED: &str = ".compacted";
 /// An empty file that enables compression.
 pub(crate) const COMPRESS: &str = ".compress";
+/// Empty files that turn the index's copies of events on or off.
+pub(crate) const COPIES_ON: &str = ".index-copies-on";
+pub(crate) const COPIES_OFF: &str = ".index-copies-off";
 /// The position of the newest erasure or expiry.
 pub(crate) const LAST_REMOVAL: &str = ".last-removal";
 /// Copies of the segments' encryption headers.
@@ -85,11 +88,23 @@ pub(crate) fn run(RunId { first, last }: RunId) -> String {
     format!("index-{first:010}-{last:010}")
 }
 
-/// The segments of the run in a file with this name.
+/// The name of a run's part, or with 0 that of its own file.
+pub(crate) fn run_file(id: RunId, number: u32) -> String {
+    if number == 0 { run(id) } else { format!("{}-{number}", run(id)) }
+}
+
+/// The inverse of [`run_file`].
+pub(crate) fn run_file_id(name: &str) -> Option<(RunId, u32)> {
+    let (first, rest) = name.strip_prefix("index-")?.split_once('-')?;
+    let (last, number) = rest.split_once('-').unwrap_or((rest, "0"));
+    let (id, number) =
+        (RunId { first: first.parse().ok()?, last: last.parse().ok()? }, number.parse().ok()?);
+    ((1..=id.last).contains(&id.first) && run_file(id, number) == name).then_some((id, number))
+}
+
+/// The segments of the run to which a file with this name belongs.
 pub(crate) fn run_id(name: &str) -> Option<RunId> {
-    let (first, last) = name.strip_prefix("index-")?.split_once('-')?;
-    let id = RunId { first: first.parse().ok()?, last: last.parse().ok()? };
-    ((1..=id.last).contains(&id.first) && run(id) == name).then_some(id)
+    Some(run_file_id(name)?.0)
 }
 
 /// The number of the repair that has set this file aside, and the file's original name.

@@ -19,6 +19,7 @@ pub(crate) mod padding;
 pub(crate) mod placement;
 pub(crate) mod run;
 pub(crate) mod run_key;
+pub(crate) mod run_page;
 pub(crate) mod segment;
 pub(crate) mod segment_summary;
 pub(crate) mod sequencer;

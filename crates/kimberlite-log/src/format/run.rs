@@ -1,8 +1,8 @@
 //! Runs: the sorted index of consecutive segments, in files of their own.
 //!
 //! A run maps [keys](super::run_key) to postings in the order of their offsets. A posting is the
-//! location of a block, or a range of offsets within one segment. Every part has a checksum in the
-//! part that refers to it; the header has its own.
+//! location of a block, or a range of offsets within one segment. The checksum of a page, a
+//! directory or the root is where that is referred to; the header has its own.
 //!
 //! ```text
 //! file     header | 64 pages | their directory | 64 pages | their directory | ... | root
@@ -13,12 +13,11 @@
 //! entry    for each page in a directory, and each directory in the root:
 //!           0 last key 16   16 the offset after its last posting, or 2^64 - 1 if the key ends there
 //!          24 at 8   32 len 4   36 crc 4
-//! page     for each key, as varints: the difference in major; minor, or its difference after the
-//!          same major; the length of the rest; for a stream's key, the bytes of its events in the
-//!          run's earlier pages; and the postings
-//! posting  the difference in the segment, and then either a block location or the gap and length
-//!          of a range
 //! ```
+//! A large run is split by key range into *parts*, which are files with only [pages](super::run_page)
+//! and directories. The run's own file then has only the header and the root. Above its lowest 36
+//! bits, `at` has the number of the part, or 0 for the run's own file.
+//!
 //! The binding is a hash of the log's id and salt, from which the key of the run's hashes follows,
 //! and of the summary of each segment. Version 1 has only the log's id there, which all members
 //! share, so it is rebuilt instead of read.
@@ -26,24 +25,30 @@
 use std::ops::RangeInclusive;
 
 use kimberlite_wire::sha256::Sha256;
-use kimberlite_wire::varint::{put_varint, take_varint};
+use kimberlite_wire::varint::put_varint;
 
-use super::block_location::{BlockLocation, LocationCoder};
+use super::block_location::BlockLocation;
 use super::bytes::{u32_at, u64_at};
 use super::footer::PartRef;
-use super::run_key::{KeyKind, RunKey};
+use super::packed::compressed::Compressor;
+use super::run_key::{KeyKind, RunKey, RunPlace};
+use super::run_page::{PostingCoder, put_copies};
 use super::segment::LogIdentity;
 use super::segment_summary::SegmentSummary;
 
 const MAGIC: &[u8] = b"KMBI";
 const VERSION: u64 = 2;
 pub(crate) const HEADER_BYTES: usize = 96;
-const ENTRY_BYTES: usize = 40;
+pub(crate) const ENTRY_BYTES: usize = 40;
+const POSITION_BITS: u32 = 36;
 pub(crate) const PAGES_PER_DIRECTORY: usize = 64;
 /// A page ends after the key with which it reaches this length, so most keys need one read.
 const PAGE_BYTES: usize = 2 << 10;
 /// At this length, it ends within a key.
 const MAX_PAGE_BYTES: usize = 3 << 10;
+/// The same limits for a page's copies. A lookup decompresses them all.
+const COPIES_BYTES: usize = 2 << 10;
+const MAX_COPIES_BYTES: usize = 24 << 10;
 /// In an entry, this offset says that the key does not continue in the next page.
 pub(crate) const KEY_END: u64 = u64::MAX;
 
@@ -117,13 +122,17 @@ pub(crate) fn is_earlier_version(header: &[u8; HEADER_BYTES]) -> bool {
     header.starts_with(MAGIC) && u64_at(header, 8) < VERSION
 }
 
-/// All postings of a run that this process has just encoded.
-pub(crate) fn postings_of(file: &[u8]) -> impl Iterator<Item = (RunKey, BlockLocation)> {
+/// The pages of a run in one file that this process has just encoded.
+pub(crate) fn pages_of(file: &[u8]) -> impl Iterator<Item = &[u8]> {
     let read = |part: PartRef| &file[part.at as usize..][..part.len as usize];
     let directories = PageEntry::decode_all(read(part_at(file, 80))).into_iter();
     let pages = directories.flat_map(move |entry| PageEntry::decode_all(read(entry.part)));
-    let keys = pages.flat_map(move |page| keys_in(read(page.part), RunKey::default()));
-    keys.flat_map(|postings| std::iter::repeat(postings.key).zip(postings))
+    pages.map(move |page| read(page.part))
+}
+
+/// Divides a position in a run into the number of its file, and the position in that file.
+pub(crate) fn file_of(at: u64) -> (u32, u64) {
+    ((at >> POSITION_BITS) as u32, at & ((1 << POSITION_BITS) - 1))
 }
 
 fn put_part(part: PartRef, out: &mut Vec<u8>) {
@@ -139,7 +148,7 @@ fn part_at(bytes: &[u8], at: usize) -> PartRef {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PageEntry {
     /// The last key, and the offset after its last posting or [`KEY_END`].
-    pub last: (RunKey, u64),
+    pub last: RunPlace,
     pub part: PartRef,
 }
 
@@ -152,96 +161,31 @@ impl PageEntry {
         bytes.chunks_exact(ENTRY_BYTES).map(decode).collect()
     }
 
+    fn put(&self, out: &mut Vec<u8>) {
+        let (RunKey { major, minor }, end_offset) = self.last;
+        out.extend([major, minor, end_offset].into_iter().flat_map(u64::to_le_bytes));
+        put_part(self.part, out);
+    }
+
     /// Whether a key's postings continue after this page.
     pub(crate) fn continues(&self, key: RunKey) -> bool {
         self.last.0 == key && self.last.1 != KEY_END
     }
 }
 
-/// The postings of one key in one page. A range is returned as a location that has only a segment,
-/// a first offset and a count.
-#[derive(Clone, Debug)]
-pub(crate) struct Postings<'a> {
-    pub key: RunKey,
-    /// For a stream's key: the total length of its events in the run's earlier pages.
-    pub data_bytes_before: u64,
-    bytes: &'a [u8],
-    coder: PostingCoder,
-}
-
-impl Iterator for Postings<'_> {
-    type Item = BlockLocation;
-
-    #[inline]
-    fn next(&mut self) -> Option<BlockLocation> {
-        let coder = &mut self.coder;
-        coder.enter(coder.segment.wrapping_add(take_varint(&mut self.bytes)? as u32));
-        if self.key.has_locations() {
-            return coder.previous.take(coder.segment, &mut self.bytes);
-        }
-        let first_offset = coder.previous.next_offset.wrapping_add(take_varint(&mut self.bytes)?);
-        let (segment, count) = (coder.segment, take_varint(&mut self.bytes)? as u32);
-        coder.previous.next_offset = first_offset.wrapping_add(count.into());
-        let (timestamp_ns, index, start, body_len) = Default::default();
-        Some(BlockLocation { first_offset, timestamp_ns, index, segment, start, body_len, count })
-    }
-}
-
-/// The keys of a page from `from` on, with their postings.
-pub(crate) fn keys_in(mut page: &[u8], from: RunKey) -> impl Iterator<Item = Postings<'_>> {
-    let mut key = RunKey::default();
-    std::iter::from_fn(move || {
-        loop {
-            let (step, minor) = (take_varint(&mut page)?, take_varint(&mut page)?);
-            let minor = if step == 0 { key.minor.wrapping_add(minor) } else { minor };
-            key = RunKey { major: key.major.wrapping_add(step), minor };
-            let len = usize::try_from(take_varint(&mut page)?).ok()?;
-            let mut bytes = page.split_off(..len)?;
-            if key >= from {
-                let is_stream = key.is(KeyKind::Stream);
-                let data_bytes_before = if is_stream { take_varint(&mut bytes)? } else { 0 };
-                return Some(Postings { key, data_bytes_before, bytes, coder: Default::default() });
-            }
-        }
-    })
-}
-
-/// The values from which the next posting's differences count.
-#[derive(Clone, Copy, Debug, Default)]
-struct PostingCoder {
-    segment: u32,
-    previous: LocationCoder,
-}
-
-impl PostingCoder {
-    #[inline]
-    fn enter(&mut self, segment: u32) {
-        if std::mem::replace(&mut self.segment, segment) != segment {
-            self.previous.start = 0;
-        }
-    }
-
-    fn put(&mut self, key: RunKey, posting: &BlockLocation, out: &mut Vec<u8>) {
-        put_varint(posting.segment.wrapping_sub(self.segment).into(), out);
-        self.enter(posting.segment);
-        if key.has_locations() {
-            return self.previous.put(posting, out);
-        }
-        put_varint(posting.first_offset.wrapping_sub(self.previous.next_offset), out);
-        put_varint(posting.count.into(), out);
-        self.previous.next_offset = posting.first_offset.wrapping_add(posting.count.into());
-    }
-}
-
 /// Encodes a run. Apart from `out`, it holds one page, one directory and the root.
 #[derive(Debug, Default)]
 pub(crate) struct RunWriter {
-    /// The bytes that were not taken yet, and their position in the file.
+    /// The bytes that were not taken yet, and their position in the run.
     out: Vec<u8>,
     out_at: u64,
     root: Vec<u8>,
     directory: Vec<u8>,
     page: Vec<u8>,
+    /// The copies of the postings in `page` and in `postings`, and the length of each.
+    copies: Vec<u8>,
+    copy_lengths: Vec<u8>,
+    compressor: Option<Compressor>,
     /// The last key in `page`.
     page_key: RunKey,
     /// The current key, and its postings that are not in `page` yet.
@@ -254,22 +198,54 @@ pub(crate) struct RunWriter {
 }
 
 impl RunWriter {
-    pub(crate) fn new() -> RunWriter {
-        RunWriter { out: vec![0; HEADER_BYTES], ..RunWriter::default() }
+    /// Begins with a part, or with 0 a run in one file.
+    pub(crate) fn new(file: u32) -> RunWriter {
+        let mut writer = RunWriter::default();
+        writer.begin_file(file);
+        writer
     }
 
-    /// Adds the next posting, in the order of keys and offsets.
-    pub(crate) fn push(&mut self, key: RunKey, posting: &BlockLocation) {
-        debug_assert!(key >= self.key);
+    /// Continues in another file. All earlier bytes must have been taken.
+    pub(crate) fn begin_file(&mut self, file: u32) {
+        debug_assert!(self.out.is_empty() && self.page.is_empty() && self.directory.is_empty());
+        self.out_at = u64::from(file) << POSITION_BITS;
+        self.out.resize(if file == 0 { HEADER_BYTES } else { 0 }, 0);
+    }
+
+    /// Ends the pages of the current file, before a posting with the key `next`.
+    pub(crate) fn finish_file(&mut self, next: Option<RunKey>) {
+        self.finish_key();
+        if !self.page.is_empty() {
+            let continues = next == Some(self.page_key);
+            self.finish_page(if continues { self.coder.previous.next_offset } else { KEY_END });
+        }
+        self.finish_directory();
+    }
+
+    /// Adds the directories of parts that exist already.
+    pub(crate) fn keep(&mut self, directories: &[PageEntry]) {
+        debug_assert!(self.file_bytes() == 0 && self.page.is_empty() && self.postings.is_empty());
+        directories.iter().for_each(|entry| entry.put(&mut self.root));
+    }
+
+    /// Continues the key of a stream that has this many bytes of events in the kept parts.
+    pub(crate) fn resume(&mut self, key: RunKey, data_bytes: u64) {
+        (self.key, self.data_bytes) = (key, data_bytes);
+    }
+
+    /// Adds the next posting, in the order of keys and offsets, with its copy if it has one.
+    pub(crate) fn push(&mut self, key: RunKey, posting: &BlockLocation, copy: &[u8]) {
+        debug_assert!(key >= self.key && posting.count > 0);
+        debug_assert!(copy.is_empty() || key.has_locations());
         if key != self.key {
             self.finish_key();
-            if self.page.len() >= PAGE_BYTES {
+            if self.page.len() >= PAGE_BYTES || self.copies.len() >= COPIES_BYTES {
                 self.finish_page(KEY_END);
             }
             (self.key, self.data_bytes) = (key, 0);
         }
         if key.has_locations() {
-            return self.put(posting);
+            return self.put(posting, copy);
         }
         // A search across streams needs no offsets, so its ranges may span gaps.
         if let Some(open) = self.open_range.as_mut().filter(|open| open.segment == posting.segment)
@@ -278,12 +254,14 @@ impl RunWriter {
         {
             open.count = count;
         } else if let Some(closed) = self.open_range.replace(*posting) {
-            self.put(&closed);
+            self.put(&closed, &[]);
         }
     }
 
-    fn put(&mut self, posting: &BlockLocation) {
-        if self.page.len() + self.postings.len() >= MAX_PAGE_BYTES && !self.postings.is_empty() {
+    fn put(&mut self, posting: &BlockLocation, copy: &[u8]) {
+        let is_full = self.page.len() + self.postings.len() >= MAX_PAGE_BYTES
+            || self.copies.len() >= MAX_COPIES_BYTES;
+        if is_full && !self.postings.is_empty() {
             self.move_postings();
             self.finish_page(self.coder.previous.next_offset);
         }
@@ -294,12 +272,14 @@ impl RunWriter {
             }
         }
         self.coder.put(self.key, posting, &mut self.postings);
+        put_varint(copy.len() as u64, &mut self.copy_lengths);
+        self.copies.extend_from_slice(copy);
         self.data_bytes += posting.data_bytes();
     }
 
     fn finish_key(&mut self) {
         if let Some(open) = self.open_range.take() {
-            self.put(&open);
+            self.put(&open, &[]);
         }
         if !self.postings.is_empty() {
             self.move_postings();
@@ -316,9 +296,20 @@ impl RunWriter {
     }
 
     fn finish_page(&mut self, end_offset: u64) {
-        let RunKey { major, minor } = std::mem::take(&mut self.page_key);
-        self.directory.extend([major, minor, end_offset].into_iter().flat_map(u64::to_le_bytes));
-        put_part(append(&mut self.page, &mut self.out, self.out_at), &mut self.directory);
+        debug_assert!(!self.page.is_empty() && self.postings.is_empty());
+        if !self.copies.is_empty() {
+            // Without memory for it, the page is malformed, and its run is rebuilt.
+            self.compressor = self.compressor.take().or_else(|| Compressor::new().ok());
+            let frame = self.compressor.as_mut().and_then(|it| it.encode_frame(&self.copies));
+            let keys = std::mem::take(&mut self.page);
+            put_copies(&self.copy_lengths, &frame.unwrap_or_default(), &mut self.page);
+            self.page.extend_from_slice(&keys);
+        }
+        self.copies.clear();
+        self.copy_lengths.clear();
+        let last = (std::mem::take(&mut self.page_key), end_offset);
+        let part = append(&mut self.page, &mut self.out, self.out_at);
+        PageEntry { last, part }.put(&mut self.directory);
         if self.directory.len() == PAGES_PER_DIRECTORY * ENTRY_BYTES {
             self.finish_directory();
         }
@@ -334,7 +325,22 @@ impl RunWriter {
         self.out.len()
     }
 
-    /// The bytes since the last call, and their position in the file.
+    /// The number of the current file.
+    pub(crate) fn file(&self) -> u32 {
+        file_of(self.out_at).0
+    }
+
+    /// The length of the current file so far.
+    pub(crate) fn file_bytes(&self) -> u64 {
+        file_of(self.out_at).1 + self.out.len() as u64
+    }
+
+    /// The key of the last posting.
+    pub(crate) fn key(&self) -> RunKey {
+        self.key
+    }
+
+    /// The bytes since the last call, and their position in the run.
     pub(crate) fn take(&mut self) -> (u64, Vec<u8>) {
         let at = self.out_at;
         self.out_at += self.out.len() as u64;
@@ -343,11 +349,8 @@ impl RunWriter {
 
     /// Ends the run, and returns the header, which replaces the zeroes at the start of the file.
     pub(crate) fn finish(&mut self, source: &RunSource) -> Vec<u8> {
-        self.finish_key();
-        if !self.page.is_empty() {
-            self.finish_page(KEY_END);
-        }
-        self.finish_directory();
+        debug_assert_eq!(self.file(), 0);
+        self.finish_file(None);
         source.header(append(&mut self.root, &mut self.out, self.out_at))
     }
 }
@@ -362,6 +365,7 @@ fn append(part: &mut Vec<u8>, out: &mut Vec<u8>, out_at: u64) -> PartRef {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::run_page::postings_of_page;
     use crate::format::segment_summary::LogCursor;
 
     const SOURCE: RunSource = RunSource {
@@ -387,11 +391,11 @@ mod tests {
 
     /// Writes a run, and decodes all of its postings.
     fn round_trip(postings: &[(RunKey, BlockLocation)]) -> Vec<(RunKey, BlockLocation)> {
-        let mut writer = RunWriter::new();
-        postings.iter().for_each(|(key, posting)| writer.push(*key, posting));
+        let mut writer = RunWriter::new(0);
+        postings.iter().for_each(|(key, posting)| writer.push(*key, posting, &[]));
         let (header, (_, mut file)) = (writer.finish(&SOURCE), writer.take());
         file[..HEADER_BYTES].copy_from_slice(&header);
-        postings_of(&file).collect()
+        pages_of(&file).flat_map(postings_of_page).map(|it| (it.key, it.location)).collect()
     }
 
     /// Locations survive across pages and directories, under long keys and short ones.
@@ -425,7 +429,7 @@ mod tests {
                 &segments,
             )
         };
-        let header = *RunWriter::new().finish(&source(1, 800).unwrap()).first_chunk().unwrap();
+        let header = *RunWriter::new(0).finish(&source(1, 800).unwrap()).first_chunk().unwrap();
         let accepts = |(salt, end)| source(salt, end).unwrap().root_in(&header).is_some();
         assert_eq!([(1, 800), (2, 800), (1, 808)].map(accepts), [true, false, false]);
     }
@@ -433,7 +437,7 @@ mod tests {
     /// A header is rejected if any bit is flipped, or if it describes other segments.
     #[test]
     fn a_header_belongs_to_its_segments() {
-        let header = *RunWriter::new().finish(&SOURCE).first_chunk().unwrap();
+        let header = *RunWriter::new(0).finish(&SOURCE).first_chunk().unwrap();
         assert!(RunSource { end: 4097, ..SOURCE }.root_in(&header).is_none());
         for bit in 0..HEADER_BYTES * 8 {
             let mut flipped = header;

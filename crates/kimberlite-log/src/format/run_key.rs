@@ -13,6 +13,12 @@ use super::segment::LogIdentity;
 const HASH_BITS: u32 = 40;
 const KIND_SHIFT: u32 = 56;
 
+/// The copies of events count as a field with this id, so that the same work adds and drops them.
+pub(crate) const COPIES_ID: u64 = 0;
+
+/// A key and an offset, by which postings are sorted.
+pub(crate) type RunPlace = (RunKey, u64);
+
 /// What a key lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyKind {
@@ -37,7 +43,7 @@ pub(crate) enum KeyKind {
 }
 
 /// Keys that differ only in `minor` are adjacent, so one lookup finds a value in every stream.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct RunKey {
     /// The kind in the top byte, and a hash or a period. For `StreamPeriod`, it has the stream id.
     pub major: u64,

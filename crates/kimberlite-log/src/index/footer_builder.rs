@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::fields::{FieldLister, IndexedField};
 use super::run_builder::RunBuilder;
 use crate::errors::corruption;
+use crate::event_copies::FEW_BLOCKS;
 use crate::format::attribute_list::StreamAttributes;
 use crate::format::block_location::{BlockLocation, encode_block_locations, encode_timestamps};
 use crate::format::entry::{EntryKind, EntryLocation, EntryView, block_headers};
@@ -79,6 +80,11 @@ impl FooterBuilder {
         self
     }
 
+    pub(crate) fn with_copies(mut self, has_copies: bool) -> FooterBuilder {
+        self.run.has_copies = has_copies;
+        self
+    }
+
     /// Sets the position of the last compaction pass that has rewritten the segment.
     pub(crate) fn compacted_through(mut self, position: u64) -> FooterBuilder {
         self.run.compacted_through = position;
@@ -119,8 +125,9 @@ impl FooterBuilder {
                 body_len: block.body_len,
                 count: block.count,
             };
-            self.streams.entry(block.stream_id).or_default().push(location);
-            self.run.add(&block, &view.blocks()[at..], location);
+            let blocks = self.streams.entry(block.stream_id).or_default();
+            blocks.push(location);
+            self.run.add((&block, &view.blocks()[at..]), location, blocks.len() <= FEW_BLOCKS);
         }
         if !self.is_open_compacted && self.known_digests.is_empty() {
             self.open_digest.update(view.bytes());
@@ -176,7 +183,8 @@ impl FooterBuilder {
             digests: self.digests,
         };
         let source = RunSource::new(self.identity, RunId::of_segment(self.segment), &[*summary]);
-        let run = source.and_then(|source| self.run.finish(&source));
+        let is_sparse = |stream_id| self.streams[&stream_id].len() <= FEW_BLOCKS;
+        let run = source.and_then(|source| self.run.finish(&source, is_sparse));
         SegmentFiles { footer: assemble(root, streams, pages), run }
     }
 }

@@ -1,4 +1,5 @@
-//! Checks that the runs list a stream's blocks under all of their keys, for a verification.
+//! Checks that the runs list a stream's blocks under all of their keys, and that their copies are
+//! right, for a verification.
 //!
 //! It looks up the keys in sorted batches, and reads a page at most once for each batch. The cost
 //! therefore depends on the size of the stream, not on that of the log.
@@ -7,24 +8,34 @@ use std::sync::Arc;
 
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::block::BlockHeader;
+use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use super::LogIndex;
 use super::fields::FieldLister;
 use super::rebuild::{IndexResult, Unreadable};
 use super::run_builder::RunBuilder;
+use super::runs::checked_pages::CheckedPage;
 use super::runs::reader::RunReader;
 use super::runs::search::{offsets_in, overlap};
 use super::segment_index::SegmentIndex;
 use crate::errors::storage;
+use crate::event_copies::events_in;
 use crate::format::block_location::BlockLocation;
 use crate::format::file_names;
 use crate::format::run_key::{KeyKind, RunKey};
+use crate::format::run_page::RunPosting;
+use crate::offset_set::OffsetSet;
 
-/// The memory for the keys of a batch. Looking them up takes up to 3.5 times as much again.
+/// The memory for the keys and copies of a batch. Looking them up takes up to 4.5 times as much
+/// again.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// Takes the blocks of one stream in order, and fails with CORRUPTION if a run hides an event.
+/// A posting that the runs must have, and the copy that it may have.
+type Wanted<'a> = (RunKey, BlockLocation, &'a [u8]);
+
+/// Takes the blocks of one stream in order, and fails with CORRUPTION if a run hides or
+/// changes an event.
 #[derive(Debug)]
 pub struct ListingCheck {
     index: Arc<SegmentIndex>,
@@ -32,13 +43,16 @@ pub struct ListingCheck {
     position: u64,
     field_ids: Vec<u64>,
     batch: Option<RunBuilder>,
+    /// The erased offsets in the batch.
+    erased: OffsetSet,
 }
 
 impl ListingCheck {
     /// The blocks must lack the events that were removed up to `position`.
     pub fn new(index: &LogIndex, stream_id: u64, position: u64) -> ListingCheck {
         let index = index.segments.clone();
-        ListingCheck { index, stream_id, position, field_ids: Vec::new(), batch: None }
+        let (field_ids, batch, erased) = Default::default();
+        ListingCheck { index, stream_id, position, field_ids, batch, erased }
     }
 
     /// Adds the next block, which must be valid.
@@ -50,10 +64,16 @@ impl ListingCheck {
         let batch = self.batch.get_or_insert_with(|| {
             let (mut batch, fields) = (RunBuilder::new(self.index.hasher), self.index.fields());
             self.field_ids = fields.iter().map(|field| field.id()).collect();
-            batch.fields = FieldLister::new(fields);
+            (batch.fields, batch.has_copies) =
+                (FieldLister::new(fields), self.index.is_exclusive());
+            self.erased = OffsetSet::default();
             batch
         });
-        batch.add(&BlockHeader::decode(bytes)?, bytes, *location);
+        let header = BlockHeader::decode(bytes)?;
+        if header.is_redacted() {
+            StoredBlock::parse(bytes)?.erased().into_iter().for_each(|it| self.erased.insert(it));
+        }
+        batch.add((&header, bytes), *location, true);
         if batch.bytes() < BATCH_BYTES { Ok(()) } else { self.flush() }
     }
 
@@ -63,12 +83,13 @@ impl ListingCheck {
         // Searches for tombstones do not use the index.
         let tombstones = self.index.hasher.value(Attribute::Type, ERASED_TYPE.as_bytes());
         let mut wanted = Vec::new();
-        batch.visit_postings(|key, posting| {
-            wanted.extend((key.major != tombstones).then_some((key, *posting)));
+        let has_copies = batch.has_copies;
+        batch.visit_postings(|key, posting, copy| {
+            wanted.extend((key.major != tombstones).then_some((key, *posting, copy)));
         });
         let mut result = Ok(());
         for reader in self.index.roots().iter().filter_map(|part| part.reader(&self.index)) {
-            match self.first_hidden(reader, &wanted) {
+            match self.first_hidden(reader, &wanted, has_copies) {
                 Ok(None) => {}
                 Ok(Some(offset)) => {
                     reader.reject();
@@ -82,14 +103,16 @@ impl ListingCheck {
         result
     }
 
-    /// The offset of the first of these postings that a search would miss because of a run.
+    /// The offset of the first of these postings that a search would miss because of a run, or
+    /// whose copy is wrong.
     fn first_hidden(
         &self,
         reader: RunReader<'_>,
-        wanted: &[(RunKey, BlockLocation)],
+        wanted: &[Wanted<'_>],
+        has_copies: bool,
     ) -> IndexResult<Option<u64>> {
         let is_inside = |it: &BlockLocation| reader.run.id.segments().contains(&it.segment.into());
-        let blocks = wanted.iter().take_while(|(key, _)| key.is(KeyKind::Stream));
+        let blocks = wanted.iter().take_while(|(key, ..)| key.is(KeyKind::Stream));
         let (mut blocks, claimed) = (blocks.map(|it| &it.1), reader.offsets_of(self.stream_id)?);
         // A search asks only the run that claims an offset.
         let is_claimed = |block: &BlockLocation| {
@@ -106,8 +129,8 @@ impl ListingCheck {
             lacking.extend((!reader.has_field(*id)?).then_some(*id));
         }
         let passes = reader.compactions()?;
-        let (mut page, mut page_end, mut next) = (Vec::new(), None, 0);
-        for (key, posting) in wanted.iter().filter(|(_, posting)| is_inside(posting)) {
+        let (mut page, mut page_end, mut next) = (CheckedPage::default(), None, 0);
+        for (key, posting, copy) in wanted.iter().filter(|(_, posting, _)| is_inside(posting)) {
             // A later pass may have removed events that the block still had.
             let is_newer =
                 passes.get(&posting.segment.into()).is_some_and(|at| *at > self.position);
@@ -117,24 +140,41 @@ impl ListingCheck {
             let place = (*key, posting.first_offset);
             if page_end.is_none_or(|end| end <= place) {
                 let Some(at) = reader.seek(*key, place.1)? else { return Ok(Some(place.1)) };
-                if !reader.read_checked(at, &mut page)? {
-                    return Ok(Some(place.1));
-                }
-                (page_end, next) = (Some(at.entry.last), 0);
+                let Some(checked) = reader.read_checked(at)? else { return Ok(Some(place.1)) };
+                (page, page_end, next) = (checked, Some(at.entry.last), 0);
             }
-            next += page[next..].iter().take_while(|(k, p)| (*k, p.end_offset()) <= place).count();
-            if !page.get(next).is_some_and(|(k, listed)| k == key && lists(*key, listed, posting)) {
+            let is_before = |it: &&RunPosting| (it.key, it.location.end_offset()) <= place;
+            next += page.postings[next..].iter().take_while(is_before).count();
+            let is_right = page.postings.get(next).is_some_and(|listed| {
+                let stored = &page.copies[listed.copy.clone()];
+                (listed.key == *key && lists(*key, &listed.location, posting))
+                    && (stored == *copy || !has_copies || self.is_unused(listed, stored))
+            });
+            if !is_right {
                 return Ok(Some(place.1));
             }
         }
         Ok(None)
     }
 
+    /// Whether reads ignore a posting's copy, as they do until compaction if it has an erased event.
+    fn is_unused(&self, posting: &RunPosting, copy: &[u8]) -> bool {
+        let is_erased = |offsets| self.erased.within(offsets).next().is_some();
+        let offset = |index: u32| posting.location.first_offset + u64::from(index);
+        copy.is_empty()
+            || match posting.key.is(KeyKind::Stream) {
+                true => is_erased(offsets_in(&posting.location)),
+                false => {
+                    events_in(copy).flatten().any(|(at, _)| is_erased(offset(at)..offset(at) + 1))
+                }
+            }
+    }
+
     fn error(&self, reader: RunReader<'_>, offset: u64) -> Error {
         let (file, stream_id) = (file_names::run(reader.run.id), self.stream_id);
         let detail = format!(
             "the index file {file} does not agree with the log at offset {offset} of stream \
-             {stream_id}, so reads and erasures may have missed events. A writable database \
+             {stream_id}, so reads may have been wrong, and erasures may have missed events. A writable database \
              rebuilds the file; verify again, and repeat the erasures since it was changed"
         );
         Error::new(ErrorCode::Corruption, detail).with_value(offset)

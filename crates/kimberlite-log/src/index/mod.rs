@@ -20,7 +20,7 @@ mod recent_list;
 pub(crate) mod recent_search;
 mod run_builder;
 mod run_set;
-mod run_state;
+pub(crate) mod run_state;
 mod runs;
 pub(crate) mod segment_check;
 pub(crate) mod segment_index;
@@ -33,10 +33,12 @@ mod time_search;
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::format::block_location::BlockLocation;
+use crate::format::run_key::COPIES_ID;
 use attribute_filter::{AttributeFilter, Candidates};
 use attribute_search::AttributeSearch;
 use fields::FieldSource;
@@ -192,6 +194,52 @@ impl LogIndex {
     #[doc(hidden)]
     pub fn has_field(&self, id: u64) -> bool {
         self.segments.has_field(id)
+    }
+
+    /// Turns the runs' [copies of events](crate::event_copies) on or off, which the directory
+    /// remembers. They are on in a database that this release has created or restored.
+    #[doc(hidden)]
+    pub fn set_copies(&self, is_on: bool) -> Result<(), Error> {
+        self.segments.set_copies(is_on)
+    }
+
+    /// Whether runs would get copies now, if only earlier releases refused the log.
+    #[doc(hidden)]
+    pub fn awaits_exclusion(&self) -> bool {
+        let index = &self.segments;
+        !index.is_exclusive()
+            && index.runs.wants_copies.load(Ordering::SeqCst)
+            && index.complete_count() > 0
+    }
+
+    /// Notes that the log has an entry which earlier releases refuse. From then on, runs may have
+    /// parts and copies. It does not access the disk.
+    #[doc(hidden)]
+    pub fn exclude_earlier_releases(&self) {
+        let index = &self.segments;
+        index.runs.is_exclusive.store(true, Ordering::SeqCst);
+        if index.field_source.get().is_some() && index.indexed() > 0 {
+            index.wake_for_runs();
+        }
+    }
+
+    /// Whether the runs of all indexed segments have copies.
+    #[doc(hidden)]
+    pub fn has_all_copies(&self) -> bool {
+        self.segments.has_copies() && self.segments.has_field(COPIES_ID)
+    }
+
+    /// For each of a stream's ascending blocks, the copies of its events with these subjects or,
+    /// without subjects, the block itself. A copy is empty if the block has to be read from the
+    /// log; so are all if the result is `None`. Copies may have removed events.
+    #[doc(hidden)]
+    pub fn copies_of(
+        &self,
+        stream_id: u64,
+        subjects: &[String],
+        blocks: &[BlockLocation],
+    ) -> Option<Vec<Vec<u8>>> {
+        self.segments.copies_of(stream_id, subjects, blocks)
     }
 
     /// [`LogIndex::candidates`] in a segment without a footer. `None` if a block cannot be located.

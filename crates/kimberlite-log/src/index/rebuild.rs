@@ -164,6 +164,7 @@ impl SegmentIndex {
         FooterBuilder::new(self.identity, segment, self.sequencer_before(segment))
             .compacted_through(self.compacted_through(segment))
             .with_fields(self.fields())
+            .with_copies(self.has_copies() && !self.are_copies_paused())
     }
 
     pub(crate) fn sequencer_before(&self, segment: u64) -> SequencerPosition {

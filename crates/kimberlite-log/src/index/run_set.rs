@@ -2,17 +2,20 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use crate::format::run::{PageEntry, RunId};
+use crate::format::footer::PartRef;
+use crate::format::run::{ENTRY_BYTES, PageEntry, RunId, file_of};
+use crate::format::run_key::RunPlace;
 
 /// Merged runs cover a power of this many segments.
 const FAN_OUT: u64 = 4;
 /// The most runs that one merge reads, besides patches.
 const MAX_INPUTS: usize = 64;
 
-/// One version of a run's file.
+/// One version of a run.
 #[derive(Debug)]
 pub(crate) struct Run {
     pub(crate) id: RunId,
@@ -27,7 +30,53 @@ pub(crate) struct Run {
 #[derive(Debug)]
 pub(super) struct RunRoot {
     pub(super) directories: Vec<PageEntry>,
-    pub(super) file_bytes: u64,
+    /// The number of each directory's first page, and then the number of pages.
+    pub(super) first_pages: Vec<usize>,
+    /// The directories in each file.
+    pub(super) parts: Vec<Range<usize>>,
+}
+
+impl RunRoot {
+    pub(super) fn new(directories: Vec<PageEntry>) -> RunRoot {
+        let (mut first_pages, mut parts, mut pages) = (vec![0], Vec::<Range<usize>>::new(), 0);
+        for same in directories.chunk_by(|a, b| file_of(a.part.at).0 == file_of(b.part.at).0) {
+            let start = first_pages.len() - 1;
+            parts.push(start..start + same.len());
+            for entry in same {
+                pages += entry.part.len as usize / ENTRY_BYTES;
+                first_pages.push(pages);
+            }
+        }
+        RunRoot { directories, first_pages, parts }
+    }
+
+    /// The last directory of each file, which ends that file's pages.
+    fn ends(&self) -> impl Iterator<Item = PartRef> {
+        self.parts.iter().map(|part| self.directories[part.end - 1].part)
+    }
+
+    /// The numbers of the files with its pages.
+    pub(super) fn files(&self) -> impl Iterator<Item = u32> {
+        self.ends().map(|end| file_of(end.at).0)
+    }
+
+    pub(super) fn file_sizes(&self) -> impl Iterator<Item = u64> {
+        self.ends().map(|end| file_of(end.at).1 + u64::from(end.len))
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.file_sizes().sum()
+    }
+
+    pub(super) fn is_split(&self) -> bool {
+        self.files().any(|number| number > 0)
+    }
+
+    /// The part to which a posting at this place belongs. The run must have postings.
+    pub(super) fn part_of(&self, place: RunPlace) -> usize {
+        let others = &self.parts[..self.parts.len() - 1];
+        others.partition_point(|part| self.directories[part.end - 1].last <= place)
+    }
 }
 
 impl Run {
@@ -45,11 +94,16 @@ pub(crate) struct RunSet(BTreeMap<(u64, Reverse<u64>), Arc<Run>>);
 impl RunSet {
     /// Adds a run, and returns the version that it replaces.
     pub(crate) fn insert(&mut self, id: RunId) -> Option<Arc<Run>> {
+        debug_assert!((1..=id.last).contains(&id.first));
         self.0.insert((id.first, Reverse(id.last)), Run::new(id))
     }
 
     pub(super) fn remove(&mut self, id: RunId) -> Option<Arc<Run>> {
         self.0.remove(&(id.first, Reverse(id.last)))
+    }
+
+    pub(super) fn get(&self, id: RunId) -> Option<Arc<Run>> {
+        self.0.get(&(id.first, Reverse(id.last))).cloned()
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Arc<Run>> {

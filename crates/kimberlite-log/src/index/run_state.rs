@@ -2,15 +2,23 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, VecDeque};
+use std::fmt::Debug;
+use std::hash::RandomState;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use super::run_set::{Run, RunSet};
 use crate::disk::replacement::Replacement;
-use crate::format::block_location::BlockLocation;
-use crate::format::file_names;
+use crate::format::file_names::{self, COPIES_OFF, COPIES_ON};
 use crate::format::run::{PageEntry, RunId, RunSource, RunWriter};
-use crate::format::run_key::RunKey;
+use crate::format::run_key::RunPlace;
+use crate::format::run_page::RunPosting;
+use crate::format::segment::LogIdentity;
+
+/// Keeps background work from writing removed events under a new key.
+pub(crate) trait CopyGate: Debug + Send + Sync {
+    fn is_closed(&self) -> bool;
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Runs {
@@ -20,17 +28,26 @@ pub(crate) struct Runs {
     pub(super) work: Mutex<RunWork>,
     /// Whether nothing has changed since a step found no work.
     pub(super) is_idle: AtomicBool,
+    /// The directory's setting for copies of events.
+    pub(super) wants_copies: AtomicBool,
+    /// Whether earlier releases refuse the log. They would never delete parts or copies.
+    pub(super) is_exclusive: AtomicBool,
+    pub(super) gate: OnceLock<Arc<dyn CopyGate>>,
 }
 
 impl Runs {
     /// The runs among the files of a directory. Each is validated when it is first read.
-    pub(crate) fn new(listed: &[String]) -> Runs {
+    pub(crate) fn new(identity: LogIdentity, listed: &[String]) -> Runs {
         let mut set = RunSet::default();
-        listed
-            .iter()
-            .filter_map(|name| file_names::run_id(name))
-            .for_each(|id| drop(set.insert(id)));
-        Runs { set: Mutex::new(set), ..Runs::default() }
+        let files = listed.iter().filter_map(|name| file_names::run_file_id(name));
+        let (own, parts): (Vec<_>, _) = files.partition(|(_, number)| *number == 0);
+        own.into_iter().for_each(|(id, _)| drop(set.insert(id)));
+        let has = |wanted| listed.iter().any(|name| name == wanted);
+        let wants_copies =
+            !has(COPIES_OFF) && (has(COPIES_ON) || identity == identity.marked_as_new());
+        let work =
+            Mutex::new(RunWork { may_have_unused_parts: !parts.is_empty(), ..RunWork::default() });
+        Runs { set: Mutex::new(set), work, wants_copies: wants_copies.into(), ..Runs::default() }
     }
 }
 
@@ -44,6 +61,16 @@ pub(crate) struct RunWork {
     /// Runs whose files have yet to be deleted, in this order. They may have keys of removed
     /// events.
     pub(super) undeleted: VecDeque<RunId>,
+    /// Whether files of parts may belong to no run. They may have removed events too.
+    pub(super) may_have_unused_parts: bool,
+}
+
+impl RunWork {
+    /// Abandons the current merge if it includes these segments.
+    pub(super) fn abandon_merge_of(&mut self, id: RunId) {
+        let merge = self.merge.take_if(|merge| merge.source.id.includes(id));
+        self.may_have_unused_parts |= merge.is_some_and(|merge| merge.part_bytes.is_some());
+    }
 }
 
 /// A merge in progress. Dropping it removes the unfinished file.
@@ -52,10 +79,26 @@ pub(super) struct Merge {
     pub(super) source: RunSource,
     pub(super) cursors: Vec<Cursor>,
     /// The cursors that have a next posting, by its key and offset.
-    pub(super) order: BinaryHeap<Reverse<((RunKey, u64), usize)>>,
+    pub(super) order: BinaryHeap<Reverse<(RunPlace, usize)>>,
     pub(super) field_ids: Option<Vec<u64>>,
+    /// The length at which a part ends; `None` if the result is one file.
+    pub(super) part_bytes: Option<u64>,
+    /// Until it is known which parts the patches change.
+    pub(super) comparison: Option<PartComparison>,
+    /// For each part of the only run, whether it stays as it is. Empty if none does.
+    pub(super) kept: Vec<bool>,
     pub(super) writer: RunWriter,
     pub(super) file: Replacement,
+}
+
+/// Compares the parts of a run with its patches.
+#[derive(Debug)]
+pub(super) struct PartComparison {
+    pub(super) secret: RandomState,
+    /// For each part, the hashes in the patches minus those in the run.
+    pub(super) sums: Vec<u64>,
+    pub(super) input: usize,
+    pub(super) next_directory: usize,
 }
 
 /// Goes through the postings of one input of a merge.
@@ -66,6 +109,8 @@ pub(super) struct Cursor {
     pub(super) patched: Vec<u64>,
     pub(super) next_directory: usize,
     pub(super) pages: std::vec::IntoIter<PageEntry>,
-    /// The rest of the current page, the next posting last.
-    pub(super) postings: Vec<(RunKey, BlockLocation)>,
+    /// The current page, its copies once one was needed, and its other postings, the next last.
+    pub(super) page: Vec<u8>,
+    pub(super) copies: Vec<u8>,
+    pub(super) postings: Vec<RunPosting>,
 }

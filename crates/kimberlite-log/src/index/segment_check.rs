@@ -17,12 +17,13 @@ use super::rebuild::{IndexResult, Unreadable};
 use super::run_set::Run;
 use super::runs::reader::RunReader;
 use super::segment_index::{SegmentIndex, lock};
-use crate::format::block_location::BlockLocation;
+use crate::errors::storage;
 use crate::format::entry::{EntryLocation, EntryView, block_headers};
 use crate::format::file_names;
 use crate::format::footer::FooterId;
-use crate::format::run::{RunId, postings_of};
-use crate::format::run_key::{KeyKind, RunKey};
+use crate::format::run::{RunId, pages_of};
+use crate::format::run_key::{COPIES_ID, KeyKind, RunKey};
+use crate::format::run_page::{RunPosting, decompress_copies, postings_of_page};
 
 /// How much of a run one step reads.
 const STEP_BYTES: u64 = 2 << 20;
@@ -33,22 +34,31 @@ struct PostingSums {
     attributes: u64,
     fields: u64,
     coverage: u64,
+    /// `None` if the segment is not listed as having copies, and has none.
+    copies: Option<u64>,
     compacted_through: u64,
     /// Set if the segment has events of a deleted stream, whose fields are no longer known.
     ignores_fields: bool,
 }
 
 impl PostingSums {
-    fn add(&mut self, secret: &RandomState, key: RunKey, posting: &BlockLocation) {
+    /// `copies` are those of the posting's page.
+    fn add(&mut self, secret: &RandomState, listed: &RunPosting, copies: &[u8]) {
+        let RunPosting { key, location: posting, copy } = listed;
+        if !copy.is_empty() || *key == RunKey::of_coverage(COPIES_ID) {
+            let hash = secret.hash_one((key, posting, copies.get(copy.clone())));
+            self.copies = Some(self.copies.unwrap_or(0).wrapping_add(hash));
+        }
         let sum = match key {
             _ if key.is(KeyKind::Compaction) => {
                 return self.compacted_through = posting.first_offset;
             }
+            _ if *key == RunKey::of_coverage(COPIES_ID) => return,
             _ if key.is(KeyKind::Field) => &mut self.fields,
             _ if key.is(KeyKind::FieldCoverage) => &mut self.coverage,
             _ => &mut self.attributes,
         };
-        *sum = sum.wrapping_add(secret.hash_one((key.major, key.minor, posting)));
+        *sum = sum.wrapping_add(secret.hash_one((key, posting)));
     }
 
     /// Whether a run's sums are right, given these of the segment. Compaction may have advanced
@@ -56,8 +66,9 @@ impl PostingSums {
     fn agree_with(self, stored: PostingSums) -> bool {
         let has_fields =
             self.fields == stored.fields || self.coverage != stored.coverage || self.ignores_fields;
+        let has_copies = self.copies.zip(stored.copies).is_none_or(|(a, b)| a == b);
         stored.compacted_through > self.compacted_through
-            || (self.attributes == stored.attributes && has_fields)
+            || (self.attributes == stored.attributes && has_fields && has_copies)
     }
 }
 
@@ -128,7 +139,13 @@ impl SegmentCheck {
         };
         let SegmentFiles { footer: built, run } = builder.finish(&summary);
         if let Some(run) = run {
-            postings_of(&run).for_each(|(key, posting)| sums.add(&self.secret, key, &posting));
+            for page in pages_of(&run) {
+                let copies =
+                    index.files.packing().decoder.decompress(|it| decompress_copies(page, it));
+                let copies =
+                    copies.map_err(|e| storage("check the index", &e))?.unwrap_or_default();
+                postings_of_page(page).for_each(|it| sums.add(&self.secret, &it, &copies));
+            }
             self.expected.insert(segment, sums);
         }
         self.compare_footer(index, footer, &built)
@@ -167,7 +184,10 @@ impl SegmentCheck {
             .outermost(index.indexed())
             .into_iter()
             .find(|run| run.id.last == segment);
-        run.iter().for_each(|run| index.files.close_run(run.id));
+        if let Some(run) = &run {
+            let parts = run.root.get().into_iter().flat_map(|root| root.files());
+            parts.chain([0]).for_each(|number| index.files.close_run(run.id, number));
+        }
         self.run = run.map(|run| RunScan { run, next_page: 0, sums: BTreeMap::new() });
         self.segment = None;
     }
@@ -196,19 +216,14 @@ impl SegmentCheck {
         scan: &mut RunScan,
         bytes: &mut u64,
     ) -> IndexResult<Option<bool>> {
-        let mut postings = Vec::new();
         while let Some(at) = reader.page_at(scan.next_page)? {
             if *bytes >= STEP_BYTES {
                 return Ok(None);
-            } else if !reader.read_checked(at, &mut postings)? {
-                return Ok(Some(false));
             }
-            for (key, posting) in &postings {
-                scan.sums.entry(posting.segment.into()).or_default().add(
-                    &self.secret,
-                    *key,
-                    posting,
-                );
+            let Some(page) = reader.read_checked(at)? else { return Ok(Some(false)) };
+            for posting in &page.postings {
+                let sums = scan.sums.entry(posting.location.segment.into()).or_default();
+                sums.add(&self.secret, posting, &page.copies);
             }
             (scan.next_page, *bytes) = (scan.next_page + 1, *bytes + u64::from(at.entry.part.len));
         }

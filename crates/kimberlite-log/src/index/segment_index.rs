@@ -127,7 +127,7 @@ impl SegmentIndex {
             identity,
             hasher: KeyHasher::new(identity),
             cache: FooterCache::new(cache_bytes),
-            runs: Runs::new(listed),
+            runs: Runs::new(identity, listed),
             field_source: OnceLock::new(),
             complete: RwLock::new(complete),
             merged: Mutex::new(merged),

@@ -13,7 +13,7 @@ const MIN_INDEX_BYTES: u64 = 16 << 20;
 pub struct CacheConfig {
     /// The memory for the index. Four other caches together can take 2.5 times as much.
     pub index_bytes: u64,
-    /// The memory for a single node's newest and repeatedly read small blocks.
+    /// The memory for the newest and repeatedly read small blocks.
     pub block_bytes: u64,
 }
 

@@ -15,6 +15,7 @@ use super::compression::CompressionConfig;
 use super::console::ConsoleConfig;
 use super::encryption::EncryptionConfig;
 use super::http::HttpConfig;
+use super::index::IndexConfig;
 use super::oidc::{self, OidcConfig};
 use super::problems::Problems;
 use super::removal::RemovalConfig;
@@ -61,6 +62,8 @@ pub struct ServerSettings {
     pub cache: CacheConfig,
     /// Compression of cold segments. Changes need a restart.
     pub compression: CompressionConfig,
+    /// The content of the index. Changes need a restart.
+    pub index: IndexConfig,
     /// The HTTP API. Changes need a restart.
     pub http: HttpConfig,
 }

@@ -97,7 +97,7 @@ mod tests {
     /// Locations and capacity. A read-only server cannot record, and members have other records.
     const NOT_AUDITED: &str = "admin.listen create data_dir io_threads listen log.format memory \
         database_marker require_init \
-        read_only shutdown_grace_ms tenants storage.segment_bytes cache compression resources \
+        read_only shutdown_grace_ms tenants storage.segment_bytes cache compression index resources \
         encryption.bytes_per_second removal.bytes_per_second \
         cluster.address cluster.client_address cluster.election_timeout_ms \
         cluster.form_timeout_ms cluster.listen cluster.members \

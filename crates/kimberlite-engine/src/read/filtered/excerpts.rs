@@ -1,26 +1,34 @@
-//! Makes a read by subject cost as much as its events, even if each shares a block with hundreds.
+//! Makes a read cost as much as its events, even if each is in another segment, or shares a block
+//! with hundreds.
+
+use std::collections::VecDeque;
 
 use super::runs::{MergedBlock, MergedBlocks, RunWriter};
 use crate::blocks::{BlockLoader, Excerpts};
 
-/// Replaces large blocks with excerpts of the wanted subjects. It changes nothing if a block has
-/// removed events or is unreadable, so that whole blocks remain the only source of tombstones and
-/// errors.
+/// Loads copies and excerpts in place of blocks of one stream, where that is possible.
 pub(super) fn narrow(loader: &BlockLoader, writer: &RunWriter, found: &mut MergedBlocks) {
-    let locations = found.queue.iter().map(|block| &block.location);
-    let Some(mut excerpts) = Excerpts::new(loader, &writer.filter.subjects, locations) else {
-        return;
-    };
-    let mut queue = Vec::with_capacity(found.queue.len());
-    for &MergedBlock { ref stream, ref location, from_offset } in &found.queue {
-        let Some(mut parts) = excerpts.add(stream, location) else { return };
-        if writer.before_offset.is_some() {
-            parts.reverse();
-        }
-        for location in parts.into_iter().filter(|part| part.end_offset() > from_offset) {
-            queue.push(MergedBlock { stream: stream.clone(), location, from_offset });
+    let Some(stream) = found.queue.front().map(|block| block.stream.clone()) else { return };
+    let (subjects, backwards) = (&writer.filter.subjects, writer.before_offset.is_some());
+    let Some(mut excerpts) = Excerpts::new(loader, &stream, subjects) else { return };
+    let mut blocks = Vec::from(std::mem::take(&mut found.queue));
+    if backwards {
+        blocks.reverse();
+    }
+    let locations = Vec::from_iter(blocks.iter().map(|block| block.location));
+    let mut copies = loader.copies(&stream, subjects, &locations).into_iter();
+    let mut narrowed = Vec::with_capacity(blocks.len());
+    for block in blocks {
+        let Some(parts) = excerpts.add(&block.location, &copies.next().unwrap_or_default()) else {
+            narrowed.push(block);
+            continue;
+        };
+        for (location, at) in parts.into_iter().filter(|it| it.0.end_offset() > block.from_offset) {
+            narrowed.push(MergedBlock { location, loaded_at: Some(at), ..block.clone() });
         }
     }
-    found.scanned = (!queue.is_empty()).then(|| (excerpts.into_batch(), 0));
-    found.queue = queue.into();
+    if backwards {
+        narrowed.reverse();
+    }
+    (found.queue, found.loaded) = (VecDeque::from(narrowed), excerpts.into_batch());
 }

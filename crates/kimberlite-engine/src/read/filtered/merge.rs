@@ -237,12 +237,13 @@ impl BlockMerge {
         Place { position, stream_id: block.stream.identity.stream_id, offset }
     }
 
-    /// Adds the next blocks, of about `max_bytes`. That may be none although it is not caught up.
+    /// Adds the next blocks, within `limits` for their bytes and their number. That may be none although
+    /// it is not caught up.
     pub(super) fn step(
         &mut self,
         reads: &ReadPath,
         filter: &EventFilter,
-        max_bytes: usize,
+        limits: (usize, usize),
         found: &mut MergedBlocks,
     ) -> Result<(), Error> {
         let mut round = match self.round.take() {
@@ -251,7 +252,7 @@ impl BlockMerge {
         };
         (round.skips_expired, round.skips_erased) = (self.skips_expired, self.stream().is_none());
         let barrier = self.barrier();
-        let stepped = round.step(reads, &self.attributes, (max_bytes, barrier), &mut found.queue);
+        let stepped = round.step(reads, &self.attributes, limits, barrier, &mut found.queue);
         let is_through = round.unknown.is_empty() && round.order.is_empty() && round.scan.is_none();
         if stepped.is_err() || !is_through || barrier <= round.upto {
             self.round = Some(round);
@@ -352,12 +353,13 @@ impl Round {
         &mut self,
         reads: &ReadPath,
         filter: &AttributeFilter,
-        (max_bytes, barrier): (usize, u64),
+        (max_bytes, max_blocks): (usize, usize),
+        barrier: u64,
         found: &mut VecDeque<MergedBlock>,
     ) -> Result<(), Error> {
         let (mut searches, mut bytes) = (0, 0);
         let may_scan = self.cursors.len() > 1;
-        while searches < SEARCHES_PER_STEP && bytes < max_bytes {
+        while searches < SEARCHES_PER_STEP && bytes < max_bytes && found.len() < max_blocks {
             let at = if let Some(&at) = self.unknown.last() {
                 searches += if filter.allows_all() { 1 } else { COST_OF_A_FILTER };
                 self.search(reads, filter, at)?;
@@ -390,6 +392,7 @@ impl Round {
                     stream: cursor.stream.clone(),
                     location,
                     from_offset,
+                    loaded_at: None,
                 });
                 at
             } else {

@@ -44,6 +44,8 @@ pub(super) struct RunsPayload {
     merge: BlockMerge,
     writer: RunWriter,
     blocks: MergedBlocks,
+    /// The number of blocks in all steps so far.
+    taken_blocks: usize,
     /// The last place that was told to the client.
     told: Option<Place>,
     /// The runs of earlier steps, which have no audit record yet.
@@ -80,6 +82,7 @@ impl RunsPayload {
             merge,
             writer,
             blocks: MergedBlocks::default(),
+            taken_blocks: 0,
             told: None,
             gathered: WrittenRuns::default(),
             may_block: false,
@@ -176,10 +179,15 @@ impl RunsPayload {
         let mut runs = WrittenRuns::default();
         let mut result = Ok(());
         if self.blocks.queue.is_empty() {
-            result =
-                self.merge.step(&self.reads, &self.writer.filter, STEP_BYTES, &mut self.blocks);
+            // Nearly every block has a match. If some lack one, the steps grow.
+            let left = usize::try_from(self.writer.events_left()).unwrap_or(usize::MAX);
+            let limits = (STEP_BYTES, left.max(self.taken_blocks));
+            result = self.merge.step(&self.reads, &self.writer.filter, limits, &mut self.blocks);
+            self.taken_blocks = self.taken_blocks.saturating_add(self.blocks.queue.len());
             if self.is_read() {
-                excerpts::narrow(&self.reads.loader, &self.writer, &mut self.blocks);
+                let ReadPath { loader, cached_loader, .. } = &*self.reads;
+                let loader = if self.caller.speaks_version_4() { cached_loader } else { loader };
+                excerpts::narrow(loader, &self.writer, &mut self.blocks);
             }
         }
         let mut recipe = self.recipe();
@@ -211,9 +219,9 @@ impl RunsPayload {
 
     /// How the runs of the current blocks can be written again, if they may be large.
     fn recipe(&self) -> Option<Recipe> {
-        let (MergedBlocks { queue, scanned }, start) = (&self.blocks, self.gathered.bytes.len());
+        let (MergedBlocks { queue, loaded }, start) = (&self.blocks, self.gathered.bytes.len());
         let bytes: usize = queue.iter().map(|block| block.location.len()).sum();
-        (scanned.is_none() && bytes >= SMALL_BYTES).then(|| {
+        (loaded.is_none() && bytes >= SMALL_BYTES).then(|| {
             let blocks = queue.iter().cloned().collect();
             Recipe { blocks, progress: self.writer.progress(), bytes: start..start }
         })

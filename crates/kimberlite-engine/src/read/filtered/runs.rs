@@ -21,14 +21,16 @@ pub(super) struct MergedBlock {
     pub(super) stream: Arc<Stream>,
     pub(super) location: BlockLocation,
     pub(super) from_offset: u64,
+    /// Its position in [`MergedBlocks::loaded`], unless it has yet to be read.
+    pub(super) loaded_at: Option<usize>,
 }
 
 /// The blocks of one step.
 #[derive(Default)]
 pub(super) struct MergedBlocks {
     pub(super) queue: VecDeque<MergedBlock>,
-    /// If they are loaded already: the bytes that contain them all, and their position in the segment.
-    pub(super) scanned: Option<(BlockBatch, usize)>,
+    /// The copies and excerpts among them.
+    pub(super) loaded: Option<BlockBatch>,
 }
 
 /// How much may still be sent.
@@ -147,6 +149,11 @@ impl RunWriter {
         self.bounds.events == 0 || self.bounds.bytes == 0
     }
 
+    /// How many events may still be sent.
+    pub(super) fn events_left(&self) -> u64 {
+        self.bounds.events
+    }
+
     pub(super) fn has_written(&self) -> bool {
         self.has_written
     }
@@ -174,42 +181,27 @@ impl RunWriter {
         runs: &mut WrittenRuns,
     ) -> Result<(), Error> {
         reads.loader.later_removals.refresh()?;
-        let blocks = &mut found.queue;
-        if let Some((bytes, position)) = found.scanned.take() {
-            let starts = blocks.iter().map(|b| b.location.start as usize - position).collect();
-            return self.write_loaded(reads, blocks, &bytes, starts, runs);
-        }
-        let count = blocks.len();
+        let (blocks, loaded) = (&mut found.queue, found.loaded.take());
         // The blocks of one position are stored in another order, in which they are read at once.
-        let mut stored: Vec<usize> = (0..count).collect();
+        let mut stored =
+            Vec::from_iter((0..blocks.len()).filter(|at| blocks[*at].loaded_at.is_none()));
         stored.sort_by_key(|at| (blocks[*at].location.segment, blocks[*at].location.start));
         let locations: Vec<_> = stored.iter().map(|at| blocks[*at].location).collect();
         let is_only = |stream: &&Arc<Stream>| blocks.iter().all(|b| Arc::ptr_eq(&b.stream, stream));
         let stream = blocks.front().map(|block| &block.stream).filter(is_only);
         let bytes = BlockBatch::read_from(&reads.cached_loader, &locations, stream.map(|s| &**s))?;
-        let (mut starts, mut start) = (vec![0; count], 0);
+        let (mut starts, mut start) = (vec![0; blocks.len()], 0);
         for (at, location) in stored.into_iter().zip(&locations) {
             starts[at] = start;
             start += location.len();
         }
-        self.write_loaded(reads, blocks, &bytes, starts, runs)
-    }
-
-    /// Writes the first blocks, whose stored forms begin at `starts` in `bytes`.
-    fn write_loaded(
-        &mut self,
-        reads: &ReadPath,
-        blocks: &mut VecDeque<MergedBlock>,
-        bytes: &BlockBatch,
-        starts: Vec<usize>,
-        runs: &mut WrittenRuns,
-    ) -> Result<(), Error> {
         // The index selects a block of one event only if that is likely to match.
         let likely = blocks.iter().filter(|b| b.location.count == 1).map(|b| b.location.len());
         runs.bytes.reserve(self.estimate_bytes(bytes.len()).max(likely.sum()));
         for start in starts {
             let Some(block) = blocks.front().filter(|_| !self.is_full()) else { break };
-            let upto = self.write_block(reads, block, (bytes, start), runs)?;
+            let place = loaded.as_ref().zip(block.loaded_at).unwrap_or((&bytes, start));
+            let upto = self.write_block(reads, block, place, runs)?;
             runs.last = blocks.pop_front().map(|block| (block, upto));
         }
         Ok(())

@@ -96,7 +96,7 @@ impl DroppedRuns {
         max_bytes: usize,
     ) -> Result<Bytes, Error> {
         let Recipe { blocks, progress, bytes } = &self.recipe;
-        let mut found = MergedBlocks { queue: blocks.iter().cloned().collect(), scanned: None };
+        let mut found = MergedBlocks { queue: blocks.iter().cloned().collect(), loaded: None };
         let (mut runs, current) = (WrittenRuns::default(), writer.progress());
         writer.set_progress(*progress);
         let written = writer.write(reads, &mut found, &mut runs);

@@ -26,7 +26,8 @@ pub fn note(site: &Site, text: &str) {
 
 pub fn wait_for_footers(disk: &FaultyDisk) {
     wait_until("every complete segment has a footer and a merged run", || {
-        let count = |prefix| names(disk, prefix).iter().filter(|n| !n.contains('.')).count();
+        let is_counted = |name: &&String| !name.contains('.') && name.matches('-').count() < 3;
+        let count = |prefix| names(disk, prefix).iter().filter(is_counted).count();
         let complete = count("segment-") - 1;
         let merged = (0..8).map(|digit| complete >> (2 * digit) & 3).sum::<usize>();
         count("footer-0-") >= complete && count("index-") == merged

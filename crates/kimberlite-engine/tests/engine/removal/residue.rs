@@ -32,13 +32,27 @@ fn varint(bytes: &mut &[u8]) -> u64 {
     number.iter().rev().fold(0, |number, byte| number << 7 | u64::from(byte & 0x7f))
 }
 
-/// The keys in a run, each with a major and a minor part.
-pub fn run_keys(run: &[u8]) -> Vec<(u64, u64)> {
-    let part = |entry: &[u8], at| &run[number(entry, at, 8)..][..number(entry, at + 8, 4)];
-    let parts_in = |directory| <[u8]>::chunks(directory, 40).map(|entry| part(entry, 24));
+/// The keys in a run and its parts, each with a major and a minor part; none for a part itself.
+pub fn run_keys(disk: &dyn Disk, name: &str) -> Vec<(u64, u64)> {
+    if name.matches('-').count() > 2 {
+        return Vec::new();
+    }
+    let part = |entry: &[u8], at| {
+        let (start, len) = (number(entry, at, 8), number(entry, at + 8, 4));
+        let file = if start >> 36 == 0 { name.into() } else { format!("{name}-{}", start >> 36) };
+        content(disk, &file)[start % (1 << 36)..][..len].to_vec()
+    };
+    let parts_in = |entries: Vec<u8>| Vec::from_iter(entries.chunks(40).map(|it| part(it, 24)));
     let mut keys = Vec::new();
-    for mut page in parts_in(part(run, 80)).flat_map(parts_in) {
-        let (mut major, mut minor) = (0, 0);
+    for page in parts_in(part(&content(disk, name), 80)).into_iter().flat_map(parts_in) {
+        let (mut page, mut major, mut minor) = (&page[..], 0, 0);
+        if let Some(copies) = page.strip_prefix(&[0; 3]) {
+            page = copies;
+            for _ in 0..2 {
+                let len = varint(&mut page);
+                page = &page[len as usize..];
+            }
+        }
         while !page.is_empty() {
             let [step, next, len] = [0; 3].map(|_| varint(&mut page));
             (major, minor) = (major + step, if step == 0 { minor + next } else { next });
@@ -109,7 +123,7 @@ fn search(
     for name in disk.list().unwrap() {
         let bytes = content(&*disk, &name);
         if name.starts_with("index-") {
-            let keys = run_keys(&bytes);
+            let keys = run_keys(&*disk, &name);
             for id in streams {
                 let listed = secret_keys(&*disk, id).into_iter().filter(|it| keys.contains(&it.1));
                 found.extend(listed.map(|(what, _)| format!("{what} {id} in index")));
@@ -230,8 +244,8 @@ fn words_leave_the_index_with_their_records() {
     let listing = || {
         wait_for_footers(&site.disk);
         let key = (major(&site.disk, 5, &PAIR.to_le_bytes()), stream_id);
-        let runs = names(&site.disk, "index-").into_iter().filter_map(|n| site.disk.content(&n));
-        runs.filter(|run| run_keys(run).contains(&key)).count()
+        let runs = names(&site.disk, "index-").into_iter();
+        runs.filter(|run| run_keys(&site.disk, run).contains(&key)).count()
     };
     assert_eq!(listing(), 1);
     site.policy(SetPolicyRequest { stream_id, ..expiring("", 1) });

@@ -66,6 +66,12 @@ impl Compressor {
         out[..4].copy_from_slice(&crc.to_le_bytes());
         (out.len() < bytes.len()).then_some(out)
     }
+
+    /// Encodes any bytes as a plain zstd frame.
+    pub(crate) fn encode_frame(&mut self, bytes: &[u8]) -> Option<Vec<u8>> {
+        let mut out = Vec::with_capacity(compress_bound(bytes.len()));
+        self.0.compress(&mut out, bytes, LEVEL).ok().map(|_| out)
+    }
 }
 
 pub(crate) struct Decompressor(DCtx<'static>);
@@ -88,6 +94,12 @@ impl Decompressor {
         let original = chunk::decode(&out[..len], position, out.len())?;
         out.copy_from_slice(&original);
         Some(())
+    }
+
+    /// The content of a plain zstd frame, if it has this length.
+    pub(crate) fn decode_frame(&mut self, frame: &[u8], len: usize) -> Option<Vec<u8>> {
+        let mut out = Vec::with_capacity(len);
+        (self.0.decompress(&mut out, frame) == Ok(len)).then_some(out)
     }
 }
 

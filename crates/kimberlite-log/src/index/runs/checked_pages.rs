@@ -3,40 +3,41 @@
 use std::sync::atomic::Ordering;
 
 use super::reader::{PageAt, RunReader};
-use crate::format::block_location::BlockLocation;
 use crate::format::file_names;
-use crate::format::run::{KEY_END, keys_in};
+use crate::format::run::KEY_END;
 use crate::format::run_key::RunKey;
+use crate::format::run_page::{RunPosting, keys_in, postings_of_page};
 use crate::index::rebuild::IndexResult;
 use crate::index::segment_index::SegmentIndex;
 
+#[derive(Default)]
+pub(crate) struct CheckedPage {
+    pub(crate) postings: Vec<RunPosting>,
+    pub(crate) copies: Vec<u8>,
+}
+
 impl RunReader<'_> {
-    /// Replaces `postings` with those of a page, which it reads from the file. Returns whether
-    /// searches can reach them all: they must ascend, and lie between the page's directory entry
-    /// and the one before it.
-    pub(crate) fn read_checked(
-        self,
-        at: PageAt,
-        postings: &mut Vec<(RunKey, BlockLocation)>,
-    ) -> IndexResult<bool> {
+    /// The postings and copies of a page, which it reads from the file. `None` unless searches can
+    /// reach them all: they must ascend, and lie between the page's directory entry and the one
+    /// before it.
+    pub(crate) fn read_checked(self, at: PageAt) -> IndexResult<Option<CheckedPage>> {
         let before = at.number.checked_sub(1).map(|number| self.page_at(number)).transpose()?;
         let mut reached = before.flatten().map_or((RunKey::default(), KEY_END), |it| it.entry.last);
         let (page, mut is_ordered) = (self.read(at.entry.part)?, true);
-        postings.clear();
-        for list in keys_in(&page, RunKey::default()) {
-            let (key, count) = (list.key, postings.len());
-            let continues = count == 0 && reached.1 != KEY_END;
+        for (number, list) in keys_in(&page, RunKey::default()).enumerate() {
+            let (key, continues) = (list.key, number == 0 && reached.1 != KEY_END);
             is_ordered &= if continues { key == reached.0 } else { key > reached.0 };
+            is_ordered &= list.clone().next().is_some();
             for posting in list {
                 is_ordered &= reached <= (key, posting.first_offset)
                     && self.run.id.segments().contains(&posting.segment.into());
                 reached = (key, posting.end_offset());
-                postings.push((key, posting));
             }
-            is_ordered &= postings.len() > count;
         }
         let ends_there = [reached, (reached.0, KEY_END)].contains(&at.entry.last);
-        Ok(is_ordered && ends_there && !postings.is_empty())
+        let (postings, copies) = (Vec::from_iter(postings_of_page(&page)), self.copies(&page)?);
+        let has_all = postings.last().is_some_and(|last| last.copy.end == copies.len());
+        Ok((is_ordered && ends_there && has_all).then_some(CheckedPage { postings, copies }))
     }
 
     /// Reports that the run contradicts the log, and stops using it.
@@ -53,7 +54,7 @@ impl SegmentIndex {
             file,
             "a file of the index has valid checksums, but does not agree with the log, so someone \
              may have edited it; it is rebuilt, but earlier reads and erasures may have missed \
-             events"
+             events, and reads may have returned others"
         );
     }
 }

@@ -21,7 +21,7 @@ use crate::index::run_state::{Merge, RunWork};
 use crate::index::segment_index::{SegmentIndex, lock};
 use crate::maintenance::job::JobKind;
 
-/// Larger runs are not merged further, because a removal rewrites every run that it affects.
+/// Larger runs are not merged further, because a removal reads every run that it affects.
 const MAX_RUN_BYTES: u64 = 2 << 30;
 /// One merge applies at most this many patches, which bounds its memory.
 const MAX_PATCHES: usize = 256;
@@ -60,7 +60,7 @@ impl SegmentIndex {
 
     /// Applies a change that returns the previous version of a run.
     fn change_runs(&self, id: RunId, change: impl FnOnce(&mut RunSet) -> Option<Arc<Run>>) {
-        self.files.close_run(id);
+        self.files.close_run(id, 0);
         let previous = change(&mut lock(&self.runs.set));
         self.rebuild_roots();
         self.note_run_work();
@@ -68,7 +68,10 @@ impl SegmentIndex {
     }
 
     pub(super) fn delete_run(&self, work: &mut RunWork, id: RunId) -> io::Result<()> {
-        work.merge.take_if(|merge| merge.source.id.includes(id));
+        work.abandon_merge_of(id);
+        let is_whole = |run: Arc<Run>| run.root.get().is_some_and(|root| !root.is_split());
+        work.may_have_unused_parts |=
+            id.first < id.last && !lock(&self.runs.set).get(id).is_some_and(is_whole);
         self.change_runs(id, |set| set.remove(id));
         work.undeleted.push_back(id);
         self.finish_deletions(work)
@@ -77,12 +80,37 @@ impl SegmentIndex {
     fn finish_deletions(&self, work: &mut RunWork) -> io::Result<()> {
         while let Some(id) = work.undeleted.front() {
             remove_if_present(self.files.disk(), &file_names::run(*id))?;
-            self.files.close_run(*id);
+            self.files.close_run(*id, 0);
             // Otherwise a crash could bring back a run without its patches.
             self.files.disk().sync_names()?;
             work.undeleted.pop_front();
         }
+        if work.may_have_unused_parts {
+            self.delete_unused_parts(work.merge.as_ref().map(|merge| merge.source.id))?;
+            work.may_have_unused_parts = false;
+        }
         Ok(())
+    }
+
+    /// Deletes the parts that no run refers to, except those of the run that is being written.
+    fn delete_unused_parts(&self, unfinished: Option<RunId>) -> io::Result<()> {
+        let disk = self.files.disk();
+        // A run that has replaced another must be durable before the other's parts are gone.
+        disk.sync_names()?;
+        for name in disk.list()? {
+            let Some((id, number @ 1..)) = file_names::run_file_id(&name) else { continue };
+            let run = lock(&self.runs.set).get(id);
+            let is_used = match run.as_ref().map(|run| RunReader { index: self, run }.root()) {
+                Some(Ok(root)) => root.files().any(|used| used == number),
+                Some(Err(Unreadable::Io(error))) => return Err(error),
+                _ => false,
+            };
+            if !is_used && unfinished != Some(id) {
+                remove_if_present(disk, &name)?;
+                self.files.close_run(id, number);
+            }
+        }
+        disk.sync_names()
     }
 
     /// Stops using a run that cannot be read, unless it has been replaced or merged meanwhile.
@@ -145,7 +173,7 @@ impl SegmentIndex {
     ) -> io::Result<()> {
         let (id, disk) = (RunId::of_segment(segment), self.files.disk());
         work.defers_patches = true;
-        work.merge.take_if(|merge| merge.source.id.includes(id));
+        work.abandon_merge_of(id);
         if work.merge.is_none() {
             remove_if_present(disk, file_names::MERGING)?;
         }
@@ -180,6 +208,9 @@ impl SegmentIndex {
     pub(crate) fn maintain_runs(&self, throttle: Throttle<'_>) -> Result<bool, Error> {
         let work = &mut *self.lock_runs();
         self.runs.is_idle.store(true, Ordering::SeqCst);
+        if self.are_copies_paused() {
+            return Ok(false);
+        }
         let fields = DeclaredFields::of(self);
         let stepped = self.step(work, fields.as_ref(), throttle).map(|bytes| bytes.is_some());
         if !matches!(stepped, Ok(false)) {
@@ -190,7 +221,8 @@ impl SegmentIndex {
 
     /// Abandons the current merge, whose file must not outlast the lock of the directory.
     pub(crate) fn stop_merge(&self) {
-        self.lock_runs().merge = None;
+        let work = &mut *self.lock_runs();
+        work.may_have_unused_parts |= work.merge.take().is_some();
     }
 
     /// Returns the bytes that it has written; `None` if there was nothing to do. Without `fields`,
@@ -266,20 +298,21 @@ impl SegmentIndex {
         fields: Option<&DeclaredFields<'_>>,
     ) -> IndexResult<Option<Merge>> {
         let id = RunId { first: runs[0].id.first, last: runs[runs.len() - 1].id.last };
-        let roots = runs.iter().map(|run| Ok(RunReader { index: self, run }.root()?.file_bytes));
+        let roots = runs.iter().map(|run| Ok(RunReader { index: self, run }.root()?.bytes()));
         let bytes = roots.sum::<IndexResult<u64>>()?;
         let source = self.run_source(id).filter(|_| runs.len() == 1 || bytes <= MAX_RUN_BYTES);
         let patches = runs.iter().flat_map(|run| set.patches_of(run.id));
         let patches = Vec::from_iter(patches.take(MAX_PATCHES).cloned());
         let field_ids =
             fields.filter(|fields| fields.is_current()).map(|fields| fields.ids.clone());
-        source
-            .map(|source| Merge::new(self, source, (runs, &patches), bytes, field_ids))
-            .transpose()
+        source.map(|source| Merge::new(self, source, (runs, &patches), field_ids)).transpose()
     }
 
     fn continue_merge(&self, work: &mut RunWork, mut merge: Merge) -> IndexResult<u64> {
-        let (bytes, is_complete) = merge.step(self)?;
+        let stepped = merge.step(self);
+        work.may_have_unused_parts |=
+            merge.part_bytes.is_some() && !matches!(stepped, Ok((_, false)));
+        let (bytes, is_complete) = stepped?;
         if !is_complete {
             work.merge = Some(merge);
             return Ok(bytes);

@@ -6,10 +6,12 @@
 //!
 //! A segment gets a new run when compaction rewrites it, or when a field is declared. If a larger
 //! run covers that segment, the new one is a *patch*, which replaces the segment's postings when
-//! the larger run is rewritten.
+//! the parts of the larger run that it changes are rewritten.
 //! Invariant: a run of one segment is at least as recent as any run that covers it.
 
+mod changed_parts;
 pub(super) mod checked_pages;
+mod copies;
 mod maintenance;
 mod merge;
 pub(super) mod reader;

@@ -8,10 +8,9 @@ use crate::disk::DiskFile;
 use crate::errors::is_temporary;
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::PartRef;
-use crate::format::run::{
-    HEADER_BYTES, KEY_END, PAGES_PER_DIRECTORY, PageEntry, Postings, keys_in,
-};
+use crate::format::run::{HEADER_BYTES, KEY_END, PAGES_PER_DIRECTORY, PageEntry, file_of};
 use crate::format::run_key::RunKey;
+use crate::format::run_page::{Postings, RunPosting, decompress_copies, keys_in};
 use crate::index::footer_cache::{CachedPart, FooterPart, RUNS};
 use crate::index::rebuild::{IndexResult, Unreadable};
 use crate::index::run_set::{Run, RunRoot};
@@ -41,12 +40,14 @@ impl<'a> RunReader<'a> {
         Unreadable::Run(self.run.serial)
     }
 
-    fn file(self) -> std::io::Result<Arc<dyn DiskFile>> {
-        self.index.files.run(self.run.id)
+    /// The file with a position of the run, and the position in that file.
+    fn file(self, at: u64) -> std::io::Result<(Arc<dyn DiskFile>, u64)> {
+        let (number, at) = file_of(at);
+        Ok((self.index.files.run(self.run.id, number)?, at))
     }
 
     fn fill(self, at: u64, bytes: &mut [u8]) -> IndexResult<()> {
-        match self.file().and_then(|file| file.read_at(at, bytes)) {
+        match self.file(at).and_then(|(file, at)| file.read_at(at, bytes)) {
             Ok(count) if count == bytes.len() => Ok(()),
             Err(error) if is_temporary(&error) => Err(error.into()),
             _ => Err(self.damaged()),
@@ -58,6 +59,27 @@ impl<'a> RunReader<'a> {
         let mut bytes = vec![0; part.len as usize];
         self.fill(part.at, &mut bytes)?;
         if crc32c::crc32c(&bytes) == part.crc { Ok(bytes) } else { Err(self.damaged()) }
+    }
+
+    /// The copies of a page.
+    pub(crate) fn copies(self, page: &[u8]) -> IndexResult<Vec<u8>> {
+        let decoder = &self.index.files.packing().decoder;
+        decoder.decompress(|zstd| decompress_copies(page, zstd))?.ok_or(self.damaged())
+    }
+
+    /// The copy of a posting. The first one that a page is asked for fills `copies`.
+    pub(super) fn copy_of<'c>(
+        self,
+        posting: &RunPosting,
+        page: &[u8],
+        copies: &'c mut Vec<u8>,
+    ) -> IndexResult<&'c [u8]> {
+        if posting.copy.is_empty() {
+            return Ok(&[]);
+        } else if copies.is_empty() {
+            *copies = self.copies(page)?;
+        }
+        copies.get(posting.copy.clone()).ok_or(self.damaged())
     }
 
     pub(super) fn header(self) -> IndexResult<[u8; HEADER_BYTES]> {
@@ -74,8 +96,7 @@ impl<'a> RunReader<'a> {
         let part = part.ok_or(self.damaged())?;
         let directories = PageEntry::decode_all(&self.read(part)?);
         directories.is_sorted_by_key(|entry| entry.last).then_some(()).ok_or(self.damaged())?;
-        let root = RunRoot { directories, file_bytes: part.at + u64::from(part.len) };
-        Ok(self.run.root.get_or_init(|| root))
+        Ok(self.run.root.get_or_init(|| RunRoot::new(directories)))
     }
 
     /// The entries of a directory, without the cache; `None` after the last one. A directory that
@@ -84,8 +105,7 @@ impl<'a> RunReader<'a> {
         let directories = &self.root()?.directories;
         let Some(entry) = directories.get(number) else { return Ok(None) };
         let pages = PageEntry::decode_all(&self.read(entry.part)?);
-        let least = if number + 1 < directories.len() { PAGES_PER_DIRECTORY } else { 1 };
-        let is_valid = (least..=PAGES_PER_DIRECTORY).contains(&pages.len())
+        let is_valid = (1..=PAGES_PER_DIRECTORY).contains(&pages.len())
             && pages[pages.len() - 1].last == entry.last
             && directories[..number].last().into_iter().chain(&pages).is_sorted_by_key(|e| e.last);
         if is_valid { Ok(Some(pages)) } else { Err(self.damaged()) }
@@ -119,9 +139,11 @@ impl<'a> RunReader<'a> {
 
     /// `None` after the last page.
     pub(crate) fn page_at(self, number: usize) -> IndexResult<Option<PageAt>> {
-        let (outer, inner) = (number / PAGES_PER_DIRECTORY, number % PAGES_PER_DIRECTORY);
-        let Some(directory) = self.root()?.directories.get(outer) else { return Ok(None) };
-        let entry = self.directory(outer, directory.part)?.get(inner).copied();
+        let RunRoot { directories, first_pages, .. } = self.root()?;
+        let outer = first_pages.partition_point(|first| *first <= number) - 1;
+        let Some(directory) = directories.get(outer) else { return Ok(None) };
+        let entry =
+            self.directory(outer, directory.part)?.get(number - first_pages[outer]).copied();
         Ok(entry.map(|entry| PageAt { number, entry }))
     }
 
@@ -133,7 +155,7 @@ impl<'a> RunReader<'a> {
         };
         let found = seek_in(&self.directory(number, directory.part)?, key, offset);
         let (at, entry) = found.ok_or(self.damaged())?;
-        Ok(Some(PageAt { number: number * PAGES_PER_DIRECTORY + at, entry }))
+        Ok(Some(PageAt { number: self.root()?.first_pages[number] + at, entry }))
     }
 
     /// Passes a key's postings that overlap `offsets` to `take`, until it returns `false`.
@@ -252,8 +274,8 @@ impl<'a> RunReader<'a> {
     }
 
     fn prefetch(self, part: PartRef) {
-        if let (None, Ok(file)) = (self.cached(part), self.file()) {
-            file.prefetch(part.at..part.at + u64::from(part.len));
+        if let (None, Ok((file, at))) = (self.cached(part), self.file(part.at)) {
+            file.prefetch(at..at + u64::from(part.len));
         }
     }
 }

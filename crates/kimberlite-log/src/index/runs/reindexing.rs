@@ -1,9 +1,9 @@
-//! Finds the segments whose runs lack the keys of a declared field.
+//! Finds the segments whose runs lack the keys of a declared field, or copies of events.
 
 use std::collections::BTreeSet;
 
 use super::reader::RunReader;
-use crate::format::run_key::RunKey;
+use crate::format::run_key::{COPIES_ID, RunKey};
 use crate::index::rebuild::IndexResult;
 use crate::index::run_set::{Run, RunSet};
 use crate::index::segment_index::SegmentIndex;
@@ -20,7 +20,8 @@ impl<'a> DeclaredFields<'a> {
     /// `None` if the log has no open database.
     pub(super) fn of(index: &'a SegmentIndex) -> Option<DeclaredFields<'a>> {
         let (position, fields) = index.field_source.get()?.fields()?;
-        let ids = fields.iter().map(|field| field.id()).collect();
+        let copies = index.has_copies().then_some(COPIES_ID);
+        let ids = fields.iter().map(|field| field.id()).chain(copies).collect();
         Some(DeclaredFields { index, ids, last_segment: index.segment_to_search(position + 1) - 1 })
     }
 

@@ -1,0 +1,89 @@
+//! The copies of small events that runs carry, so that loading an aggregate takes one read for each
+//! run instead of one for each event.
+//!
+//! | key of the posting | its copy |
+//! | --- | --- |
+//! | a stream with few blocks in the segment | the stored block, because clients verify its hashes |
+//! | a subject | for each of its events in the block: the event's index and the length of an excerpt's body, as varints, and that body |
+//!
+//! A copy has all of its posting's events, and follows from the segment alone.
+
+use kimberlite_wire::Attribute;
+use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockView};
+use kimberlite_wire::varint::{put_varint, take_varint};
+
+use crate::event_directory::put_column;
+
+/// Enough for 1 KiB of data with its attributes.
+const MAX_BODY_BYTES: usize = 1280;
+/// The longest block that is copied whole.
+pub(crate) const MAX_BLOCK_BYTES: usize = BLOCK_HEADER_BYTES + MAX_BODY_BYTES;
+/// The longest copy. More events of one subject make reading their block worthwhile.
+pub(crate) const MAX_COPY_BYTES: usize = 4 << 10;
+/// With more blocks in a segment, a stream is read from the log.
+pub(crate) const FEW_BLOCKS: usize = 16;
+
+/// The index of each event in a subject's copy, and the body of its excerpt. A malformed rest
+/// becomes `None`.
+pub fn events_in(mut copy: &[u8]) -> impl Iterator<Item = Option<(u32, &[u8])>> {
+    std::iter::from_fn(move || {
+        let mut rest = Some(std::mem::take(&mut copy)).filter(|rest| !rest.is_empty())?;
+        let mut next = || {
+            let index = take_varint(&mut rest)?.try_into().ok()?;
+            let len = usize::try_from(take_varint(&mut rest)?).ok()?;
+            Some((index, rest.split_off(..len)?))
+        };
+        let event = next();
+        copy = if event.is_some() { rest } else { &[] };
+        Some(event)
+    })
+}
+
+/// Copies events of one block.
+pub(crate) struct EventCopier<'a> {
+    block: &'a BlockView<'a>,
+    /// The value of each event, column after column.
+    values: Vec<(Attribute, &'a [u8])>,
+    origin_field: Vec<u8>,
+}
+
+impl<'a> EventCopier<'a> {
+    /// `None` if excerpts would not say who wrote the events, or the attributes are malformed.
+    pub(crate) fn new(block: &'a BlockView<'a>) -> Option<EventCopier<'a>> {
+        let (attributes, mut values) = (block.attributes(), Vec::new());
+        for (attribute, mut column) in attributes.columns() {
+            values.extend(column.by_ref().map(|value| (attribute, value)));
+            column.is_complete().then_some(())?;
+        }
+        Some(EventCopier { block, values, origin_field: attributes.origin()?.field() })
+    }
+
+    /// Appends the copy of the events at these indexes, unless it would be too long.
+    pub(crate) fn copy(&self, indexes: impl Iterator<Item = usize>, out: &mut Vec<u8>) {
+        let (start, mut body) = (out.len(), Vec::with_capacity(MAX_BODY_BYTES));
+        for index in indexes {
+            if self.write_body(index, &mut body).is_none() {
+                return out.truncate(start);
+            }
+            [index, body.len()].into_iter().for_each(|number| put_varint(number as u64, out));
+            out.append(&mut body);
+            if out.len() - start > MAX_COPY_BYTES {
+                return out.truncate(start);
+            }
+        }
+    }
+
+    fn write_body(&self, index: usize, body: &mut Vec<u8>) -> Option<()> {
+        let fits = |bytes: &[u8]| (bytes.len() <= MAX_BODY_BYTES).then_some(());
+        let data = self.block.event(index).filter(|data| fits(data).is_some())?;
+        body.extend((data.len() as u32).to_le_bytes());
+        body.extend_from_slice(data);
+        for (attribute, value) in self.values[index..].iter().step_by(self.block.header.count as _)
+        {
+            fits(value)?;
+            put_column(*attribute, value, body);
+        }
+        body.extend_from_slice(&self.origin_field);
+        fits(body)
+    }
+}
