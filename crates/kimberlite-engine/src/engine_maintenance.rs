@@ -13,6 +13,9 @@ use crate::wait::block_on;
 /// A single node may be a short-lived program, which would abandon the copy that it starts.
 const START_DELAY: Duration = Duration::from_secs(2);
 
+/// A stream's memory in the state, in the indexer's copy of it, and in an encoded checkpoint.
+const BYTES_PER_STREAM: u64 = 1_300;
+
 /// Whether and when an engine compresses its segments.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -74,6 +77,11 @@ impl Engine {
             true => block_on(self.probe()),
             false => Ok(()),
         }
+    }
+
+    /// About how much memory the streams take while a checkpoint is written, in bytes.
+    pub fn stream_memory_bytes(&self) -> u64 {
+        self.writes().applied.catalogue().streams().len() as u64 * BYTES_PER_STREAM
     }
 
     /// Whether the index has copies of the small events in all complete segments.

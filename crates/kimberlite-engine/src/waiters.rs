@@ -12,7 +12,8 @@ use crate::sync::{AtomicBool, Mutex, Ordering, lock};
 pub(crate) struct Waiters {
     /// Whether any waker is registered, so that nobody takes the lock in vain.
     has_any: AtomicBool,
-    registered: Mutex<RegisteredWakers>,
+    /// Allocated on first use, because every stream has waiters.
+    registered: Mutex<Option<Box<RegisteredWakers>>>,
 }
 
 #[derive(Debug, Default)]
@@ -29,6 +30,7 @@ impl Waiters {
     /// Registers the task's waker in place of its earlier one.
     pub(crate) fn register(&self, waiter: &mut WaiterId, waker: &Waker) {
         let mut registered = lock(&self.registered);
+        let registered = registered.get_or_insert_default();
         let id = *waiter.0.get_or_insert_with(|| {
             registered.last_id += 1;
             registered.last_id
@@ -43,7 +45,7 @@ impl Waiters {
     /// Removes the task's waker.
     pub(crate) fn remove(&self, waiter: &mut WaiterId) {
         if let Some(id) = waiter.0.take() {
-            lock(&self.registered).wakers.remove(&id);
+            lock(&self.registered).as_mut().and_then(|registered| registered.wakers.remove(&id));
         }
     }
 
@@ -55,7 +57,7 @@ impl Waiters {
         let wakers = {
             let mut registered = lock(&self.registered);
             self.has_any.store(false, Ordering::SeqCst);
-            std::mem::take(&mut registered.wakers)
+            registered.as_mut().map(|it| std::mem::take(&mut it.wakers)).unwrap_or_default()
         };
         wakers.into_values().for_each(Waker::wake);
     }

@@ -12,7 +12,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use tokio::task::JoinHandle;
 
 use crate::accept::{HttpServices, accept};
-use crate::admin::health::HealthChecks;
+use crate::admin::health::{HealthChecks, memory_warning};
 use crate::admin::http;
 use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
@@ -133,6 +133,7 @@ impl Server {
         }
         cluster.iter().for_each(|cluster| cluster.configure(&config));
         let shared = SharedState::new(&sized, engine, cluster, credentials, runtimes.threads());
+        memory_warning(&shared).inspect(|warning| tracing::warn!("{warning}"));
         runtimes.first().spawn(shared.clone().serve_cluster());
         runtimes.first().spawn(monitor_certificates(shared.clone()));
         runtimes.first().spawn(refresh_keys(shared.clone()));

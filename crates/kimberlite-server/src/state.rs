@@ -72,6 +72,8 @@ pub(crate) struct SharedState {
     pub(crate) requests: RequestMemory,
     pub(crate) buffers: Arc<BufferMemory>,
     pub(crate) query_total_bytes: u64,
+    /// `resources.memory_bytes`.
+    pub(crate) memory_bytes: u64,
     pub(crate) handshakes: Arc<PendingHandshakes>,
     pub(crate) metrics: Metrics,
     pub(crate) reloads: ReloadStatus,
@@ -134,6 +136,7 @@ impl SharedState {
             stub: std::sync::OnceLock::new(),
             io_threads,
             limits: config.limits.clone(),
+            memory_bytes: config.resources.memory_bytes,
             max_connections: max_connections(&config.limits),
             requests: RequestMemory::new(
                 config.limits.total_queue_bytes,

@@ -213,7 +213,7 @@ impl Catalogue {
     }
 
     /// Every stream, including audit streams.
-    pub(crate) fn streams(&self) -> impl Iterator<Item = &Arc<Stream>> {
+    pub(crate) fn streams(&self) -> impl ExactSizeIterator<Item = &Arc<Stream>> {
         self.streams.values()
     }
 

@@ -286,8 +286,8 @@ fn decode_catalogue(reader: &mut Reader<'_>) -> Result<Catalogue, DecodeError> {
         streams.push(Arc::new(decode_stream(reader)?));
         Ok(())
     })?;
-    let by_id: HashMap<u64, &Arc<Stream>> =
-        streams.iter().map(|stream| (stream.identity.stream_id, stream)).collect();
+    let audits = streams.iter().filter(|stream| stream.is_audit());
+    let by_id: HashMap<u64, _> = audits.map(|stream| (stream.identity.stream_id, stream)).collect();
     let mut catalogue = Catalogue::default();
     for (tenant_id, kind, position, audit_stream_id) in tenants {
         // Version 0.1.0 left out the audit streams of deleted tenants. The whole log is applied

@@ -19,7 +19,8 @@ impl<T: Copy> ChunkedList<T> {
     pub(crate) fn push(&mut self, element: T) {
         match self.chunks.last_mut() {
             Some(chunk) if chunk.len() < CHUNK_LEN => chunk.push(element),
-            _ => self.chunks.push(vec![element]),
+            Some(_) => self.chunks.push(vec![element]),
+            None => self.chunks = vec![vec![element]],
         }
         self.len += 1;
     }

@@ -26,6 +26,8 @@ impl RecentBlocks {
         let is_first = self.segments.back().is_none_or(|last| last.number != block.segment);
         if is_first {
             let (number, blocks) = (block.segment, ChunkedList::new());
+            // A database can have millions of streams, most of which have one segment here.
+            self.segments.reserve_exact(1);
             self.segments.push_back(SegmentBlocks { number, blocks });
         }
         if let Some(last) = self.segments.back_mut() {
@@ -98,7 +100,9 @@ impl RecentBlocks {
     /// Removes the segments up to this one. The caller drops the result without the lock.
     pub(super) fn forget(&mut self, last_segment: u64) -> impl Sized + use<> {
         let count = self.segments.partition_point(|s| u64::from(s.number) <= last_segment);
-        self.segments.drain(..count).collect::<Vec<SegmentBlocks>>()
+        let forgotten = self.segments.drain(..count).collect::<Vec<SegmentBlocks>>();
+        self.segments.shrink_to_fit();
+        forgotten
     }
 
     /// The number and the blocks of each segment from this one on.

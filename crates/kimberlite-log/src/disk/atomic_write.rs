@@ -25,8 +25,18 @@ pub(crate) fn write_atomically(
     bytes: &[u8],
     throttle: Throttle<'_>,
 ) -> io::Result<bool> {
+    write_parts_atomically(disk, name, &[bytes], throttle)
+}
+
+/// The same for bytes that are too large to be joined first.
+pub(crate) fn write_parts_atomically(
+    disk: &dyn Disk,
+    name: &str,
+    parts: &[&[u8]],
+    throttle: Throttle<'_>,
+) -> io::Result<bool> {
     let unfinished = file_names::unfinished(name);
-    let written = write(disk, &unfinished, bytes, throttle);
+    let written = write(disk, &unfinished, parts, throttle);
     if !matches!(written, Ok(true)) {
         // If this fails, the next start removes the file.
         let _ = disk.remove(&unfinished);
@@ -37,10 +47,10 @@ pub(crate) fn write_atomically(
     Ok(true)
 }
 
-fn write(disk: &dyn Disk, name: &str, bytes: &[u8], throttle: Throttle<'_>) -> io::Result<bool> {
+fn write(disk: &dyn Disk, name: &str, parts: &[&[u8]], throttle: Throttle<'_>) -> io::Result<bool> {
     let file = disk.create(name)?;
     let mut at = 0;
-    for step in bytes.chunks(STEP_BYTES) {
+    for step in parts.iter().flat_map(|part| part.chunks(STEP_BYTES)) {
         if at > 0 && throttle().is_break() {
             return Ok(false);
         }

@@ -60,10 +60,10 @@ impl CheckpointHeader {
         }
     }
 
-    /// Encodes the whole file.
-    pub(crate) fn encode(&self, body: &[u8]) -> Vec<u8> {
+    /// The bytes that precede a body in its file.
+    pub(crate) fn encode_for(&self, body: &[u8]) -> Vec<u8> {
         let header_len = FIXED_BYTES + self.complete.len() * SegmentSummary::BYTES;
-        let mut out = Vec::with_capacity(header_len + body.len());
+        let mut out = Vec::with_capacity(header_len);
         out.extend_from_slice(&MAGIC);
         out.extend_from_slice(&[0; 4]);
         out.extend_from_slice(&VERSION.to_le_bytes());
@@ -88,7 +88,6 @@ impl CheckpointHeader {
         self.complete.iter().for_each(|summary| summary.encode(&mut out));
         let crc = crc32c::crc32c(&out[8..]);
         out[4..8].copy_from_slice(&crc.to_le_bytes());
-        out.extend_from_slice(body);
         out
     }
 
@@ -152,7 +151,7 @@ mod tests {
             indexed_segments: 1,
             complete: vec![cursor.summary(1, 99)],
         };
-        let bytes = header.encode(b"the body");
+        let bytes = [&header.encode_for(b"the body")[..], b"the body"].concat();
         assert_eq!(CheckpointHeader::decode(&bytes), Some((header, &b"the body"[..])));
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();

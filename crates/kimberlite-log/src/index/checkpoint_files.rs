@@ -5,7 +5,7 @@ use std::io;
 use kimberlite_wire::Error;
 
 use crate::disk::Disk;
-use crate::disk::atomic_write::{Throttle, write_atomically};
+use crate::disk::atomic_write::{Throttle, write_parts_atomically};
 use crate::disk::open_files::OpenFiles;
 use crate::disk::replacement::remove_if_present;
 use crate::errors::storage;
@@ -17,6 +17,8 @@ use crate::scan::FileWindow;
 
 /// A longer file is not a checkpoint.
 const MAX_CHECKPOINT_BYTES: u64 = 1 << 32;
+/// This much of the state is written together with the header, which saves a small one a sync.
+const JOINED_BYTES: usize = 1 << 20;
 /// The newest checkpoint is kept, and one more in case it is damaged.
 const KEPT_CHECKPOINTS: usize = 2;
 
@@ -55,7 +57,9 @@ pub(crate) fn write(
     body: &[u8],
     throttle: Throttle<'_>,
 ) -> io::Result<bool> {
-    write_atomically(disk, &header.file_name(), &header.encode(body), throttle)
+    let (start, rest) = body.split_at(body.len().min(JOINED_BYTES));
+    let parts = [&[&header.encode_for(body), start].concat(), rest];
+    write_parts_atomically(disk, &header.file_name(), &parts, throttle)
 }
 
 /// The frame after which a checkpoint inside a segment was made.

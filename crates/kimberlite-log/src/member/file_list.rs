@@ -193,7 +193,7 @@ impl Field for ListedFile {
 impl Field for FileList {
     fn put(&self, out: &mut Vec<u8>) {
         self.source.put(out);
-        put_bytes(out, &self.checkpoint.encode(&[]));
+        put_bytes(out, &self.checkpoint.encode_for(&[]));
         // There may be more of them than a list field permits.
         (self.files.len() as u64).put(out);
         self.files.iter().for_each(|file| file.put(out));

@@ -98,6 +98,7 @@ pub(crate) fn warnings(shared: &SharedState) -> Vec<String> {
              {stalled}; set enabled = true in the [removal] section and restart the server"
         ));
     }
+    warnings.extend(memory_warning(shared));
     let (frozen, released) = shared.engine.frozen_tenants();
     warnings.extend(frozen.iter().chain(&released).map(|id| {
         format!("the move of tenant {id} is not finished; run `kimberlite tenants status {id}`")
@@ -112,6 +113,22 @@ pub(crate) fn warnings(shared: &SharedState) -> Vec<String> {
         format!("members differ in the setting {setting}; `kimberlite cluster status` names them")
     }));
     warnings
+}
+
+/// Set if the streams alone exceed the memory budget. No limit bounds them.
+pub(crate) fn memory_warning(shared: &SharedState) -> Option<String> {
+    excess_of_streams(shared.engine.stream_memory_bytes(), shared.memory_bytes)
+}
+
+fn excess_of_streams(needed: u64, budget: u64) -> Option<String> {
+    (budget > 0 && needed > budget).then(|| {
+        format!(
+            "the streams need about {} MiB of memory, but resources.memory_bytes is {} MiB; give \
+             the server more memory and raise that budget, or delete streams",
+            needed >> 20,
+            budget >> 20
+        )
+    })
 }
 
 /// Runs something on every thread that requests depend on.
@@ -159,6 +176,14 @@ fn allocated(file: &std::fs::Metadata) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The warning names both sizes, and needs a budget.
+    #[test]
+    fn streams_beyond_the_budget_are_reported() {
+        let warning = excess_of_streams(900 << 20, 512 << 20).unwrap();
+        assert!(warning.contains("about 900 MiB") && warning.contains("is 512 MiB"), "{warning}");
+        assert_eq!([excess_of_streams(512, 512), excess_of_streams(512, 0)], [None, None]);
+    }
 
     /// A folder's files are measured, and so is the file system.
     #[test]

@@ -257,6 +257,8 @@ fn operation(page: &mut MetricsPage, shared: &SharedState, is_healthy: bool, dis
     page.counter("kimberlite_repairs_total", help, scrub.repairs);
     let help = "Index files that had valid checksums, but did not agree with the log.";
     page.counter("kimberlite_index_mismatches_total", help, scrub.index_mismatches);
+    let help = "1 if the index has copies of the small events in all complete segments.";
+    page.gauge("kimberlite_index_has_copies", help, u8::from(shared.engine.has_index_copies()));
     let help = "Lines of the server's own log output that could not be written.";
     page.counter("kimberlite_log_lines_lost_total", help, lost_lines());
     let known = [
