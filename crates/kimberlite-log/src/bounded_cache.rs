@@ -81,6 +81,11 @@ impl<K: Copy + Eq + Hash, V> BoundedCache<K, V> {
         while self.queue_bytes[0] + self.queue_bytes[1] > self.max_bytes && self.age().is_some() {}
     }
 
+    /// Whether new entries are about to evict others.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.queue_bytes[0] + self.queue_bytes[1] > self.max_bytes - self.max_bytes / 16
+    }
+
     /// Evicts or protects the oldest entry of the larger queue.
     fn age(&mut self) -> Option<()> {
         let queue = usize::from(self.queue_bytes[1] > self.queue_bytes[0]);

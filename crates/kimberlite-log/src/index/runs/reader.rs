@@ -111,29 +111,27 @@ impl<'a> RunReader<'a> {
         if is_valid { Ok(Some(pages)) } else { Err(self.damaged()) }
     }
 
-    fn cached(self, part: PartRef) -> Option<CachedPart> {
-        self.index.cache.get(RUNS, FooterPart::RunPart(self.run.serial, part.at))
-    }
-
-    fn keep(self, part: PartRef, decoded: CachedPart) {
-        self.index.cache.insert(RUNS, FooterPart::RunPart(self.run.serial, part.at), decoded);
+    fn cache_key(self, part: PartRef) -> FooterPart {
+        FooterPart::RunPart(self.run.serial, part.at)
     }
 
     fn directory(self, number: usize, part: PartRef) -> IndexResult<Arc<Vec<PageEntry>>> {
-        if let Some(CachedPart::Directory(entries)) = self.cached(part) {
+        let (cache, key) = (&self.index.cache, self.cache_key(part));
+        if let Some(CachedPart::Directory(entries)) = cache.get(RUNS, key) {
             return Ok(entries);
         }
         let entries = Arc::new(self.read_directory(number)?.unwrap_or_default());
-        self.keep(part, CachedPart::Directory(entries.clone()));
+        cache.insert(RUNS, key, CachedPart::Directory(entries.clone()));
         Ok(entries)
     }
 
     pub(crate) fn page(self, PageAt { entry, .. }: PageAt) -> IndexResult<Arc<Vec<u8>>> {
-        if let Some(CachedPart::Page(page)) = self.cached(entry.part) {
+        let (cache, key) = (&self.index.cache, self.cache_key(entry.part));
+        if let Some(CachedPart::Page(page)) = cache.page(key) {
             return Ok(page);
         }
         let page = Arc::new(self.read(entry.part)?);
-        self.keep(entry.part, CachedPart::Page(page.clone()));
+        cache.offer_page(key, CachedPart::Page(page.clone()));
         Ok(page)
     }
 
@@ -274,7 +272,9 @@ impl<'a> RunReader<'a> {
     }
 
     fn prefetch(self, part: PartRef) {
-        if let (None, Ok((file, at))) = (self.cached(part), self.file(part.at)) {
+        if self.index.cache.page(self.cache_key(part)).is_none()
+            && let Ok((file, at)) = self.file(part.at)
+        {
             file.prefetch(at..at + u64::from(part.len));
         }
     }
@@ -294,7 +294,16 @@ pub(crate) fn prefetch_pages(targets: &[(RunReader<'_>, RunKey, u64)]) {
 }
 
 fn seek_in(entries: &[PageEntry], key: RunKey, offset: u64) -> Option<(usize, PageEntry)> {
-    let at = entries.partition_point(|entry| entry.last <= (key, offset.min(KEY_END - 1)));
+    let is_before = |entry: &&PageEntry| entry.last <= (key, offset.min(KEY_END - 1));
+    // The entries are rarely in the processor's cache. Unlike a binary search, this loads several
+    // at once.
+    let (mut at, mut len) = (0, entries.len());
+    while len > 0 {
+        let step = len.div_ceil(8);
+        let probes = entries[at + step - 1..at + len].iter().step_by(step);
+        let skipped = probes.filter(is_before).count() * step;
+        (at, len) = (at + skipped, (len - skipped).min(step - 1));
+    }
     Some((at, *entries.get(at)?))
 }
 
