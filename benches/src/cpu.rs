@@ -1,4 +1,4 @@
-//! The CPU time of processes.
+//! The CPU time and file accesses of processes.
 
 use std::time::Duration;
 
@@ -17,6 +17,11 @@ impl CpuTimer {
         Ok(CpuTimer(started))
     }
 
+    /// The sum of an [`io_counter`] over its processes.
+    pub fn io(&self, counter: &str) -> u64 {
+        self.0.iter().map(|(pid, _)| io_counter(*pid, counter)).sum()
+    }
+
     pub fn elapsed(&self) -> Duration {
         self.0.iter().filter_map(|(pid, start)| cpu_time(*pid)?.checked_sub(*start)).sum()
     }
@@ -32,6 +37,13 @@ pub fn wait_until_idle(pid: u32) -> Result<(), Failure> {
         }
     }
     Err("the server is still busy two minutes after loading".into())
+}
+
+/// A counter of /proc/PID/io, such as `syscr`; 0 if it is not available.
+pub fn io_counter(pid: u32, counter: &str) -> u64 {
+    let text = std::fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default();
+    let value = text.lines().find_map(|line| line.strip_prefix(counter)?.strip_prefix(": "));
+    value.and_then(|value| value.parse().ok()).unwrap_or(0)
 }
 
 fn parent(pid: u32) -> Option<u32> {

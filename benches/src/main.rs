@@ -81,6 +81,9 @@ struct Arguments {
     /// Limits `everyday` to the overhead of the aggregate helper.
     #[arg(long)]
     only_helper: bool,
+    /// Turns the index's copies of events off in `aged`.
+    #[arg(long)]
+    no_copies: bool,
     /// How many days `years` simulates, instead of seven years.
     #[arg(long, value_parser = clap::value_parser!(u64).range(14..=36_500))]
     days: Option<u64>,

@@ -39,6 +39,11 @@ impl Session {
         Session { engine, caller: Arc::new(caller), producer: (0, 0) }
     }
 
+    /// The same session with a newer protocol version, whose reads use caches and copies.
+    pub fn speaking(self, version: u16) -> Session {
+        Session { caller: Arc::new(self.caller.speaking(version)), ..self }
+    }
+
     /// Opens a producer, as a new client would.
     pub fn connect(&mut self) -> Result<(), Failure> {
         let opened = self.call(Request::OpenProducer(Default::default()))?;

@@ -122,6 +122,10 @@ pub struct Options {
     /// Multiplies the daily work of `years`, and the data of `aged`.
     #[arg(long)]
     scale: Option<u64>,
+    /// Turns the index's copies of events off in `aged`, so that an earlier release's server from
+    /// --programs can open the database.
+    #[arg(long, conflicts_with = "write")]
+    no_copies: bool,
     /// The build profile. fast builds sooner; dev only tests the benchmarks.
     #[arg(long, default_value = "release", value_parser = ["release", "fast", "dev"])]
     profile: String,
@@ -255,6 +259,7 @@ fn measure(
     bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));
     bench.args(options.quick.then_some("--quick")).args(options.check.then_some("--check"));
     bench.args(options.only_helper.then_some("--only-helper")).args(sizes);
+    bench.args(options.no_copies.then_some("--no-copies"));
     if let Some(program) = baseline {
         bench.arg("--baseline").arg(program);
     }

@@ -2,6 +2,7 @@
 //! usual driver. `service` describes the programs that do the work.
 
 pub mod aged;
+mod aged_database;
 pub mod bare;
 pub mod client;
 mod dataset;

@@ -42,7 +42,7 @@ impl Dataset {
         let postgres = Postgres::start(&folder.join("postgres"), BUFFERS_MIB)?;
         let server = start_server(context, folder, is_encrypted)?;
         std::thread::scope(|scope| -> Result<(), Failure> {
-            let tables = scope.spawn(|| load_tables(&postgres, [aggregates; COPIES.len()]));
+            let tables = scope.spawn(|| load_tables(&postgres, aggregates));
             block_on(load_streams(&context.client(&server)?.to_async(), aggregates))?;
             Ok(tables.join().map_err(|_| "loading PostgreSQL panicked")??)
         })?;
@@ -133,38 +133,61 @@ pub async fn load_streams(client: &Client, aggregates: usize) -> Result<(), Fail
 }
 
 /// Generates the same events in the same order as [`load_streams`], for each of the [`COPIES`].
-pub fn load_tables(postgres: &Postgres, aggregates: [usize; COPIES.len()]) -> Result<(), String> {
-    for (table, aggregates) in COPIES.map(Kind::table).into_iter().zip(aggregates) {
-        let events = aggregates * EVENTS;
-        let rows = format!(
-            r#"SELECT i + 1, 'account/' || n, v, '{EVENT_TYPE}', convert_to(format(
-                   '{{"amount":%s,"currency":"EUR","reference":"%s"}}',
-                   (31 * n + 7 * v) % 1000, lpad(to_hex(n * 1000::bigint + v), 16, '0')), 'UTF8')
-               FROM generate_series(0, {events} - 1) i,
-                   LATERAL (SELECT i % {aggregates} AS n, i / {aggregates} AS v) event"#
-        );
-        postgres.sql(&format!(
-            "SET maintenance_work_mem = '256MB';
-             CREATE TABLE {table}(position bigserial, stream text, version int, type text, data bytea);
-             INSERT INTO {table} {rows};
-             SELECT setval('{table}_position_seq', {events});
-             ALTER TABLE {table} ADD PRIMARY KEY (position), ADD UNIQUE (stream, version)"
-        ))?;
+fn load_tables(postgres: &Postgres, aggregates: usize) -> Result<(), String> {
+    let tables = COPIES.map(Kind::table);
+    tables.iter().try_for_each(|table| load_table(postgres, table, aggregates, ""))?;
+    finish_loading(postgres, &tables)
+}
+
+/// Puts the aggregates of all kinds of commands into one table. `include` ends its index.
+pub fn load_one_table(postgres: &Postgres, aggregates: usize, include: &str) -> Result<(), String> {
+    let table = Kind::Subject.table();
+    load_table(postgres, table, aggregates, include)?;
+    for view in [Kind::Id, Kind::Phi].map(Kind::table) {
+        postgres.sql(&format!("CREATE VIEW {view} AS TABLE {table}"))?;
     }
+    finish_loading(postgres, &[table])
+}
+
+fn load_table(
+    postgres: &Postgres,
+    table: &str,
+    aggregates: usize,
+    include: &str,
+) -> Result<(), String> {
+    let events = aggregates * EVENTS;
+    let rows = format!(
+        r#"SELECT i + 1, 'account/' || n, v, '{EVENT_TYPE}', convert_to(format(
+               '{{"amount":%s,"currency":"EUR","reference":"%s"}}',
+               (31 * n + 7 * v) % 1000, lpad(to_hex(n * 1000::bigint + v), 16, '0')), 'UTF8')
+           FROM generate_series(0, {events} - 1) i,
+               LATERAL (SELECT i % {aggregates} AS n, i / {aggregates} AS v) event"#
+    );
+    let sql = format!(
+        "SET maintenance_work_mem = '256MB';
+         CREATE TABLE {table}(position bigserial, stream text, version int, type text, data bytea);
+         INSERT INTO {table} {rows};
+         SELECT setval('{table}_position_seq', {events});
+         ALTER TABLE {table} ADD PRIMARY KEY (position), ADD UNIQUE (stream, version) {include}"
+    );
+    postgres.sql(&sql).map(drop)
+}
+
+fn finish_loading(postgres: &Postgres, tables: &[&str]) -> Result<(), String> {
     postgres.sql(
         "CREATE TABLE audit(id bigserial PRIMARY KEY, at timestamptz DEFAULT now(), who text, \
          stream text)",
     )?;
     postgres.sql("VACUUM ANALYZE")?;
-    warm_up_tables(postgres)
+    warm_up_tables(postgres, tables)
 }
 
 /// Reads the indexes into the shared buffers, and creates the view `warm_up` for new connections.
 /// Each is a process that takes a page fault on its first use of a buffer, which a long-lived pool
 /// does not. Linux also maps the neighbors of a page, so every fourth one is enough.
-fn warm_up_tables(postgres: &Postgres) -> Result<(), String> {
+fn warm_up_tables(postgres: &Postgres, tables: &[&str]) -> Result<(), String> {
     let mut counts = Vec::new();
-    for table in COPIES.map(Kind::table) {
+    for table in tables {
         postgres.sql(&format!(
             "SET enable_seqscan = off;
              SELECT count(stream) FROM {table}; SELECT count(position) FROM {table}"

@@ -21,6 +21,15 @@ impl Side {
         Ok(Side { program, server_pid })
     }
 
+    /// Like [`Side::measure`], followed by the server's read calls and its KB from the disk.
+    pub fn measure_with_reads(&mut self, turn: &Turn) -> Result<[f64; 5], Failure> {
+        let server = CpuTimer::start(self.server_pid)?;
+        let counters = || ["syscr", "read_bytes"].map(|counter| server.io(counter) as f64);
+        let (before, [time, client, cpu], after) = (counters(), self.measure(turn)?, counters());
+        let [calls, bytes] = [0, 1].map(|at| (after[at] - before[at]) / turn.count as f64);
+        Ok([time, client, cpu, calls, bytes / 1e3])
+    }
+
     /// Returns the elapsed time, client CPU time and server CPU time, in µs per command or event.
     pub fn measure(&mut self, turn: &Turn) -> Result<[f64; 3], Failure> {
         let server = CpuTimer::start(self.server_pid)?;

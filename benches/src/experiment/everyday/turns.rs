@@ -17,6 +17,8 @@ pub struct Turn {
 
 pub struct Turns {
     aggregates: Range<usize>,
+    /// Whether a kind of command works on an aggregate.
+    is_for: fn(Kind, usize) -> bool,
     /// The number of commands so far, by table and aggregate.
     pub appended: HashMap<(&'static str, usize), usize>,
     /// The number of random choices so far.
@@ -25,7 +27,12 @@ pub struct Turns {
 
 impl Turns {
     pub fn new(aggregates: Range<usize>) -> Turns {
-        Turns { aggregates, appended: HashMap::new(), draws: 0 }
+        Turns { aggregates, is_for: |_, _| true, appended: HashMap::new(), draws: 0 }
+    }
+
+    /// Gives each kind of command its own aggregates.
+    pub fn among(self, is_for: fn(Kind, usize) -> bool) -> Turns {
+        Turns { is_for, ..self }
     }
 
     /// Commands for random aggregates. These are distinct, so that no callers conflict.
@@ -36,7 +43,7 @@ impl Turns {
             self.draws += 1;
             let random = BuildHasherDefault::<DefaultHasher>::new().hash_one(self.draws);
             let aggregate = self.aggregates.start + random as usize % self.aggregates.len();
-            if chosen.insert(aggregate) {
+            if (self.is_for)(kind, aggregate) && chosen.insert(aggregate) {
                 let appended = self.appended.entry((kind.table(), aggregate)).or_default();
                 expected.events += EVENTS + *appended;
                 expected.amount += balance(aggregate, EVENTS + *appended);
