@@ -134,6 +134,15 @@ def _compression(usage: Usage) -> None:
     usage.restart("compress", "data", "--after-hours", "0")
 
 
+@feature("copies of events in the index")
+def _index_copies(usage: Usage) -> None:
+    usage.restart(index='copies = "on"')
+    del usage.reopened["index"]
+    _fill_a_segment(usage.client)
+    usage.client.append("readings", [b"after the segment"])
+    usage.restart()
+
+
 @feature("encryption")
 def _encryption(usage: Usage) -> None:
     usage.server.cli("key", "new", "data.keys")

@@ -31,6 +31,7 @@ mod guesses;
 mod guide;
 mod healthcare;
 mod identities;
+mod index_copies;
 mod mapping;
 mod mcp;
 #[cfg(unix)]

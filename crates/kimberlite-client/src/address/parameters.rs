@@ -61,7 +61,8 @@ fn has_value(text: &str) -> bool {
 
 fn is_known(text: &str) -> bool {
     let (name, rest) = split_name(text);
-    SUPPORTED.split([',', ' ']).any(|known| known == name && !matches!(known, "" | "and"))
+    let is_switch = matches!(name, "read_only" | "compression" | "index_copies" | "allow_removal");
+    (is_switch || matches!(name, "key_file" | "signing_key_file"))
         && matches!(rest.as_bytes(), [] | [b'=' | b'&', ..])
 }
 

@@ -50,8 +50,9 @@ const REACHED: [&str; 7] = [
     "votes granted",
 ];
 
-const REACHED_BY_REMOVAL: [&str; 7] = [
+const REACHED_BY_REMOVAL: [&str; 8] = [
     "commits of a named reader",
+    "copies in the index",
     "events expired",
     "old appends repeated",
     "packed segments",

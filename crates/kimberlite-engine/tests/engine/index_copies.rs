@@ -231,10 +231,12 @@ fn edited_copies_are_reported_and_rebuilt() {
     }
 }
 
-/// With eight times the subjects, an erasure rewrites about as much of the merged runs.
+/// However large the index is, an erasure rewrites at most a few parts for each event. The number
+/// depends on where the log's secret puts the subject's key.
 #[test] // slow
 fn an_erasure_rewrites_few_parts() {
-    let rewritten = [2_000, 16_000].map(|subjects| {
+    const MAX_BYTES: usize = 4 * 3 * (32 << 10);
+    for subjects in [2_000, 16_000] {
         let site = open_site(FaultyDisk::new(1), START_NS);
         let stream = load(&site, subjects, 4);
         let before = index_files(&site.disk);
@@ -246,9 +248,10 @@ fn an_erasure_rewrites_few_parts() {
         assert_eq!((site.verify(stream).unwrap().valid, scrub(&site)), (true, 0));
         let changed =
             index_files(&site.disk).into_iter().filter(|it| before.get(&it.0) != Some(&it.1));
-        changed.map(|(_, bytes)| bytes.len()).sum::<usize>()
-    });
-    assert!(rewritten[1] <= 2 * rewritten[0], "{rewritten:?}");
+        let rewritten: usize = changed.map(|(_, bytes)| bytes.len()).sum();
+        let all: usize = before.values().map(Vec::len).sum();
+        assert!(rewritten <= MAX_BYTES && all > subjects / 800 * MAX_BYTES, "{rewritten} of {all}");
+    }
 }
 
 /// Each disk operation of a compaction fails in turn. The next compaction leaves no file with the
@@ -308,6 +311,29 @@ fn an_earlier_database_converts_only_on_request() {
     assert!(copied() > 2_000 * 100);
     site.engine.configure_index_copies(Some(false)).unwrap();
     assert!(copied() < 2_000 * 40 && !site.engine.has_index_copies());
+}
+
+/// The recorded directory has the entry that permits copies, and a run with parts. A read-only
+/// database has copies only if it accepts that run. An erasure reaches the parts.
+#[test]
+fn the_fixture_opens() {
+    let folder = tempfile::tempdir().unwrap();
+    let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/index-copies");
+    unpack(fixture.as_ref(), folder.path());
+    let options = EngineOptions::folder(folder.path());
+    let admin = root(&Engine::open(EngineOptions { read_only: true, ..options.clone() }).unwrap());
+    let admin = Client { caller: Arc::new(admin.caller.speaking(PROTOCOL_VERSION)), ..admin };
+    let stream = admin.id_of("accounts").unwrap();
+    assert_eq!(received(&admin, by_subjects(stream, &["s/7"])).unwrap().len(), 5);
+    assert!(admin.engine.has_index_copies() && admin.verify(stream).unwrap().valid);
+
+    let admin = officer(open(options));
+    admin.erase(of_subject("s/7")).unwrap();
+    admin.engine.compact_now().unwrap();
+    for file in folder.path().read_dir().unwrap().flatten() {
+        let bytes = std::fs::read(file.path()).unwrap_or_default();
+        assert!(!contains(&kimberlite_testbed::with_decompressed(&bytes), b"<s/7 "), "{file:?}");
+    }
 }
 
 /// After a key rotation, an event that awaits its compaction is never written under the new key,

@@ -3,6 +3,7 @@
 mod copies;
 mod ends;
 mod evidence;
+mod index_copies;
 mod model;
 mod monitoring;
 mod moves;

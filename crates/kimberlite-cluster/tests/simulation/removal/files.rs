@@ -60,7 +60,13 @@ pub fn residue(machine: &Machine) -> Residue {
         let bytes = kimberlite_testbed::with_decompressed(&content(&*disk, &name, u64::MAX));
         let number =
             |rest: &str| rest.strip_prefix("marker ")?.split_once('>')?.0.parse::<u64>().ok();
+        let before = markers.len();
         markers.extend(String::from_utf8_lossy(&bytes).split('<').filter_map(number));
+        if name.starts_with("index-") {
+            let what =
+                if machine.copies > 0 { "copies after a join" } else { "copies in the index" };
+            trace::add(what, (markers.len() - before) as u64);
+        }
     }
     count("residue searches");
     Residue { machine: machine.number, compacted_through, markers: markers.into_iter().collect() }

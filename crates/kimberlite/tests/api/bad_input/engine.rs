@@ -477,6 +477,9 @@ fn removal(table: &mut Table, engine: &Engine) {
         (settings.enabled, settings.after) = (Some(true), std::time::Duration::MAX);
         engine.configure_compression(settings).is_ok()
     });
+    table.holds("Engine::configure_index_copies", "no complete segment", || {
+        [Some(true), Some(false), None].iter().all(|it| engine.configure_index_copies(*it).is_ok())
+    });
     table.holds("Engine::compress_now", "an endless age", || {
         engine.compress_now(std::time::Duration::MAX, &mut |_, _| false).is_ok()
     });
