@@ -12,8 +12,6 @@ use kimberlite_wire::Attribute;
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockView};
 use kimberlite_wire::varint::{put_varint, take_varint};
 
-use crate::event_directory::put_column;
-
 /// Enough for 1 KiB of data with its attributes.
 const MAX_BODY_BYTES: usize = 1280;
 /// The longest block that is copied whole.
@@ -86,4 +84,17 @@ impl<'a> EventCopier<'a> {
         body.extend_from_slice(&self.origin_field);
         fits(body)
     }
+}
+
+/// Appends a column of one value, whose code takes at most two bytes.
+pub(crate) fn put_column(attribute: Attribute, value: &[u8], out: &mut Vec<u8>) {
+    let code: &[u8] = match 2 * value.len() {
+        0 => return,
+        code @ ..0x80 => &[code as u8],
+        code => &[code as u8 | 0x80, (code >> 7) as u8],
+    };
+    out.push(attribute.number());
+    out.extend_from_slice(&((code.len() + value.len()) as u32).to_le_bytes());
+    out.extend_from_slice(code);
+    out.extend_from_slice(value);
 }

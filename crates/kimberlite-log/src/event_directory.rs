@@ -5,6 +5,7 @@ use kimberlite_wire::Attribute;
 use kimberlite_wire::block::{BLOCK_BODY_BYTES, BLOCK_HEADER_BYTES, BlockHeader, BlockView};
 
 use crate::AttributeFilter;
+use crate::event_copies::put_column;
 
 /// A value's position and length share 32 bits.
 const LENGTH_BITS: u32 = 13;
@@ -116,17 +117,4 @@ pub fn finish_excerpt(header: BlockHeader, at: usize, out: &mut Vec<u8>) -> Bloc
     stored.copy_from_slice(&header.encode());
     out.resize(at + header.block_len(), 0);
     header
-}
-
-/// Appends a column of one value, whose code takes at most two bytes.
-pub(crate) fn put_column(attribute: Attribute, value: &[u8], out: &mut Vec<u8>) {
-    let code: &[u8] = match 2 * value.len() {
-        0 => return,
-        code @ ..0x80 => &[code as u8],
-        code => &[code as u8 | 0x80, (code >> 7) as u8],
-    };
-    out.push(attribute.number());
-    out.extend_from_slice(&((code.len() + value.len()) as u32).to_le_bytes());
-    out.extend_from_slice(code);
-    out.extend_from_slice(value);
 }

@@ -247,7 +247,7 @@ mod tests {
         }
     }
 
-    /// The real pages take a run of `everyday`, whose table comes before their other figures.
+    /// The real pages take a run of `aged`, whose table comes before their other figures.
     #[test]
     fn aged_leads_the_quoted_figures() {
         let folder = tempfile::tempdir().unwrap();
@@ -256,11 +256,11 @@ mod tests {
         for name in QUOTING.into_iter().chain(["docs/benchmarks/aged.md"]) {
             files::copy(&crate::root().join(name), &root.join(name)).unwrap();
         }
-        write(root, root, "aged", &TEXT.replace("| a |", "| time / server CPU |")).unwrap();
+        write(root, root, "aged", &TEXT.replace("| a |", "| command |")).unwrap();
         for name in QUOTING {
             let page = files::read(&root.join(name)).unwrap();
             let first = page.split_once("<!-- quoted:").unwrap().1;
-            assert!(first.starts_with("aged -->\n\nMeasured on 2 cores.\n\n| time /"), "{name}");
+            assert!(first.starts_with("aged -->\n\nMeasured on 2 cores.\n\n| command"), "{name}");
         }
     }
 }

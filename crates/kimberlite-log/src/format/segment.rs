@@ -45,7 +45,7 @@ pub(crate) struct LogIdentity {
 }
 
 impl LogIdentity {
-    /// Ends the id with a checksum of its other bytes. Ids before 0.1.1 are wholly random, so every
+    /// Ends the id with a checksum of its other bytes. Ids of 0.1.0 are wholly random, so every
     /// member can tell a database of that age from a new one.
     pub(crate) fn marked_as_new(mut self) -> LogIdentity {
         let (random, mark) = self.log_id.split_at_mut(12);
