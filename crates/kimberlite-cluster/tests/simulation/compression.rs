@@ -18,13 +18,14 @@ pub fn choose() {
     IS_ENABLED.store(one_in(2), Ordering::Relaxed);
 }
 
-/// Every segment is cold as soon as it is complete.
+/// Every segment is cold as soon as it is complete. Such runs also switch the index's copies.
 pub fn configure(engine: &Engine) {
     if IS_ENABLED.load(Ordering::Relaxed) {
         let mut settings = CompressionSettings::default();
         (settings.enabled, settings.after) = (Some(!one_in(4)), Duration::ZERO);
         // The disk may be failing.
         let _ = engine.configure_compression(settings);
+        let _ = engine.configure_index_copies(one_in(4).then(|| one_in(2)));
     }
 }
 

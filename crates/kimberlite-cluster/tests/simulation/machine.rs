@@ -209,8 +209,6 @@ impl Machine {
                     false => member.engine().set_signing_keys(crate::signing::keys()),
                 }
                 crate::compression::configure(member.engine());
-                // The disk may be failing.
-                let _ = member.engine().configure_index_copies(one_in(8).then(|| one_in(2)));
                 if copies_files {
                     member.enable_file_copies();
                 }
