@@ -15,7 +15,8 @@ use super::all_events_scan::{
 };
 use super::bounds::{Comparison, KeyColumn, narrow_range};
 use super::columns::{
-    COLUMN_ID, COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TYPE, extra_paths,
+    COLUMN_EVENT_ID, COLUMN_ID, COLUMN_SUBJECT, COLUMN_TIME, COLUMN_TIME_NS, COLUMN_TYPE,
+    extra_paths,
 };
 use super::field_probe::{FIELD_WORD, FieldProbe, is_seek};
 use super::join_scan::{JoinScan, ScanRequest};
@@ -68,6 +69,7 @@ enum Condition {
     NamePattern(&'static [char]),
     Type,
     Subject,
+    EventId,
     Field,
 }
 
@@ -91,6 +93,7 @@ impl Condition {
             _ => match (column - FIRST_EVENT_COLUMN, comparison?) {
                 (COLUMN_TYPE, Equal) => Condition::Type,
                 (COLUMN_SUBJECT, Equal) => Condition::Subject,
+                (COLUMN_EVENT_ID, Equal) => Condition::EventId,
                 (COLUMN_TIME, comparison) => Condition::Time(1_000_000_000, comparison),
                 (COLUMN_TIME_NS, comparison) => Condition::Time(1, comparison),
                 (column, comparison) => Condition::Key(key_of(column)?, comparison),
@@ -104,6 +107,8 @@ impl Condition {
             Condition::Name => (ASSUMED_STREAMS, ASSUMED_STREAMS),
             Condition::NamePattern(_) => (16.0, 16.0),
             Condition::Subject | Condition::Field => (16.0, 1e5),
+            // Not every scan can use it, so it must not change the order of joins.
+            Condition::EventId => (1.0, 1.0),
             // A type may be in every block.
             Condition::Type => (1.0, 1.5),
             // The index is coarse, and times may be in any order.
@@ -174,6 +179,9 @@ impl VirtualTable for AllEventsTable {
                     true
                 }
                 Condition::Name | Condition::Type | Condition::Subject if !may_search => false,
+                Condition::EventId if !may_search || !is_named || !request.is_binary(index) => {
+                    false
+                }
                 Condition::Subject => {
                     taken.iter().filter(|it| **it == condition).count() < 2
                         && request.observe(index, operand)
@@ -239,7 +247,7 @@ impl TableCursor for AllEventsCursor {
         let plan = operands.plan_text().and_then(parse_plan);
         let (columns, conditions) = plan.ok_or_else(|| self.state().memory_exceeded())?;
         let (mut scope, mut searched, mut field) = (EventScope::default(), [None; 2], None);
-        let mut other_subject = None;
+        let (mut other_subject, mut event_ids) = (None, None);
         for (number, condition) in conditions.into_iter().enumerate() {
             let (key, string) = (|| operands.key(number), || operands.short_string(number));
             match condition {
@@ -257,12 +265,15 @@ impl TableCursor for AllEventsCursor {
                 }
                 Condition::Type => searched[0] = Some(number),
                 Condition::Subject => other_subject = searched[1].replace(number),
+                Condition::EventId => event_ids = operands.texts(number),
                 Condition::Field => field = FieldProbe::new(self.state(), operands, number),
             }
         }
         let (wanted, columns) =
             (WantedValues::new(operands, searched, scope.times, field), Some(columns));
         let wanted = wanted.and_then(|wanted| wanted.and_subject(operands, other_subject));
+        let is_one_stream = scope.names.listed.as_ref().is_some_and(|names| names.len() == 1);
+        let wanted = wanted.map(|it| it.and_event_ids(event_ids.filter(|_| is_one_stream)));
         let ties = if order & THEN_BY_NAME == 0 { TieOrder::Creation } else { TieOrder::Name };
         scope.order = (order & BY_POSITION != 0).then_some(ties);
         let backwards = order & DESCENDING != 0;

@@ -186,7 +186,10 @@ impl<S: RowSource> JoinScan<S> {
             return self.find_more(may_continue);
         }
         self.mode = Mode::Source;
-        let matcher = wanted.matcher().map(Arc::new);
+        // The audit of a positional scan has the offsets that it reaches, which would be findings.
+        let is_positional =
+            self.audit.as_ref().is_some_and(|it| it.footprint.statement.is_positional);
+        let matcher = wanted.matcher(!is_positional || !wanted.subjects.is_empty()).map(Arc::new);
         self.source.start(&request.scope, matcher, request.backwards, may_continue)?;
         self.find_admitted_row(may_continue)
     }

@@ -16,6 +16,8 @@ use super::operands::Operands;
 pub(super) struct WantedValues {
     pub(super) types: Vec<Vec<u8>>,
     pub(super) subjects: Vec<Vec<u8>>,
+    /// If there are any, the index is searched for them instead of the other values.
+    event_ids: Vec<Vec<u8>>,
     times: Option<RangeInclusive<i64>>,
     pub(super) field: Option<Arc<FieldProbe>>,
 }
@@ -38,7 +40,7 @@ impl WantedValues {
         let is_possible = times.as_ref().is_none_or(|times| !times.is_empty());
         let (types, subjects) = (types?, subjects?);
         let field = field.filter(|_| subjects.is_empty()).map(Arc::new);
-        is_possible.then_some(WantedValues { types, subjects, times, field })
+        is_possible.then_some(WantedValues { types, subjects, event_ids: Vec::new(), times, field })
     }
 
     /// Keeps the subjects that may also equal another operand. A join may otherwise look up
@@ -60,12 +62,22 @@ impl WantedValues {
         (!self.subjects.is_empty()).then_some(self)
     }
 
-    /// `None` if every event is wanted.
-    pub(super) fn matcher(&self) -> Option<EventMatcher> {
+    /// The index compares ids byte by byte, so it cannot find those that SQLite may compare as
+    /// numbers.
+    pub(super) fn and_event_ids(self, ids: Option<Vec<Vec<u8>>>) -> Self {
+        let ids = ids.filter(|ids| !ids.iter().any(|id| may_be_number(id)));
+        WantedValues { event_ids: ids.unwrap_or_default(), ..self }
+    }
+
+    /// `None` if every event is wanted. Without `uses_ids`, event ids do not narrow the search.
+    pub(super) fn matcher(&self, uses_ids: bool) -> Option<EventMatcher> {
         let values = (self.types.len() + self.subjects.len()) as u64;
         let mut filter = AttributeFilter::new(&self.types, &self.subjects);
         if let Some(times) = &self.times {
             filter = filter.with_times(times.clone());
+        }
+        if uses_ids && !self.event_ids.is_empty() {
+            filter = AttributeFilter::for_event_ids(&self.event_ids);
         }
         let subjects = SubjectMatcher::new(&self.subjects);
         let field = self.field.clone();
