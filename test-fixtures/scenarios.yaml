@@ -884,6 +884,23 @@ scenarios:
       - next: {subscription: anew, expected_events: [d]}
       - reader: {name: "", expected_error: INVALID_ARGUMENT}
 
+  - name: reader_rejects_a_gap
+    doc: A wider prefix that covers passed events needs a rewind, or accept_gap.
+    setup:
+      - create_stream: {name: x-a, data_class: NonPHI}
+      - create_stream: {name: x-b, data_class: NonPHI}
+      - append: {stream: x-b, events: [b0]}
+      - append: {stream: x-a, events: [a0]}
+    steps:
+      - reader: {name: billing, prefix: x-a}
+      - next: {expected_events: [a0]}
+      - commit: {event: 0}
+      - close: {subscription: sub}
+      - reader: {subscription: wider, name: billing, prefix: x-, expected_error: OFFSET_OUT_OF_RANGE}
+      - append: {stream: x-b, events: [b1]}
+      - reader: {subscription: accepting, name: billing, prefix: x-, accept_gap: true}
+      - next: {subscription: accepting, expected_events: [b1]}
+
   - name: rewind_reader
     doc: A rewound reader has its backlog again, and its previous owner cannot commit.
     setup:
@@ -2140,6 +2157,19 @@ scenarios:
       - erase_subject: {reference: r, subject: q}
       - consume: {name: i, batch_size: 9, removals: true, wanted: 2, expected_batches: [3], expected_removed_offsets: [1, 3]}
       - consume: {name: j, batch_size: 10001, expected_error: INVALID_ARGUMENT}
+
+  - name: group_rejects_a_gap
+    doc: A wider prefix that covers passed events needs a rewind, or accept_gap.
+    setup:
+      - create_stream: {name: x-a, data_class: NonPHI}
+      - create_stream: {name: x-b, data_class: NonPHI}
+      - append: {stream: x-b, events: [b0]}
+      - append: {stream: x-a, events: [a0]}
+    steps:
+      - consume: {name: g, prefix: x-a, partitions: 1, expected_offsets: [0]}
+      - consume: {name: g, prefix: x-, expected_error: OFFSET_OUT_OF_RANGE}
+      - append: {stream: x-b, events: [b1]}
+      - consume: {name: g, prefix: x-, accept_gap: true, expected_offsets: [1]}
 
   - name: group_can_be_awaited
     setup:

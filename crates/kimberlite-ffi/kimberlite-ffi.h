@@ -216,6 +216,12 @@ struct ArrowArrayStream {
 #define KMB_REASON_RULE_VIOLATED 17
 
 /**
+ * OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
+ * value is the position to rewind it to.
+ */
+#define KMB_REASON_SCOPE_WIDENED 18
+
+/**
  * The handler succeeded.
  */
 #define KMB_HANDLER_HANDLED 0
@@ -486,6 +492,12 @@ struct ArrowArrayStream {
 #define KMB_SUBSCRIBE_WORKER 256
 
 /**
+ * kmb_subscription_settle_with outcome: the program is stopping the worker, so an unsettled event
+ * is not a failed attempt.
+ */
+#define KMB_HANDLER_STOPPED 64
+
+/**
  * kmb_subscription_poll flag: the caller still has undelivered events.
  */
 #define KMB_POLL_BUFFERED 1
@@ -701,6 +713,13 @@ struct ArrowArrayStream {
  * stream. Set it if each entity has its own stream.
  */
 #define KMB_SUBSCRIBE_ORDERED_STREAMS 512
+
+/**
+ * KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has
+ * passed in streams which its filter or grants did not include then. By default, it fails with
+ * OFFSET_OUT_OF_RANGE.
+ */
+#define KMB_SUBSCRIBE_ACCEPT_GAP 1024
 
 /**
  * KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat
@@ -2264,7 +2283,7 @@ typedef struct {
   /**
    * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER,
    * KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW,
-   * KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ORDERED_STREAMS.
+   * KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ACCEPT_GAP, KMB_SUBSCRIBE_ORDERED_STREAMS.
    */
   uint32_t flags;
   /**
@@ -4601,6 +4620,9 @@ KmbError kmb_subscription_settle(KmbSubscription *subscription,
  * Like kmb_subscription_settle, with one of the `KMB_HANDLER_*` outcomes. KMB_HANDLER_RETRY_LATER
  * reports an outage, which does not count toward max_attempts. KMB_HANDLER_PARK parks the event at
  * once. A notice is never parked, and the events of a failed batch are delivered one by one.
+ *
+ * KMB_HANDLER_STOPPED settles nothing, and needs no unsettled page. Pass it before leaving, unless
+ * the handler has crashed; otherwise an unsettled event counts as a failed attempt.
  *
  * error_type: as for kmb_subscription_settle, but ignored after a success.
  */

@@ -22,8 +22,9 @@ import (
 // nil. If that handler fails without a signal, the attempt does not count. The handler's context
 // has the values of ctx, but only [ConsumeParams.HandlerTimeout] cancels it.
 //
-// If the client is closed, Consume returns [ErrClosed]. It does not recover panics. Unless the
-// program uses [ConsumeParams.OnError] or [SetLogger], failures are logged to [slog.Default].
+// If the client is closed, Consume returns [ErrClosed]. It does not recover panics, but a handler's
+// panic counts as an attempt. Unless the program uses [ConsumeParams.OnError] or [SetLogger],
+// failures are logged to [slog.Default].
 func (c *Client) Consume(
 	ctx context.Context, group string, handler Handler, params ConsumeParams,
 ) error {
@@ -32,6 +33,9 @@ func (c *Client) Consume(
 	}
 	if params.BatchSize != 0 {
 		return failed(ErrInvalidArgument, "BatchSize requires ConsumeBatches")
+	}
+	if typed := typedOf(handler); typed != nil {
+		return c.consume(ctx, group, params, typed.handleBatch)
 	}
 	return c.consume(ctx, group, params, func(ctx context.Context, events []Event) error {
 		return handler(ctx, events[0])
@@ -55,11 +59,19 @@ func (c *Client) ConsumeBatches(
 func (c *Client) consume(
 	ctx context.Context, group string, params ConsumeParams, handler BatchHandler,
 ) (err error) {
+	if typed := typedOfBatch(handler); typed != nil {
+		params.Filter, handler = typed.selecting(params.Filter)
+	}
 	worker, err := c.join(ctx, group, params)
 	if err != nil {
 		return unlessStopped(ctx, err)
 	}
+	isHandling := false
 	defer func() {
+		if !isHandling {
+			// If this fails, leaving reports the same error.
+			_ = worker.report(native.HandlerStopped, "")
+		}
 		if left := worker.leave(); err == nil {
 			err = left
 		}
@@ -72,7 +84,9 @@ func (c *Client) consume(
 		}
 		// The handler may modify the slice.
 		first := events[0]
+		isHandling = true
 		failure := params.dispatch(uncancelled, handler, events)
+		isHandling = false
 		if failure != nil {
 			if ctx.Err() != nil && signalOf(failure) == nil {
 				// The program's shutdown may have caused the failure.
@@ -143,10 +157,13 @@ func (p *ConsumeParams) report(group string, failure error, event Event) error {
 }
 
 func (s *Subscription) settle(failure error) error {
-	outcome, name := uint32(native.HandlerHandled), ""
-	if failure != nil {
-		outcome, name = outcomeOf(failure), errorType(failure)
+	if failure == nil {
+		return s.report(native.HandlerHandled, "")
 	}
+	return s.report(outcomeOf(failure), errorType(failure))
+}
+
+func (s *Subscription) report(outcome uint32, name string) error {
 	var detail uintptr
 	code := native.SubscriptionSettleWith(s.handle, outcome,
 		unsafe.StringData(name), uintptr(len(name)), &detail)

@@ -60,9 +60,9 @@ func TestConsumeEndsWhileIdle(t *testing.T) {
 	}
 }
 
-// A panic or an error from OnError reaches the caller, and only earlier events are committed.
+// A panic or an error from OnError reaches the caller. Only the panic counts as an attempt.
 func TestConsumeEndsWithAFatalError(t *testing.T) {
-	for _, fail := range []func() error{func() error { return io.EOF }, func() error { panic(1) }} {
+	for parked, fail := range []func() error{func() error { return io.EOF }, func() error { panic(1) }} {
 		client := kimberlitetest.Open(t)
 		stream(t, client, "a", "b", "c")
 		params := parkAtOnce
@@ -81,7 +81,7 @@ func TestConsumeEndsWithAFatalError(t *testing.T) {
 				return fail()
 			}, params)
 		}()
-		consumeOne(t, client, 1, nil)
+		consumeOne(t, client, kimberlite.Offset(1+parked), nil)
 	}
 }
 
@@ -296,6 +296,51 @@ func TestCommitTimesIdentifyEvents(t *testing.T) {
 		}
 		if !errors.Is(got, want) {
 			t.Error(shift, got)
+		}
+	}
+}
+
+// A filter by type also selects the old types that convert to it, and no others.
+func TestConsumeFilterIncludesUpcastTypes(t *testing.T) {
+	type billed struct{}
+	type paid struct{}
+	client := kimberlitetest.Open(t)
+	stream(t, client)
+	for _, name := range []string{"v1", "settled", "paid", "billed"} {
+		events := []kimberlite.NewEvent{{Data: []byte("{}"), Type: name}}
+		must(client.AppendNamed(background, "events", events))
+	}
+	to := func(value any) kimberlite.Upcaster[any] {
+		return kimberlite.Upcast(func(struct{}) (any, error) { return value, nil })
+	}
+	codec := must(kimberlite.NewEventCodec(kimberlite.EventTypes[any]{
+		Types:     map[string]any{"billed": billed{}, "paid": paid{}},
+		Upcasters: map[string]kimberlite.Upcaster[any]{"v1": to(billed{}), "settled": to(paid{})},
+	}))
+	params := kimberlite.ConsumeParams{Filter: &kimberlite.Filter{Types: []string{"billed"}}}
+	for _, group := range []string{"single", "batches"} {
+		ctx, stop := context.WithCancel(background)
+		var seen []string
+		handle := func(_ context.Context, _ any, event kimberlite.Event) error {
+			if seen = append(seen, event.Type()); event.Type() == "billed" {
+				stop()
+			}
+			return nil
+		}
+		handleBatch := func(ctx context.Context, batch []kimberlite.Decoded[any]) error {
+			for _, one := range batch {
+				must(0, handle(ctx, one.Value, one.Event))
+			}
+			return nil
+		}
+		if group == "single" {
+			must(0, client.Consume(ctx, group, codec.Handler(handle), params))
+		} else {
+			must(0, client.ConsumeBatches(ctx, group, codec.BatchHandler(handleBatch), params))
+		}
+		stop()
+		if !slices.Equal(seen, []string{"v1", "billed"}) {
+			t.Errorf("%s got %v", group, seen)
 		}
 	}
 }

@@ -103,6 +103,9 @@ const (
 	// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
 	// value is the event's index in its append.
 	ErrorReasonRuleViolated ErrorReason = 17
+	// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
+	// value is the position to rewind it to.
+	ErrorReasonScopeWidened ErrorReason = 18
 )
 
 // String returns the value's name, which is the same in every language.
@@ -144,6 +147,8 @@ func (v ErrorReason) String() string {
 		return "ErasedEventId"
 	case ErrorReasonRuleViolated:
 		return "RuleViolated"
+	case ErrorReasonScopeWidened:
+		return "ScopeWidened"
 	}
 	return unknown("ErrorReason", uint64(v))
 }

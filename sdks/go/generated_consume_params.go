@@ -49,6 +49,10 @@ type ConsumeParams struct {
 	// FromNow starts after the existing events, in place of an offset or a place. An existing named
 	// reader or group resumes as usual.
 	FromNow bool
+	// AcceptGap lets a named reader or group continue without the events that it has passed in
+	// streams which its filter or grants did not include then. By default, it fails with
+	// [ErrOffsetOutOfRange].
+	AcceptGap bool
 	// OrderedStreams makes events without a subject wait behind a parked one of their stream. Set
 	// it if each entity has its own stream.
 	OrderedStreams bool
@@ -75,6 +79,7 @@ func (p *ConsumeParams) subscription(options *native.SubscribeOptions) (Subscrib
 	params.OnState, params.RemovalNotices = p.OnState, p.OnRemoval != nil
 	params.SkipExpired = p.SkipExpired
 	params.FromNow = p.FromNow
+	params.AcceptGap = p.AcceptGap
 	if p.OrderedStreams {
 		options.Flags |= native.SubscribeOrderedStreams
 	}

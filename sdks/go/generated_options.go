@@ -45,6 +45,9 @@ func (p *SubscribeParams) pack(options *native.SubscribeOptions) {
 	if p.RemovalNotices {
 		options.Flags |= native.SubscribeRemovalNotices
 	}
+	if p.AcceptGap {
+		options.Flags |= native.SubscribeAcceptGap
+	}
 }
 
 // Idempotent deduplicates the write by event id, which every event must have. A repeat returns the

@@ -15,54 +15,6 @@ type Handler func(context.Context, Event) error
 // BatchHandler processes one or more events of a worker group, which succeed or fail together.
 type BatchHandler func(context.Context, []Event) error
 
-// Handler adapts a function of decoded values for [Client.Consume]. Ignored events are skipped, and
-// an event that cannot be decoded is a failure.
-func (c *EventCodec[E]) Handler(handle func(context.Context, E, Event) error) Handler {
-	if c == nil || handle == nil {
-		return nil
-	}
-	return func(ctx context.Context, event Event) error {
-		value, ok, err := c.Decode(event)
-		if !ok {
-			return err
-		}
-		return handle(ctx, value, event)
-	}
-}
-
-// Decoded is an event of a batch, with its value.
-type Decoded[E any] struct {
-	_ keyed
-	// Value is the decoded data.
-	Value E
-	// Event is the stored event.
-	Event Event
-}
-
-// BatchHandler is [EventCodec.Handler] for [Client.ConsumeBatches]. The function is not called if
-// all events of a batch are ignored.
-func (c *EventCodec[E]) BatchHandler(
-	handle func(context.Context, []Decoded[E]) error,
-) BatchHandler {
-	if c == nil || handle == nil {
-		return nil
-	}
-	return func(ctx context.Context, events []Event) error {
-		batch := make([]Decoded[E], 0, len(events))
-		for _, event := range events {
-			if value, ok, err := c.Decode(event); err != nil {
-				return err
-			} else if ok {
-				batch = append(batch, Decoded[E]{Value: value, Event: event})
-			}
-		}
-		if len(batch) == 0 {
-			return nil
-		}
-		return handle(ctx, batch)
-	}
-}
-
 // HandlerSignal is the error of [RetryLater] and [ParkEvent]. A handler or [ConsumeParams.OnError]
 // returns it, wrapped or not, to classify a failure.
 type HandlerSignal struct {

@@ -46,6 +46,10 @@ type SubscribeParams struct {
 	// RemovalNotices also delivers a removal notice, in order with the events, whenever events of
 	// the selected streams are erased or expire.
 	RemovalNotices bool
+	// AcceptGap lets a named reader or group continue without the events that it has passed in
+	// streams which its filter or grants did not include then. By default, it fails with
+	// [ErrOffsetOutOfRange].
+	AcceptGap bool
 
 	// /generated
 

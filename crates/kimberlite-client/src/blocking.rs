@@ -206,6 +206,11 @@ impl Subscription {
         self.inner.settle_with(outcome, error_type)
     }
 
+    /// See [`crate::Subscription::report_stop`].
+    pub fn report_stop(&self) -> Result<(), Error> {
+        self.inner.report_stop()
+    }
+
     /// See [`crate::Subscription::leave`].
     pub fn leave(&self, options: &CallOptions) -> Result<(), Error> {
         block_on(self.inner.leave(options))

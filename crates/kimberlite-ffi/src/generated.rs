@@ -213,6 +213,10 @@ pub const KMB_REASON_ERASED_EVENT_ID: u32 = 16;
 /// value is the event's index in its append.
 pub const KMB_REASON_RULE_VIOLATED: u32 = 17;
 
+/// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
+/// value is the position to rewind it to.
+pub const KMB_REASON_SCOPE_WIDENED: u32 = 18;
+
 /// The handler succeeded.
 pub const KMB_HANDLER_HANDLED: u32 = 0;
 
@@ -377,6 +381,10 @@ pub const KMB_SUBSCRIBE_ALL_STREAMS: u32 = 1;
 /// most batch_size, and kmb_subscription_settle must follow it.
 pub const KMB_SUBSCRIBE_WORKER: u32 = 256;
 
+/// kmb_subscription_settle_with outcome: the program is stopping the worker, so an unsettled event
+/// is not a failed attempt.
+pub const KMB_HANDLER_STOPPED: u32 = 64;
+
 /// kmb_subscription_poll flag: the caller still has undelivered events.
 pub const KMB_POLL_BUFFERED: u32 = 1;
 
@@ -519,6 +527,11 @@ pub const KMB_SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
 /// KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their
 /// stream. Set it if each entity has its own stream.
 pub const KMB_SUBSCRIBE_ORDERED_STREAMS: u32 = 512;
+
+/// KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has
+/// passed in streams which its filter or grants did not include then. By default, it fails with
+/// OFFSET_OUT_OF_RANGE.
+pub const KMB_SUBSCRIBE_ACCEPT_GAP: u32 = 1024;
 
 /// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat
 /// returns the first result, even in another process. The same id with other content fails with

@@ -31,5 +31,6 @@ pub fn subscribe(a: &Json, mut options: SubscribeOptions) -> Result<SubscribeOpt
     options = options.until_now(a["until_now"] == true);
     options = options.until_position(a["until_position"].as_u64().unwrap_or(0));
     options = options.removal_notices(a["removal_notices"] == true);
+    options = options.accept_gap(a["accept_gap"] == true);
     Ok(options)
 }

@@ -290,6 +290,7 @@ fn consume(core: &Client, a: &Json) -> Result<Json, Error> {
         .max_backoff_ms(a["max_backoff_ms"].number())
         .handler_timeout_ms(a["handler_timeout_ms"].number())
         .batch_size(a["batch_size"].number())
+        .accept_gap(a["accept_gap"] == true)
         .ordered_streams(a["ordered_streams"] == true);
     let (consumer, mut left) = (Consumer::new(options), a["wanted"].number());
     let mut failing = a["fail_offsets"].items().to_vec();

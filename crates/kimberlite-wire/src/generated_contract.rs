@@ -25,6 +25,8 @@ pub mod constant {
     pub const SUBSCRIBE_ALL_STREAMS: u32 = 1;
     /// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at most batch_size, and kmb_subscription_settle must follow it.
     pub const SUBSCRIBE_WORKER: u32 = 256;
+    /// kmb_subscription_settle_with outcome: the program is stopping the worker, so an unsettled event is not a failed attempt.
+    pub const HANDLER_STOPPED: u32 = 64;
     /// kmb_subscription_poll flag: the caller still has undelivered events.
     pub const POLL_BUFFERED: u32 = 1;
     /// kmb_stream_create flag: rejects an existing stream whose name differs in case.
@@ -151,6 +153,8 @@ pub mod constant {
     pub const SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
     /// KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream.
     pub const SUBSCRIBE_ORDERED_STREAMS: u32 = 512;
+    /// KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has passed in streams which its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE.
+    pub const SUBSCRIBE_ACCEPT_GAP: u32 = 1024;
     /// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT.
     pub const APPEND_IDEMPOTENT: u32 = 2;
     /// KmbAppendOptions flag: create_stream is set.
@@ -675,11 +679,13 @@ pub enum ErrorReason {
     ErasedEventId = 16,
     /// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The value is the event's index in its append.
     RuleViolated = 17,
+    /// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The value is the position to rewind it to.
+    ScopeWidened = 18,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 18] = [
+    pub const ALL: [ErrorReason; 19] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -698,6 +704,7 @@ impl ErrorReason {
         ErrorReason::QuotaExceeded,
         ErrorReason::ErasedEventId,
         ErrorReason::RuleViolated,
+        ErrorReason::ScopeWidened,
     ];
 
     /// The value with this number, if there is one.
@@ -721,6 +728,7 @@ impl ErrorReason {
             15 => Some(ErrorReason::QuotaExceeded),
             16 => Some(ErrorReason::ErasedEventId),
             17 => Some(ErrorReason::RuleViolated),
+            18 => Some(ErrorReason::ScopeWidened),
             _ => None,
         }
     }
@@ -751,6 +759,7 @@ impl ErrorReason {
             ErrorReason::QuotaExceeded => "QuotaExceeded",
             ErrorReason::ErasedEventId => "ErasedEventId",
             ErrorReason::RuleViolated => "RuleViolated",
+            ErrorReason::ScopeWidened => "ScopeWidened",
         }
     }
 }

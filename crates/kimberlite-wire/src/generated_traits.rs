@@ -622,6 +622,10 @@ pub mod tag {
     pub const COPIES_ARE_EMPTY: Tag<bool> = Tag::new(49, false);
     /// The step needs a server that keeps protected events until the successor has confirmed the move. It has no other effect.
     pub const NEEDS_CONFIRMATION: Tag<bool> = Tag::new(50, true);
+    /// The reader may continue with a wider scope, although it has passed events of the added streams.
+    pub const ACCEPT_GAP: Tag<bool> = Tag::new(51, false);
+    /// The worker leaves while its handler has a batch, which counts as a crash.
+    pub const ABANDONS_BATCH: Tag<bool> = Tag::new(52, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -882,5 +886,17 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::NEEDS_CONFIRMATION.number,
         requests: &[Operation::MoveTenant],
         is_valid: |bytes| is_valid(tag::NEEDS_CONFIRMATION, bytes),
+    },
+    TaggedField {
+        name: "accept_gap",
+        number: tag::ACCEPT_GAP.number,
+        requests: &[Operation::ClaimReader, Operation::CommitReader, Operation::GroupHeartbeat],
+        is_valid: |bytes| is_valid(tag::ACCEPT_GAP, bytes),
+    },
+    TaggedField {
+        name: "abandons_batch",
+        number: tag::ABANDONS_BATCH.number,
+        requests: &[Operation::GroupHeartbeat],
+        is_valid: |bytes| is_valid(tag::ABANDONS_BATCH, bytes),
     },
 ];

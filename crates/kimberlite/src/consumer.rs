@@ -97,7 +97,9 @@ impl Consumer {
 
 impl<E: Serialize + DeserializeOwned + 'static> Consumer<E> {
     /// Consumes typed events. Ignored types are skipped, and an undecodable event is a failure.
-    pub fn typed(options: SubscribeOptions, codec: EventCodec<E>) -> Consumer<E> {
+    /// A filter by type also selects the old types that the codec converts to those types.
+    pub fn typed(mut options: SubscribeOptions, codec: EventCodec<E>) -> Consumer<E> {
+        options.types_mut().into_iter().for_each(|types| codec.add_old_types(types));
         let decode = move |e: &ConsumedEvent| codec.decode(e.event(), e.attributes().event_type);
         Consumer::with_decoder(options, Box::new(decode))
     }
@@ -224,6 +226,15 @@ impl<E> Worker<'_, E> {
     }
 }
 
+impl<E> Drop for Worker<'_, E> {
+    fn drop(&mut self) {
+        // Dropping the future is a stop. Only a forked process rejects this, and it sends nothing.
+        if !std::thread::panicking() {
+            let _ = self.subscription.report_stop();
+        }
+    }
+}
+
 fn unless_closed<T: Default>(error: Error) -> Result<T, Error> {
     if error.code == ErrorCode::Closed { Ok(T::default()) } else { Err(error) }
 }
@@ -234,7 +245,8 @@ impl Client {
     /// with `max_attempts`, parked with the name of the type `X`.
     ///
     /// After [`Consumer::stop`] or [`Client::close`], it commits its progress and returns. If the
-    /// future is dropped or the handler panics, the current event is delivered again.
+    /// future is dropped or the handler panics, the current event is delivered again. A panic
+    /// counts toward `max_attempts`.
     pub async fn consume<E, X>(
         &self,
         consumer: &Consumer<E>,

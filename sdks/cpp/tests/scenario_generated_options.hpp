@@ -33,6 +33,7 @@ void add_subscribe_options(const Json &a, Options &options) {
   if (a.contains("until_now")) options.until_now = a["until_now"].get<bool>();
   if (a.contains("until_position")) options.until_position = number(a["until_position"]);
   if (a.contains("removal_notices")) options.removal_notices = a["removal_notices"].get<bool>();
+  if (a.contains("accept_gap")) options.accept_gap = a["accept_gap"].get<bool>();
 }
 
 }  // namespace scenario

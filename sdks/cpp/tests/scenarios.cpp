@@ -149,6 +149,7 @@ Json query(Client &client, const Json &a) {
 Json consume(Client &client, const Json &a) {
   kimberlite::FollowOptions options = selection(a);
   options.removal_notices = a["removals"].get<bool>();
+  options.accept_gap = a["accept_gap"].get<bool>();
   const kimberlite::WorkerOptions settings{
       number(a["partitions"]),         number(a["max_attempts"]),       number(a["backoff_ms"]),
       number(a["max_backoff_ms"]),     number(a["handler_timeout_ms"]), number(a["batch_size"]),

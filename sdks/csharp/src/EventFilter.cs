@@ -1,6 +1,7 @@
 using System;
 using System.Collections.Generic;
 using System.Linq;
+using System.Text;
 
 namespace Kimberlite.Client
 {
@@ -92,6 +93,8 @@ namespace Kimberlite.Client
         /// <returns>The text.</returns>
         public override string ToString() =>
             $"EventFilter({types.Length} types, {subjects.Length} subjects)";
+
+        internal string[] Types() => Array.ConvertAll(types, Encoding.UTF8.GetString);
 
         internal static unsafe uint Lend(EventFilter? filter, Borrower borrower) =>
             filter == null ? borrower(null) : filter.Lend(borrower);

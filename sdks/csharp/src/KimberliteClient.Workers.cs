@@ -34,6 +34,7 @@ namespace Kimberlite.Client
             {
                 throw new InvalidArgumentException("batchSize requires ConsumeBatchesAsync");
             }
+            handler = TypedHandler<Event>.Select(handler, chosen);
             await WorkAsync(
                 group, (page, token) => handler(page[0], token), chosen, cancellationToken)
                 .ConfigureAwait(false);
@@ -58,6 +59,7 @@ namespace Kimberlite.Client
             _ = handler ?? throw new InvalidArgumentException("handler is null");
             ConsumeOptions chosen = options?.Copy() ?? new ConsumeOptions();
             chosen.BatchSize = chosen.BatchSize == 0 ? Abi.DefaultBatchSize : chosen.BatchSize;
+            handler = TypedHandler<IReadOnlyList<Event>>.Select(handler, chosen);
             await WorkAsync(group, handler, chosen, cancellationToken).ConfigureAwait(false);
         }
 

@@ -47,13 +47,14 @@ namespace Kimberlite.Client
             {
                 // This is the normal end.
             }
-            catch
+            catch (Exception e)
             {
+                Task left = LeaveAsync(isStop: e is not OutOfMemoryException);
                 // The first exception is the cause, so a failure to leave is only observed.
-                _ = (await Task.WhenAny(LeaveAsync()).ConfigureAwait(false)).Exception;
+                _ = (await Task.WhenAny(left).ConfigureAwait(false)).Exception;
                 throw;
             }
-            await LeaveAsync().ConfigureAwait(false);
+            await LeaveAsync(isStop: true).ConfigureAwait(false);
         }
 
         private static uint OutcomeOf(Exception failure) => failure switch
@@ -123,8 +124,18 @@ namespace Kimberlite.Client
             }
         }
 
-        /// <summary>Commits the settled events and releases the partitions.</summary>
-        private unsafe Task<bool> LeaveAsync() => Call<bool>.Copying(
+        /// <summary>Commits the settled events and releases the partitions. Unless this is a stop,
+        /// an unsettled event counts as a failed attempt.</summary>
+        private async Task LeaveAsync(bool isStop)
+        {
+            if (isStop)
+            {
+                Settle(Abi.HandlerStopped, null);
+            }
+            _ = await SubmitLeave().ConfigureAwait(false);
+        }
+
+        private unsafe Task<bool> SubmitLeave() => Call<bool>.Copying(
             this,
             (queue, tag, operation, detail) => Native.kmb_submit_subscription_leave(
                 Buffer.Value, queue, null, tag, operation, detail),

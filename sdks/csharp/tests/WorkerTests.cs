@@ -136,6 +136,41 @@ namespace Kimberlite.Client.Tests
             }
         }
 
+        /// <summary>A filter by type also selects the old types that convert to it, and no others.
+        /// </summary>
+        [Test]
+        public async Task IncludesUpcastTypes()
+        {
+            (KimberliteClient opened, StreamId stream) = await ClientTests.OpenAsync();
+            await using KimberliteClient client = opened;
+            foreach (string type in new[] { "v1", "settled", "paid", "billed" })
+            {
+                await client.AppendAsync(stream, new NewEvent("{}", type));
+            }
+            var codec = new EventCodec<object>(JsonEventFormat.FromReflection())
+                .WithType<Billed>("billed").WithType<Paid>("paid")
+                .WithUpcaster<Paid>("v1", _ => new Billed())
+                .WithUpcaster<Paid>("settled", old => old);
+            using var stop = new CancellationTokenSource();
+            var seen = new List<string?>();
+            Task Handle(object value, Event one, CancellationToken token)
+            {
+                seen.Add(one.Type);
+                if (one.Type == "billed")
+                {
+                    stop.Cancel();
+                }
+                return Task.CompletedTask;
+            }
+            var options = new ConsumeOptions { Filter = EventFilter.All.WithTypes("billed") };
+            await client.ConsumeAsync("g", codec.Handler(Handle), options, stop.Token);
+            Check.Equal("v1 billed", string.Join(" ", seen));
+        }
+
+        private sealed class Billed
+        {
+        }
+
         private sealed class Paid
         {
         }

@@ -4,6 +4,6 @@
 OPTION_KEYS = {
     "append": ["idempotent", "create_stream", "traceparent", "read_position", "request_id"],
     "read": ["backwards", "before_offset", "skip_expired", "last_timestamp_ns"],
-    "subscribe": ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices"],
+    "subscribe": ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices", "accept_gap"],
 }
 DATA_CLASS_KEYS = ["create_stream"]

@@ -178,3 +178,22 @@ def test_asyncio_commits_only_callbacks_that_ran() -> None:
         assert seen.get_nowait() == 0
 
     asyncio.run(main())
+
+
+def test_a_filter_includes_upcast_types(client: Client, stream: StreamId) -> None:
+    @dataclass
+    class Billed:
+        pass
+
+    upcasters = {"v1": ("v2", dict), "v2": ("billed", dict), "settled": ("paid", dict)}
+    codec: EventCodec[Any] = EventCodec({"billed": Billed, "paid": Paid}, upcasters=upcasters)
+    client.append(stream, [NewEvent(b"{}", type=t) for t in ("v1", "settled", "v2", "billed")])
+    stop, seen = threading.Event(), list[object]()
+
+    def handle(_: object, event: Event) -> None:
+        seen.append(event.type)
+        if event.type == "billed":
+            stop.set()
+
+    client.consume("g", handle, codec=codec, types="billed", stop=stop)
+    assert seen == ["v1", "v2", "billed"]

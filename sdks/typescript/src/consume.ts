@@ -1,6 +1,6 @@
 /** Runs a handler in a worker group. `@kimberlite/wasm` replaces this file. @internal */
 
-import { DEFAULT_BATCH_SIZE, HandlerOutcome } from './generated-abi.js';
+import { DEFAULT_BATCH_SIZE, HANDLER_STOPPED, HandlerOutcome } from './generated-abi.js';
 import { parseRemovalNotice } from './generated-admin.js';
 import { text, u64, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';
@@ -11,7 +11,7 @@ import { WORKER_OPTIONS, packWorker } from './generated-worker-options.js';
 import { CancelledError, InvalidArgumentError, SystemEventType } from './generated.js';
 import { ParkEvent, RetryLater } from './handler-signals.js';
 import { type Feed, FeedIterator } from './iterators.js';
-import type { Failure, NativeQueue, PackedOptions, Started, U64 } from './native.js';
+import type { Failure, NativeFilter, NativeQueue, PackedOptions, Started, U64 } from './native.js';
 import { checkKnown } from './options.js';
 import { queue, run } from './queue.js';
 import type { SubscriptionFeed } from './subscription-feed.js';
@@ -24,7 +24,7 @@ type Handle = (events: Events, context: HandlerContext) => unknown;
 
 /** Only the native addon has these methods. */
 interface WorkerQueue extends NativeQueue {
-  settle(worker: U64, outcome: HandlerOutcome, errorType: string | undefined): Failure | null;
+  settle(worker: U64, outcome: number, errorType: string | undefined): Failure | null;
   leave(worker: U64, tag: number): Started;
 }
 
@@ -168,6 +168,13 @@ async function leave(feed: SubscriptionFeed<ConsumedEvent>): Promise<void> {
   }
 }
 
+/** Adds the old types that the codec converts. Another object with `decode` has none. */
+function filterOf(options: Options): NativeFilter {
+  const filter = streamFilterOf(options);
+  const codec = options.codec as { withOldTypes?(types: readonly string[]): string[] } | undefined;
+  return { ...filter, types: codec?.withOldTypes?.(filter.types) ?? filter.types };
+}
+
 function pack(options: Options, takesBatches: boolean): PackedOptions {
   const given = Number(u64(options.batchSize ?? 0, 'batchSize'));
   if (given !== 0 && !takesBatches) {
@@ -189,12 +196,15 @@ export async function consume(
 ): Promise<void> {
   checkKnown(options, 'options', NAMES);
   const handle = dispatcher(handler, options, takesBatches);
-  const [name, filter] = [text(group, 'group'), streamFilterOf(options)];
+  const [name, filter] = [text(group, 'group'), filterOf(options)];
   const request = { allStreams: true, from: startPlaceOf(0), filter, name };
   const packed = pack(options, takesBatches);
   let feed: SubscriptionFeed<ConsumedEvent> | undefined;
   try {
     feed = await openFeed('open_reader', undefined, caller, request, options, packed);
+    // A handler's errors are settled, so only a stop can leave an event unsettled. If the worker
+    // has ended, the next call reports that.
+    (queue as WorkerQueue).settle(feed.handle, HANDLER_STOPPED, undefined);
     await work(feed, handle, options);
   } catch (error) {
     if (!(error instanceof CancelledError && options.signal?.aborted === true)) {

@@ -125,6 +125,8 @@ export class EventCodec<E extends TypedEvent> {
   readonly #types = new Map<string, EventType>();
   /** An ignored type has `null`. */
   readonly #decoders = new Map<string | undefined, Decoder<E> | null>();
+  /** The type that each upcaster converts to. */
+  readonly #newerTypes = new Map<string, string>();
   readonly #ignoreUnknown: boolean;
 
   /** Registers every member of the union. */
@@ -168,6 +170,7 @@ export class EventCodec<E extends TypedEvent> {
       if (!this.#decoders.has(newer)) {
         throw new InvalidArgumentError(`the upcaster of "${old}" reaches no registered type`);
       }
+      this.#newerTypes.set(old, newer);
     }
     for (const type of ignore) {
       this.#register(type, null);
@@ -187,6 +190,20 @@ export class EventCodec<E extends TypedEvent> {
    */
   encode(value: E, attributes: Omit<NewEvent, 'type' | 'data'> = {}): NewEvent {
     return { ...attributes, type: value.type, data: this.roundTrip(value).data };
+  }
+
+  /** Adds the types that upcasters convert to these, directly or in several steps. @internal */
+  withOldTypes(types: readonly string[]): string[] {
+    const all = new Set(types);
+    // The loop also visits the types that it adds.
+    for (const type of all) {
+      for (const [old, newer] of this.#newerTypes) {
+        if (newer === type) {
+          all.add(old);
+        }
+      }
+    }
+    return [...all];
   }
 
   /** Returns the data, and the value that readers will get. @internal */

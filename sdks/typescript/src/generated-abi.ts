@@ -65,6 +65,9 @@ export const SUBSCRIBE_ALL_STREAMS = 1;
 /** KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at most batch_size, and kmb_subscription_settle must follow it. */
 export const SUBSCRIBE_WORKER = 256;
 
+/** kmb_subscription_settle_with outcome: the program is stopping the worker, so an unsettled event is not a failed attempt. */
+export const HANDLER_STOPPED = 64;
+
 /** kmb_subscription_poll flag: the caller still has undelivered events. */
 export const POLL_BUFFERED = 1;
 
@@ -193,6 +196,9 @@ export const SUBSCRIBE_REMOVAL_NOTICES = 4;
 
 /** KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream. */
 export const SUBSCRIBE_ORDERED_STREAMS = 512;
+
+/** KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has passed in streams which its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE. */
+export const SUBSCRIBE_ACCEPT_GAP = 1024;
 
 /** KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT. */
 export const APPEND_IDEMPOTENT = 2;

@@ -10,6 +10,7 @@ import {
   SUBSCRIBE_FROM_NOW,
   SUBSCRIBE_UNTIL_NOW,
   SUBSCRIBE_REMOVAL_NOTICES,
+  SUBSCRIBE_ACCEPT_GAP,
 } from './generated-abi.js';
 import { dataClassOf, flag, text, u64 } from './arguments.js';
 import type { PackedAppend, PackedOptions } from './native.js';
@@ -56,16 +57,17 @@ export function packRead(options: RangeOptions): PackedOptions {
 }
 
 /** @internal */
-export const SUBSCRIBE_OPTIONS = ['skipExpired', 'lastTimestampNs', 'fromNow', 'untilNow', 'untilPosition', 'removalNotices'] as const;
+export const SUBSCRIBE_OPTIONS = ['skipExpired', 'lastTimestampNs', 'fromNow', 'untilNow', 'untilPosition', 'removalNotices', 'acceptGap'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packSubscribe(options: StateOptions): PackedOptions {
-  const { skipExpired, lastTimestampNs, fromNow, untilNow, untilPosition, removalNotices } = options;
+  const { skipExpired, lastTimestampNs, fromNow, untilNow, untilPosition, removalNotices, acceptGap } = options;
   let flags = 0;
   flags |= flag(skipExpired, 'skipExpired') ? SUBSCRIBE_SKIP_EXPIRED : 0;
   flags |= flag(fromNow, 'fromNow') ? SUBSCRIBE_FROM_NOW : 0;
   flags |= flag(untilNow, 'untilNow') ? SUBSCRIBE_UNTIL_NOW : 0;
   flags |= flag(removalNotices, 'removalNotices') ? SUBSCRIBE_REMOVAL_NOTICES : 0;
+  flags |= flag(acceptGap, 'acceptGap') ? SUBSCRIBE_ACCEPT_GAP : 0;
   if (lastTimestampNs === undefined && untilPosition === undefined) {
     return { flags, numbers: undefined };
   }

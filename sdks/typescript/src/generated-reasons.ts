@@ -38,6 +38,8 @@ export const ErrorReason = {
   ErasedEventId: 16,
   /** INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The value is the event's index in its append. */
   RuleViolated: 17,
+  /** OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The value is the position to rewind it to. */
+  ScopeWidened: 18,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

@@ -3,6 +3,7 @@
 import {
   SUBSCRIBE_SKIP_EXPIRED,
   SUBSCRIBE_FROM_NOW,
+  SUBSCRIBE_ACCEPT_GAP,
   SUBSCRIBE_ORDERED_STREAMS,
   SUBSCRIBE_REMOVAL_NOTICES,
   SUBSCRIBE_WORKER,
@@ -51,6 +52,12 @@ export interface WorkerOptions {
    */
   fromNow?: boolean | undefined;
   /**
+   * Lets a named reader or group continue without the events that it has passed in streams which
+   * its filter or grants did not include then. By default, it fails with {@link
+   * OffsetOutOfRangeError}.
+   */
+  acceptGap?: boolean | undefined;
+  /**
    * Makes events without a subject wait behind a parked one of their stream. Set it if each entity
    * has its own stream.
    */
@@ -67,6 +74,7 @@ export const WORKER_OPTIONS = [
   'batchSize',
   'skipExpired',
   'fromNow',
+  'acceptGap',
   'orderedStreams',
 ] as const;
 
@@ -75,6 +83,7 @@ export function packWorker(options: WorkerOptions, notices: boolean): PackedOpti
   let flags = SUBSCRIBE_WORKER | (notices ? SUBSCRIBE_REMOVAL_NOTICES : 0);
   flags |= flag(options.skipExpired, 'skipExpired') ? SUBSCRIBE_SKIP_EXPIRED : 0;
   flags |= flag(options.fromNow, 'fromNow') ? SUBSCRIBE_FROM_NOW : 0;
+  flags |= flag(options.acceptGap, 'acceptGap') ? SUBSCRIBE_ACCEPT_GAP : 0;
   flags |= flag(options.orderedStreams, 'orderedStreams') ? SUBSCRIBE_ORDERED_STREAMS : 0;
   const numbers = [
     u64(options.partitions ?? 0, 'partitions'),

@@ -260,6 +260,12 @@ export interface StateOptions extends CallOptions {
    * streams are erased or expire.
    */
   removalNotices?: boolean | undefined;
+  /**
+   * Lets a named reader or group continue without the events that it has passed in streams which
+   * its filter or grants did not include then. By default, it fails with {@link
+   * OffsetOutOfRangeError}.
+   */
+  acceptGap?: boolean | undefined;
   // /generated
 }
 

@@ -211,3 +211,22 @@ test('only consumeBatches takes batchSize', async () => {
   await client.consumeBatches('g', handle, { batchSize: 3, signal: stop.signal });
   assert.deepEqual(sizes, [3, 1]);
 });
+
+test('a filter by type includes the old types that convert to it', async () => {
+  await using client = await open();
+  const same = (old: object): object => old;
+  const codec = new EventCodec(
+    { billed: null, paid: null },
+    { upcasters: { v1: ['v2', same], v2: ['billed', same], settled: ['paid', same] } },
+  );
+  const events = ['v1', 'settled', 'v2', 'billed'].map((type) => ({ type, data: '{}' }));
+  await client.append('s', events);
+  const stop = new AbortController();
+  const seen: unknown[] = [];
+  const handle = (_: unknown, event: ConsumedEvent): void => {
+    seen.push(event.type);
+    if (event.type === 'billed') stop.abort();
+  };
+  await client.consume('g', handle, { codec, types: ['billed'], signal: stop.signal });
+  assert.deepEqual(seen, ['v1', 'v2', 'billed']);
+});

@@ -127,11 +127,11 @@ mod tests {
             ("python/generated_options.rs", "read append"),
         ];
         let kinds = [
-            "'bool'\nflag = 1024",
-            "'offset'\nflag = 1024",
+            "'bool'\nflag = 65536",
+            "'offset'\nflag = 65536",
             "'u64'",
             "'time'",
-            "'data_class'\nflag = 1024",
+            "'data_class'\nflag = 65536",
             "'string'",
         ];
         for (request, count) in [("read", 4), ("subscribe", 4), ("append", 6)] {

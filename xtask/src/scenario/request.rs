@@ -66,6 +66,7 @@ pub fn normalize<'a>(operation: &'a str, args: &mut Json) -> Result<&'a str, Str
                 "handler_timeout_ms": 0,
                 "batch_size": 0,
                 "ordered_streams": false,
+                "accept_gap": false,
                 "signal": "",
             });
             (operation, defaults)

@@ -49,6 +49,11 @@ pub(crate) struct Args {
     #[arg(long)]
     skip_expired: bool,
 
+    /// Lets a --reader continue without the events that it has passed in streams which its filter
+    /// or grants did not include then
+    #[arg(long, requires = "reader")]
+    accept_gap: bool,
+
     /// Also shows a notice when events are erased or expire. Erasures wait until a --reader has
     /// shown theirs
     #[arg(long)]
@@ -111,7 +116,7 @@ async fn open(args: &Args, filter: EventFilter, client: &Client) -> CliResult<Su
         None => SubscribeOptions::all_streams(args.from),
     };
     let options = options.last_timestamp_ns(args.last_timestamp.unwrap_or(0));
-    let options = options.removal_notices(args.removal_notices);
+    let options = options.removal_notices(args.removal_notices).accept_gap(args.accept_gap);
     Ok(client.subscribe_with(options.filter(filter).skip_expired(args.skip_expired)).await?)
 }
 

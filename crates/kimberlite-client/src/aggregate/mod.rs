@@ -42,7 +42,7 @@ const REMOVALS_QUERY: &str = "SELECT 1 FROM _removals WHERE (position > ? OR tim
     AND first_offset < ? AND (stream_id = ? OR stream = ? COLLATE NOCASE) LIMIT 1";
 
 /// Finds an event id among the events that a snapshot reflects.
-const REQUEST_QUERY: &str = "SELECT 1 FROM _events WHERE stream = ? AND event_id = ?";
+const REQUEST_QUERY: &str = "SELECT 1 FROM _events WHERE stream = ? AND event_id = ? LIMIT 1";
 
 /// The events that a state is derived from.
 #[derive(Clone, Copy)]
@@ -252,11 +252,9 @@ impl<C: Calls> Command<'_, C> {
         let Some(request_id) = self.request_id() else { return Ok(false) };
         let first_id = format!("{request_id}/0");
         let (_, stream) = self.source(page, 0).await?;
-        let values = [stream.as_str(), &first_id].into_iter().chain(self.scope.subject);
-        let params = Vec::from_iter(values.map(|value| Value::String(value.into())));
-        let by_subject = if self.scope.subject.is_some() { " AND subject = ?" } else { "" };
-        let sql = format!("{REQUEST_QUERY}{by_subject} LIMIT 1");
-        Ok(self.calls.query(&sql, &params).await?.has_rows)
+        // The id includes the subject's hash. A condition on the subject would read its history.
+        let params = [stream, first_id].map(Value::String);
+        Ok(self.calls.query(REQUEST_QUERY, &params).await?.has_rows)
     }
 
     /// Returns the progress after a snapshot, unless a removal or a restore may have affected it.

@@ -12,11 +12,12 @@ use bytes::Bytes;
 use kimberlite_wire::constant::READER_LEASE_MS;
 use kimberlite_wire::system_event_type::REMOVAL;
 use kimberlite_wire::{
-    CheckReaderRequest, ClaimReaderRequest, CommitReaderRequest, Error, ErrorCode, EventFilter,
-    Place, Request, Response, Tagged, tag,
+    CheckReaderRequest, ClaimReaderRequest, CommitReaderRequest, Error, ErrorCode, Place, Request,
+    Response, Tagged, tag,
 };
 
 use super::history::SeenHistory;
+use super::options::SubscribeOptions;
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::read::page::Page;
@@ -37,6 +38,7 @@ pub(crate) struct ReaderLease {
     backend: Arc<Backend>,
     name: String,
     owner: u64,
+    accepts_gap: bool,
     state: Mutex<LeaseState>,
     pub(super) history: Arc<SeenHistory>,
 }
@@ -93,22 +95,24 @@ impl LeaseGuard {
     /// is not free by the deadline.
     pub(super) async fn claim(
         backend: &Arc<Backend>,
-        name: &str,
-        from_position: u64,
-        filter: &EventFilter,
-        removal_notices: bool,
+        name: String,
+        reader: &SubscribeOptions,
         options: &CallOptions,
     ) -> Result<(LeaseGuard, Place), Error> {
-        let (name, owner, filter) = (name.to_string(), random().max(1), filter.clone());
+        let SubscribeOptions { removal_notices, accept_gap: accepts_gap, .. } = *reader;
+        let (owner, from_position) = (random().max(1), reader.from.position);
+        let filter = reader.filter.clone().unwrap_or_default();
         let claim = ClaimReaderRequest { name: name.clone(), owner, from_position, filter };
-        let claim =
+        let mut claim =
             Tagged::from(Request::ClaimReader(claim)).with(tag::REMOVAL_NOTICES, removal_notices);
+        claim.tags.set_unless_default(tag::ACCEPT_GAP, accepts_gap);
         let (deadline_ms, mut refusal) = (now_ms() + backend.timeout_ms(options)?, None);
         let state = Mutex::default();
         let lease = Arc::new(ReaderLease {
             backend: Arc::clone(backend),
             name,
             owner,
+            accepts_gap,
             state,
             history: Arc::default(),
         });
@@ -243,7 +247,8 @@ impl ReaderLease {
         let (seen_position, seen_timestamp_ns) = self.history.newest_entry();
         let call = |request: Tagged<_>| self.backend.call(request, Bytes::new(), options, None);
         let commit = CommitReaderRequest { name: self.name.clone(), owner, place, release };
-        let plain = Tagged::from(Request::CommitReader(commit));
+        let mut plain = Tagged::from(Request::CommitReader(commit));
+        plain.tags.set_unless_default(tag::ACCEPT_GAP, self.accepts_gap);
         let checked = plain
             .clone()
             .with(tag::SEEN_POSITION, seen_position)

@@ -22,7 +22,10 @@ impl Leases {
         #[cfg(not(target_family = "wasm"))]
         {
             let workers = self.workers.take();
-            workers.iter().filter_map(Weak::upgrade).for_each(|worker| worker.start_leaving());
+            for worker in workers.iter().filter_map(Weak::upgrade) {
+                worker.report_stop();
+                worker.start_leaving();
+            }
             for worker in workers.iter().filter_map(Weak::upgrade) {
                 // After a failure, the lease expires.
                 let _ = worker.leave(deadline_ms).await;

@@ -85,9 +85,7 @@ impl Subscription {
         let (stream, filter) = (stream.unwrap_or(StreamId(0)), filter.unwrap_or_default());
         let mut guard = None;
         if let Some(name) = name {
-            let (position, notices) = (from.position, options.removal_notices);
-            let (held, place) =
-                LeaseGuard::claim(backend, &name, position, &filter, notices, call).await?;
+            let (held, place) = LeaseGuard::claim(backend, name, &options, call).await?;
             leases.readers.add(&held.lease);
             (guard, from) = (Some(held), place);
         }
@@ -257,8 +255,15 @@ impl Subscription {
         self.membership()?.settle(outcome, error_type)
     }
 
+    /// Reports that the program is stopping a worker. Otherwise, an event that is unsettled when
+    /// the worker leaves counts as a failed attempt, because its handler has panicked.
+    pub fn report_stop(&self) -> Result<(), Error> {
+        self.membership().map(worker::Membership::report_stop)
+    }
+
     /// Closes a worker, and waits until its progress is durable and its partitions are released.
-    /// It waits no longer than a lease lasts. An unsettled event is delivered again.
+    /// It waits no longer than a lease lasts. An unsettled event is delivered again; see
+    /// [`Subscription::report_stop`].
     pub async fn leave(&self, options: &CallOptions) -> Result<(), Error> {
         let membership = self.membership()?;
         let timeout_ms = membership.backend.timeout_ms(options)?;

@@ -18,6 +18,7 @@ pub struct SubscribeOptions {
     pub(super) name: Option<String>,
     pub(super) skip_expired: bool,
     pub(super) removal_notices: bool,
+    pub(super) accept_gap: bool,
     pub(super) last_timestamp_ns: u64,
     pub(super) is_worker: bool,
     pub(super) worker: WorkerOptions,
@@ -62,6 +63,7 @@ impl SubscribeOptions {
             name: None,
             skip_expired: false,
             removal_notices: false,
+            accept_gap: false,
             last_timestamp_ns: 0,
             is_worker: false,
             worker: WorkerOptions::default(),
@@ -114,6 +116,12 @@ impl SubscribeOptions {
     /// its data.
     pub fn removal_notices(self, removal_notices: bool) -> SubscribeOptions {
         SubscribeOptions { removal_notices, ..self }
+    }
+
+    /// Lets a named reader or group continue without the events that it has passed in streams which
+    /// its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE.
+    pub fn accept_gap(self, accept_gap: bool) -> SubscribeOptions {
+        SubscribeOptions { accept_gap, ..self }
     }
 
     /// The commit time of the last event that the application processed; 0 for none. Subscribing
@@ -180,6 +188,12 @@ impl SubscribeOptions {
     #[doc(hidden)]
     pub fn handler_limits(&self) -> (u64, u64) {
         (self.worker.handler_timeout_ms, self.worker.batch_size)
+    }
+
+    /// The types of its filter, to which a typed consumer adds their earlier versions.
+    #[doc(hidden)]
+    pub fn types_mut(&mut self) -> Option<&mut Vec<String>> {
+        self.filter.as_mut().map(|filter| &mut filter.types)
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {

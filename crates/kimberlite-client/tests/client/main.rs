@@ -17,6 +17,7 @@ mod network;
 mod oidc;
 mod operations;
 mod process;
+mod reader_scopes;
 mod renewal;
 mod revocation;
 mod rollback;

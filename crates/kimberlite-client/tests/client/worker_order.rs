@@ -371,3 +371,72 @@ fn commits_add_little_to_the_log() {
     let with_groups = measure(&workers, &groups);
     assert!(with_groups < 3 * alone, "{with_groups} bytes, and {alone} without groups");
 }
+
+/// Leaving with an unsettled event is an attempt, unless the program has reported a stop.
+#[test]
+fn an_abandoned_event_is_parked() {
+    let (client, _) = database(2);
+    let options = || group().partitions(1).max_attempts(2);
+    for is_stop in [true, false, true, false] {
+        let worker = join(&client, options());
+        assert_eq!(next(&worker).first_offset(), 0);
+        if is_stop {
+            worker.report_stop().unwrap();
+        }
+        worker.leave(&NONE).unwrap();
+    }
+    let worker = join(&client, options());
+    assert_eq!(handle(&worker, None), 1);
+    wait_until_blocked(&client, &worker, (0, "parked", 2, 0));
+}
+
+/// After an abandoned batch, only the event that makes the handler crash is parked.
+#[test]
+fn an_abandoned_batch_is_delivered_event_by_event() {
+    let (client, _) = database(4);
+    let options = || group().partitions(1).max_attempts(1).batch_size(4);
+    let worker = join(&client, options());
+    assert_eq!(next(&worker).count(), 4);
+    worker.leave(&NONE).unwrap();
+    let worker = join(&client, options());
+    assert_eq!([handle(&worker, None), handle(&worker, None)], [0, 1]);
+    assert_eq!(next(&worker).first_offset(), 2);
+    worker.leave(&NONE).unwrap();
+    let worker = join(&client, options());
+    assert_eq!(handle(&worker, None), 3);
+    wait_until_blocked(&client, &worker, (2, "parked", 1, 0));
+}
+
+/// A replay reads many waiting events at once, but none of another subject, and it delivers none
+/// that was erased before the worker's last heartbeat.
+#[test]
+fn a_replay_reads_ahead() {
+    let client = Client::connect(Config::new(["memory:?allow_removal"])).unwrap();
+    let id = client.create_stream("s", kimberlite_client::DataClass::Phi, &NONE).unwrap();
+    let events = (0..600).map(|n| NewEvent::new("").subject(["busy", "other"][n % 2]));
+    client
+        .append(id, ExpectedOffset::Any, EventBatch::from_events(events).unwrap(), &NONE)
+        .unwrap();
+    let worker = join(&client, group().partitions(1).max_attempts(1));
+    let settle = |error_type| {
+        let offset = next(&worker).first_offset();
+        worker.settle(error_type).unwrap();
+        offset
+    };
+    settle(Some("Failure"));
+    (0..300).for_each(|_| assert_eq!(settle(None) % 2, 1));
+    wait_until_blocked(&client, &worker, (0, "parked", 1, 299));
+    client.replay_parked(GROUP, &Default::default(), &NONE).unwrap();
+    assert_eq!(settle(None), 0);
+    erase(&client, id, 10);
+    wait_until("the end of the blocker", || {
+        let sql = "SELECT 1 FROM _erasures WHERE blocker = 'worker'";
+        client.query(sql, &[], At::Now, &NONE).unwrap().row_count() == 0
+    });
+    let rest = Vec::from_iter((2..600).step_by(2).filter(|offset| *offset != 10));
+    let audited = || client.query("SELECT 1 FROM _audit", &[], At::Now, &NONE).unwrap().row_count();
+    let before = audited();
+    assert_eq!(Vec::from_iter(rest.iter().map(|_| settle(None))), rest);
+    let records = audited() - before;
+    assert!(records < 20, "{records} audit records");
+}

@@ -187,7 +187,9 @@ pub(crate) fn change_reader(
         }
         ReaderChange::ResolveParked { request, .. } => (Operation::ResolveParked, &request.name, 1),
         ReaderChange::Rewind(request) => (Operation::RewindReader, &request.name, 1),
-        ReaderChange::Commit(commit) => (Operation::CommitReader, &commit.name, commit.owner),
+        ReaderChange::Commit { commit, .. } => {
+            (Operation::CommitReader, &commit.name, commit.owner)
+        }
         ReaderChange::Delete { name } => (Operation::DeleteReader, name, 1),
         ReaderChange::Look(operation) => {
             check_caller(applied, caller, *operation)?;

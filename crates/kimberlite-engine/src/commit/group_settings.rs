@@ -10,8 +10,10 @@ use kimberlite_wire::{
 
 use super::named_readers::missed_notices;
 use super::owed_notices;
+use super::scope_gaps::ANYWHERE;
 use super::sequencer::CommitGroup;
 use crate::caller::Caller;
+use crate::queue::Heartbeat;
 use crate::state::{OwedNotices, ReaderRecord, Rollout, WorkerGroup};
 
 /// A group, its record, and whether the worker has the group's settings.
@@ -22,9 +24,10 @@ impl CommitGroup<'_> {
     pub(super) fn join(
         &mut self,
         caller: &Caller,
-        request: &GroupHeartbeatRequest,
+        beat: &Heartbeat,
         has_report: bool,
     ) -> Result<Joined, Error> {
+        let request = &beat.request;
         let GroupHeartbeatRequest { name, filter, partition_count, .. } = request;
         let settings = |before: Option<&ReaderRecord>, place| {
             let (principal, has_notices) = (caller.principal(), request.removal_notices);
@@ -58,9 +61,7 @@ impl CommitGroup<'_> {
         check_size(request, &group)?;
         let (record, group, is_current) = match is_same {
             true => (record, group, true),
-            false => {
-                self.change_settings(caller, (request, has_report), (record, wanted), group)?
-            }
+            false => self.change_settings(caller, (beat, has_report), (record, wanted), group)?,
         };
         if is_current {
             let (known, digest) = (&mut group.members().filter, record.filters.claimed);
@@ -73,10 +74,11 @@ impl CommitGroup<'_> {
     fn change_settings(
         &mut self,
         caller: &Caller,
-        (request, has_report): (&GroupHeartbeatRequest, bool),
+        (beat, has_report): (&Heartbeat, bool),
         (before, mut record): (ReaderRecord, ReaderRecord),
         mut group: WorkerGroup,
     ) -> Result<Joined, Error> {
+        let request = &beat.request;
         let GroupHeartbeatRequest { name, worker, filter, .. } = request;
         let has_others = group.members().live(|m| !m.is_superseded).iter().any(|id| id != worker);
         let drops_notices = before.removal_notices && !record.removal_notices;
@@ -120,9 +122,13 @@ impl CommitGroup<'_> {
                 OwedNotices { from, since_ns, are_missed: true },
             );
         }
-        // This is checked before any other worker is affected.
+        // These are checked before any other worker is affected.
         record.widen_scope(name, caller.grants())?;
-        if record.filters.claimed != before.filters.claimed {
+        let has_new_filter = record.filters.claimed != before.filters.claimed;
+        let resume = group.rollout.resume.filter(|_| has_new_filter).unwrap_or(ANYWHERE);
+        let passed = passed_by(request, &group).min(resume);
+        self.widen_received(caller, (name, &mut record), passed, beat.accepts_gap)?;
+        if has_new_filter {
             group.rollout.resume.inspect(|to| self.rewind_group(&before, &mut group, *to));
             let older_filter = if has_others { before.filters.claimed } else { 0 };
             group.rollout = Rollout { older_filter, resume: None };
@@ -133,6 +139,14 @@ impl CommitGroup<'_> {
         }
         group.members().supersede_all();
         Ok((record, group, true))
+    }
+}
+
+/// The furthest place that a heartbeat's worker, or the group that it joins, may have reached.
+pub(super) fn passed_by(request: &GroupHeartbeatRequest, group: &WorkerGroup) -> Place {
+    match request.group_id {
+        0 => group.current_places().into_iter().max().unwrap_or_default(),
+        _ => ANYWHERE,
     }
 }
 

@@ -152,7 +152,7 @@ fn commits_are_small_and_idle_groups_write_nothing() {
     let record = log.machine.applied.catalogue().tenant(1).unwrap().readers["g"].record.clone();
     let changes = log.group().changes_since(&before);
     let command = Command::SetGroup { tenant_id: 1, name: "g".into(), record, changes };
-    assert!(command.encode().len() < 256);
+    assert!(command.encode().len() < 256, "{} bytes", command.encode().len());
 }
 
 /// Settings change only without other live workers, and the number of workers is limited.
@@ -182,8 +182,13 @@ fn groups_need_format_3_and_survive_checkpoints() {
     log.machine.allows_format_3 = false;
     assert_eq!(log.beat(of(1)).unwrap_err().code, ErrorCode::VersionMismatch);
     let claim = ClaimReaderRequest { owner: 1, ..Default::default() };
-    let claimed =
-        log.commit(vec![change(ReaderChange::Claim { claim, removal_notices: true })]).remove(0);
+    let claimed = log
+        .commit(vec![change(ReaderChange::Claim {
+            claim,
+            removal_notices: true,
+            accepts_gap: false,
+        })])
+        .remove(0);
     assert_eq!(claimed.unwrap_err().code, ErrorCode::VersionMismatch);
     assert!(!log.machine.applied.catalogue().has_format_3_readers);
     log.machine.allows_format_3 = true;

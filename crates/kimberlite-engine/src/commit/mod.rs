@@ -31,6 +31,7 @@ mod quotas;
 mod removal;
 mod retention;
 mod salts;
+mod scope_gaps;
 mod sequencer;
 mod staged;
 mod staged_retention;

@@ -7,6 +7,7 @@ use kimberlite_wire::{
     RewindReaderResponse, limit,
 };
 
+use super::scope_gaps::ANYWHERE;
 use super::sequencer::CommitGroup;
 use crate::audit::records;
 use crate::caller::Caller;
@@ -16,6 +17,7 @@ use crate::queue::{CommitResult, ReaderChange};
 use crate::state::{
     Command, NamedReader, ReaderRecord, WorkerGroup, check_position, reader_not_found,
 };
+use crate::sync::lock;
 
 /// The owner of a reader that was rewound while open. The previous owner delivers events until it
 /// notices, so the next one must wait for a lease to expire.
@@ -40,15 +42,17 @@ impl CommitGroup<'_> {
     pub(super) fn change_reader(&mut self, caller: &Caller, change: &ReaderChange) -> CommitResult {
         self.check_tenant(caller.tenant_id())?;
         match change {
-            ReaderChange::Claim { claim, removal_notices } => {
-                self.claim_reader(caller, claim, *removal_notices).map(Some)
+            ReaderChange::Claim { claim, removal_notices, accepts_gap } => {
+                self.claim_reader(caller, claim, *removal_notices, *accepts_gap).map(Some)
             }
             ReaderChange::Heartbeat(request) => self.heartbeat(caller, request).map(Some),
             ReaderChange::ResolveParked { request, skips_blocking } => {
                 self.resolve_parked(caller, request, *skips_blocking).map(Some)
             }
             ReaderChange::Rewind(request) => self.rewind_reader(caller, request).map(Some),
-            ReaderChange::Commit(request) => self.commit_reader(caller, request).map(Some),
+            ReaderChange::Commit { commit, accepts_gap } => {
+                self.commit_reader(caller, commit, *accepts_gap).map(Some)
+            }
             ReaderChange::Delete { name } => self.delete_reader(caller, name).map(Some),
             ReaderChange::Look(_) => Ok(None),
         }
@@ -59,6 +63,7 @@ impl CommitGroup<'_> {
         caller: &Caller,
         request: &ClaimReaderRequest,
         removal_notices: bool,
+        accepts_gap: bool,
     ) -> Result<Response, Error> {
         let ClaimReaderRequest { name, owner, from_position, filter } = request;
         let found = self.reader(caller, Operation::ClaimReader, name)?;
@@ -93,6 +98,8 @@ impl CommitGroup<'_> {
             }
             record.widen_scope(name, caller.grants())?;
         }
+        self.widen_received(caller, (name, &mut record), place, accepts_gap)?;
+        self.note_types(caller, name, Some((record.filters.claimed, &filter.types)));
         let position =
             self.set_reader(caller, name, Some(ReaderRecord { owner: *owner, ..record }));
         Ok(Response::ClaimReader(ClaimReaderResponse { place, position }))
@@ -148,6 +155,7 @@ impl CommitGroup<'_> {
         &mut self,
         caller: &Caller,
         request: &CommitReaderRequest,
+        accepts_gap: bool,
     ) -> Result<Response, Error> {
         let CommitReaderRequest { name, owner, place, release } = request;
         let found = self.reader(caller, Operation::CommitReader, name)?;
@@ -163,13 +171,20 @@ impl CommitGroup<'_> {
             return Err(Error::new(ErrorCode::ReaderTaken, detail));
         };
         check_position("the place's position", place.position, self.decided_position())?;
-        let has_widened = record.removal_notices && record.widen_scope(name, caller.grants())?;
+        let mut has_widened =
+            record.removal_notices && record.widen_scope(name, caller.grants())?;
+        has_widened |= self.widen_received(caller, (name, &mut record), ANYWHERE, accepts_gap)?;
         if has_widened || *release || *place > record.place {
             self.check_space()?;
             let (owner, place) = (if *release { 0 } else { *owner }, record.place.max(*place));
-            let filters =
-                if place > record.place { record.filters.advanced() } else { record.filters };
-            self.set_reader(caller, name, Some(ReaderRecord { owner, place, filters, ..record }));
+            if place > record.place {
+                record.filters = record.filters.advanced();
+                record.note_advance(caller.grants());
+            }
+            if *release {
+                self.note_types(caller, name, None);
+            }
+            self.set_reader(caller, name, Some(ReaderRecord { owner, place, ..record }));
         } else if let Some(tenant) = self.catalogue.tenant(caller.tenant_id()) {
             tenant.readers.get(name).into_iter().for_each(|reader| reader.renew_lease());
         }
@@ -179,6 +194,7 @@ impl CommitGroup<'_> {
     fn delete_reader(&mut self, caller: &Caller, name: &str) -> Result<Response, Error> {
         if self.reader(caller, Operation::DeleteReader, name)?.is_some() {
             self.audit(caller.tenant_id(), &records::reader_deleted(caller.requester(), name)?)?;
+            self.note_types(caller, name, None);
             self.set_reader(caller, name, None);
         }
         Ok(Response::DeleteReader(DeleteReaderResponse { position: self.decided_position() }))
@@ -191,12 +207,13 @@ impl CommitGroup<'_> {
     ) -> Result<Response, Error> {
         let (name, to) = (&request.name, Place::before(request.to_position));
         let found = self.reader(caller, Operation::RewindReader, name)?;
-        let FoundReader { record, group, is_active } =
+        let FoundReader { mut record, group, is_active } =
             found.ok_or_else(|| reader_not_found(name))?;
         check_position("to_position", to.position, self.decided_position())?;
         let audit =
             records::reader_rewound(caller.requester(), name, record.place.position, to.position)?;
         self.audit(caller.tenant_id(), &audit)?;
+        record.received.iter_mut().for_each(|received| received.rewind(to.position));
         let position = if let Some(mut group) = group {
             self.rewind_group(&record, &mut group, to);
             self.set_group(caller.tenant_id(), name, record, group)?
@@ -239,6 +256,15 @@ impl CommitGroup<'_> {
         }
         let what = format!("the number of named readers of tenant {tenant_id}");
         Err(Error::limit(&what, count + 1, limit::READERS_PER_TENANT))
+    }
+
+    /// Remembers the digest and the types of a named reader's filter, or forgets them.
+    fn note_types(&self, caller: &Caller, name: &str, filter: Option<(u64, &[String])>) {
+        let (mut all, key) = (lock(&self.applied.reader_types), (caller.tenant_id(), name.into()));
+        match filter.filter(|(_, types)| !types.is_empty()) {
+            Some((digest, types)) => all.insert(key, (digest, types.to_vec())),
+            None => all.remove(&key),
+        };
     }
 
     fn set_reader(&mut self, caller: &Caller, name: &str, record: Option<ReaderRecord>) -> u64 {

@@ -15,10 +15,10 @@ use super::staged::{BlockSink, StagedChanges, StagedStream, StagedTenant};
 use crate::clock::{ClockReading, STALL_STEP_NS, TOLERANCE_NS};
 use crate::queue::{AppendEvents, CommitJob, CommitResult, WriteOperation};
 use crate::state::{
-    Catalogue, Command, EngineStateMachine, Producers, Retention, RetentionTime, tenant_not_found,
+    AppliedState, Catalogue, Command, EngineStateMachine, Producers, Retention, RetentionTime,
+    tenant_not_found,
 };
 use crate::sync::{Ordering, RwLockReadGuard};
-use crate::waiters::Waiters;
 
 /// A group that has reached this many bytes of blocks takes no more operations.
 pub(super) const GROUP_BYTES: usize = 8 << 20;
@@ -48,7 +48,7 @@ pub(super) struct SpaceLimit<'a> {
 /// A group of operations that one write makes durable.
 pub(super) struct CommitGroup<'a> {
     pub(super) catalogue: RwLockReadGuard<'a, Catalogue>,
-    pub(super) reader_waiters: &'a Waiters,
+    pub(super) applied: &'a AppliedState,
     pub(super) producers: &'a Producers,
     pub(super) streams_per_tenant: u64,
     pub(super) staged: StagedChanges,
@@ -89,7 +89,7 @@ impl<'a> CommitGroup<'a> {
         };
         CommitGroup {
             catalogue,
-            reader_waiters: &machine.applied.reader_waiters,
+            applied: &machine.applied,
             producers: &machine.producers,
             streams_per_tenant: machine.streams_per_tenant,
             staged,

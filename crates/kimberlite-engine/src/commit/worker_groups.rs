@@ -6,6 +6,7 @@ use kimberlite_wire::{
     WorkerReport, limit,
 };
 
+use super::group_settings::passed_by;
 use super::owed_notices;
 use super::partitions::{self, Moment};
 use super::sequencer::CommitGroup;
@@ -48,9 +49,16 @@ impl CommitGroup<'_> {
     ) -> Result<Response, Error> {
         let (request, worker) = (&beat.request, beat.request.worker);
         let report = beat.report.as_ref().filter(|_| self.allows_format_4);
-        let (mut record, mut group, is_current) = self.join(caller, request, report.is_some())?;
+        let (mut record, mut group, is_current) = self.join(caller, beat, report.is_some())?;
         if is_current {
             record.widen_scope(&request.name, caller.grants())?;
+            let passed = passed_by(request, &group);
+            self.widen_received(caller, (&request.name, &mut record), passed, beat.accepts_gap)?;
+            let advances = request.commits.iter().any(|commit| commit.place != Place::default());
+            // After a rollback of its filter, the group will return to what it passes now.
+            if advances && group.rollout.resume.is_none() {
+                record.note_advance(caller.grants());
+            }
         }
         if report.is_none() && !request.leave && group.parked.waiting() > 0 {
             let detail = format!(
@@ -70,7 +78,7 @@ impl CommitGroup<'_> {
                     group.members().pass(commit.partition, commit.epoch, commit.place);
                 }
             }
-            self.reader_waiters.wake_all();
+            self.applied.reader_waiters.wake_all();
         } else {
             if partitions::store_progress(&mut group, beat, moment) {
                 record.filters = record.filters.advanced();
@@ -79,6 +87,9 @@ impl CommitGroup<'_> {
                 .inspect(|report| partitions::store_attempts(&mut group, worker, &report.attempts));
         }
         let last_removal = self.catalogue.removals.last_of(caller.tenant_id()).any;
+        if request.leave && beat.abandons_batch {
+            group.members().crash_position = moment.position;
+        }
         update_member(&mut group, beat, (report, last_removal), is_current);
         self.release_expired(&record, &mut group, moment);
         if let Some(report) = report {

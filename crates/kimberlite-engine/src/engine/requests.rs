@@ -95,7 +95,8 @@ impl Engine {
             }
             Request::ClaimReader(claim) => {
                 let removal_notices = tags.or_default(tag::REMOVAL_NOTICES);
-                change_reader(ReaderChange::Claim { claim, removal_notices })
+                let accepts_gap = tags.or_default(tag::ACCEPT_GAP);
+                change_reader(ReaderChange::Claim { claim, removal_notices, accepts_gap })
             }
             Request::GroupHeartbeat(request) => {
                 let (position, time) = (request.seen_position, request.seen_timestamp_ns);
@@ -107,6 +108,8 @@ impl Engine {
                     report,
                     waiting,
                     settled_removal,
+                    accepts_gap: tags.or_default(tag::ACCEPT_GAP),
+                    abandons_batch: tags.or_default(tag::ABANDONS_BATCH),
                     ..Heartbeat::default()
                 });
                 let job =
@@ -128,7 +131,12 @@ impl Engine {
             }
             Request::RewindReader(request) => change_reader(ReaderChange::Rewind(request)),
             Request::CommitReader(commit) => {
-                let job = checks::change_reader(applied, caller, ReaderChange::Commit(commit));
+                let accepts_gap = tags.or_default(tag::ACCEPT_GAP);
+                let job = checks::change_reader(
+                    applied,
+                    caller,
+                    ReaderChange::Commit { commit, accepts_gap },
+                );
                 let position = tags.or_default(tag::SEEN_POSITION);
                 let time = tags.or_default(tag::SEEN_TIMESTAMP_NS);
                 write(job.and_then(|job| read::check_seen(reads, position, time).map(|()| job)))

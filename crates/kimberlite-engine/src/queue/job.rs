@@ -230,6 +230,7 @@ pub(crate) enum ReaderChange {
     Claim {
         claim: ClaimReaderRequest,
         removal_notices: bool,
+        accepts_gap: bool,
     },
     Heartbeat(Arc<Heartbeat>),
     ResolveParked {
@@ -237,7 +238,10 @@ pub(crate) enum ReaderChange {
         skips_blocking: bool,
     },
     Rewind(RewindReaderRequest),
-    Commit(CommitReaderRequest),
+    Commit {
+        commit: CommitReaderRequest,
+        accepts_gap: bool,
+    },
     Delete {
         name: String,
     },
@@ -252,6 +256,8 @@ pub(crate) struct Heartbeat {
     pub(crate) report: Option<WorkerReport>,
     pub(crate) waiting: Vec<WaitingEvent>,
     pub(crate) settled_removal: Option<u64>,
+    pub(crate) accepts_gap: bool,
+    pub(crate) abandons_batch: bool,
     /// The committer puts the tagged field of the response here.
     pub(crate) state: crate::sync::Mutex<Option<GroupState>>,
 }

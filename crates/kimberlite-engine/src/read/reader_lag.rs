@@ -3,13 +3,15 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_log::AttributeFilter;
 use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::{Attribute, Error, Place, ReaderInfo};
 
 use super::read_path::ReadPath;
+use crate::blocks::BlockSearch;
 use crate::errors;
 use crate::pool::Pipe;
-use crate::state::{Stream, parse_block};
+use crate::state::{Stream, column_values, parse_block};
 
 /// Each block uses at least this much of `examined_bytes`, which limits the number of small reads.
 const MIN_BLOCK_BYTES: usize = 4 << 10;
@@ -58,6 +60,41 @@ impl LagMoment {
         }
         info.lag_ms = info.lag_ms.max((self.now_ns - oldest_ns) / 1_000_000);
         Ok(info)
+    }
+
+    /// Whether a partition has not passed an event of any of these types.
+    pub(super) fn has_lag_in_types(
+        &self,
+        types: &[String],
+        streams: &[Arc<Stream>],
+        partitions: &[Place],
+        work: &Pipe,
+    ) -> Result<bool, Error> {
+        let (loader, filter) = (&self.reads.loader, AttributeFilter::new(types, &[""; 0]));
+        let slowest = partitions.iter().copied().min().unwrap_or_default();
+        let check = || if work.is_cancelled() { Err(errors::closed()) } else { Ok(()) };
+        for stream in streams {
+            let (index, stream_id) = (loader.index(), stream.identity.stream_id);
+            let offsets = stream.offset_at(index, slowest)?..stream.end_at(index, self.position)?;
+            let search = BlockSearch::new(&filter, offsets);
+            let lagging = search.find_while(loader, stream, &check, |block, view| {
+                let column = |attribute| column_values(view.attributes(), attribute, block.count);
+                let events = column(Attribute::Type)?.into_iter().zip(column(Attribute::Subject)?);
+                let is_lagging = |((event_type, subject), offset): ((&[u8], &[u8]), u64)| {
+                    let partition = partition_of(Some(subject), stream_id, partitions.len() as u32);
+                    let place = Place { position: block.index, stream_id, offset };
+                    place >= partitions[partition as usize]
+                        && types.iter().any(|wanted| wanted.as_bytes() == event_type)
+                };
+                Ok(events.zip(block.first_offset..).any(is_lagging).then_some(()))
+            });
+            match lagging {
+                Ok(None) => {}
+                // As in `with_lag`, events that cannot be read count as lag.
+                _ => return check().map(|()| true),
+            }
+        }
+        Ok(false)
     }
 
     /// Examines the first block of some offsets. `None` if no partition has reached it, or if it

@@ -18,13 +18,16 @@ use super::stream_finder::StreamFinder;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{Stream, SubjectQueue, check_position};
+use crate::state::{NamedReader, Stream, SubjectQueue, check_position};
+use crate::sync::lock;
 use crate::waiters::WaiterId;
 
 /// Everything about a reader that decides whether it has passed a position.
 #[derive(Clone, PartialEq)]
 struct Progress {
     streams: EventFilter,
+    /// The only types that it receives. Empty if it receives all, or if they are unknown.
+    types: Vec<String>,
     /// One place for a named reader.
     places: Vec<Place>,
     /// Whether an event at the position is parked, or a notice is unhandled.
@@ -101,14 +104,31 @@ impl ReaderWait<'_> {
                     && reader.place().position.max(1) <= *last_removal);
             Progress {
                 streams: reader.record.streams.clone(),
+                types: self.types_of(reader).unwrap_or_default(),
                 places: reader.current_places(),
                 is_held,
             }
         }))
     }
 
-    /// Idle partitions report late, so this checks which partitions the events belong to.
-    async fn has_passed(&self, Progress { streams, places, .. }: Progress) -> Result<bool, Error> {
+    /// The types of a running reader that is certain to pass all other events without handling them.
+    fn types_of(&self, reader: &NamedReader) -> Option<Vec<String>> {
+        let (digest, types) = match &reader.group {
+            Some(group) if group.rollout.resume.is_some() => return None,
+            Some(group) => group.members().filter.as_ref().map(|(d, f)| (*d, f.types.clone()))?,
+            None => {
+                let key = (self.caller.tenant_id(), self.request.name.clone());
+                lock(&self.reads.applied.reader_types).get(&key)?.clone()
+            }
+        };
+        let filters = reader.record.filters;
+        (digest == filters.claimed && filters.is_unchanged() && reader.is_active()).then_some(types)
+    }
+
+    /// A reader reports late that it has passed events which are not for it, so this checks the
+    /// types and partitions of the events.
+    async fn has_passed(&self, progress: Progress) -> Result<bool, Error> {
+        let Progress { streams, types, places, .. } = progress;
         let (place, position) =
             (places.iter().copied().min().unwrap_or_default(), self.request.position);
         if place.position > position {
@@ -139,6 +159,9 @@ impl ReaderWait<'_> {
                     Err(error) if error.code == ErrorCode::Removed => return Ok(false),
                     checked => checked?,
                 }
+            }
+            if !types.is_empty() {
+                return Ok(!moment.has_lag_in_types(&types, &changed, &places, work)?);
             }
             let info = ReaderInfo { place, ..ReaderInfo::default() };
             Ok(moment.with_lag(info, &changed, &places, work)?.lag_events == 0)

@@ -29,6 +29,9 @@ pub(crate) fn check_position(what: &str, position: u64, newest: u64) -> Result<(
     Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(newest + 1))
 }
 
+/// By tenant and name: the digest of a reader's filter, and its types.
+type ReaderTypes = BTreeMap<(u64, String), (u64, Vec<String>)>;
+
 /// The state up to the applied position.
 #[derive(Debug)]
 pub(crate) struct AppliedState {
@@ -48,6 +51,8 @@ pub(crate) struct AppliedState {
     pub(crate) waiters: Waiters,
     /// Woken when a named reader or worker group has changed, and when the engine closes.
     pub(crate) reader_waiters: Waiters,
+    /// The event types of the named readers that were opened here. The log has only their digests.
+    pub(crate) reader_types: Mutex<ReaderTypes>,
     closed: AtomicBool,
     /// The defect that ended the engine, if one did.
     failure: OnceLock<Error>,
@@ -72,6 +77,7 @@ impl AppliedState {
             position: AtomicU64::new(0),
             waiters: Waiters::default(),
             reader_waiters: Waiters::default(),
+            reader_types: Mutex::default(),
             closed: AtomicBool::new(false),
             failure: OnceLock::new(),
             may_lag: false,

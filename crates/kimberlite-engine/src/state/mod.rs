@@ -88,6 +88,7 @@ pub(crate) use self::producers::{AppendOutcome, Producers};
 #[cfg(test)]
 pub(crate) use self::producers::{IDLE_EXPIRY, SETTLING_TIME};
 pub(crate) use self::quota::{Quota, QuotaChange, block_usage};
+pub(crate) use self::reader_scope::{ReaderScope, ReceivedScope};
 pub(crate) use self::retention::{DAY_NS, Hold, NANOS_PER_MILLI, Policy, PolicyScope, Retention};
 pub(crate) use self::retention_time::{RetentionTime, Suspension};
 pub(crate) use self::stream::{Stream, StreamIdentity};

@@ -7,7 +7,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_nested};
 use kimberlite_wire::{Error, ErrorCode, EventFilter, Place};
 
 use super::group_members::LEASE;
-use super::reader_scope::ReaderScope;
+use super::reader_scope::{ReaderScope, ReceivedScope};
 use super::worker_group::WorkerGroup;
 use crate::grants::Grants;
 use crate::sync::{Mutex, lock};
@@ -31,6 +31,8 @@ pub(crate) struct ReaderRecord {
     pub(crate) removal_notices: bool,
     /// The streams that every owner must be able to read. Empty for a named reader without notices.
     pub(crate) scope: ReaderScope,
+    /// `None` if an earlier release wrote the record.
+    pub(crate) received: Option<Box<ReceivedScope>>,
 }
 
 impl ReaderRecord {
@@ -90,9 +92,21 @@ impl ReaderRecord {
             Some(before) => before.scope.within(filter),
             None => ReaderScope::default(),
         };
+        let received = match before {
+            Some(before) => before.received.clone(),
+            None => Some(Box::new(ReceivedScope::new(place.position, ReaderScope::default()))),
+        };
         let before = before.map(|before| before.filters);
         let (principal, filters) = (principal.to_string(), FilterDigests::claimed(before, filter));
-        ReaderRecord { principal, owner: 0, place, streams, filters, removal_notices, scope }
+        let owner = 0;
+        ReaderRecord { principal, owner, place, streams, filters, removal_notices, scope, received }
+    }
+
+    /// Notes that an owner with these grants advances the reader from its place.
+    pub(crate) fn note_advance(&mut self, grants: Option<&Grants>) {
+        if let Some(received) = &mut self.received {
+            received.advance(ReaderScope::new(&self.streams, grants), self.place);
+        }
     }
 }
 
@@ -137,13 +151,17 @@ impl Field for ReaderRecord {
         // Older versions skip additional fields of the nested filter, but not of the record.
         put_nested(out, |out| {
             self.streams.encode(out);
-            if self.filters != FilterDigests::default() {
+            let has_scope = self.removal_notices
+                || self.scope != ReaderScope::default()
+                || self.received.is_some();
+            if has_scope || self.filters != FilterDigests::default() {
                 self.filters.claimed.put(out);
                 self.filters.committed.put(out);
-                if self.removal_notices || self.scope != ReaderScope::default() {
-                    self.removal_notices.put(out);
-                    self.scope.put(out);
-                }
+            }
+            if has_scope {
+                self.removal_notices.put(out);
+                self.scope.put(out);
+                self.received.iter().for_each(|received| received.put(&self.scope, out));
             }
         });
     }
@@ -164,7 +182,18 @@ impl Field for ReaderRecord {
         };
         let removal_notices = nested.field("removal_notices")?;
         let scope = nested.field("scope")?;
-        Ok(ReaderRecord { principal, owner, place, streams, filters, removal_notices, scope })
+        let received = (!nested.is_empty()).then(|| ReceivedScope::take(&scope, nested));
+        let received = received.transpose()?.map(Box::new);
+        Ok(ReaderRecord {
+            principal,
+            owner,
+            place,
+            streams,
+            filters,
+            removal_notices,
+            scope,
+            received,
+        })
     }
 }
 

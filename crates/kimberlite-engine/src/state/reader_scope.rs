@@ -1,8 +1,9 @@
-//! The streams of a worker group, or of a reader with removal notices: its filter within its grants.
+//! The streams of a named reader or worker group: its prefix and classes within its grants.
 
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
-use kimberlite_wire::{DataClass, EventFilter};
+use kimberlite_wire::{DataClass, EventFilter, Place};
 
+use super::fields::fields;
 use crate::grants::Grants;
 
 /// A sorted list of patterns.
@@ -64,14 +65,96 @@ impl ReaderScope {
 
     /// Whether it includes a stream. An empty scope is unknown, and may include any.
     pub(crate) fn may_include(&self, name: &str, class: DataClass) -> bool {
+        self.0.is_empty() || self.includes(name, class)
+    }
+
+    pub(crate) fn includes(&self, name: &str, class: DataClass) -> bool {
         let stream =
             Pattern { class: class.number(), name: name.to_ascii_lowercase(), is_prefix: false };
-        self.0.is_empty() || self.0.iter().any(|own| own.covers(&stream))
+        self.0.iter().any(|own| own.covers(&stream))
     }
 
     /// Whether it includes every stream that the other could.
     pub(crate) fn covers(&self, other: &ReaderScope) -> bool {
         self == other || other.0.iter().all(|theirs| self.0.iter().any(|own| own.covers(theirs)))
+    }
+}
+
+/// The streams of which a reader has received all events that it has passed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ReceivedScope {
+    /// The position at which the reader started. It never asked for earlier events.
+    from_position: u64,
+    streams: ReaderScope,
+    narrowing: Option<Narrowing>,
+}
+
+/// The last time that a reader's scope became narrower.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Narrowing {
+    former: ReaderScope,
+    place: Place,
+}
+
+fields!(Narrowing: former, place);
+
+impl ReceivedScope {
+    pub(crate) fn new(from_position: u64, streams: ReaderScope) -> ReceivedScope {
+        ReceivedScope { from_position, streams, ..ReceivedScope::default() }
+    }
+
+    /// Every commit of a reader repeats this, so it omits a start at 0, streams that equal `usual`,
+    /// and an absent narrowing. The bits of the first byte say which fields follow.
+    pub(super) fn put(&self, usual: &ReaderScope, out: &mut Vec<u8>) {
+        let start = Some(self.from_position).filter(|position| *position != 0);
+        let streams = Some(&self.streams).filter(|streams| *streams != usual);
+        let present = [start.is_some(), streams.is_some(), self.narrowing.is_some()];
+        (0..).zip(present).map(|(bit, is_set)| u8::from(is_set) << bit).sum::<u8>().put(out);
+        start.iter().for_each(|position| position.put(out));
+        streams.iter().for_each(|streams| streams.put(out));
+        self.narrowing.iter().for_each(|narrowing| narrowing.put(out));
+    }
+
+    pub(super) fn take(usual: &ReaderScope, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let present = u8::take(reader)?;
+        Ok(ReceivedScope {
+            from_position: if present & 1 != 0 { Field::take(reader)? } else { 0 },
+            streams: if present & 2 != 0 { Field::take(reader)? } else { usual.clone() },
+            narrowing: if present & 4 != 0 { Some(Field::take(reader)?) } else { None },
+        })
+    }
+
+    pub(crate) fn covers(&self, scope: &ReaderScope) -> bool {
+        self.streams.covers(scope)
+    }
+
+    /// The place from which the reader has not received a stream; `None` if it lacks nothing.
+    pub(crate) fn lacks_from(&self, name: &str, class: DataClass) -> Option<Place> {
+        let narrowing = self.narrowing.as_ref().filter(|it| it.former.includes(name, class));
+        let place = narrowing.map_or(Place::before(self.from_position), |it| it.place);
+        (!self.streams.includes(name, class)).then_some(place)
+    }
+
+    /// Adds streams of which the reader lacks nothing, or whose gap it accepts.
+    pub(crate) fn widen(&mut self, scope: &ReaderScope) {
+        let patterns = &mut self.streams.0;
+        patterns.retain(|own| !scope.0.iter().any(|added| added.covers(own)));
+        patterns.extend(scope.0.iter().cloned());
+        patterns.sort_unstable();
+    }
+
+    /// Notes that the reader advances from a place, and receives only these streams.
+    pub(crate) fn advance(&mut self, scope: ReaderScope, place: Place) {
+        if !scope.covers(&self.streams) {
+            let former = std::mem::replace(&mut self.streams, scope);
+            self.narrowing = Some(Narrowing { former, place });
+        }
+    }
+
+    /// Notes that the reader asks for all events from a position on.
+    pub(crate) fn rewind(&mut self, position: u64) {
+        self.from_position = self.from_position.min(position);
+        self.narrowing.iter_mut().for_each(|it| it.place = it.place.min(Place::before(position)));
     }
 }
 

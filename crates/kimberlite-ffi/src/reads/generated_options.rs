@@ -9,9 +9,9 @@ use kimberlite_wire::Error;
 
 use super::filter::{KmbFilter, KmbPlace};
 use crate::generated::{
-    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW,
-    KMB_SUBSCRIBE_ORDERED_STREAMS, KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED,
-    KMB_SUBSCRIBE_UNTIL_NOW,
+    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_SUBSCRIBE_ACCEPT_GAP,
+    KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_ORDERED_STREAMS, KMB_SUBSCRIBE_REMOVAL_NOTICES,
+    KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_UNTIL_NOW,
 };
 
 /// Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
@@ -52,7 +52,7 @@ pub struct KmbSubscribeOptions {
     pub size: u32,
     /// A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER,
     /// KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW,
-    /// KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ORDERED_STREAMS.
+    /// KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ACCEPT_GAP, KMB_SUBSCRIBE_ORDERED_STREAMS.
     pub flags: u32,
     /// For one stream: its id.
     pub stream_id: u64,
@@ -138,6 +138,7 @@ pub(super) const SUBSCRIBE_FLAGS: u32 = KMB_SUBSCRIBE_SKIP_EXPIRED
     | KMB_SUBSCRIBE_FROM_NOW
     | KMB_SUBSCRIBE_UNTIL_NOW
     | KMB_SUBSCRIBE_REMOVAL_NOTICES
+    | KMB_SUBSCRIBE_ACCEPT_GAP
     | KMB_SUBSCRIBE_ORDERED_STREAMS;
 
 impl KmbSubscribeOptions {
@@ -171,6 +172,7 @@ impl KmbSubscribeOptions {
         options = options.until_now(self.flags & KMB_SUBSCRIBE_UNTIL_NOW != 0);
         options = options.until_position(self.until_position);
         options = options.removal_notices(self.flags & KMB_SUBSCRIBE_REMOVAL_NOTICES != 0);
+        options = options.accept_gap(self.flags & KMB_SUBSCRIBE_ACCEPT_GAP != 0);
         options = options.partitions(self.partitions);
         options = options.max_attempts(self.max_attempts);
         options = options.backoff_ms(self.backoff_ms);

@@ -8,6 +8,7 @@ use crate::boundary::arguments::{OutParam, text};
 use crate::boundary::boundary;
 use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
+use crate::generated::KMB_HANDLER_STOPPED;
 use crate::numbers::KmbError;
 use crate::objects::subscription::{KmbSubscription, get};
 use crate::queue::KmbQueue;
@@ -36,6 +37,9 @@ pub unsafe extern "C" fn kmb_subscription_settle(
 /// reports an outage, which does not count toward max_attempts. KMB_HANDLER_PARK parks the event at
 /// once. A notice is never parked, and the events of a failed batch are delivered one by one.
 ///
+/// KMB_HANDLER_STOPPED settles nothing, and needs no unsettled page. Pass it before leaving, unless
+/// the handler has crashed; otherwise an unsettled event counts as a failed attempt.
+///
 /// error_type: as for kmb_subscription_settle, but ignored after a success.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_subscription_settle_with(
@@ -47,6 +51,9 @@ pub unsafe extern "C" fn kmb_subscription_settle_with(
 ) -> KmbError {
     boundary!(detail_out, {
         let (worker, name) = (get(subscription)?, text("error_type", error_type, error_type_len)?);
+        if outcome == KMB_HANDLER_STOPPED {
+            return worker.subscription.report_stop();
+        }
         let known = u8::try_from(outcome).ok().and_then(HandlerOutcome::from_number);
         let unknown =
             || Error::invalid(format!("outcome is {outcome}, which is not a KMB_HANDLER_* value"));

@@ -33,6 +33,7 @@ static void add_subscribe_options(const cJSON *a, KmbSubscribeOptions *options) 
   options->flags |= flag(a, "until_now", KMB_SUBSCRIBE_UNTIL_NOW);
   options->until_position = number(a, "until_position");
   options->flags |= flag(a, "removal_notices", KMB_SUBSCRIBE_REMOVAL_NOTICES);
+  options->flags |= flag(a, "accept_gap", KMB_SUBSCRIBE_ACCEPT_GAP);
 }
 
 #endif

@@ -253,6 +253,7 @@ static KmbError op_consume(const cJSON *a, cJSON *result) {
   options.handler_timeout_ms = number(a, "handler_timeout_ms");
   options.batch_size = number(a, "batch_size");
   if (cJSON_IsTrue(argument(a, "ordered_streams"))) options.flags |= KMB_SUBSCRIBE_ORDERED_STREAMS;
+  if (cJSON_IsTrue(argument(a, "accept_gap"))) options.flags |= KMB_SUBSCRIBE_ACCEPT_GAP;
   TRY(kmb_subscription_open(client, &options, &call, &worker, &detail));
   cJSON *offsets = put_list(result), *removed = put_list(result), *batches = put_list(result);
   Consumed consumed = {offsets, removed, batches, put_list(result)};

@@ -14,7 +14,8 @@ use super::fields::Fields;
 use super::handlers::{Call, filter, held_bytes, non_empty, write_event};
 use super::output::{Output, Work};
 
-/// A comment is sent after this time without events, so that proxies keep the connection open.
+/// A comment or a new id is sent after this time without events, so that proxies keep the
+/// connection open.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 
 /// The id of a message: where a subscription resumes, and evidence of the history before it.
@@ -104,12 +105,26 @@ pub(super) fn subscribe(mut call: Call, fields: &mut Fields) -> Result<Work, Err
                 }
                 Ok(Ok(None)) => break,
                 Ok(Err(error)) => return Err(error),
-                Err(_) => call.out.json.raw(":\n\n"),
+                Err(_) if subscription.place() <= id.place => call.out.json.raw(":\n\n"),
+                Err(_) => {
+                    pass_unmatched(&mut call, &mut id, subscription.place()).await?;
+                    // A block without data sets the client's id, and is not a message.
+                    call.out.json.raw(&format!("id: {id}\n\n"));
+                }
             }
         }
+        pass_unmatched(&mut call, &mut id, subscription.place()).await?;
         call.out.json.raw(&format!("event: end\nid: {id}\ndata: {{}}\n\n"));
         Ok(call.out)
     }))
+}
+
+/// Moves an id past the events that did not match, so that their expiry cannot prevent a resume.
+async fn pass_unmatched(call: &mut Call, id: &mut ResumeId, place: Place) -> Result<(), Error> {
+    if place > id.place {
+        *id = ResumeId { place, timestamp_ns: time_before(call, place).await? };
+    }
+    Ok(())
 }
 
 /// The commit time before a place, by which a resumed subscription detects a restore.

@@ -35,6 +35,7 @@ impl ErrorReason {
             | Self::RemovalDisabled
             | Self::RemovalNotAllowed => ErrorCode::PermissionDenied,
             Self::EventsExpired | Self::EventErased => ErrorCode::Removed,
+            Self::ScopeWidened => ErrorCode::OffsetOutOfRange,
             Self::ErasedEventId => ErrorCode::EventIdConflict,
             Self::QueryTimeLimit => ErrorCode::Timeout,
             Self::QuotaExceeded => ErrorCode::LimitExceeded,

@@ -107,6 +107,19 @@ impl<E: Serialize + DeserializeOwned> EventCodec<E> {
         EventCodec { ignore_unknown: true, ..self }
     }
 
+    /// Adds the types that upcasters convert to any of these, directly or in several steps.
+    pub(crate) fn add_old_types(&self, types: &mut Vec<String>) {
+        let mut next = 0;
+        while let Some(wanted) = types.get(next).cloned() {
+            for (old, rule) in &self.rules {
+                if matches!(rule, Rule::Upcast(new, _) if *new == wanted) && !types.contains(old) {
+                    types.push(old.clone());
+                }
+            }
+            next += 1;
+        }
+    }
+
     fn with_rule(mut self, name: &str, rule: Rule) -> Result<Self, Error> {
         if name.is_empty() || self.rules.insert(name.to_owned(), rule).is_some() {
             return Err(Error::invalid(format!("the type {name:?} is empty or registered twice")));

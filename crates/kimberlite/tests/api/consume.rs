@@ -1,9 +1,13 @@
 //! Handlers that run as workers of a group.
 
 use std::num::ParseIntError;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use kimberlite::core::block_on;
-use kimberlite::{Consumer, DataClass, Error, Message, SubscribeOptions, testing};
+use kimberlite::typed::EventCodec;
+use kimberlite::{
+    Consumer, DataClass, Error, EventFilter, Message, NewEvent, SubscribeOptions, testing,
+};
 
 /// An asynchronous handler can keep state and stop its worker, and its error's type is parked.
 #[test]
@@ -38,4 +42,53 @@ fn closing_the_client_ends_the_worker() {
     let client = testing::database().unwrap();
     client.append(client.create_stream("numbers", DataClass::NonPhi).unwrap(), ["1"]).unwrap();
     client.consume(&Consumer::new(SubscribeOptions::group("sum")), |_| client.close()).unwrap();
+}
+
+/// A panic counts toward max_attempts, so restarted workers get past its event.
+#[test]
+fn a_panic_is_an_attempt() {
+    let client = testing::database().unwrap();
+    client.append(client.create_stream("numbers", DataClass::NonPhi).unwrap(), ["x", "1"]).unwrap();
+    let consumer = Consumer::new(SubscribeOptions::group("sum").max_attempts(2));
+    let run = || {
+        let handler = |message: Message| {
+            let Message::Event(event, ()) = message else { panic!("no notices were requested") };
+            assert_eq!(event.event().data, b"1");
+            consumer.stop();
+            Ok::<(), Error>(())
+        };
+        catch_unwind(AssertUnwindSafe(|| client.consume(&consumer, handler).unwrap())).is_ok()
+    };
+    assert_eq!([run(), run(), run()], [false, false, true]);
+    assert_eq!(client.group_status("sum").unwrap().parked[0].error_type, "WorkerLost");
+}
+
+/// A filter by type also selects the old types that convert to it, and no others.
+#[test]
+fn a_filter_includes_upcast_types() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    enum Change {
+        Billed {},
+        Paid {},
+    }
+    let mut codec = EventCodec::<Change>::new().unwrap();
+    for (old, new) in [("v2", "Billed"), ("v1", "v2"), ("settled", "Paid")] {
+        codec = codec.upcast(old, new, Some).unwrap();
+    }
+    let client = testing::database().unwrap();
+    let events =
+        ["v1", "settled", "v2", "Paid", "Billed"].map(|t| NewEvent::new("{}").event_type(t));
+    client.append(client.create_stream("bills", DataClass::NonPhi).unwrap(), events).unwrap();
+    let options = SubscribeOptions::group("g").filter(EventFilter::default().event_type("Billed"));
+    let (consumer, mut offsets) = (Consumer::typed(options, codec), Vec::new());
+    let handler = |message: Message<Change>| {
+        let Message::Event(event, _) = message else { panic!("no notices were requested") };
+        offsets.push(event.event().offset);
+        if event.event().offset == 4 {
+            consumer.stop();
+        }
+        Ok::<(), Error>(())
+    };
+    client.consume(&consumer, handler).unwrap();
+    assert_eq!(offsets, [0, 2, 4]);
 }

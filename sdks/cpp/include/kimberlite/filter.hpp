@@ -95,6 +95,9 @@ struct FollowOptions {
   /// Also delivers a removal notice, in order with the events, whenever events of the selected
   /// streams are erased or expire.
   bool removal_notices = false;
+  /// Lets a named reader or group continue without the events that it has passed in streams which
+  /// its filter or grants did not include then. By default, it fails with `OFFSET_OUT_OF_RANGE`.
+  bool accept_gap = false;
   // /generated
 };
 

@@ -135,6 +135,9 @@ enum class ErrorReason : std::uint32_t {
   /// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
   /// value is the event's index in its append.
   RuleViolated = 17,
+  /// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
+  /// value is the position to rewind it to.
+  ScopeWidened = 18,
 };
 
 /// The name in the contract, the same in every language.
@@ -158,6 +161,7 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::QuotaExceeded: return "QuotaExceeded";
     case ErrorReason::ErasedEventId: return "ErasedEventId";
     case ErrorReason::RuleViolated: return "RuleViolated";
+    case ErrorReason::ScopeWidened: return "ScopeWidened";
   }
   return "unknown";
 }

@@ -53,6 +53,7 @@ KmbSubscribeOptions pack_subscribe(const Options &options) noexcept {
   raw.flags |= options.until_now ? KMB_SUBSCRIBE_UNTIL_NOW : 0U;
   raw.until_position = options.until_position;
   raw.flags |= options.removal_notices ? KMB_SUBSCRIBE_REMOVAL_NOTICES : 0U;
+  raw.flags |= options.accept_gap ? KMB_SUBSCRIBE_ACCEPT_GAP : 0U;
   return raw;
 }
 

@@ -162,6 +162,7 @@ class BasicWorker {
     control_->is_stopped = true;
     if (!control_->is_handling) {
       // This ends the wait in `consume`, which reports any error.
+      report_stop();
       static_cast<void>(kmb_subscription_leave(events_.get(), nullptr, nullptr));
     }
   }
@@ -215,7 +216,14 @@ class BasicWorker {
     return {};
   }
 
+  /// Keeps an event that the handler has not received from counting as a failed attempt.
+  void report_stop() {
+    static_cast<void>(
+        kmb_subscription_settle_with(events_.get(), KMB_HANDLER_STOPPED, nullptr, 0, nullptr));
+  }
+
   Result<void> leave() {
+    report_stop();
     KmbDetail *detail = nullptr;
     const KmbError error = kmb_subscription_leave(events_.get(), nullptr, &detail);
     return error == KMB_OK ? Result<void>() : Result<void>(Error::take(error, detail));

@@ -18,6 +18,7 @@ namespace Kimberlite.Client
             [SystemEventType.Placeholder] = _ => null,
         };
 
+        private readonly HashSet<string> oldTypes = new();
         private readonly bool ignoreUnknown;
 
         /// <summary>Creates a codec without event types.</summary>
@@ -30,6 +31,7 @@ namespace Kimberlite.Client
             format = original.format;
             names = new(original.names);
             decoders = new(original.decoders);
+            oldTypes = new(original.oldTypes);
             this.ignoreUnknown = ignoreUnknown;
         }
 
@@ -43,6 +45,7 @@ namespace Kimberlite.Client
             where T : TEvent
         {
             EventCodec<TEvent> copy = WithUpcaster<T>(name, value => value);
+            _ = copy.oldTypes.Remove(name);
             return copy.names.TryAdd(typeof(T), name)
                 ? copy
                 : throw new InvalidArgumentException(
@@ -54,11 +57,14 @@ namespace Kimberlite.Client
         /// <param name="name">The old event type.</param>
         /// <param name="upcaster">Converts them to a current event.</param>
         /// <returns>A copy with this type.</returns>
-        public EventCodec<TEvent> WithUpcaster<T>(string name, Func<T, TEvent> upcaster) =>
-            upcaster == null
-                ? throw new InvalidArgumentException("upcaster is null")
-                : With(name, data => upcaster((T)format.Read(data, typeof(T)))
-                    ?? throw new MismatchException("the format or upcaster returned null"));
+        public EventCodec<TEvent> WithUpcaster<T>(string name, Func<T, TEvent> upcaster)
+        {
+            _ = upcaster ?? throw new InvalidArgumentException("upcaster is null");
+            EventCodec<TEvent> copy = With(name, data => upcaster((T)format.Read(data, typeof(T)))
+                ?? throw new MismatchException("the format or upcaster returned null"));
+            _ = copy.oldTypes.Add(name);
+            return copy;
+        }
 
         /// <summary>Registers an event type that decodes to null.</summary>
         /// <param name="name">The event type.</param>
@@ -81,7 +87,9 @@ namespace Kimberlite.Client
             RoundTrip(value, subject, eventId).Event;
 
         /// <summary>Adapts a handler of decoded values for
-        /// <see cref="KimberliteClient.ConsumeAsync"/>.</summary>
+        /// <see cref="KimberliteClient.ConsumeAsync"/>. If the result is passed to that call
+        /// itself, a filter by type also selects the old events that upcasters convert to those
+        /// types.</summary>
         /// <param name="typed">The handler.</param>
         /// <returns>A handler that skips ignored events, and fails if an event cannot be
         /// decoded.</returns>
@@ -89,8 +97,10 @@ namespace Kimberlite.Client
             Func<TEvent, Event, CancellationToken, Task> typed) =>
             typed == null
                 ? throw new InvalidArgumentException("typed is null")
-                : (one, stop) =>
-                    Decode(one) is TEvent value ? typed(value, one, stop) : Task.CompletedTask;
+                : new TypedHandler<Event>(oldTypes, (one, types, stop) =>
+                    Selected(one, types) is TEvent value
+                        ? typed(value, one, stop)
+                        : Task.CompletedTask).HandleAsync;
 
         /// <summary>Adapts a handler of decoded values for
         /// <see cref="KimberliteClient.ConsumeBatchesAsync"/>.</summary>
@@ -101,18 +111,18 @@ namespace Kimberlite.Client
             Func<IReadOnlyList<(TEvent Value, Event Event)>, CancellationToken, Task> typed)
         {
             _ = typed ?? throw new InvalidArgumentException("typed is null");
-            return (events, stop) =>
+            return new TypedHandler<IReadOnlyList<Event>>(oldTypes, (events, types, stop) =>
             {
                 var pairs = new List<(TEvent, Event)>(events.Count);
                 foreach (Event one in events)
                 {
-                    if (Decode(one) is TEvent value)
+                    if (Selected(one, types) is TEvent value)
                     {
                         pairs.Add((value, one));
                     }
                 }
                 return pairs.Count == 0 ? Task.CompletedTask : typed(pairs, stop);
-            };
+            }).HandleAsync;
         }
 
         /// <summary>Decodes an event.</summary>
@@ -141,6 +151,20 @@ namespace Kimberlite.Client
                 throw new EventDecodeException(
                     ErrorReason.InvalidData, stored, stream, MismatchException.Describe(e));
             }
+        }
+
+        /// <summary>Decodes an event that has or converts to one of the types, if any are given.
+        /// </summary>
+        private TEvent? Selected(Event stored, string[] types)
+        {
+            TEvent? value = Decode(stored);
+            return value == null
+                || types.Length == 0
+                || Array.IndexOf(types, stored.Type) >= 0
+                || !names.TryGetValue(value.GetType(), out string? current)
+                || Array.IndexOf(types, current) >= 0
+                    ? value
+                    : null;
         }
 
         /// <summary>Also returns the value that readers of the event will get.</summary>

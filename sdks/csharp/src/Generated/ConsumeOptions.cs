@@ -39,6 +39,11 @@ namespace Kimberlite.Client
         /// named reader or group resumes as usual.</summary>
         public bool FromNow { get; set; }
 
+        /// <summary>Lets a named reader or group continue without the events that it has passed in
+        /// streams which its filter or grants did not include then. By default, it fails with
+        /// <c>OffsetOutOfRangeException</c>.</summary>
+        public bool AcceptGap { get; set; }
+
         /// <summary>Makes events without a subject wait behind a parked one of their stream. Set it
         /// if each entity has its own stream.</summary>
         public bool OrderedStreams { get; set; }
@@ -48,6 +53,7 @@ namespace Kimberlite.Client
             options.Flags |= Abi.SubscribeWorker;
             options.Flags |= SkipExpired ? Abi.SubscribeSkipExpired : 0;
             options.Flags |= FromNow ? Abi.SubscribeFromNow : 0;
+            options.Flags |= AcceptGap ? Abi.SubscribeAcceptGap : 0;
             options.Flags |= OrderedStreams ? Abi.SubscribeOrderedStreams : 0;
             options.Partitions = Times.Count(Partitions, "partitions");
             options.MaxAttempts = Times.Count(MaxAttempts, "maxAttempts");

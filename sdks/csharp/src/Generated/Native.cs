@@ -39,6 +39,10 @@ namespace Kimberlite.Client
         /// one event, or at most batch_size, and kmb_subscription_settle must follow it.</summary>
         internal const uint SubscribeWorker = 256;
 
+        /// <summary>kmb_subscription_settle_with outcome: the program is stopping the worker, so an
+        /// unsettled event is not a failed attempt.</summary>
+        internal const uint HandlerStopped = 64;
+
         /// <summary>kmb_subscription_poll flag: the caller still has undelivered events.</summary>
         internal const uint PollBuffered = 1;
 
@@ -198,6 +202,11 @@ namespace Kimberlite.Client
         /// one of their stream. Set it if each entity has its own stream.</summary>
         internal const uint SubscribeOrderedStreams = 512;
 
+        /// <summary>KmbSubscribeOptions flag: Lets a named reader or group continue without the
+        /// events that it has passed in streams which its filter or grants did not include then. By
+        /// default, it fails with OFFSET_OUT_OF_RANGE.</summary>
+        internal const uint SubscribeAcceptGap = 1024;
+
         /// <summary>KmbAppendOptions flag: Deduplicates the write by event id, which every event
         /// must have. A repeat returns the first result, even in another process. The same id with
         /// other content fails with EVENT_ID_CONFLICT.</summary>
@@ -313,6 +322,10 @@ namespace Kimberlite.Client
         /// <summary>INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing
         /// was stored. The value is the event's index in its append.</summary>
         internal const uint ReasonRuleViolated = 17;
+
+        /// <summary>OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has
+        /// passed. The value is the position to rewind it to.</summary>
+        internal const uint ReasonScopeWidened = 18;
 
         /// <summary>The handler succeeded.</summary>
         internal const uint HandlerHandled = 0;

@@ -110,6 +110,11 @@ namespace Kimberlite.Client
         /// the selected streams are erased or expire.</summary>
         public bool RemovalNotices { get; set; }
 
+        /// <summary>Lets a named reader or group continue without the events that it has passed in
+        /// streams which its filter or grants did not include then. By default, it fails with
+        /// <c>OffsetOutOfRangeException</c>.</summary>
+        public bool AcceptGap { get; set; }
+
         private void Pack(ref KmbSubscribeOptions options)
         {
             options.Flags |= SkipExpired ? Abi.SubscribeSkipExpired : 0;
@@ -118,6 +123,7 @@ namespace Kimberlite.Client
             options.Flags |= UntilNow ? Abi.SubscribeUntilNow : 0;
             options.UntilPosition = Times.Count(UntilPosition, "untilPosition");
             options.Flags |= RemovalNotices ? Abi.SubscribeRemovalNotices : 0;
+            options.Flags |= AcceptGap ? Abi.SubscribeAcceptGap : 0;
         }
     }
 }

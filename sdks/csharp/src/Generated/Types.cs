@@ -75,6 +75,9 @@ namespace Kimberlite.Client
         /// <summary>INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing
         /// was stored. The value is the event's index in its append.</summary>
         RuleViolated = 17,
+        /// <summary>OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has
+        /// passed. The value is the position to rewind it to.</summary>
+        ScopeWidened = 18,
     }
 
     /// <summary>The severity of a log message.</summary>

@@ -32,6 +32,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             if (a.Has("until_now")) options.UntilNow = a.Flag("until_now");
             if (a.Has("until_position")) options.UntilPosition = a.Number("until_position");
             if (a.Has("removal_notices")) options.RemovalNotices = a.Flag("removal_notices");
+            if (a.Has("accept_gap")) options.AcceptGap = a.Flag("accept_gap");
             return options;
         }
     }

@@ -320,6 +320,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 MaxBackoff = a.Duration("max_backoff_ms"),
                 HandlerTimeout = a.Duration("handler_timeout_ms"),
                 BatchSize = a.Number("batch_size"),
+                AcceptGap = a.Flag("accept_gap"),
                 OrderedStreams = a.Flag("ordered_streams"),
                 OnRemoval = a.Flag("removals") ? Forget : null,
             };

@@ -27,6 +27,8 @@ const (
 	SubscribeAllStreams = 0x1
 	// KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at most batch_size, and kmb_subscription_settle must follow it.
 	SubscribeWorker = 0x100
+	// kmb_subscription_settle_with outcome: the program is stopping the worker, so an unsettled event is not a failed attempt.
+	HandlerStopped = 0x40
 	// kmb_subscription_poll flag: the caller still has undelivered events.
 	PollBuffered = 0x1
 	// kmb_stream_create flag: rejects an existing stream whose name differs in case.
@@ -113,6 +115,8 @@ const (
 	SubscribeRemovalNotices = 0x4
 	// KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream.
 	SubscribeOrderedStreams = 0x200
+	// KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has passed in streams which its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE.
+	SubscribeAcceptGap = 0x400
 	// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT.
 	AppendIdempotent = 0x2
 	// KmbAppendOptions flag: create_stream is set.
@@ -187,6 +191,8 @@ const (
 	ReasonErasedEventID = 16
 	// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The value is the event's index in its append.
 	ReasonRuleViolated = 17
+	// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The value is the position to rewind it to.
+	ReasonScopeWidened = 18
 )
 
 // The result of a worker's handler.

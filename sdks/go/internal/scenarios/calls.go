@@ -299,6 +299,7 @@ func consume(ctx context.Context, c *kimberlite.Client, a arguments) (any, error
 		MaxAttempts: a.number("max_attempts"), Backoff: a.duration("backoff_ms"),
 		MaxBackoff: a.duration("max_backoff_ms"), HandlerTimeout: a.duration("handler_timeout_ms"),
 		BatchSize: a.number("batch_size"), OrderedStreams: a["ordered_streams"] == true,
+		AcceptGap: a["accept_gap"] == true,
 	}
 	if a["removals"] == true {
 		params.OnRemoval = func(_ context.Context, notice kimberlite.RemovalNotice) error {

@@ -57,4 +57,7 @@ func (a arguments) addSubscribeOptions(params *kimberlite.SubscribeParams) {
 	if a.has("removal_notices") {
 		params.RemovalNotices = a["removal_notices"] == true
 	}
+	if a.has("accept_gap") {
+		params.AcceptGap = a["accept_gap"] == true
+	}
 }

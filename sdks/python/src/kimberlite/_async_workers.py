@@ -11,7 +11,7 @@ from kimberlite._async_runtime import AsyncCallbacks, run_until
 from kimberlite._async_subscriptions import AsyncSubscription, OnState
 from kimberlite._callback_results import HandlerSignal, outcome_of
 from kimberlite._error_base import KimberliteError
-from kimberlite._filters import Classes, Texts, packed_filter
+from kimberlite._filters import Classes, Texts, packed_filter, with_old_types
 from kimberlite._generated import HandlerOutcome, InvalidArgumentError, SystemEventType
 from kimberlite._generated_abi import DEFAULT_BATCH_SIZE
 
@@ -74,6 +74,9 @@ class _Worker(AsyncSubscription):
             if not (verdict is None or isinstance(verdict, HandlerSignal)):
                 raise verdict
             following.settle(self._handle, *outcome_of(error, verdict))
+
+    def report_stop(self) -> None:
+        following.report_stop(self._handle)
 
     async def leave(self) -> None:
         await self._queue.run(following.leave(self._handle))
@@ -175,7 +178,8 @@ class AsyncWorkerMethods:
 
         With a ``codec``, the call is ``handler(value, event)``. Each event goes to one of the
         group's workers, at least once and in order per subject. The filters are those of
-        ``follow``, and ``timeout_ms`` applies to joining. See also ``WorkerOptions``::
+        ``follow``; ``types`` also selects the old types that the codec converts to them.
+        ``timeout_ms`` applies to joining. See also ``WorkerOptions``::
 
             await client.consume("billing", bill, prefix="orders", max_attempts=5)
 
@@ -270,7 +274,7 @@ class AsyncWorkerMethods:
             if value is not None and not hasattr(value, method):
                 raise TypeError(f"{name} must be {kind}, not {type(value).__name__}")
         handle = _dispatcher(handler, codec, on_removal, takes_batches)
-        wanted = packed_filter(types, subjects, prefix, data_classes)
+        wanted = packed_filter(with_old_types(types, codec), subjects, prefix, data_classes)
         packed = pack_worker(options, on_removal is not None)
         if options.get("batch_size") and not takes_batches:
             raise InvalidArgumentError("batch_size requires consume_batches")
@@ -282,6 +286,8 @@ class AsyncWorkerMethods:
             return
         callbacks, limit_ms = AsyncCallbacks(), options.get("handler_timeout_ms", 0)
         async with worker:
+            # A handler's exceptions are settled, so only a stop can leave an event unsettled.
+            worker.report_stop()
             try:
                 await callbacks.supervise(
                     partial(worker.run, callbacks, handle, limit_ms, on_error, stop)

@@ -66,6 +66,7 @@ class EventCodec(Generic[E]):
         ignore_unknown: bool = False,
     ) -> None:
         pending = dict(upcasters or {})
+        self._newer_types = {old: new for old, (new, _) in pending.items()}
         self._ignored = ERASED_TYPES.union([ignore] if isinstance(ignore, str) else ignore)
         self._ignore_unknown = ignore_unknown
         names = [*types, *pending, *self._ignored]
@@ -85,6 +86,12 @@ class EventCodec(Generic[E]):
                 self._decoders[old] = _upcasting(upcast, self._decoders[new], self._converters)
         if pending:
             raise InvalidArgumentError(f"the upcasters of {list(pending)} reach no registered type")
+
+    def _with_old_types(self, types: list[str]) -> list[str]:
+        """Adds the types that upcasters convert to any of these, directly or in several steps."""
+        newer = self._newer_types.items()
+        added = [old for old, new in newer if new in types and old not in types]
+        return self._with_old_types(types + added) if added else types
 
     def encode(self, value: E, **attributes: Any) -> NewEvent:
         """Returns the event to append, with further arguments of ``NewEvent`` such as ``subject``.

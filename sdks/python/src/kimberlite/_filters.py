@@ -40,6 +40,12 @@ def packed_filter(
     return memory
 
 
+def with_old_types(types: Texts, codec: object) -> Texts:
+    """Adds the old types that an EventCodec converts to these. Other decoders have none."""
+    widen = getattr(codec, "_with_old_types", None)
+    return types if types is None or widen is None else widen(_listed(types, str, "types"))
+
+
 def _listed(values: T | Iterable[T] | None, kind: type[T], name: str) -> list[T]:
     if values is None:
         return []
@@ -70,4 +76,4 @@ def _class_bits(data_classes: Classes) -> int:
     return bits
 
 
-__all__ = ["Classes", "Filter", "Texts", "packed_filter"]
+__all__ = ["Classes", "Filter", "Texts", "packed_filter", "with_old_types"]

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import ctypes
+from contextlib import suppress
 from functools import partial
 from typing import Any, Callable, Literal, TypeVar
 
 from kimberlite._completions import Operation, adopted
+from kimberlite._error_base import KimberliteError
 from kimberlite._events import Event, Place
 from kimberlite._filters import Filter
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._generated_abi import (
     FROM_NOW,
+    HANDLER_STOPPED,
     PLACE,
     SUBSCRIBE_ALL_STREAMS,
     SUBSCRIBE_OPTIONS,
@@ -127,6 +130,12 @@ def settle(worker: int, outcome: int, error_type: str = "") -> None:
         worker, outcome, name, len(name), ctypes.byref(detail)
     )
     check(code, detail)
+
+
+def report_stop(worker: int) -> None:
+    """Keeps an unsettled event from counting as an attempt. A closed worker needs no report."""
+    with suppress(KimberliteError):
+        settle(worker, HANDLER_STOPPED)
 
 
 def leave(worker: int) -> Operation[None]:

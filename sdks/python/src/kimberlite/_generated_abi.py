@@ -24,6 +24,8 @@ SUBSCRIBE_ALL_STREAMS: Final = 1
 """KmbSubscribeOptions flag: subscribes to all of the tenant's streams that match the filter."""
 SUBSCRIBE_WORKER: Final = 256
 """KmbSubscribeOptions flag: joins the worker group with that name. Each page has one event, or at most batch_size, and kmb_subscription_settle must follow it."""
+HANDLER_STOPPED: Final = 64
+"""kmb_subscription_settle_with outcome: the program is stopping the worker, so an unsettled event is not a failed attempt."""
 POLL_BUFFERED: Final = 1
 """kmb_subscription_poll flag: the caller still has undelivered events."""
 CREATE_EXACT_NAME: Final = 1
@@ -110,6 +112,8 @@ SUBSCRIBE_REMOVAL_NOTICES: Final = 4
 """KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire."""
 SUBSCRIBE_ORDERED_STREAMS: Final = 512
 """KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream."""
+SUBSCRIBE_ACCEPT_GAP: Final = 1024
+"""KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has passed in streams which its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE."""
 APPEND_IDEMPOTENT: Final = 2
 """KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT."""
 APPEND_CREATE_STREAM: Final = 16

@@ -63,4 +63,5 @@ def pack_subscribe(options: Options) -> tuple[int, ...]:
     flags |= flag(options[3], "until_now", abi.SUBSCRIBE_UNTIL_NOW)
     until_position = u64(options[4], "until_position")
     flags |= flag(options[5], "removal_notices", abi.SUBSCRIBE_REMOVAL_NOTICES)
+    flags |= flag(options[6], "accept_gap", abi.SUBSCRIBE_ACCEPT_GAP)
     return flags, last_timestamp_ns, until_position, 0, 0, 0, 0, 0, 0

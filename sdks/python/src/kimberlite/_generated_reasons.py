@@ -63,6 +63,10 @@ class ErrorReason(enum.IntEnum):
     """INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
     value is the event's index in its append."""
 
+    SCOPE_WIDENED = 18
+    """OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
+    value is the position to rewind it to."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

@@ -34,6 +34,10 @@ class WorkerOptions(TypedDict, total=False):
     from_now: bool
     """Starts after the existing events, in place of an offset or a place. An existing named reader
     or group resumes as usual."""
+    accept_gap: bool
+    """Lets a named reader or group continue without the events that it has passed in streams which
+    its filter or grants did not include then. By default, it fails with
+    ``OffsetOutOfRangeError``."""
     ordered_streams: bool
     """Makes events without a subject wait behind a parked one of their stream. Set it if each
     entity has its own stream."""
@@ -48,6 +52,8 @@ def pack_worker(options: WorkerOptions, notices: bool) -> tuple[int, ...]:
     flags |= flag(is_set, "skip_expired", abi.SUBSCRIBE_SKIP_EXPIRED)
     is_set = options.get("from_now", False)
     flags |= flag(is_set, "from_now", abi.SUBSCRIBE_FROM_NOW)
+    is_set = options.get("accept_gap", False)
+    flags |= flag(is_set, "accept_gap", abi.SUBSCRIBE_ACCEPT_GAP)
     is_set = options.get("ordered_streams", False)
     flags |= flag(is_set, "ordered_streams", abi.SUBSCRIBE_ORDERED_STREAMS)
     return (

@@ -13,7 +13,7 @@ from kimberlite._runtime import Callbacks, run_until
 from kimberlite._generated_subscriptions import Subscription, OnState
 from kimberlite._callback_results import HandlerSignal, outcome_of
 from kimberlite._error_base import KimberliteError
-from kimberlite._filters import Classes, Texts, packed_filter
+from kimberlite._filters import Classes, Texts, packed_filter, with_old_types
 from kimberlite._generated import HandlerOutcome, InvalidArgumentError, SystemEventType
 from kimberlite._generated_abi import DEFAULT_BATCH_SIZE
 
@@ -76,6 +76,9 @@ class _Worker(Subscription):
             if not (verdict is None or isinstance(verdict, HandlerSignal)):
                 raise verdict
             following.settle(self._handle, *outcome_of(error, verdict))
+
+    def report_stop(self) -> None:
+        following.report_stop(self._handle)
 
     def leave(self) -> None:
         self._queue.run(following.leave(self._handle))
@@ -177,7 +180,8 @@ class WorkerMethods:
 
         With a ``codec``, the call is ``handler(value, event)``. Each event goes to one of the
         group's workers, at least once and in order per subject. The filters are those of
-        ``follow``, and ``timeout_ms`` applies to joining. See also ``WorkerOptions``::
+        ``follow``; ``types`` also selects the old types that the codec converts to them.
+        ``timeout_ms`` applies to joining. See also ``WorkerOptions``::
 
             client.consume("billing", bill, prefix="orders", max_attempts=5)
 
@@ -272,7 +276,7 @@ class WorkerMethods:
             if value is not None and not hasattr(value, method):
                 raise TypeError(f"{name} must be {kind}, not {type(value).__name__}")
         handle = _dispatcher(handler, codec, on_removal, takes_batches)
-        wanted = packed_filter(types, subjects, prefix, data_classes)
+        wanted = packed_filter(with_old_types(types, codec), subjects, prefix, data_classes)
         packed = pack_worker(options, on_removal is not None)
         if options.get("batch_size") and not takes_batches:
             raise InvalidArgumentError("batch_size requires consume_batches")
@@ -284,6 +288,8 @@ class WorkerMethods:
             return
         callbacks, limit_ms = Callbacks(), options.get("handler_timeout_ms", 0)
         with worker:
+            # A handler's exceptions are settled, so only a stop can leave an event unsettled.
+            worker.report_stop()
             try:
                 callbacks.supervise(
                     partial(worker.run, callbacks, handle, limit_ms, on_error, stop)

@@ -489,6 +489,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         until_now: bool = False,
         until_position: int = 0,
         removal_notices: bool = False,
+        accept_gap: bool = False,
         # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
@@ -508,6 +509,9 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
               ``until_now``; 0 means unset. A future position is ``OffsetOutOfRangeError``.
             - ``removal_notices``: Also delivers a removal notice, in order with the events,
               whenever events of the selected streams are erased or expire.
+            - ``accept_gap``: Lets a named reader or group continue without the events that it has
+              passed in streams which its filter or grants did not include then. By default, it
+              fails with ``OffsetOutOfRangeError``.
 
         ``types`` and ``subjects`` are as in ``read``. ``on_state`` is called with each new
         ``SubscriptionState``, from within the loop or ``next_page``::
@@ -524,6 +528,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
             until_now,
             until_position,
             removal_notices,
+            accept_gap,
         )
         # /generated
         wanted = packed_filter(types, subjects)
@@ -558,6 +563,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         until_now: bool = False,
         until_position: int = 0,
         removal_notices: bool = False,
+        accept_gap: bool = False,
         # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
@@ -581,6 +587,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
             until_now,
             until_position,
             removal_notices,
+            accept_gap,
         )
         # /generated
         wanted = packed_filter(types, subjects, prefix, data_classes)
@@ -605,6 +612,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         until_now: bool = False,
         until_position: int = 0,
         removal_notices: bool = False,
+        accept_gap: bool = False,
         # /generated
         on_state: OnState = None,
         timeout_ms: int | None = None,
@@ -628,6 +636,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
             until_now,
             until_position,
             removal_notices,
+            accept_gap,
         )
         # /generated
         wanted = packed_filter(types, subjects, prefix, data_classes)

@@ -241,6 +241,7 @@ async function consume(client: Client, a: Arguments): Promise<unknown> {
     maxBackoffMs: a.number('max_backoff_ms'),
     handlerTimeoutMs: a.number('handler_timeout_ms'),
     batchSize: a.number('batch_size'),
+    acceptGap: a.flag('accept_gap'),
     orderedStreams: a.flag('ordered_streams'),
   };
   const handleOne = (event: ConsumedEvent): void => {

@@ -36,5 +36,6 @@ export function subscribeOptions(a: Arguments): StateOptions {
     ...(a.has('until_now') && { untilNow: a.flag('until_now') }),
     ...(a.has('until_position') && { untilPosition: a.number('until_position') }),
     ...(a.has('removal_notices') && { removalNotices: a.flag('removal_notices') }),
+    ...(a.has('accept_gap') && { acceptGap: a.flag('accept_gap') }),
   };
 }

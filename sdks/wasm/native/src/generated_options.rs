@@ -35,5 +35,6 @@ pub fn subscribe(a: &mut Arguments, mut options: SubscribeOptions) -> SubscribeO
     options = options.until_now(flags & constant::SUBSCRIBE_UNTIL_NOW != 0);
     options = options.until_position(a.number());
     options = options.removal_notices(flags & constant::SUBSCRIBE_REMOVAL_NOTICES != 0);
+    options = options.accept_gap(flags & constant::SUBSCRIBE_ACCEPT_GAP != 0);
     options
 }

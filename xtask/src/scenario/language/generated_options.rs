@@ -26,6 +26,7 @@ pub fn of(operation: &str) -> &'static [(&'static str, Kind)] {
             ("until_now", Bool),
             ("until_position", Number),
             ("removal_notices", Bool),
+            ("accept_gap", Bool),
         ],
         _ => &[],
     }

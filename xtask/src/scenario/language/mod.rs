@@ -413,6 +413,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("handler_timeout_ms", Number),
             ("batch_size", Number),
             ("ordered_streams", Bool),
+            ("accept_gap", Bool),
             ("signal", Text),
         ],
         results: &[

@@ -24,23 +24,30 @@ pub(super) fn is_tombstone(page: &Page, index: usize) -> bool {
         && matches!(page.attributes(index).and_then(|a| a.event_type), Some(ERASED | PLACEHOLDER))
 }
 
-/// `None` if the event was removed.
+/// Returns a page that starts with an event; `None` if the event was removed. With `ahead`, the
+/// page also has the later events that those options select.
 pub(super) async fn read_event(
     backend: Arc<Backend>,
     event: Place,
+    ahead: Option<ReadOptions>,
     min_position: u64,
 ) -> Result<Option<Page>, Error> {
     let Place { stream_id, offset, .. } = event;
     // With a filter, the page has origins.
-    let read = ReadOptions::from_offset(offset).max_events(1).filter(EventFilter::default());
+    let alone = ReadOptions::default().max_events(1).filter(EventFilter::default());
     let call = CallOptions { min_position, ..CallOptions::default() };
-    match fetch_page(&backend, StreamId(stream_id), &read, &call).await {
-        Ok(page) if page.origin_columns().offsets() != [offset] => Ok(None),
-        Ok(page) => Ok((!is_tombstone(&page, 0)).then_some(page)),
-        // Every worker may read all of its group's streams, so a missing one was deleted.
-        Err(e) if matches!(e.code, ErrorCode::Removed | ErrorCode::StreamNotFound) => Ok(None),
-        Err(error) => Err(error),
+    // A parked event need not match the current filter, so the first read may miss it.
+    for mut read in ahead.into_iter().chain([alone]) {
+        read.from_offset = offset;
+        match fetch_page(&backend, StreamId(stream_id), &read, &call).await {
+            Ok(page) if page.origin_columns().offsets().first() != Some(&offset) => {}
+            Ok(page) => return Ok((!is_tombstone(&page, 0)).then_some(page)),
+            // Every worker may read all of its group's streams, so a missing one was deleted.
+            Err(e) if matches!(e.code, ErrorCode::Removed | ErrorCode::StreamNotFound) => break,
+            Err(error) => return Err(error),
+        }
     }
+    Ok(None)
 }
 
 /// Whether a notice lists any of these events.

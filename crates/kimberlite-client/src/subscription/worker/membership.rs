@@ -34,6 +34,7 @@ pub(in crate::subscription) struct Membership {
     pub(super) history: Arc<SeenHistory>,
     pub(super) group: String,
     skips_expired: bool,
+    accepts_gap: bool,
     state: Mutex<WorkerState>,
     /// Signals an earlier heartbeat, a response, or a request to leave.
     changed: Notify,
@@ -74,6 +75,7 @@ impl Membership {
             history: Arc::default(),
             group: name.clone(),
             skips_expired: options.skip_expired,
+            accepts_gap: options.accept_gap,
             state: Mutex::new(WorkerState { scheduler, ..WorkerState::default() }),
             changed: Notify::new(),
         });
@@ -155,6 +157,12 @@ impl Membership {
         }
         self.wake_consumer();
         Ok(())
+    }
+
+    /// It has no effect once the worker is leaving, because a panic may have been the reason.
+    pub(in crate::subscription) fn report_stop(&self) {
+        let mut state = self.state();
+        state.scheduler.is_stopped |= state.ended.is_none();
     }
 
     /// Stops deliveries. The last heartbeat follows in the background.
@@ -244,6 +252,8 @@ impl Membership {
         sent.tags.set(tag::WORKER_REPORT, tags.report.clone());
         sent.tags.set(tag::SETTLED_REMOVAL, tags.settled_removal);
         sent.tags.set_unless_default(tag::WAITING_EVENTS, tags.waiting.clone());
+        sent.tags.set_unless_default(tag::ABANDONS_BATCH, tags.abandons_batch);
+        sent.tags.set_unless_default(tag::ACCEPT_GAP, self.accepts_gap);
         let answer = self.backend.call(sent, Bytes::new(), call, None).await?;
         let response = match answer.body {
             Response::GroupHeartbeat(_) if request.leave => return Ok(()),

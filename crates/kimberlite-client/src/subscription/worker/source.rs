@@ -12,9 +12,11 @@ use kimberlite_wire::{Error, ErrorCode, EventFilter, HandlerOutcome, Place, Subs
 use super::lookup::{event_at, is_tombstone, lists, read_event};
 use super::membership::Membership;
 use super::partition_feed::PartitionFeed;
+use super::read_ahead::ReadAhead;
 use super::scheduler::{FeedPlan, Offer, Scheduler};
 use crate::backend::Backend;
 use crate::config::CallOptions;
+use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::subscription::options::SubscribeOptions;
 use crate::subscription::receiver::{SubscriptionReceiver, is_temporary};
@@ -47,6 +49,7 @@ pub(in crate::subscription) struct WorkerSource {
     notices: Option<Cursor>,
     /// Reads the subject of this queue, or else the event of a replay.
     lookup: Option<(Option<Place>, Lookup)>,
+    read_ahead: ReadAhead,
     timer: Option<Timer>,
 }
 
@@ -63,6 +66,7 @@ impl WorkerSource {
             feed: None,
             notices: None,
             lookup: None,
+            read_ahead: ReadAhead::default(),
             timer: None,
         };
         membership.joined().await.map(|()| source)
@@ -87,7 +91,7 @@ impl WorkerSource {
             return self.poll_search(context);
         }
         if let Some((queue, sample)) = unknown.filter(|_| is_ready) {
-            return self.look_up(Some(queue), sample, 0);
+            return self.look_up(Some(queue), sample, None, 0);
         }
         for is_replay in [prefers_replay, !prefers_replay] {
             // The other one may have announced an event.
@@ -112,15 +116,34 @@ impl WorkerSource {
             .map_ok(|()| None)
     }
 
-    fn look_up(&mut self, queue: Option<Place>, event: Place, min_position: u64) -> Step {
+    fn look_up(
+        &mut self,
+        queue: Option<Place>,
+        event: Place,
+        ahead: Option<ReadOptions>,
+        min_position: u64,
+    ) -> Step {
         let backend = Arc::clone(&self.membership.backend);
-        self.lookup = Some((queue, Box::pin(read_event(backend, event, min_position))));
+        self.lookup = Some((queue, Box::pin(read_event(backend, event, ahead, min_position))));
         Poll::Ready(Ok(None))
     }
 
     fn poll_replay(&mut self, now_ms: u64) -> Step {
-        match self.membership.schedule(|scheduler| scheduler.begin_replay(now_ms)) {
-            Some((event, position)) => self.look_up(None, event, position),
+        let types = self.options.filter.as_ref().map_or(&[][..], |filter| &filter.types);
+        let read_ahead = &mut self.read_ahead;
+        let begun = self.membership.schedule(|scheduler| {
+            let Some((event, position)) = scheduler.begin_replay(now_ms) else {
+                read_ahead.retain(|queue| scheduler.queues.is_draining(queue));
+                return None;
+            };
+            let queue = scheduler.replayed_queue()?;
+            let page = read_ahead.take(queue, event, scheduler.last_removal());
+            let extent = scheduler.queues.extent(queue).filter(|_| page.is_none());
+            Some((event, position, page, extent.and_then(|it| read_ahead.options(it, types))))
+        });
+        match begun {
+            Some((_, _, Some(page), _)) => Poll::Ready(Ok(Some(page))),
+            Some((event, position, None, ahead)) => self.look_up(None, event, ahead, position),
             None => Poll::Pending,
         }
     }
@@ -141,7 +164,11 @@ impl WorkerSource {
                     scheduler.queues.identify(queue, page.attributes(0)?.subject)
                 }
                 (Some(queue), _) => scheduler.queues.pause(queue, now_ms + LOOKUP_PAUSE_MS),
-                (None, Ok(Some(page))) => return (!scheduler.withdraw(now_ms)).then_some(page),
+                (None, Ok(Some(_))) if scheduler.withdraw(now_ms) => {}
+                (None, Ok(Some(page))) => {
+                    let (queue, event) = (scheduler.replayed_queue()?, event_at(&page, 0)?);
+                    return Some(self.read_ahead.split(queue, event.stream_id, page, 0));
+                }
                 (None, Err(error)) if !is_temporary(&error) => {
                     scheduler.settle(HandlerOutcome::Failed, error.code.name(), now_ms);
                 }

@@ -107,6 +107,21 @@ impl SubjectQueues {
         due.filter_map(|(id, queue)| Some((*id, queue, *queue.next.front()?)))
     }
 
+    /// The subject of a queue, if it has one, and how many of its next events have consecutive
+    /// offsets.
+    pub(super) fn extent(&self, id: Place) -> Option<(Option<&str>, u64)> {
+        let queue = self.queues.get(&id)?;
+        let subject = match &queue.key {
+            Key::Known(key) => std::str::from_utf8(key).ok(),
+            Key::Unknown(_) | Key::Absent => None,
+        };
+        let first = queue.next.front()?;
+        let is_next = |(event, offset): &(&Place, u64)| {
+            (event.stream_id, event.offset) == (first.stream_id, *offset)
+        };
+        Some((subject, queue.next.iter().zip(first.offset..).take_while(is_next).count() as u64))
+    }
+
     pub(super) fn has_replays(&self) -> bool {
         self.due(u64::MAX).next().is_some()
     }

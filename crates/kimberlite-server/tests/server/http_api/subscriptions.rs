@@ -144,3 +144,21 @@ fn the_first_id_detects_another_history() {
         resumed.problem(409, "OFFSET_OUT_OF_RANGE");
     }
 }
+
+/// The id of a quiet subscription moves past the events that do not match, and resumes there.
+#[test] // slow
+fn an_id_passes_unmatched_events() {
+    let (_server, mut http) = start("");
+    append(&mut http, "visits", "p", &[1]);
+    let queries = ["stream=visits&subjects=p", "subjects=p"];
+    let mut feeds = queries.map(|query| http.subscribe(query, &[]).0);
+    let first_ids = feeds.each_mut().map(|feed| feed.message().id);
+    append(&mut http, "visits", "q", &[2, 3]);
+    let later = feeds.each_mut().map(Http::message);
+    append(&mut http, "visits", "p", &[4]);
+    for ((query, first_id), later) in queries.into_iter().zip(first_ids).zip(later) {
+        assert!(later.data.is_empty() && later.id != first_id, "{later:?}");
+        let (mut resumed, _) = http.subscribe(query, &[("Last-Event-ID", &later.id)]);
+        assert_eq!(resumed.message().json()["data"], 4);
+    }
+}

@@ -315,6 +315,7 @@ fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::bl
             "last_timestamp_ns is 7",
         ),
         ("group", SubscribeOptions::group(""), INVALID, "name"),
+        ("accept_gap", SubscribeOptions::group("").accept_gap(true), INVALID, "name"),
         ("worker", SubscribeOptions::all_streams(0).worker(true), INVALID, "name of its group"),
         (
             "partitions",

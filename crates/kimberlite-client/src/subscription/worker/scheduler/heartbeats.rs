@@ -20,6 +20,7 @@ pub(crate) struct HeartbeatTags {
     pub(crate) report: WorkerReport,
     pub(crate) waiting: Vec<WaitingEvent>,
     pub(crate) settled_removal: u64,
+    pub(crate) abandons_batch: bool,
 }
 
 impl Scheduler {
@@ -35,6 +36,7 @@ impl Scheduler {
         now_ms: u64,
     ) -> HeartbeatTags {
         self.count_overrun(now_ms);
+        let abandons_batch = request.leave && self.abandon(now_ms);
         (self.heartbeat_ms, self.changes[1]) = (now_ms + RENEWAL_MS, self.changes[0]);
         request.outcomes = self.outcomes.clone();
         request.commits.clear();
@@ -63,7 +65,7 @@ impl Scheduler {
             attempts: self.attempts(request.leave, now_ms),
         };
         let settled_removal = self.job.as_ref().map_or(self.last_removal, |job| job.last_removal);
-        HeartbeatTags { report, waiting: self.waiting.clone(), settled_removal }
+        HeartbeatTags { report, waiting: self.waiting.clone(), settled_removal, abandons_batch }
     }
 
     /// The failed events, the announced one, and one that the handler has had for a while.

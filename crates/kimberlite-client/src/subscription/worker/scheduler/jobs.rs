@@ -199,6 +199,14 @@ impl Scheduler {
         }
     }
 
+    /// The queue whose event the job replays.
+    pub(crate) fn replayed_queue(&self) -> Option<Place> {
+        match self.job.as_ref()?.kind {
+            JobKind::Replay { queue, .. } => Some(queue),
+            JobKind::Events | JobKind::Notice | JobKind::ExtraNotice => None,
+        }
+    }
+
     /// Whether there is a job, and no more events may be offered for it.
     pub(crate) fn has_full_job(&self) -> bool {
         self.job.as_ref().is_some_and(|job| job.items.len() >= job.max_items)

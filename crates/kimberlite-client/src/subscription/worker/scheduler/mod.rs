@@ -109,6 +109,8 @@ pub(super) struct Scheduler {
     changes: [u64; 3],
     /// The number of partitions with which the feed was opened; 0 if it must be opened again.
     feed_partitions: usize,
+    /// Whether the program has asked the worker to stop, which excuses an unsettled job.
+    pub(super) is_stopped: bool,
     is_caught_up: bool,
     is_rebalancing: bool,
     /// Whether a replay comes before the feed's next event. They take turns.
@@ -255,6 +257,11 @@ impl Scheduler {
         if self.changes[0] > self.changes[1] {
             self.heartbeat_ms = self.heartbeat_ms.min(self.commit_ms + COMMIT_MS);
         }
+    }
+
+    /// The position of the newest removal that the worker knows of.
+    pub(super) fn last_removal(&self) -> u64 {
+        self.last_removal
     }
 
     pub(super) fn search(&self) -> Option<&NoticeSearch> {

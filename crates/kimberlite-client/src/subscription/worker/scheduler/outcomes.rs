@@ -2,7 +2,7 @@
 
 use kimberlite_wire::{EventOutcome, HandlerOutcome, Place};
 
-use super::jobs::{Item, Job, JobKind, MAX_SUSPECTS};
+use super::jobs::{Item, Job, JobKind, MAX_SUSPECTS, WORKER_LOST};
 use super::{COMMIT_MS, Failure, NoticeSearch, Phase, Scheduler};
 
 /// The fewest events that are announced after a crash, in addition to a batch.
@@ -193,6 +193,21 @@ impl Scheduler {
             }
         }
         self.job = Some(job);
+    }
+
+    /// Counts a failure if the worker leaves with an unsettled event, as it does after a panic. The
+    /// next owner parks that event. Returns whether it leaves with a batch instead, whose events the
+    /// next owner must treat as the suspects of a crash.
+    pub(super) fn abandon(&mut self, now_ms: u64) -> bool {
+        // An overrun has been counted already.
+        let counts = |job: &mut Job| {
+            !self.is_stopped && job.delivered_ms.is_some() && job.overruns == 0 && !job.is_notice()
+        };
+        let Some(job) = self.job.take_if(counts) else { return false };
+        if let [item] = job.items[..] {
+            self.count_failure(&job, item, true, WORKER_LOST, now_ms);
+        }
+        self.job.insert(job).items.len() > 1
     }
 
     /// The search for the notices that a job's handler may have missed.

@@ -52,6 +52,12 @@ final class Abi {
     static final int SUBSCRIBE_WORKER = 256;
 
     /**
+     * kmb_subscription_settle_with outcome: the program is stopping the worker, so an unsettled
+     * event is not a failed attempt.
+     */
+    static final int HANDLER_STOPPED = 64;
+
+    /**
      * kmb_subscription_poll flag: the caller still has undelivered events.
      */
     static final int POLL_BUFFERED = 1;
@@ -281,6 +287,13 @@ final class Abi {
     static final int SUBSCRIBE_ORDERED_STREAMS = 512;
 
     /**
+     * KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it
+     * has passed in streams which its filter or grants did not include then. By default, it fails
+     * with OFFSET_OUT_OF_RANGE.
+     */
+    static final int SUBSCRIBE_ACCEPT_GAP = 1024;
+
+    /**
      * KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A
      * repeat returns the first result, even in another process. The same id with other content
      * fails with EVENT_ID_CONFLICT.
@@ -448,6 +461,12 @@ final class Abi {
      * value is the event's index in its append.
      */
     static final int REASON_RULE_VIOLATED = 17;
+
+    /**
+     * OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
+     * value is the position to rewind it to.
+     */
+    static final int REASON_SCOPE_WIDENED = 18;
 
     /**
      * The handler succeeded.

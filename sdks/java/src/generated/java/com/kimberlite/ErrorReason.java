@@ -95,7 +95,13 @@ public enum ErrorReason {
      * INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
      * value is the event's index in its append.
      */
-    RULE_VIOLATED;
+    RULE_VIOLATED,
+
+    /**
+     * OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
+     * value is the position to rewind it to.
+     */
+    SCOPE_WIDENED;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -116,6 +122,7 @@ public enum ErrorReason {
             case 15 -> QUOTA_EXCEEDED;
             case 16 -> ERASED_EVENT_ID;
             case 17 -> RULE_VIOLATED;
+            case 18 -> SCOPE_WIDENED;
             default -> UNSPECIFIED;
         };
     }

@@ -125,6 +125,18 @@ abstract class GeneratedConsumeOptions {
     }
 
     /**
+     * Lets a named reader or group continue without the events that it has passed in streams which
+     * its filter or grants did not include then. By default, it fails with {@link
+     * OffsetOutOfRangeException}.
+     *
+     * @param acceptGap whether to enable the option
+     * @return a copy with this option
+     */
+    public ConsumeOptions withAcceptGap(boolean acceptGap) {
+        return with(subscription.withAcceptGap(acceptGap));
+    }
+
+    /**
      * Makes events without a subject wait behind a parked one of their stream. Set it if each
      * entity has its own stream.
      *

@@ -107,4 +107,18 @@ abstract class GeneratedSubscribeOptions {
         changed[0] = removalNotices ? packed[0] | Abi.SUBSCRIBE_REMOVAL_NOTICES : packed[0] & ~Abi.SUBSCRIBE_REMOVAL_NOTICES;
         return withPacked(changed);
     }
+
+    /**
+     * Lets a named reader or group continue without the events that it has passed in streams which
+     * its filter or grants did not include then. By default, it fails with {@link
+     * OffsetOutOfRangeException}.
+     *
+     * @param acceptGap whether to enable the option
+     * @return a copy with this option
+     */
+    public SubscribeOptions withAcceptGap(boolean acceptGap) {
+        long[] changed = packed.clone();
+        changed[0] = acceptGap ? packed[0] | Abi.SUBSCRIBE_ACCEPT_GAP : packed[0] & ~Abi.SUBSCRIBE_ACCEPT_GAP;
+        return withPacked(changed);
+    }
 }

@@ -373,8 +373,9 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
     }
 
     /**
-     * Like {@link KimberliteClient#consume}, on a new thread. Cancelling the future interrupts that
-     * thread, which then commits and leaves. To wait for this, use the blocking call instead.
+     * Like {@link KimberliteClient#consume}, on a new thread. Cancelling the future stops the
+     * worker: the running handler finishes, and the worker commits and leaves. To wait for this,
+     * use {@link ConsumeOptions#withStop} instead.
      *
      * @param group the group's name
      * @param options the options
@@ -383,7 +384,8 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      */
     public CompletableFuture<Void> consume(
             String group, ConsumeOptions options, Handler<? super Event> handler) {
-        return Worker.start(() -> Worker.consume(operations, group, handler, options), executor());
+        return Worker.start(
+                given -> Worker.consume(operations, group, handler, given), options, executor());
     }
 
     /**
@@ -397,6 +399,8 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
     public CompletableFuture<Void> consumeBatches(
             String group, ConsumeOptions options, Handler<? super List<Event>> handler) {
         return Worker.start(
-                () -> Worker.consumeBatches(operations, group, handler, options), executor());
+                given -> Worker.consumeBatches(operations, group, handler, given),
+                options,
+                executor());
     }
 }

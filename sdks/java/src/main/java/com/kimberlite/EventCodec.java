@@ -2,11 +2,15 @@ package com.kimberlite;
 
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
 import java.util.function.Function;
+import java.util.function.Predicate;
 
 /**
  * Converts between a program's objects and events. It is immutable.
@@ -25,6 +29,7 @@ public final class EventCodec<E> {
     private final RoundTrip roundTrip;
     private final Map<Class<?>, String> names = new HashMap<>();
     private final Map<String, Decoder<E>> decoders = new HashMap<>();
+    private final Set<String> oldTypes = new HashSet<>();
     private final boolean ignoreUnknown;
 
     /**
@@ -43,6 +48,7 @@ public final class EventCodec<E> {
         roundTrip = original.roundTrip;
         names.putAll(original.names);
         decoders.putAll(original.decoders);
+        oldTypes.addAll(original.oldTypes);
         this.ignoreUnknown = ignoreUnknown;
     }
 
@@ -55,6 +61,7 @@ public final class EventCodec<E> {
      */
     public EventCodec<E> withType(String name, Class<? extends E> type) {
         EventCodec<E> copy = withUpcaster(name, type, value -> value);
+        copy.oldTypes.remove(name);
         if (copy.names.put(type, name) != null) {
             throw new InvalidArgumentException(type + " has two event types; use an upcaster");
         }
@@ -74,7 +81,10 @@ public final class EventCodec<E> {
             String name, Class<T> type, Function<? super T, ? extends E> upcaster) {
         Objects.requireNonNull(type, "type");
         Objects.requireNonNull(upcaster, "upcaster");
-        return with(name, data -> Optional.of(upcaster.apply(type.cast(format.read(data, type)))));
+        EventCodec<E> copy =
+                with(name, data -> Optional.of(upcaster.apply(type.cast(format.read(data, type)))));
+        copy.oldTypes.add(name);
+        return copy;
     }
 
     /**
@@ -102,6 +112,27 @@ public final class EventCodec<E> {
         if (name.isEmpty() || isTombstone(name) || copy.decoders.put(name, decoder) != null) {
             throw new InvalidArgumentException(
                     "the event type \"" + name + "\" is empty, reserved or repeated");
+        }
+        return copy;
+    }
+
+    /** Adds all old types, because only an upcaster's result shows which type it converts to. */
+    Set<String> withOldTypes(List<String> types) {
+        Set<String> all = new TreeSet<>(oldTypes);
+        all.addAll(types);
+        return all;
+    }
+
+    /** Returns a copy that ignores old events unless they have or convert to one of the types. */
+    EventCodec<E> selecting(List<String> types) {
+        EventCodec<E> copy = new EventCodec<>(this, ignoreUnknown);
+        for (String old : oldTypes) {
+            Predicate<E> isSelected =
+                    value -> {
+                        String current = names.get(value.getClass());
+                        return types.contains(old) || current == null || types.contains(current);
+                    };
+            copy.decoders.put(old, data -> decoders.get(old).decode(data).filter(isSelected));
         }
         return copy;
     }
@@ -144,13 +175,19 @@ public final class EventCodec<E> {
     }
 
     /**
-     * Adapts a handler of decoded values for {@link KimberliteClient#consume}.
+     * Adapts a handler of decoded values for {@link KimberliteClient#consume}. If the result is
+     * passed to that call itself, a filter by type also selects the old events that upcasters
+     * convert to those types.
      *
      * @param typed the handler
      * @return a handler that skips ignored events, and fails if an event cannot be decoded
      */
     public Handler<Event> handler(Handler.Typed<? super E> typed) {
         Objects.requireNonNull(typed, "typed");
+        return TypedHandler.of(this, codec -> codec.adapt(typed));
+    }
+
+    private Handler<Event> adapt(Handler.Typed<? super E> typed) {
         return event -> {
             Optional<E> value = decode(event);
             if (value.isPresent()) {
@@ -167,6 +204,10 @@ public final class EventCodec<E> {
      */
     public Handler<List<Event>> batchHandler(Handler<? super List<DecodedEvent<E>>> typed) {
         Objects.requireNonNull(typed, "typed");
+        return TypedHandler.of(this, codec -> codec.adaptBatches(typed));
+    }
+
+    private Handler<List<Event>> adaptBatches(Handler<? super List<DecodedEvent<E>>> typed) {
         return events -> {
             List<DecodedEvent<E>> batch = new ArrayList<>();
             for (Event event : events) {

@@ -106,6 +106,10 @@ public final class EventFilter {
         return new EventFilter(prefix, set, types, subjects);
     }
 
+    List<String> types() {
+        return types.stream().map(Text::of).toList();
+    }
+
     private static <T> List<T> checked(Collection<T> values, String name) {
         List<T> list = new ArrayList<>(values);
         if (list.isEmpty()) {

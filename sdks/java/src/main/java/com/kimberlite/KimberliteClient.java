@@ -404,8 +404,10 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * event is retried, and parked after {@link ConsumeOptions#withMaxAttempts}. The handler can
      * change that by throwing {@link RetryLaterException} or {@link ParkEventException}.
      *
-     * <p>An interrupt commits the progress and returns; the thread remains interrupted. A cancelled
-     * future or an interrupted task that the handler waits for is an ordinary failure.
+     * <p>Stop the worker with {@link ConsumeOptions#withStop}, which lets the handler finish. An
+     * interrupt also commits the progress and returns, and the thread remains interrupted. A
+     * cancelled future or an interrupted task that the handler waits for is an ordinary failure. An
+     * {@link Error} in the handler ends the worker, and counts as an attempt.
      *
      * <p>With {@link ConsumeOptions#withHandlerTimeout}, all calls of the handler run on one other
      * thread, which is interrupted at the deadline. The worker always waits for the call to end.

@@ -7,6 +7,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 
@@ -15,7 +16,13 @@ final class Worker implements AutoCloseable {
     /** Limits the search for a signal, because causes can form a cycle. */
     private static final int MAX_CAUSES = 100;
 
+    /** How often a waiting worker checks its condition to stop. */
+    private static final long STOP_CHECK_MS = 100;
+
     private final LiveSource source;
+
+    /** Remains set if a handler throws an {@link Error}, which counts as a failed attempt. */
+    private boolean isHandling;
 
     private Worker(LiveSource source) {
         this.source = source;
@@ -30,7 +37,9 @@ final class Worker implements AutoCloseable {
         if (options.batchSize() != 0) {
             throw new InvalidArgumentException("withBatchSize requires consumeBatches");
         }
-        join(operations, group, page -> handler.handle(page.get(0)), options);
+        var selected = TypedHandler.select(options.filter, handler);
+        Handler<Page> first = page -> selected.handler().handle(page.get(0));
+        join(operations, group, first, options.withFilter(selected.filter()));
     }
 
     static void consumeBatches(
@@ -40,7 +49,9 @@ final class Worker implements AutoCloseable {
             ConsumeOptions options) {
         Objects.requireNonNull(handler, "handler");
         long size = options.batchSize() == 0 ? Abi.DEFAULT_BATCH_SIZE : options.batchSize();
-        join(operations, group, handler, options.withBatchSize(size));
+        var selected = TypedHandler.select(options.filter, handler);
+        ConsumeOptions sized = options.withBatchSize(size).withFilter(selected.filter());
+        join(operations, group, selected.handler(), sized);
     }
 
     private static void join(
@@ -57,18 +68,18 @@ final class Worker implements AutoCloseable {
     }
 
     /** Runs a worker on its own thread, so that it does not occupy one of the executor. */
-    static CompletableFuture<Void> start(Runnable worker, Executor executor) {
+    static CompletableFuture<Void> start(
+            Consumer<ConsumeOptions> worker, ConsumeOptions options, Executor executor) {
         CompletableFuture<Void> ended = new Call.Dependent<>(executor);
         Runnable work =
                 () -> {
-                    worker.run();
+                    worker.accept(options.withStop(() -> ended.isDone() || options.isStopped()));
                     Executors.dispatch(executor, () -> ended.complete(null));
                 };
         Thread thread = new Thread(work, "kimberlite-worker");
         thread.setUncaughtExceptionHandler(
                 (failed, e) -> Executors.dispatch(executor, () -> ended.completeExceptionally(e)));
         thread.start();
-        var unused = ended.whenComplete((value, error) -> thread.interrupt());
         return ended;
     }
 
@@ -86,17 +97,20 @@ final class Worker implements AutoCloseable {
         LiveSource.Receiver receiver = source.receiver();
         long timeoutMs = options.handlerTimeoutMs();
         try (HandlerThread timed = timeoutMs == 0 ? null : new HandlerThread(timeoutMs)) {
-            while (true) {
-                Page page = receiver.next(LiveSource::takePage, Abi.FOREVER);
-                if (page == null) {
-                    return;
+            long waitMs = options.stop == null ? Abi.FOREVER : STOP_CHECK_MS;
+            while (!options.isStopped() && !receiver.ended()) {
+                Page page = receiver.next(LiveSource::takePage, waitMs);
+                if (page == null || options.isStopped()) {
+                    continue;
                 }
                 Supplier<Exception> call = () -> attempt(page, handler, options);
+                isHandling = true;
                 Exception failure = timed == null ? call.get() : timed.run(call);
+                isHandling = false;
                 if (failure == null) {
                     Failure.check(
                             Native.subscriptionSettle(source.handle(), Abi.HANDLER_HANDLED, null));
-                } else if (stopped()) {
+                } else if (stopped() || options.isStopped()) {
                     return;
                 } else {
                     fail(failure, page.get(0), options);
@@ -121,7 +135,7 @@ final class Worker implements AutoCloseable {
             }
             return null;
         } catch (Exception e) {
-            if (consumedInterrupt(isSignal(e) ? cause(e, e) : e)) {
+            if (consumedInterrupt(e)) {
                 Thread.currentThread().interrupt();
             }
             return e;
@@ -133,10 +147,10 @@ final class Worker implements AutoCloseable {
      * many libraries wrap it. A future's failure reports what happened to another thread.
      */
     private static boolean consumedInterrupt(Throwable error) {
-        boolean ofFuture =
-                error instanceof ExecutionException || error instanceof CompletionException;
-        return error instanceof InterruptedException
-                || (!ofFuture && error.getCause() instanceof InterruptedException);
+        return chain(error)
+                .takeWhile(
+                        e -> !(e instanceof ExecutionException || e instanceof CompletionException))
+                .anyMatch(InterruptedException.class::isInstance);
     }
 
     /** Reports a failure to the callback and then to the library. */
@@ -174,6 +188,10 @@ final class Worker implements AutoCloseable {
     @Override
     public void close() {
         try {
+            if (!isHandling) {
+                Failure.check(
+                        Native.subscriptionSettle(source.handle(), Abi.HANDLER_STOPPED, null));
+            }
             Waiting.runThrough(
                     (queue, tag) -> Native.subscriptionLeave(source.handle(), queue, tag));
         } finally {

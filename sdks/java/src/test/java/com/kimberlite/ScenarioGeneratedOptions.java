@@ -63,6 +63,9 @@ final class ScenarioGeneratedOptions {
         if (given.has("removal_notices")) {
             options = options.withRemovalNotices(given.flag("removal_notices"));
         }
+        if (given.has("accept_gap")) {
+            options = options.withAcceptGap(given.flag("accept_gap"));
+        }
         return options;
     }
 }

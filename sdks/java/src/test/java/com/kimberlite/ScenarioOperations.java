@@ -309,6 +309,7 @@ final class ScenarioOperations {
                         .withMaxBackoff(a.duration("max_backoff_ms"))
                         .withHandlerTimeout(a.duration("handler_timeout_ms"))
                         .withBatchSize(a.number("batch_size"))
+                        .withAcceptGap(a.flag("accept_gap"))
                         .withOrderedStreams(a.flag("ordered_streams"));
         if (a.flag("removals")) {
             options =

@@ -20,6 +20,7 @@ import java.util.concurrent.CompletionException;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BiConsumer;
 
 /** How {@code consume} stops, and what it does with a handler's errors. */
@@ -84,7 +85,7 @@ class WorkerTest {
         assertThrows(ClosedException.class, () -> client.consume("b", closing, event -> {}));
     }
 
-    /** An Error or an exception from onError ends it, and only earlier events are committed. */
+    /** An Error or an exception from onError ends it. Only the Error counts as an attempt. */
     @Test
     void endsWithAFatalError() {
         Handler<Event> first = event -> assertEquals(0, event.offset());
@@ -96,7 +97,69 @@ class WorkerTest {
                         });
         Handler<Event> failing = event -> client.read("missing");
         assertThrows(IllegalStateException.class, () -> client.consume("g", fatal, failing));
-        assertEquals(List.of(1L), next(event -> {}));
+        assertEquals(List.of(2L), next(event -> {}));
+        assertEquals(List.of("WorkerLost"), parked());
+    }
+
+    /** A stop and a cancelled future let the handler finish, and commit its event. */
+    @Test
+    void stopsWithoutAnInterrupt() throws InterruptedException {
+        var stop = new AtomicBoolean();
+        client.consume("g", PARK.withStop(stop::get), event -> stop.set(true));
+        var thread = new CompletableFuture<Thread>();
+        var cancelled = new CountDownLatch(1);
+        Handler<Event> slow =
+                event -> {
+                    thread.complete(Thread.currentThread());
+                    cancelled.await();
+                };
+        var ended = client.async().consume("g", PARK, slow);
+        Thread worker = thread.join();
+        ended.cancel(true);
+        cancelled.countDown();
+        worker.join();
+        assertEquals(List.of(2L), next(event -> {}));
+    }
+
+    /** An interrupt stops the worker however deeply the handler has wrapped it. */
+    @Test
+    void findsAWrappedInterrupt() {
+        var wrapped = new IllegalStateException(new IOException(new InterruptedException()));
+        client.consume(
+                "g",
+                PARK,
+                event -> {
+                    throw wrapped;
+                });
+        assertTrue(Thread.interrupted());
+        assertEquals(List.of(), parked());
+    }
+
+    /** A filter by type also selects the old types that convert to it, and no others. */
+    @Test
+    void includesUpcastTypes() {
+        record Billed() {}
+        var codec =
+                new EventCodec<Object>(EventFormat.records((text, type) -> Map.of(), value -> "{}"))
+                        .withType("billed", Billed.class)
+                        .withType("paid", Paid.class)
+                        .withUpcaster("v1", Paid.class, old -> new Billed())
+                        .withUpcaster("settled", Paid.class, old -> old);
+        for (String type : List.of("v1", "settled", "billed")) {
+            client.append("s", NewEvent.of("{}").withType(type));
+        }
+        List<Long> seen = new ArrayList<>();
+        var options =
+                PARK.withFilter(EventFilter.ALL.withTypes("billed"))
+                        .withStop(() -> seen.contains(6L));
+        client.consume("g", options, codec.handler((value, event) -> seen.add(event.offset())));
+        assertEquals(List.of(4L, 6L), seen);
+        seen.clear();
+        client.consumeBatches(
+                "h",
+                options,
+                codec.batchHandler(batch -> batch.forEach(one -> seen.add(one.event().offset()))));
+        assertEquals(List.of(4L, 6L), seen);
     }
 
     /** Failures of the handler and the codec are parked with their type. */

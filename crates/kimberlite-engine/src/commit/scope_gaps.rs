@@ -1,0 +1,104 @@
+//! Stops a named reader or worker group whose scope has grown to include events that it has passed.
+
+use std::sync::Arc;
+
+use kimberlite_log::LogIndex;
+use kimberlite_wire::{Error, ErrorCode, ErrorReason, Place};
+
+use super::sequencer::CommitGroup;
+use crate::caller::Caller;
+use crate::state::{ReaderRecord, ReaderScope, ReceivedScope, Stream};
+
+/// The place of a reader that is open. It may have passed any event without having committed yet.
+pub(super) const ANYWHERE: Place = Place { position: u64::MAX, stream_id: 0, offset: 0 };
+
+/// The committer looks up the first missed event of at most this many streams.
+const EXAMINED_STREAMS: usize = 64;
+
+impl CommitGroup<'_> {
+    /// Adds the caller's scope to the streams that a reader has received, unless the reader lacks
+    /// events of them before the place that it has `passed`. Returns whether the record has changed.
+    pub(super) fn widen_received(
+        &self,
+        caller: &Caller,
+        (name, record): (&str, &mut ReaderRecord),
+        passed: Place,
+        accepts_gap: bool,
+    ) -> Result<bool, Error> {
+        let scope = ReaderScope::new(&record.streams, caller.grants());
+        let Some(received) = &mut record.received else {
+            record.received = Some(Box::new(ReceivedScope::new(0, scope)));
+            return Ok(true);
+        };
+        if received.covers(&scope) {
+            return Ok(false);
+        }
+        if !accepts_gap && let Some(position) = self.first_gap(caller, &scope, received, passed)? {
+            return Err(scope_widened(name, position));
+        }
+        received.widen(&scope);
+        Ok(true)
+    }
+
+    /// A position that is not after any event which the reader lacks; `None` if it lacks none.
+    fn first_gap(
+        &self,
+        caller: &Caller,
+        scope: &ReaderScope,
+        received: &ReceivedScope,
+        passed: Place,
+    ) -> Result<Option<u64>, Error> {
+        let Some(tenant) = self.catalogue.tenant(caller.tenant_id()) else { return Ok(None) };
+        let with_start = |(_, stream): (_, &Arc<Stream>)| {
+            let (name, class) = (&stream.identity.name, stream.identity.data_class);
+            let from =
+                received.lacks_from(name, class)?.max(Place::before(stream.identity.created_at));
+            let is_candidate = from.position <= stream.last_index().min(passed.position)
+                && !stream.is_internal()
+                && scope.includes(name, class);
+            is_candidate.then(|| (from, stream.clone()))
+        };
+        let mut candidates = Vec::from_iter(tenant.names_from("").filter_map(with_start));
+        candidates.sort_unstable_by_key(|(from, _)| *from);
+        let mut gaps = Vec::new();
+        for (from, stream) in candidates {
+            match self.applied.index.get().filter(|_| gaps.len() < EXAMINED_STREAMS) {
+                Some(index) => gaps.extend(first_event(index, &stream, from, passed)?),
+                None => {
+                    // No remaining stream has an earlier gap.
+                    gaps.push(from.position);
+                    break;
+                }
+            }
+        }
+        Ok(gaps.into_iter().min())
+    }
+}
+
+/// The position of a stream's first retained event between two places.
+fn first_event(
+    index: &LogIndex,
+    stream: &Stream,
+    from: Place,
+    end: Place,
+) -> Result<Option<u64>, Error> {
+    let first = stream.offset_at(index, from)?.max(stream.first_offset());
+    let (end, mut position) = (stream.offset_at(index, end)?, None);
+    if first < end {
+        stream.walk(index, &mut None, first, end, |block| {
+            position = Some(block.index);
+            false
+        })?;
+    }
+    Ok(position)
+}
+
+fn scope_widened(name: &str, position: u64) -> Error {
+    let detail = format!(
+        "reader {name:?} has passed events of streams that its filter or grants did not include \
+         then; rewind it to position {position} and reopen it, or set accept_gap to continue \
+         without those events"
+    );
+    let error = Error::new(ErrorCode::OffsetOutOfRange, detail);
+    error.with_reason(ErrorReason::ScopeWidened).with_value(position)
+}
