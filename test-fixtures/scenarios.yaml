@@ -2224,6 +2224,27 @@ scenarios:
 
   # --- Aggregates -------------------------------------------------------------------------------------
   # The snapshots below have the false total 1000, which survives only if the aggregate uses them.
+  - name: reads_and_writes_check_a_history
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a0, b1], subjects: [a, b], save_position: first}
+      - append: {stream: s, events: [a2, c3], subjects: [a, c], save_position: second}
+    steps:
+      - read: {stream: s, as_of: $first, expected_count: 2, expected_stream_end_offset: 2}
+      - read: {stream: s, as_of: $first, backwards: true, expected_offsets: [1, 0]}
+      - erase_offsets: {reference: r, stream: s, offsets: [2]}
+      - read_filtered: {stream: s, with_subjects: [a], whole_history: true, expected_error: REMOVED}
+      - read_filtered: {stream: s, with_subjects: [b], whole_history: true, expected_offsets: [1]}
+      - read_filtered: {stream: s, with_subjects: [a], from_offset: 3, history_position: $second, expected_error: REMOVED}
+      - read_filtered: {stream: s, with_subjects: [c], from_offset: 4, history_position: $second, expected_count: 0}
+      - read_filtered: {stream: s, with_subjects: [a], whole_history: true, backwards: true, expected_error: REMOVED}
+      - read_all: {stream: s, with_subjects: [b], whole_history: true, page_events: 1, expected_offsets: [1]}
+      - read: {stream: s, from_offset: 2, history_position: $first, expected_count: 2}
+      - read: {stream: s, from_offset: 4, history_position: $second, expected_error: REMOVED}
+      - append: {stream: s, events: [x], history_position: $second, expected_error: REMOVED}
+      - append: {stream: s, events: [x], history_position: $second, condition_subjects: [a], condition_offsets: [3], expected_error: REMOVED}
+      - append: {stream: s, events: [x], history_position: $second, condition_subjects: [b], condition_offsets: [2], expected_count: 1}
+
   - name: aggregate_loads_and_executes
     setup: [{create_stream: {name: s, data_class: NonPHI}}]
     steps:
@@ -2368,6 +2389,163 @@ scenarios:
     steps:
       - aggregate: {stream: s, subject: a, add: [4], during_decide: [{erase_subject: {reference: r1, subject: a}}], expected_decided_on: [3, 0], expected_total: 4}
       - aggregate: {stream: s, skip_removed: true, add: [8], during_decide: [{erase_offsets: {reference: r2, stream: s, offsets: [2]}}], expected_decided_on: [4, 0], expected_total: 8}
+
+  - name: aggregate_rejects_a_subject_that_lost_its_newest_event
+    doc: No number shows this gap, and plain appends have no numbers.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1, 2], save_snapshot: saved}
+      - append: {stream: s, events: ['{"amount":5}', '{"amount":6}', '{"amount":7}'], types: [added, added, added], subjects: [b, b, c]}
+      - erase_offsets: {reference: r1, stream: s, offsets: [1, 2]}
+    steps:
+      - aggregate: {stream: s, subject: a, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: b, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: c, expected_total: 7}
+      - aggregate: {stream: s, subject: a, skip_removed: true, add: [4], expected_total: 5}
+      - aggregate: {stream: s, subject: a, expected_error: REMOVED}
+      - erase_subject: {reference: r2, subject: a}
+      - aggregate: {stream: s, subject: a, add: [8], expected_decided_on: [0]}
+      - aggregate: {stream: s, subject: a, expected_total: 8}
+
+  - name: aggregate_ignores_the_erasure_of_other_subjects
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: x, add: [10]}
+      - aggregate: {stream: s, subject: a, add: [1, 2], save_position: p, save_last_timestamp_ns: t}
+      - aggregate: {stream: s, subject: y, add: [10, 20]}
+      - aggregate: {stream: s, subject: z, add: [10]}
+    steps:
+      - aggregate: {stream: s, subject: new, add: [1], max_attempts: 1, during_decide: [{erase_subject: {reference: r1, subject: z}}], expected_total: 1}
+      - erase_offsets: {reference: r2, stream: s, offsets: [3]}
+      - aggregate: {stream: s, subject: a, snapshot: [1000, 3, $p, 2, 2, $t], add: [4], max_attempts: 1, during_decide: [{erase_subject: {reference: r3, subject: x}}], expected_decided_on: [1000], expected_total: 1004}
+      - aggregate: {stream: s, subject: a, add: [8], during_decide: [{erase_offsets: {reference: r4, stream: s, offsets: [1]}}], expected_error: REMOVED}
+      - aggregate: {stream: s, subject: a, snapshot: [1000, 3, $p, 2, 2, $t], skip_removed: true, expected_total: 6}
+
+  - name: aggregate_starts_from_a_summary
+    doc: An erasure before the summary is REMOVED until there is a newer one.
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - aggregate: {stream: s, subject: a, summaries: true, add: [1, 2], request_id: r, save_commit_position: first}
+      # A load that read this event would fail.
+      - append: {stream: s, events: ['{"amount":13}', '{"amount":3}'], types: [added, closed], subjects: [a, a]}
+      - aggregate: {stream: s, subject: b, summaries: true, close: true, add: [50]}
+      - aggregate: {stream: s, subject: a, summaries: true, add: [4], expected_decided_on: [3], expected_total: 7}
+      - aggregate: {stream: s, subject: a, summaries: true, add: [8], request_id: r, expected_repeated: true, expected_commit_position: $first, expected_total: 7}
+      - erase_offsets: {reference: r1, stream: s, offsets: [2]}
+      - aggregate: {stream: s, subject: a, summaries: true, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: b, summaries: true, expected_total: 50}
+      - aggregate: {stream: s, subject: a, summaries: true, skip_removed: true, close: true, add: [], expected_total: 7}
+      - aggregate: {stream: s, subject: a, summaries: true, add: [16], expected_total: 23}
+      - aggregate: {stream: s, subject: a, summaries: true, expected_total: 23}
+
+  - name: aggregate_of_a_stream_starts_from_a_summary
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, add: [1, 2]}
+      - aggregate: {stream: s, close: true, add: [4]}
+    steps:
+      - aggregate: {stream: s, summaries: true, expected_total: 7, expected_event_count: 4}
+      - erase_offsets: {reference: r1, stream: s, offsets: [0]}
+      - aggregate: {stream: s, summaries: true, expected_error: REMOVED}
+      - aggregate: {stream: s, summaries: true, skip_removed: true, close: true, add: [8]}
+      - aggregate: {stream: s, summaries: true, expected_total: 15}
+
+  - name: aggregate_with_a_summary_outlives_an_expiry
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1, 2], save_commit_position: early}
+      - aggregate: {stream: s, subject: a, add: [4], save_snapshot: saved}
+      - set_policy: {stream: s, expire_after_ms: 1}
+      - subscribe: {stream: s, from_offset: 3}
+      - next: {timeout_ms: 20, expected_count: 0}
+      - expire: {expected_expired: 3}
+      - set_policy: {stream: s, expire_after_ms: 86400000}
+      - append: {stream: s, events: ['{"amount":7}'], types: [closed], subjects: [a], metadata: ['{"subjectsequence":3}']}
+    steps:
+      - aggregate: {stream: s, subject: a, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: a, as_of: $early, summaries: true, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: a, summaries: true, snapshot: $saved, add: [8], expected_total: 15, expected_event_count: 5}
+      - aggregate: {stream: s, summaries: true, expected_total: 15}
+
+  - name: aggregate_checks_the_expected_version
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: b, add: [10], save_commit_position: empty}
+    steps:
+      - aggregate: {stream: s, subject: a, add: [1, 2], if_version_at: $empty, request_id: r, save_commit_position: first}
+      - aggregate: {stream: s, subject: a, add: [1, 2], if_version_at: $empty, request_id: r, expected_repeated: true}
+      - aggregate: {stream: s, subject: b, add: [10], if_version_at: $empty}
+      - aggregate: {stream: s, subject: a, add: [4], if_version_at: $empty, expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: a, add: [4], if_version_at: $first, expected_total: 7, save_commit_position: second}
+      - aggregate: {stream: s, add: [8], if_version_at: $second, expected_total: 35}
+      - aggregate: {stream: s, subject: a, add: [8], if_version_at: $second, during_decide: [*add_to_a], expected_error: OFFSET_MISMATCH}
+
+  - name: aggregate_rejects_the_snapshot_of_one_that_skips
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1, 2]}
+      - erase_offsets: {reference: r, stream: s, offsets: [1]}
+      - aggregate: {stream: s, subject: a, skip_removed: true, add: [4], save_snapshot: subject}
+      - aggregate: {stream: s, skip_removed: true, save_snapshot: whole}
+    steps:
+      - aggregate: {stream: s, subject: a, snapshot: $subject, expected_error: REMOVED}
+      - aggregate: {stream: s, snapshot: $whole, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: a, skip_removed: true, close: true, add: [8]}
+      - aggregate: {stream: s, subject: a, summaries: true, snapshot: $subject, expected_total: 13}
+      - aggregate: {stream: s, summaries: true, snapshot: $whole, expected_total: 13}
+
+  - name: aggregate_loads_as_of_a_position
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: b, add: [10], save_commit_position: first}
+      - aggregate: {stream: s, subject: a, add: [1, 2], save_commit_position: second}
+      - aggregate: {stream: s, subject: a, close: true, add: [4], save_commit_position: third}
+    steps:
+      - aggregate: {stream: s, subject: a, as_of: $first, expected_total: 0}
+      - aggregate: {stream: s, subject: a, as_of: $second, summaries: true, expected_total: 3, expected_event_count: 2}
+      - aggregate: {stream: s, as_of: $second, expected_total: 13}
+      - aggregate: {stream: s, subject: a, as_of: $third, summaries: true, expected_total: 7}
+      - aggregate: {stream: s, as_of: 0, expected_error: INVALID_ARGUMENT}
+      - aggregate: {stream: s, as_of: 1000000000, expected_error: OFFSET_OUT_OF_RANGE}
+      - erase_offsets: {reference: r1, stream: s, offsets: [1, 2]}
+      - aggregate: {stream: s, subject: a, as_of: $second, expected_error: REMOVED}
+
+  - name: aggregate_evolves_before_it_appends
+    doc: The events of an attempt that conflicts do not stay in the state, with or without a copy.
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - aggregate: {stream: s, subject: a, add: [1, 13], expected_error: INVALID_ARGUMENT}
+      - aggregate: {stream: s, subject: a, add: [13], other_stream: s, other_subject: b, other_add: [1], expected_error: INVALID_ARGUMENT}
+      - stream_info: {stream: s, expected_next_offset: 0}
+      - aggregate: {stream: s, subject: a, add: [1], without_copy: true, during_decide: [*add_to_a, *add_to_a], expected_decided_on: [0, 10, 20], expected_total: 21}
+      - aggregate: {stream: s, subject: a, add: [2], other_stream: s, other_subject: b, other_add: [5], without_copy: true, during_decide: [*add_to_a], expected_decided_on: [0, 21, 0, 31], expected_total: 33}
+
+  - name: aggregates_commit_together
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {create_stream: {name: t, data_class: NonPHI}}]
+    steps:
+      - aggregate: {stream: s, subject: b, add: [1], other_stream: s, other_subject: a, other_add: [2, 4], request_id: r, command_metadata: '{"user": "ann"}', expected_total: 1, expected_last_offset: 2, save_snapshot: saved, save_commit_position: first}
+      - read_filtered: {stream: s, with_types: [added], expected_subjects: [a, a, b], expected_positions: [$first, $first, $first]}
+      - query: {sql: "SELECT metadata ->> 'subjectsequence', metadata ->> 'user' FROM s ORDER BY id", expected_values: [[0, ann], [1, ann], [0, ann]]}
+      - aggregate: {stream: s, subject: b, snapshot: $saved, add: [1], other_stream: s, other_subject: a, other_add: [2, 4], request_id: r, expected_repeated: true, expected_commit_position: $first, expected_decided_on: []}
+      # An aggregate without new events must not have changed either.
+      - aggregate: {stream: t, add: [8], other_stream: s, other_subject: a, request_id: q, during_decide: [*add_to_a], expected_decided_on: [6, 0, 16, 0], expected_total: 8, save_commit_position: second}
+      - aggregate: {stream: s, subject: a, add: [], other_stream: t, request_id: q, expected_repeated: true, expected_commit_position: $second}
+      - aggregate: {stream: s, subject: b, add: [2], other_stream: t, during_decide: [{aggregate: {stream: t, add: [1]}}], expected_decided_on: [8, 1, 9, 1], expected_total: 3}
+      - aggregate: {stream: t, add: [1], other_stream: s, other_subject: a, max_attempts: 1, during_decide: [*add_to_a], expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: t, expected_total: 9}
+      - aggregate: {stream: s, subject: a, add: [1], other_stream: s, expected_error: INVALID_ARGUMENT}
+      - aggregate: {stream: s, subject: a, add: [1], other_stream: s, other_subject: a, expected_error: INVALID_ARGUMENT}
+
+  - name: aggregates_notice_only_their_own_erasures
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: b, add: [1], other_stream: s, other_subject: a, other_add: [2]}
+      - aggregate: {stream: s, subject: x, add: [10]}
+    steps:
+      - aggregate: {stream: s, subject: b, add: [4], other_stream: s, other_subject: a, max_attempts: 1, during_decide: [{erase_subject: {reference: r1, subject: x}}], expected_total: 5}
+      - aggregate: {stream: s, subject: b, add: [8], other_stream: s, other_subject: a, during_decide: [{erase_subject: {reference: r2, subject: a}}], expected_decided_on: [2, 5, 0, 5], expected_total: 13}
+      - aggregate: {stream: s, subject: b, add: [1], other_stream: s, other_subject: a, during_decide: [{erase_offsets: {reference: r3, stream: s, offsets: [1]}}], expected_error: REMOVED}
 
   - name: aggregate_gives_up_after_its_attempts
     setup: [{create_stream: {name: s, data_class: NonPHI}}]

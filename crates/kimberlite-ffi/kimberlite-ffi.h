@@ -222,6 +222,12 @@ struct ArrowArrayStream {
 #define KMB_REASON_SCOPE_WIDENED 18
 
 /**
+ * REMOVED: events that the caller has read may have been removed since. Discard them and read
+ * again.
+ */
+#define KMB_REASON_HISTORY_CHANGED 19
+
+/**
  * The handler succeeded.
  */
 #define KMB_HANDLER_HANDLED 0
@@ -630,6 +636,24 @@ struct ArrowArrayStream {
 #define KMB_AGGREGATE_REPEATED 32
 
 /**
+ * KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a
+ * conflict loads it again.
+ */
+#define KMB_AGGREGATE_MODIFIED 64
+
+/**
+ * KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets
+ * it.
+ */
+#define KMB_AGGREGATE_UNCHECKED 128
+
+/**
+ * KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step
+ * sets it.
+ */
+#define KMB_AGGREGATE_SKIPPED 256
+
+/**
  * The batch_size that the SDKs' batch handlers use by default.
  */
 #define KMB_DEFAULT_BATCH_SIZE 100
@@ -649,6 +673,12 @@ struct ArrowArrayStream {
  * calls itself. Its records are internal.
  */
 #define KMB_AGGREGATE_RELAY_CALL 1000
+
+/**
+ * The number under which kmb_invoke starts or commits a command on several aggregates. Its records
+ * are internal.
+ */
+#define KMB_AGGREGATE_TRANSACT_CALL 1001
 
 /**
  * The default number of events per read in the SDKs.
@@ -684,6 +714,14 @@ struct ArrowArrayStream {
  * KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
  */
 #define KMB_READ_SKIP_EXPIRED 4
+
+/**
+ * KmbReadOptions flag: Fails with REMOVED if an erasure took some events of the subjects and left
+ * others; a forward read checks only those from its start on. Without subjects, a forward read
+ * fails if earlier events were erased after its first one was appended, and a backward read if any
+ * event before its start was removed.
+ */
+#define KMB_READ_WHOLE_HISTORY 8
 
 /**
  * KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
@@ -1426,6 +1464,21 @@ typedef struct {
    * The length of request_id in bytes.
    */
   size_t request_id_len;
+  /**
+   * Fails the write with KMB_ERR_REMOVED if events that it was derived from were erased after
+   * this position. In a stream with subject conditions, only those subjects count, and each
+   * condition must start directly after the last event that was read, or at 0 without any.
+   */
+  uint64_t history_position;
+  /**
+   * Only for an aggregate's step: loads from the newest event of this type.
+   * UTF-8, or NULL.
+   */
+  const char *summary_type;
+  /**
+   * The length of summary_type in bytes.
+   */
+  size_t summary_type_len;
 } KmbAppendOptions;
 
 /**
@@ -2202,7 +2255,8 @@ typedef struct {
    */
   uint32_t size;
   /**
-   * A combination of KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED.
+   * A combination of KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED,
+   * KMB_READ_WHOLE_HISTORY.
    */
   uint32_t flags;
   /**
@@ -2239,6 +2293,16 @@ typedef struct {
    * longer has that event. In nanoseconds since the Unix epoch; 0 means unset.
    */
   uint64_t last_timestamp_ns;
+  /**
+   * Omits the events after this position. Removed events stay removed.
+   */
+  uint64_t as_of;
+  /**
+   * Fails a forward read with KMB_ERR_REMOVED if events before its start were removed after this
+   * position. With subjects, only their erasures count, and the read must start directly after
+   * the last event that was read.
+   */
+  uint64_t history_position;
 } KmbReadOptions;
 
 /**
@@ -2722,13 +2786,17 @@ uint32_t kmb_abi_version(void);
  * After each step, reset the state if aggregate.flags has KMB_AGGREGATE_RESET, and apply the page.
  * With KMB_AGGREGATE_COMMITTED, apply the appended events and stop. With KMB_AGGREGATE_DECIDE,
  * decide, and pass the events to the next step, but stop if KMB_AGGREGATE_REPEATED is set too.
- * Otherwise take the next step without events.
+ * Otherwise take the next step without events. To reject a bad event before it is stored, apply the
+ * events to the state before that step instead, and set KMB_AGGREGATE_MODIFIED.
  *
  * subject: subject_len bytes of UTF-8, or NULL for the whole stream. data, lens, count: as for
  * kmb_stream_append, or count is 0; with a subject, the library sets it, and adds to the metadata.
- * options: may be NULL; the key, the expected offset, conditions, read_position and idempotency
- * must be unset. aggregate: the progress, which is updated on success. page_out: receives the
- * page; the caller frees it with kmb_page_free.
+ * options: may be NULL; the key, conditions, history_position and idempotency must be unset. Its
+ * expected offset is the version that the state must have: 0 without events, and otherwise
+ * last_offset + 1 + last_timestamp_ns / 1000.
+ * Its read_position omits the events after that position, and then nothing can be appended.
+ * aggregate: the progress, which is updated on success. page_out: receives the page; the caller
+ * frees it with kmb_page_free.
  */
 KmbError kmb_aggregate_step(KmbClient *client,
                             uint64_t stream_id,

@@ -54,7 +54,15 @@ type Snapshot[S any] struct {
 	LastTimestampNS int64
 }
 
-// CommandParams are the options of [Aggregate.ExecuteWith].
+// Version identifies the state for [CommandParams.ExpectedVersion]. It is 0 without any events.
+func (s Snapshot[S]) Version() uint64 {
+	if s.EventCount == 0 {
+		return 0
+	}
+	return uint64(s.LastOffset) + 1 + uint64(s.LastTimestampNS)/1000
+}
+
+// CommandParams are the options of [Aggregate.ExecuteWith] and [ExecuteAll].
 type CommandParams struct {
 	_ keyed
 	// RequestID makes the command safe to repeat: if the stream or subject has events of a command
@@ -62,6 +70,9 @@ type CommandParams struct {
 	RequestID string
 	// Metadata is the text of a JSON object, which each event gets as its metadata.
 	Metadata string
+	// ExpectedVersion makes a command on one aggregate return [ErrOffsetMismatch] unless the state
+	// still has this [Snapshot.Version].
+	ExpectedVersion *uint64
 }
 
 // Executed is the result of a command.
@@ -84,10 +95,12 @@ type Aggregate[S, E any] struct {
 	Codec *EventCodec[E]
 	// Initial creates the state before the first event; nil means the zero value.
 	Initial func() S
-	// Evolve applies an event. It may modify the state that it receives.
+	// Evolve applies an event. It may modify the state that it receives. If it panics on a new
+	// event, the command appends nothing.
 	Evolve func(S, E) S
 	// Copy returns a state that Evolve can modify without affecting the original. It is required
-	// to start from a snapshot.
+	// to start from a snapshot. Without it, a command loads the state again after a conflict,
+	// instead of reading only the new events.
 	Copy func(S) S
 	// MaxAttempts limits how often [Aggregate.Execute] decides; 0 means 100.
 	MaxAttempts int
@@ -96,6 +109,9 @@ type Aggregate[S, E any] struct {
 	// CreateStream lets a missing stream name load as the initial state. The first append then
 	// creates the stream with this class.
 	CreateStream *DataClass
+	// SummaryType loads from the newest event of this type. Applying such an event to the initial
+	// state must give the whole state.
+	SummaryType string
 }
 
 // Load returns the current state. Unless saved is nil, it reads only the events after that
@@ -104,6 +120,23 @@ func (a Aggregate[S, E]) Load(
 	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S],
 ) (Snapshot[S], error) {
 	return a.Execute(ctx, client, id, saved, func(S) ([]E, error) { return nil, nil })
+}
+
+// LoadAsOf returns the state without the events after a position.
+func (a Aggregate[S, E]) LoadAsOf(
+	ctx context.Context, client *Client, id AggregateID, position Position,
+) (Snapshot[S], error) {
+	if position == 0 {
+		return Snapshot[S]{}, failed(ErrInvalidArgument, "position is 0, but positions start at 1")
+	}
+	part := a.Part(id, nil)
+	if err := part.start(CommandParams{}); err != nil {
+		return Snapshot[S]{}, err
+	}
+	if err := part.load(ctx, client, position); err != nil {
+		return Snapshot[S]{}, err
+	}
+	return part.snapshot(), nil
 }
 
 // Execute loads the state, appends the events that decide returns, and returns a snapshot that
@@ -119,7 +152,7 @@ func (a Aggregate[S, E]) Execute(
 	return executed.Snapshot, err
 }
 
-// ExecuteWith is [Aggregate.Execute] with a request id or metadata. It also returns the commit
+// ExecuteWith is [Aggregate.Execute] with options. It also returns the commit
 // position. Repeating a command whose events were erased returns [ErrEventIDConflict].
 func (a Aggregate[S, E]) ExecuteWith(
 	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S], params CommandParams,
@@ -128,31 +161,16 @@ func (a Aggregate[S, E]) ExecuteWith(
 	if decide == nil {
 		return Executed[S]{}, failed(ErrInvalidArgument, "decide is nil")
 	}
-	if err := a.validate(id, saved); err != nil {
+	part := a.Part(id, saved)
+	if err := part.start(params); err != nil {
 		return Executed[S]{}, err
 	}
-	p := native.Aggregate{MaxAttempts: uint64(a.MaxAttempts)}
-	if a.SkipRemoved {
-		p.Flags = native.AggregateSkipRemoved
-	}
-	var state S
-	if saved != nil {
-		state, p.EventCount = a.Copy(saved.State), saved.EventCount
-		p.ResumeOffset, p.Position = uint64(saved.ResumeOffset), uint64(saved.Position)
-		p.LastOffset, p.LastTimestampNS = uint64(saved.LastOffset), uint64(saved.LastTimestampNS)
-	}
-	if err := a.run(ctx, client, id, params, &p, &state, decide); err != nil {
+	if err := part.run(ctx, client, decide); err != nil {
 		return Executed[S]{}, err
-	}
-	snapshot := Snapshot[S]{
-		State: state, Stream: id.stream, StreamName: id.name, Subject: id.subject,
-		ResumeOffset: Offset(p.ResumeOffset), Position: Position(p.Position),
-		EventCount: p.EventCount, LastOffset: Offset(p.LastOffset),
-		LastTimestampNS: int64(p.LastTimestampNS),
 	}
 	return Executed[S]{
-		Snapshot: snapshot, CommitPosition: Position(p.CommitPosition),
-		Repeated: p.Flags&native.AggregateRepeated != 0,
+		Snapshot: part.snapshot(), CommitPosition: Position(part.progress.CommitPosition),
+		Repeated: part.has(native.AggregateRepeated),
 	}, nil
 }
 
@@ -162,6 +180,9 @@ func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
 		return failed(ErrInvalidArgument, "an aggregate needs Codec and Evolve")
 	case a.MaxAttempts < 0:
 		return failed(ErrInvalidArgument, "MaxAttempts is %d; it must be 0 or more", a.MaxAttempts)
+	case a.SummaryType != "" && a.Codec.decoders[a.SummaryType].shape == nil:
+		// A load would start at a summary that the codec skips, and so lose the earlier events.
+		return failed(ErrInvalidArgument, "SummaryType %q is not registered", a.SummaryType)
 	case saved != nil && a.Copy == nil:
 		return failed(ErrInvalidArgument, "an aggregate needs Copy to start from a snapshot")
 	case saved != nil &&
@@ -169,59 +190,6 @@ func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
 		return failed(ErrInvalidArgument, "the snapshot belongs to another stream or subject")
 	}
 	return nil
-}
-
-// run takes the steps that the library asks for, until the command is complete.
-func (a Aggregate[S, E]) run(
-	ctx context.Context, client *Client, id AggregateID, params CommandParams,
-	progress *native.Aggregate, state *S, decide func(S) ([]E, error),
-) error {
-	var settings appendSettings
-	if settings.set(RequestID(params.RequestID)); a.CreateStream != nil {
-		settings.set(CreateStream(*a.CreateStream))
-	}
-	var events []NewEvent
-	var decoded []E
-	for {
-		page, err := client.aggregateStep(ctx, id, settings, progress, events)
-		if events = nil; err != nil {
-			return err
-		}
-		if progress.Flags&native.AggregateReset != 0 {
-			if *state = *new(S); a.Initial != nil {
-				*state = a.Initial()
-			}
-		}
-		for _, event := range page.Events() {
-			if value, ok, err := a.Codec.decode(event, id.stream); err != nil {
-				return err
-			} else if ok {
-				*state = a.Evolve(*state, value)
-			}
-		}
-		if progress.Flags&native.AggregateCommitted != 0 {
-			for _, value := range decoded {
-				*state = a.Evolve(*state, value)
-			}
-			return nil
-		}
-		if progress.Flags&native.AggregateDecide != 0 {
-			if progress.Flags&native.AggregateRepeated != 0 {
-				return nil
-			}
-			values, err := decide(*state)
-			if err != nil || len(values) == 0 {
-				return err
-			}
-			events, decoded = make([]NewEvent, len(values)), make([]E, len(values))
-			for i, value := range values {
-				if events[i], decoded[i], err = a.Codec.roundTrip(value); err != nil {
-					return err
-				}
-				events[i].Metadata = params.Metadata
-			}
-		}
-	}
 }
 
 // aggregateStep reads a page or, with events, appends them. It updates the progress.

@@ -106,6 +106,9 @@ const (
 	// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
 	// value is the position to rewind it to.
 	ErrorReasonScopeWidened ErrorReason = 18
+	// REMOVED: events that the caller has read may have been removed since. Discard them and read
+	// again.
+	ErrorReasonHistoryChanged ErrorReason = 19
 )
 
 // String returns the value's name, which is the same in every language.
@@ -149,6 +152,8 @@ func (v ErrorReason) String() string {
 		return "RuleViolated"
 	case ErrorReasonScopeWidened:
 		return "ScopeWidened"
+	case ErrorReasonHistoryChanged:
+		return "HistoryChanged"
 	}
 	return unknown("ErrorReason", uint64(v))
 }

@@ -23,6 +23,15 @@ func (p *ReadParams) pack(options *native.ReadOptions) {
 	if !p.LastTimestamp.IsZero() {
 		options.LastTimestampNS = uint64(p.LastTimestamp.UnixNano())
 	}
+	if p.AsOf != 0 {
+		options.AsOf = p.AsOf
+	}
+	if p.WholeHistory {
+		options.Flags |= native.ReadWholeHistory
+	}
+	if p.HistoryPosition != 0 {
+		options.HistoryPosition = p.HistoryPosition
+	}
 }
 
 // pack adds the generated options to the library's struct.
@@ -81,9 +90,16 @@ func RequestID(value string) AppendOption {
 	return AppendOption{generated: 5, text: value}
 }
 
+// HistoryPosition fails the write with [ErrRemoved] if events that it was derived from were erased
+// after this position. In a stream with subject conditions, only those subjects count, and each
+// condition must start directly after the last event that was read, or at 0 without any.
+func HistoryPosition(value uint64) AppendOption {
+	return AppendOption{generated: 6, number: value}
+}
+
 // appendStrings has the options that must be pinned for the library.
 type appendStrings struct {
-	traceparent, requestId string
+	traceparent, requestId, summaryType string
 }
 
 // set applies a generated option.
@@ -100,6 +116,10 @@ func (s *appendSettings) set(option AppendOption) {
 		s.native.ReadPosition = option.number
 	case 5:
 		s.requestId = option.text
+	case 6:
+		s.native.HistoryPosition = option.number
+	case 7:
+		s.summaryType = option.text
 	}
 }
 
@@ -111,5 +131,9 @@ func (s *appendStrings) pin(pinner *runtime.Pinner, options *native.AppendOption
 	if s.requestId != "" {
 		options.RequestID = pinText(pinner, s.requestId)
 		options.RequestIDLen = uintptr(len(s.requestId))
+	}
+	if s.summaryType != "" {
+		options.SummaryType = pinText(pinner, s.summaryType)
+		options.SummaryTypeLen = uintptr(len(s.summaryType))
 	}
 }

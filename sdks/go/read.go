@@ -54,6 +54,17 @@ type ReadParams struct {
 	// stream. The read fails with [ErrOffsetOutOfRange] if the stream was recreated or restored,
 	// and no longer has that event. The zero value means unset.
 	LastTimestamp time.Time
+	// AsOf omits the events after this position. Removed events stay removed.
+	AsOf uint64
+	// WholeHistory fails with [ErrRemoved] if an erasure took some events of the subjects and left
+	// others; a forward read checks only those from its start on. Without subjects, a forward read
+	// fails if earlier events were erased after its first one was appended, and a backward read if
+	// any event before its start was removed.
+	WholeHistory bool
+	// HistoryPosition fails a forward read with [ErrRemoved] if events before its start were
+	// removed after this position. With subjects, only their erasures count, and the read must
+	// start directly after the last event that was read.
+	HistoryPosition uint64
 
 	// /generated
 

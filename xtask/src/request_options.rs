@@ -16,6 +16,8 @@ pub struct RequestOption {
     pub single_stream: bool,
     #[serde(default)]
     pub worker: bool,
+    #[serde(default)]
+    pub aggregate: bool,
     pub doc: String,
 }
 

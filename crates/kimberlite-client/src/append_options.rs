@@ -34,6 +34,13 @@ pub struct AppendOptions {
     /// Makes the append idempotent, and gives its events the ids `REQUEST_ID/0`, `REQUEST_ID/1` and
     /// so on. They must have no ids of their own. Not for transactions.
     pub request_id: Option<String>,
+    /// Like `read_position`, but also for transactions. In a stream with `conditions`, only their
+    /// subjects count, and each must start directly after the last event that was read, or at 0
+    /// without any.
+    pub history_position: u64,
+    /// Only for an aggregate's step: loads from the newest event of this type.
+    #[doc(hidden)]
+    pub summary_type: Option<String>,
     /// Asks for one block per event in a PHI stream, as `kimberlite import` does. Only plain
     /// appends send it.
     #[doc(hidden)]
@@ -77,6 +84,12 @@ impl AppendOptions {
         AppendOptions { read_position, ..self }
     }
 
+    /// Rejects the write if events of its subjects, or of its other streams, were erased after this
+    /// position.
+    pub fn history_position(self, history_position: u64) -> AppendOptions {
+        AppendOptions { history_position, ..self }
+    }
+
     /// Makes the append safe to repeat with the same id.
     pub fn request_id(self, request_id: impl Into<String>) -> AppendOptions {
         AppendOptions { request_id: Some(request_id.into()), ..self }
@@ -114,11 +127,13 @@ impl AppendOptions {
         }
         let appends = vec![StreamAppend { stream_id, expected_offset, count }];
         let request = TransactRequest { appends, count, payload_crc, ..Default::default() };
-        let request = Tagged::from(self.append_if(request, false)?);
-        Ok(request.with(tag::READ_POSITION, self.read_position))
+        Ok(self.append_if(request, false)?.with(tag::READ_POSITION, self.read_position))
     }
 
-    pub(crate) fn transact_request(&self, request: TransactRequest) -> Result<Request, Error> {
+    pub(crate) fn transact_request(
+        &self,
+        request: TransactRequest,
+    ) -> Result<Tagged<Request>, Error> {
         for (name, is_set) in
             [("read_position", self.read_position != 0), ("request_id", self.request_id.is_some())]
         {
@@ -132,7 +147,7 @@ impl AppendOptions {
             ));
         }
         if self.is_plain() {
-            self.keyed(Request::Transact(request))
+            self.keyed(Request::Transact(request)).map(Tagged::from)
         } else {
             self.append_if(request, true)
         }
@@ -140,10 +155,14 @@ impl AppendOptions {
 
     /// Other requests use `append_if`.
     fn is_plain(&self) -> bool {
-        !self.is_idempotent() && self.conditions.is_empty()
+        !self.is_idempotent() && self.conditions.is_empty() && self.history_position == 0
     }
 
-    fn append_if(&self, request: TransactRequest, is_transaction: bool) -> Result<Request, Error> {
+    fn append_if(
+        &self,
+        request: TransactRequest,
+        is_transaction: bool,
+    ) -> Result<Tagged<Request>, Error> {
         let request = AppendIfRequest {
             appends: request.appends,
             unchanged: request.unchanged,
@@ -155,10 +174,14 @@ impl AppendOptions {
             ..AppendIfRequest::default()
         };
         request.check_conditions()?;
-        self.keyed(Request::AppendIf(request))
+        let request = Tagged::from(self.keyed(Request::AppendIf(request))?);
+        Ok(request.with(tag::HISTORY_POSITION, self.history_position))
     }
 
     fn keyed(&self, mut request: Request) -> Result<Request, Error> {
+        if self.summary_type.is_some() {
+            return Err(Error::invalid("summary_type is only for the step of an aggregate"));
+        }
         // The backend sets `acked_below`, because it knows which outcomes have arrived.
         request.set_append_key(checked_key(self.key)?, 0);
         Ok(request)

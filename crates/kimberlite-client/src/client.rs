@@ -303,7 +303,7 @@ impl Client {
         max_bytes: u64,
         options: &CallOptions,
     ) -> Result<Page, Error> {
-        Page::read(&self.backend, stream, from_offset, max_events, max_bytes, options).await
+        Page::read(&self.backend, stream, (from_offset, 0), (max_events, max_bytes), options).await
     }
 
     /// Reads like [`Client::read`] the events that have one of a filter's types and one of its

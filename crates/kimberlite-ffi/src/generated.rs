@@ -217,6 +217,10 @@ pub const KMB_REASON_RULE_VIOLATED: u32 = 17;
 /// value is the position to rewind it to.
 pub const KMB_REASON_SCOPE_WIDENED: u32 = 18;
 
+/// REMOVED: events that the caller has read may have been removed since. Discard them and read
+/// again.
+pub const KMB_REASON_HISTORY_CHANGED: u32 = 19;
+
 /// The handler succeeded.
 pub const KMB_HANDLER_HANDLED: u32 = 0;
 
@@ -475,6 +479,18 @@ pub const KMB_AGGREGATE_COMMITTED: u32 = 16;
 /// decided.
 pub const KMB_AGGREGATE_REPEATED: u32 = 32;
 
+/// KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a
+/// conflict loads it again.
+pub const KMB_AGGREGATE_MODIFIED: u32 = 64;
+
+/// KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets
+/// it.
+pub const KMB_AGGREGATE_UNCHECKED: u32 = 128;
+
+/// KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step
+/// sets it.
+pub const KMB_AGGREGATE_SKIPPED: u32 = 256;
+
 /// The batch_size that the SDKs' batch handlers use by default.
 pub const KMB_DEFAULT_BATCH_SIZE: u32 = 100;
 
@@ -487,6 +503,10 @@ pub const KMB_AGGREGATE_CHECKED_BYTES: u32 = 256;
 /// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the
 /// calls itself. Its records are internal.
 pub const KMB_AGGREGATE_RELAY_CALL: u32 = 1000;
+
+/// The number under which kmb_invoke starts or commits a command on several aggregates. Its records
+/// are internal.
+pub const KMB_AGGREGATE_TRANSACT_CALL: u32 = 1001;
 
 /// The default number of events per read in the SDKs.
 pub const KMB_READ_EVENTS: u64 = 1000;
@@ -508,6 +528,12 @@ pub const KMB_READ_BEFORE_OFFSET: u32 = 2;
 
 /// KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
 pub const KMB_READ_SKIP_EXPIRED: u32 = 4;
+
+/// KmbReadOptions flag: Fails with REMOVED if an erasure took some events of the subjects and left
+/// others; a forward read checks only those from its start on. Without subjects, a forward read
+/// fails if earlier events were erased after its first one was appended, and a backward read if any
+/// event before its start was removed.
+pub const KMB_READ_WHOLE_HISTORY: u32 = 8;
 
 /// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
 pub const KMB_SUBSCRIBE_SKIP_EXPIRED: u32 = 2;

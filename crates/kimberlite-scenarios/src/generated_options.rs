@@ -13,6 +13,7 @@ pub fn append(a: &Json, mut options: AppendOptions) -> Result<AppendOptions, Err
     options.traceparent = a["traceparent"].as_str().map(String::from);
     options.read_position = a["read_position"].as_u64().unwrap_or(0);
     options.request_id = a["request_id"].as_str().map(String::from);
+    options.history_position = a["history_position"].as_u64().unwrap_or(0);
     Ok(options)
 }
 
@@ -21,6 +22,9 @@ pub fn read(a: &Json, mut options: ReadOptions) -> Result<ReadOptions, Error> {
     options.before_offset = a["before_offset"].as_u64();
     options.skip_expired = a["skip_expired"] == true;
     options.last_timestamp_ns = a["last_timestamp_ns"].as_u64().unwrap_or(0);
+    options.as_of = a["as_of"].as_u64().unwrap_or(0);
+    options.whole_history = a["whole_history"] == true;
+    options.history_position = a["history_position"].as_u64().unwrap_or(0);
     Ok(options)
 }
 

@@ -81,6 +81,12 @@ pub mod constant {
     pub const AGGREGATE_COMMITTED: u32 = 16;
     /// KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is decided.
     pub const AGGREGATE_REPEATED: u32 = 32;
+    /// KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a conflict loads it again.
+    pub const AGGREGATE_MODIFIED: u32 = 64;
+    /// KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets it.
+    pub const AGGREGATE_UNCHECKED: u32 = 128;
+    /// KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step sets it.
+    pub const AGGREGATE_SKIPPED: u32 = 256;
     /// The batch_size that the SDKs' batch handlers use by default.
     pub const DEFAULT_BATCH_SIZE: u32 = 100;
     /// How often an aggregate's command may decide by default.
@@ -89,6 +95,8 @@ pub mod constant {
     pub const AGGREGATE_CHECKED_BYTES: u32 = 256;
     /// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal.
     pub const AGGREGATE_RELAY_CALL: u32 = 1000;
+    /// The number under which kmb_invoke starts or commits a command on several aggregates. Its records are internal.
+    pub const AGGREGATE_TRANSACT_CALL: u32 = 1001;
     /// The default number of events per read in the SDKs.
     pub const READ_EVENTS: u64 = 1000;
     /// The default number of events per page in SDK iterators.
@@ -143,6 +151,8 @@ pub mod constant {
     pub const READ_BEFORE_OFFSET: u32 = 2;
     /// KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
     pub const READ_SKIP_EXPIRED: u32 = 4;
+    /// KmbReadOptions flag: Fails with REMOVED if an erasure took some events of the subjects and left others; a forward read checks only those from its start on. Without subjects, a forward read fails if earlier events were erased after its first one was appended, and a backward read if any event before its start was removed.
+    pub const READ_WHOLE_HISTORY: u32 = 8;
     /// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
     pub const SUBSCRIBE_SKIP_EXPIRED: u32 = 2;
     /// KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place. An existing named reader or group resumes as usual.
@@ -681,11 +691,13 @@ pub enum ErrorReason {
     RuleViolated = 17,
     /// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The value is the position to rewind it to.
     ScopeWidened = 18,
+    /// REMOVED: events that the caller has read may have been removed since. Discard them and read again.
+    HistoryChanged = 19,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 19] = [
+    pub const ALL: [ErrorReason; 20] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -705,6 +717,7 @@ impl ErrorReason {
         ErrorReason::ErasedEventId,
         ErrorReason::RuleViolated,
         ErrorReason::ScopeWidened,
+        ErrorReason::HistoryChanged,
     ];
 
     /// The value with this number, if there is one.
@@ -729,6 +742,7 @@ impl ErrorReason {
             16 => Some(ErrorReason::ErasedEventId),
             17 => Some(ErrorReason::RuleViolated),
             18 => Some(ErrorReason::ScopeWidened),
+            19 => Some(ErrorReason::HistoryChanged),
             _ => None,
         }
     }
@@ -760,6 +774,7 @@ impl ErrorReason {
             ErrorReason::ErasedEventId => "ErasedEventId",
             ErrorReason::RuleViolated => "RuleViolated",
             ErrorReason::ScopeWidened => "ScopeWidened",
+            ErrorReason::HistoryChanged => "HistoryChanged",
         }
     }
 }

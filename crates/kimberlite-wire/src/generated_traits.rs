@@ -626,6 +626,12 @@ pub mod tag {
     pub const ACCEPT_GAP: Tag<bool> = Tag::new(51, false);
     /// The worker leaves while its handler has a batch, which counts as a crash.
     pub const ABANDONS_BATCH: Tag<bool> = Tag::new(52, false);
+    /// The stream ends where it did at this position.
+    pub const AS_OF: Tag<u64> = Tag::new(53, true);
+    /// Fails with REMOVED if an erasure has left a gap in the history of the subjects, or without any, of the stream.
+    pub const WHOLE_HISTORY: Tag<bool> = Tag::new(54, false);
+    /// Fails with REMOVED if the events that the caller has read were erased after this position. In a read, they must not have expired either.
+    pub const HISTORY_POSITION: Tag<u64> = Tag::new(55, true);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -898,5 +904,23 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::ABANDONS_BATCH.number,
         requests: &[Operation::GroupHeartbeat],
         is_valid: |bytes| is_valid(tag::ABANDONS_BATCH, bytes),
+    },
+    TaggedField {
+        name: "as_of",
+        number: tag::AS_OF.number,
+        requests: &[Operation::ReadFiltered, Operation::ReadBackwards],
+        is_valid: |bytes| is_valid(tag::AS_OF, bytes),
+    },
+    TaggedField {
+        name: "whole_history",
+        number: tag::WHOLE_HISTORY.number,
+        requests: &[Operation::ReadFiltered, Operation::ReadBackwards],
+        is_valid: |bytes| is_valid(tag::WHOLE_HISTORY, bytes),
+    },
+    TaggedField {
+        name: "history_position",
+        number: tag::HISTORY_POSITION.number,
+        requests: &[Operation::Read, Operation::ReadFiltered, Operation::AppendIf],
+        is_valid: |bytes| is_valid(tag::HISTORY_POSITION, bytes),
     },
 ];

@@ -15,6 +15,7 @@ void add_append_options(const Json &a, Options &options) {
   if (a.contains("traceparent")) options.traceparent = text(a["traceparent"]);
   if (a.contains("read_position")) options.read_position = number(a["read_position"]);
   if (a.contains("request_id")) options.request_id = text(a["request_id"]);
+  if (a.contains("history_position")) options.history_position = number(a["history_position"]);
 }
 
 template <typename Options>
@@ -23,6 +24,9 @@ void add_read_options(const Json &a, Options &options) {
   if (a.contains("before_offset")) options.before_offset = number(a["before_offset"]);
   if (a.contains("skip_expired")) options.skip_expired = a["skip_expired"].get<bool>();
   if (a.contains("last_timestamp_ns")) options.last_timestamp = timestamp(a["last_timestamp_ns"]);
+  if (a.contains("as_of")) options.as_of = number(a["as_of"]);
+  if (a.contains("whole_history")) options.whole_history = a["whole_history"].get<bool>();
+  if (a.contains("history_position")) options.history_position = number(a["history_position"]);
 }
 
 template <typename Options>

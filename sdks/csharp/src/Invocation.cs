@@ -81,7 +81,7 @@ namespace Kimberlite.Client
             arguments.Write(field);
         }
 
-        private void PutBytes(string name, ReadOnlySpan<byte> value)
+        internal void PutBytes(string name, ReadOnlySpan<byte> value)
         {
             Put(name, Abi.FieldBytes, value.Length);
             arguments.Write(value);
@@ -129,6 +129,13 @@ namespace Kimberlite.Client
     /// <content>Runs the generated administrative calls.</content>
     public sealed unsafe partial class KimberliteClient
     {
+        /// <summary>Starts or commits a command on several aggregates.</summary>
+        internal Task<RecordReader> TransactParts(
+            Action<Invocation> encode, CancellationToken cancellationToken) =>
+            InvokeAsync(
+                connection.Trace("transact"), Abi.AggregateTransactCall, encode, r => r,
+                cancellationToken);
+
         private Task<T> InvokeAsync<T>(
             ICallSpan? span,
             uint number,

@@ -16,17 +16,12 @@ from typing import Any
 
 import kimberlite
 from kimberlite import AppendKey, DataClass, Event, KimberliteError, NewEvent, RemovalNotice
-from kimberlite.typed import Aggregate, EventCodec, Snapshot
+from scenario_aggregates import run_aggregate
 from scenario_generated_admin import call_admin
 from scenario_generated_options import DATA_CLASS_KEYS, OPTION_KEYS
 
 Args = dict[str, Any]
 EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
-
-
-@dataclasses.dataclass
-class Added:
-    amount: int
 
 
 def decode(form: Args) -> Any:
@@ -213,39 +208,7 @@ class Driver:
         return [[e.offset for e in events], ranges, sizes, [e.identity for e in events]]
 
     async def aggregate(self, client: Any, a: Args) -> Any:
-        codec: EventCodec[Added] = EventCodec({"added": Added})
-        rules = {key: a[key] for key in ("max_attempts", "skip_removed")}
-        total = Aggregate(codec, lambda: 0, lambda state, event: state + event.amount, **rules)
-        stream, options = a["stream"], keywords(a, "", "subject", "request_id")
-        if "command_metadata" in a:
-            options["metadata"] = a["command_metadata"]
-        if "snapshot" in a:
-            state, *rest = a["snapshot"]
-            options["snapshot"] = Snapshot(state, stream, a.get("subject"), *rest)
-        decided_on: list[int] = []
-
-        async def decide(state: int) -> list[Added]:
-            for nested in a["during_decide"][len(decided_on) :][:1]:
-                await self.dispatch(nested["op"], nested["args"])
-            decided_on.append(state)
-            return list(map(Added, a["add"]))
-
-        if isinstance(client, kimberlite.AsyncClient):
-            s = await (
-                total.execute_async(client, stream, decide, **options)
-                if "add" in a
-                else total.load_async(client, stream, **options)
-            )
-        elif "add" in a:
-            # A thread cannot run a second event loop.
-            s = await asyncio.to_thread(
-                total.execute, client, stream, lambda state: asyncio.run(decide(state)), **options
-            )
-        else:
-            s = total.load(client, stream, **options)
-        last = [s.last_offset, s.last_timestamp_ns]
-        result = [s.commit_position, s.repeated] if "add" in a else [0, False]
-        return [[s.state, s.resume_offset, s.position, s.event_count, *last], decided_on, *result]
+        return await run_aggregate(client, a, self.dispatch)
 
     async def from_cloud_events(self, _: Any, a: Args) -> Any:
         return [list(map(contents, kimberlite.from_cloud_events(a["json"])))]

@@ -42,6 +42,7 @@ def run_example(name: str, *arguments: str, cwd: Path) -> str:
         ("read_models.py", [], "account-1 1 withdrawn\n{'account-1': 70, 'account-2': 50}"),
         ("consumers.py", [], "caught up"),
         ("service.py", [], "rows: 4, total: 140, parked: 1"),
+        ("transfers.py", [], "then: 100, now: 65\nafter the erasure: 65"),
         ("cluster.py", [], "connected: 0 streams"),
         ("retry_asyncio.py", [], "paid at offset 0"),
         ("sql_tools.py", [], "2026-01-30 10:00:00+00:00"),

@@ -13,7 +13,7 @@ import subprocess
 import sys
 from collections.abc import Awaitable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -27,6 +27,7 @@ from kimberlite import (
     Client,
     ClusterUnavailableError,
     DataClass,
+    PermissionDeniedError,
     SubscriptionState,
     TimedOutError,
     append_key_of,
@@ -295,6 +296,13 @@ def test_a_token_with_grants_notices_erasures_after_a_snapshot(server: Server) -
         saved = visits.execute(writer, "visits", lambda _: [Visited(), Visited()])
         admin.erase("request", stream=stream, offsets=[0])
         assert (saved.state, visits.load(writer, "visits", snapshot=saved).state) == (2, 1)
+
+        # A name outside the grants fails in the same way whether or not the stream exists.
+        admin.create_stream("present", DataClass.PHI)
+        creating = replace(visits, create_stream=DataClass.PHI)
+        for name in "present", "missing":
+            with pytest.raises(PermissionDeniedError, match=f'stream "{name}" needs a read grant'):
+                creating.load(writer, name, subject="a")
 
 
 def test_a_worker_stops_while_joining_an_unreachable_server(server: Server) -> None:

@@ -238,7 +238,8 @@ def test_conflicts_read_only_new_events_up_to_the_limit(
         replace(AMOUNTS, evolve=spy).execute(
             client, "events", lambda _: count(deposit(client, subject, [1]).state), subject=subject
         )
-    assert spy.call_count == 99
+    # Each of the 100 attempts applies its own event, and each retry reads one more.
+    assert spy.call_count == 100 + 99
 
 
 def test_a_command_has_the_actor_and_ignores_other_subjects(client: Client) -> None:

@@ -132,9 +132,11 @@ def test_asyncio_clients_are_not_bypassed(subject: Optional[str]) -> None:
 def test_a_wrapper_sees_reads_and_queries(client: Client) -> None:
     spy = Mock(wraps=client)
     saved = NOTES.execute(spy, "notes", note("a"), subject="a", timeout_ms=99_000)
-    NOTES.load(spy, "notes", subject="a", snapshot=saved, timeout_ms=99_000)
+    NOTES.execute(
+        spy, "notes", note(), subject="a", snapshot=saved, request_id="r", timeout_ms=99_000
+    )
     names = [call[0] for call in spy.method_calls]
-    assert names == ["read", "append_result", "query", "read", "read"]
+    assert names == ["read", "append_result", "read", "query", "read"]
     assert {call.kwargs["timeout_ms"] for call in spy.method_calls} == {99_000}
 
 

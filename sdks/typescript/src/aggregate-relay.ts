@@ -1,17 +1,21 @@
 /**
- * Takes an aggregate's step through the public methods of a client that may override them. The
- * library names each call, and is told its outcome. `aggregate/relay.rs` in the client crate
+ * Runs an aggregate's calls through the public methods of a client that may override them. The
+ * library names each call, and is told its outcome. `aggregate/relay` in the client crate
  * describes the records.
  *
  * @internal
  */
 
-import type { Step, Stepped } from './aggregate-step.js';
-import { u64 } from './arguments.js';
+import type { Step, Stepped, Transacted } from './aggregate-step.js';
+import { dataClassOf, u64 } from './arguments.js';
 import { KimberliteError } from './error-base.js';
 import type { StreamEvent } from './events.js';
-import { AGGREGATE_CHECKED_BYTES, AGGREGATE_RELAY_CALL } from './generated-abi.js';
-import { InvalidArgumentError } from './generated.js';
+import {
+  AGGREGATE_CHECKED_BYTES,
+  AGGREGATE_RELAY_CALL,
+  AGGREGATE_TRANSACT_CALL,
+} from './generated-abi.js';
+import { type DataClass, InvalidArgumentError } from './generated.js';
 import type { StreamId } from './ids.js';
 import type { U64 } from './native.js';
 import { metadataOf } from './new-events.js';
@@ -26,6 +30,10 @@ import type {
   NewEvent,
   Params,
   ReadOptions,
+  StreamAppend,
+  StreamInfo,
+  TransactOptions,
+  TransactResult,
 } from './types.js';
 
 /** The methods of a client that an aggregate calls. */
@@ -38,6 +46,9 @@ interface PublicCalls {
     events: NewEvent[],
     options: AppendOptions,
   ): Promise<AppendResult>;
+  streamInfo(stream: string, options: CallOptions): Promise<StreamInfo>;
+  createStream(name: string, dataClass: DataClass, options: CallOptions): Promise<StreamId>;
+  transact(appends: StreamAppend[], options: TransactOptions): Promise<TransactResult>;
 }
 
 /** The fields of a call's result, and its page if the step may return it. */
@@ -46,12 +57,16 @@ interface Outcome {
   readonly page?: Page;
 }
 
-type Call = (client: PublicCalls, step: Step, response: RecordReader) => Promise<Outcome>;
+type Call<T> = (client: PublicCalls, context: T, response: RecordReader) => Promise<Outcome>;
+
+/** A call that needs only the deadline and the signal. */
+type PlainCall = Call<{ readonly options: CallOptions }>;
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-const checkedPart = (data: Data): Uint8Array =>
-  (typeof data === 'string' ? utf8(data) : data).subarray(0, AGGREGATE_CHECKED_BYTES);
+const bytesOf = (data: Data): Uint8Array => (typeof data === 'string' ? utf8(data) : data);
+
+const checkedPart = (data: Data): Uint8Array => bytesOf(data).subarray(0, AGGREGATE_CHECKED_BYTES);
 
 function eventFields(events: readonly StreamEvent[]): Uint8Array[] {
   const data = new Uint8Array(events.length * AGGREGATE_CHECKED_BYTES);
@@ -69,15 +84,27 @@ function eventFields(events: readonly StreamEvent[]): Uint8Array[] {
   return [utf8(text), data.subarray(0, end)];
 }
 
-const read: Call = async (client, { stream, subject, options }, response) => {
+const read: Call<Step> = async (client, { stream, subject, options }, response) => {
+  const onlyType = response.text();
   const fromOffset = response.number();
   const maxEvents = response.number();
   const skipExpired = response.number() !== 0;
-  const beforeOffset = response.number();
-  const range = beforeOffset === 0 ? { fromOffset } : { backwards: true, beforeOffset };
-  const subjects = subject === undefined ? undefined : [subject];
-  const { timeoutMs, signal } = options;
-  const wanted = { ...range, subjects, skipExpired, timeoutMs, signal };
+  const backwards = response.number() !== 0;
+  const optional = {
+    types: onlyType && [onlyType],
+    beforeOffset: response.number(),
+    asOf: response.exact(),
+    wholeHistory: response.number() !== 0,
+    historyPosition: response.number(),
+  };
+  const wanted: ReadOptions = {
+    ...(backwards ? { backwards } : { fromOffset }),
+    ...Object.fromEntries(Object.entries(optional).filter(([, value]) => Boolean(value))),
+    subjects: subject === undefined ? undefined : [subject],
+    skipExpired,
+    timeoutMs: options.timeoutMs,
+    signal: options.signal,
+  };
   if (maxEvents === 1) {
     // Such a read only inspects an event, so the place of its page does not matter.
     const events = await client.read(stream, { ...wanted, maxEvents });
@@ -88,16 +115,18 @@ const read: Call = async (client, { stream, subject, options }, response) => {
   return { fields: [position, resumeOffset, streamEndOffset, ...eventFields(events)], page };
 };
 
-const query: Call = async (client, { options: { timeoutMs, signal } }, response) => {
+const query: PlainCall = async (client, { options: { timeoutMs, signal } }, response) => {
   const sql = response.text();
   const params = response.nested().elements((one) => (one.number() ? one.text() : one.exact()));
   const rows = await client.query(sql, params, { timeoutMs, signal });
-  return { fields: [rows.length, rows.position] };
+  const first = Object.values((rows[0] ?? {}) as Record<string, U64>)[0] ?? 0;
+  return { fields: [rows.length, first, rows.position] };
 };
 
-const append: Call = async (client, { stream, subject, events, options }, response) => {
+const append: Call<Step> = async (client, { stream, subject, events, options }, response) => {
   const sinceOffset = response.number();
   const readPosition = response.number();
+  const historyPosition = response.number();
   const createStream = response.number() ? options.createStream : undefined;
   const idempotent = response.number() !== 0;
   const requestId = response.text();
@@ -113,6 +142,7 @@ const append: Call = async (client, { stream, subject, events, options }, respon
       : { conditions: [{ subject, sinceOffset }] }),
     ...(idempotent ? { idempotent } : {}),
     ...(requestId ? { requestId } : {}),
+    ...(historyPosition ? { historyPosition } : {}),
     readPosition,
     createStream,
     timeoutMs: options.timeoutMs,
@@ -122,7 +152,7 @@ const append: Call = async (client, { stream, subject, events, options }, respon
   return { fields: [done.firstOffset, done.timestampNs, done.position, done.repeated === true] };
 };
 
-const pause: Call = async (_client, _step, response) => {
+const pause: PlainCall = async (_client, _context, response) => {
   const pauseMs = Math.floor(Math.random() * (response.number() + 1));
   if (pauseMs > 0) {
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
@@ -130,40 +160,76 @@ const pause: Call = async (_client, _step, response) => {
   return { fields: [] };
 };
 
-const CALLS = new Map(Object.entries({ read, query, append, pause }));
+const find: PlainCall = async (client, { options }, response) => {
+  const { streamId, dataClass } = await client.streamInfo(response.text(), options);
+  return { fields: [streamId, dataClass] };
+};
 
-function recordOf(step: Step, isVerbatim: boolean): Invocation {
-  const { stream, subject, events } = step;
-  const { createStream, requestId = '' } = step.options;
-  if (step.options.requestId === '') {
+const create: PlainCall = async (client, { options }, response) => ({
+  fields: [await client.createStream(response.text(), response.number() as DataClass, options)],
+});
+
+function appendOf(fields: RecordReader): StreamAppend {
+  const streamId = fields.number() as StreamId;
+  const expected = fields.number();
+  const events = fields.nested().elements((one) => ({
+    data: one.data(),
+    type: one.text(),
+    subject: one.text() || undefined,
+    eventId: one.text() || undefined,
+    metadataJson: one.text() || undefined,
+  }));
+  return { streamId, events, expectedOffset: expected === 0 ? undefined : expected - 1 };
+}
+
+const transact: PlainCall = async (client, { options }, response) => {
+  const done = await client.transact(response.nested().elements(appendOf), {
+    unchanged: response
+      .nested()
+      .elements((one) => ({ streamId: one.number() as StreamId, expectedOffset: one.number() })),
+    conditions: response.nested().elements((one) => ({
+      subject: one.text(),
+      sinceOffset: one.number(),
+      streamId: one.number() as StreamId,
+    })),
+    historyPosition: response.number(),
+    idempotent: response.number() !== 0,
+    reportRepeat: true,
+    ...options,
+  });
+  return {
+    fields: [done.timestampNs, done.position, done.repeated === true, ...done.firstOffsets],
+  };
+};
+
+const STEP_CALLS = new Map<string, Call<Step>>(Object.entries({ read, query, append, pause }));
+const TRANSACT_CALLS = new Map(Object.entries({ query, find, create, transact, pause }));
+
+function addTarget(record: Invocation, { stream, subject, progress, options }: Step): void {
+  const { createStream, requestId = '' } = options;
+  if (options.requestId === '') {
     // The library would take it as absent, and a repeat would be stored again.
     throw new InvalidArgumentError('requestId is empty; give each request its own id, or omit it');
   }
-  const record = new Invocation(AGGREGATE_RELAY_CALL);
-  record.extend(...step.progress.map((value) => u64(value, 'snapshot')));
-  record.extend(isVerbatim, typeof stream === 'string');
+  record.extend(...progress.map((value) => u64(value, 'snapshot')), typeof stream === 'string');
   if (typeof stream === 'string') {
     record.text('stream', stream);
   } else {
     record.number('stream', stream);
   }
-  record.extend(createStream !== undefined, subject !== undefined);
+  record.extend(createStream === undefined ? 0 : dataClassOf(createStream, 'createStream') + 1);
+  record.extend(subject !== undefined);
   record.text('subject', subject ?? '');
   record.text('requestId', requestId);
-  record.extend(events.length);
-  for (const [index, event] of events.entries()) {
-    record.extend(utf8(metadataOf(event, index)), checkedPart(event.data));
-  }
-  return record;
 }
 
-/** Takes a step. `isVerbatim` is whether the client passes events unchanged. @internal */
-export async function relayStep(
+/** Makes the calls that the library names. Returns its last response, and each call's page. */
+async function relay<T>(
   client: PublicCalls,
-  step: Step,
-  isVerbatim: boolean,
-): Promise<Stepped> {
-  const record = recordOf(step, isVerbatim);
+  record: Invocation,
+  calls: ReadonlyMap<string, Call<T>>,
+  context: T,
+): Promise<[RecordReader, Map<U64 | undefined, Page | undefined>]> {
   const pages = new Map<U64 | undefined, Page | undefined>();
   const errors = new Map<number, unknown>();
   for (let number = 1; ; number += 1) {
@@ -172,13 +238,12 @@ export async function relayStep(
     if (kind === 'failed') {
       throw errors.get(response.number());
     }
-    const call = CALLS.get(kind);
+    const call = calls.get(kind);
     if (call === undefined) {
-      const progress = response.elements((one) => one.exact());
-      return { page: pages.get(progress.pop()), progress };
+      return [response, pages];
     }
     try {
-      const { fields, page } = await call(client, step, response);
+      const { fields, page } = await call(client, context, response);
       record.extend(0, ...fields);
       pages.set(number, page);
     } catch (error) {
@@ -189,4 +254,46 @@ export async function relayStep(
       errors.set(number, error);
     }
   }
+}
+
+/** Takes a step. `isVerbatim` is whether the client passes events unchanged. @internal */
+export async function relayStep(
+  client: PublicCalls,
+  step: Step,
+  isVerbatim: boolean,
+): Promise<Stepped> {
+  const { expectedOffset, readPosition = 0, summaryType = '' } = step.options;
+  const record = new Invocation(AGGREGATE_RELAY_CALL);
+  record.extend(isVerbatim);
+  addTarget(record, step);
+  record.extend(expectedOffset !== undefined, expectedOffset ?? 0, readPosition);
+  record.text('summaryType', summaryType);
+  record.extend(step.events.length);
+  for (const [index, event] of step.events.entries()) {
+    record.extend(utf8(metadataOf(event, index)), checkedPart(event.data));
+  }
+  const [response, pages] = await relay(client, record, STEP_CALLS, step);
+  const progress = response.elements((one) => one.exact());
+  return { page: pages.get(progress.pop()), progress };
+}
+
+/** Commits the parts' events or, without any, returns the position to load at. @internal */
+export async function relayTransaction(
+  client: PublicCalls,
+  parts: readonly Step[],
+  options: CallOptions,
+  isVerbatim: boolean,
+): Promise<Transacted> {
+  const record = new Invocation(AGGREGATE_TRANSACT_CALL);
+  record.extend(isVerbatim, parts.length);
+  for (const part of parts) {
+    addTarget(record, part);
+    record.extend(part.events.length);
+    for (const [index, event] of part.events.entries()) {
+      record.extend(utf8(event.type ?? ''), utf8(metadataOf(event, index)), bytesOf(event.data));
+    }
+  }
+  const [response] = await relay(client, record, TRANSACT_CALLS, { options });
+  const position = response.number();
+  return { position, progress: parts.map((part) => part.progress.map(() => response.exact())) };
 }

@@ -9,6 +9,9 @@ import type { CallOptions, NewEvent } from './types.js';
 /** The key of the static method that takes a command's step, the same in every bundle. @internal */
 export const AGGREGATE_STEP = Symbol.for('kimberlite.aggregateStep');
 
+/** The same for the method that starts or commits a command on several aggregates. @internal */
+export const AGGREGATE_TRANSACT = Symbol.for('kimberlite.aggregateTransact');
+
 /** The arguments of a step, which reads a page or, with events, appends them. @internal */
 export interface Step {
   readonly stream: StreamId | string;
@@ -18,6 +21,11 @@ export interface Step {
   readonly options: Pick<CallOptions, 'timeoutMs' | 'signal'> & {
     readonly createStream: DataClass | undefined;
     readonly requestId: string | undefined;
+    readonly summaryType: string | undefined;
+    /** The version that the state must have. */
+    readonly expectedOffset: U64 | undefined;
+    /** The position to load at. */
+    readonly readPosition: U64 | undefined;
   };
 }
 
@@ -25,4 +33,10 @@ export interface Step {
 export interface Stepped {
   readonly page: Page | undefined;
   readonly progress: U64[];
+}
+
+/** The position of a transaction's events or of the next load, and each part's progress. @internal */
+export interface Transacted {
+  readonly position: number;
+  readonly progress: U64[][];
 }

@@ -1,122 +1,25 @@
 /** Loads a state, decides and appends, with optimistic concurrency control. */
 
-import {
-  AGGREGATE_COMMITTED,
-  AGGREGATE_DECIDE,
-  AGGREGATE_MAX_ATTEMPTS,
-  AGGREGATE_REPEATED,
-  AGGREGATE_RESET,
-  AGGREGATE_SKIP_REMOVED,
-} from './generated-abi.js';
-import { AGGREGATE_STEP } from './aggregate-step.js';
-import { type EventCodec, type TypedEvent, rejectOptions } from './event-codec.js';
-import {
-  Client,
-  type DataClass,
-  InvalidArgumentError,
-  type NewEvent,
-  type Offset,
-  type Position,
-  type StreamId,
-} from './index.js';
-import type { U64 } from './native.js';
-
-/** The state of a stream or subject, from which a later call can continue. */
-export interface Snapshot<S> {
-  /** The result of applying the events. */
-  state: S;
-  /** The stream of the events. */
-  stream: StreamId | string;
-  /** Their subject, or `undefined` for the whole stream. */
-  subject?: string | undefined;
-  /** The offset at which the next read continues. */
-  resumeOffset: Offset;
-  /** The position up to which the state reflects removals. */
-  position: Position;
-  /** The number of events, including ignored ones. */
-  eventCount: number;
-  /** The offset of the last of them, or 0. */
-  lastOffset: Offset;
-  /** Its commit time, which identifies it after a restore; a string, so that JSON can store it. */
-  lastTimestampNs: string;
-}
-
-/**
- * A snapshot, and the outcome of the call that returned it. The additional properties are not
- * enumerable, so the snapshot is compared, copied and stored without them.
- */
-export interface Executed<S> extends Snapshot<S> {
-  /**
-   * The position of the command's events, for `waitForReader`, even if they are those of an earlier
-   * command with the same request id. Without any events, it is the position of the read.
-   */
-  readonly commitPosition: Position;
-  /** Whether an earlier command had the request id, so that nothing was appended. */
-  readonly repeated: boolean;
-}
-
-/** The definition of an {@link Aggregate}. */
-export interface AggregateOptions<S, E extends TypedEvent> {
-  /** Encodes and decodes the events. */
-  codec: EventCodec<E>;
-  /** Creates the state before the first event. */
-  initial: () => S;
-  /** Returns the state after an event. It may modify its argument, and should not throw. */
-  evolve: (state: S, event: E) => S;
-  /** Copies a state, like `structuredClone`. It is required to start from a snapshot. */
-  copy?: ((state: S) => S) | undefined;
-  /** How often a command may decide before it fails with `OFFSET_MISMATCH`; 100 by default. */
-  maxAttempts?: number | undefined;
-  /** Whether to skip erased and expired events instead of failing with `REMOVED`. */
-  skipRemoved?: boolean | undefined;
-  /** Lets a missing stream name load as the initial state; the first append creates the stream. */
-  createStream?: DataClass | undefined;
-}
-
-/** What to load, and how long to wait. */
-export interface LoadOptions<S> {
-  /** The deadline of each call to the database, in milliseconds. */
-  timeoutMs?: number | undefined;
-  /** Cancels the current call and prevents further ones. */
-  signal?: AbortSignal | undefined;
-  /** Uses only this subject's events, and gives it to the new ones. */
-  subject?: string | undefined;
-  /** An earlier result to continue from, unless a removal or a restore may have affected it. */
-  snapshot?: Snapshot<S> | undefined;
-}
-
-/** The options of {@link Aggregate.execute}. */
-export interface CommandOptions<S> extends LoadOptions<S> {
-  /**
-   * Makes the command safe to repeat: if the stream or subject has events of a command with this
-   * id, nothing is decided or appended.
-   */
-  requestId?: string | undefined;
-  /** The metadata of each new event. */
-  metadata?: NewEvent['metadata'];
-  /** The same as JSON text, which can have integers beyond 2^53. */
-  metadataJson?: string | undefined;
-}
-
-/** Returns the five numbers of `KmbAggregate` that a snapshot stores. */
-function numbersOf(saved: Snapshot<unknown> | undefined): U64[] {
-  if (!saved) {
-    return [0, 0, 0, 0, 0];
-  }
-  const numbers = [saved.resumeOffset, saved.position, saved.eventCount, saved.lastOffset];
-  if (!numbers.every(Number.isInteger)) {
-    throw new TypeError('snapshot needs integers for its position, offsets and eventCount');
-  }
-  return [...numbers, BigInt(saved.lastTimestampNs)];
-}
+import { AGGREGATE_MAX_ATTEMPTS } from './generated-abi.js';
+import { Command } from './aggregate-command.js';
+import { AGGREGATE_STEP, AGGREGATE_TRANSACT } from './aggregate-step.js';
+import type {
+  AggregateOptions,
+  AggregatePart,
+  CommandOptions,
+  Executed,
+  LoadOptions,
+} from './aggregate-types.js';
+import { type TypedEvent, rejectOptions } from './event-codec.js';
+import { Client, InvalidArgumentError, type StreamId } from './index.js';
 
 /**
  * Derives a state `S` from events `E`, and runs commands on it. It holds no state itself, so one
  * aggregate serves all streams and concurrent commands. A wrapper of a client sees its calls as
- * `readPage`, `read`, `query` and `appendResult`.
+ * `readPage`, `read`, `query`, `appendResult` and `transact`.
  */
 export class Aggregate<S, E extends TypedEvent> {
-  readonly #options: AggregateOptions<S, E> & { maxAttempts: number };
+  readonly #options: AggregateOptions<S, E>;
 
   /** Validates the definition. */
   constructor(options: AggregateOptions<S, E>) {
@@ -128,6 +31,7 @@ export class Aggregate<S, E extends TypedEvent> {
       maxAttempts = AGGREGATE_MAX_ATTEMPTS,
       skipRemoved,
       createStream,
+      summaryType,
       ...rest
     } = options;
     rejectOptions(rest);
@@ -137,7 +41,22 @@ export class Aggregate<S, E extends TypedEvent> {
     if (!Number.isInteger(maxAttempts) || maxAttempts < 1) {
       throw new InvalidArgumentError('maxAttempts must be a positive integer');
     }
-    this.#options = { codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream };
+    // A load would start at a summary that the codec skips, and so lose the earlier events.
+    if (summaryType !== undefined && !codec.isRegistered(summaryType)) {
+      throw new InvalidArgumentError(`summaryType "${summaryType}" is not registered`);
+    }
+    const settings = { maxAttempts, skipRemoved, createStream, summaryType };
+    this.#options = { codec, initial, evolve, copy, ...settings };
+  }
+
+  /** Selects a stream, or one subject in it, for {@link executeAll}. */
+  part(
+    stream: StreamId | string,
+    options: Pick<LoadOptions<S>, 'subject' | 'snapshot'> = {},
+  ): AggregatePart<S, E> {
+    const { subject, snapshot, ...rest } = options;
+    rejectOptions(rest);
+    return { definition: this.#options, stream, subject, snapshot };
   }
 
   /** Returns the current state of a stream, or of one subject in it. */
@@ -162,86 +81,81 @@ export class Aggregate<S, E extends TypedEvent> {
     decide: (state: S) => readonly E[] | PromiseLike<readonly E[]>,
     options: CommandOptions<S> = {},
   ): Promise<Executed<S>> {
-    const { codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream } = this.#options;
-    const { subject, snapshot, requestId, metadata, metadataJson, timeoutMs, signal, ...rest } =
-      options;
-    rejectOptions(rest);
-    if (snapshot && (snapshot.stream !== stream || snapshot.subject !== subject)) {
-      throw new InvalidArgumentError('snapshot belongs to another stream or subject');
-    }
-    if (snapshot && copy === undefined) {
-      throw new InvalidArgumentError('a snapshot needs the option copy, such as structuredClone');
-    }
-    const call = { createStream, requestId, timeoutMs, signal };
-    const attempts = Math.min(maxAttempts, Number.MAX_SAFE_INTEGER);
-    const settings = skipRemoved ? AGGREGATE_SKIP_REMOVED : 0;
-    let progress = [settings, attempts, 0, ...numbersOf(snapshot), 0];
-    // Without a snapshot, the first step resets the state.
-    let state = (snapshot && copy?.(snapshot.state)) as S;
-    let events: NewEvent[] = [];
-    let values: E[] = [];
-    for (;;) {
-      const step = await Client[AGGREGATE_STEP](client, {
-        stream,
-        subject,
-        progress,
-        events,
-        options: call,
-      });
-      const flags = Number(step.progress[0]);
-      progress = step.progress;
-      events = [];
-      state = flags & AGGREGATE_RESET ? initial() : state;
-      if (step.page !== undefined) {
-        const decode = codec.pageDecoder(step.page, stream);
-        for (let index = 0; index < step.page.length; index += 1) {
-          const value = decode(index);
-          state = value === undefined ? state : evolve(state, value);
-        }
-      }
-      if (flags & AGGREGATE_COMMITTED) {
-        state = values.reduce((before, value) => evolve(before, value), state);
+    const { subject, snapshot, asOf, expectedVersion, ...common } = options;
+    const part = { definition: this.#options, stream, subject, snapshot };
+    const command = new Command(part, client, { ...checked(common), expectedVersion });
+    do {
+      await command.load(asOf);
+      if (command.isRepeated || !command.decide(await decide(command.state))) {
         break;
       }
-      if (flags & AGGREGATE_DECIDE) {
-        const decision = flags & AGGREGATE_REPEATED ? [] : await decide(state);
-        ({ events, values } = this.#encode(decision, metadata, metadataJson));
-        if (events.length === 0) {
-          break;
-        }
-      }
-    }
-    const result: Snapshot<S> = {
-      state,
-      stream,
-      subject,
-      resumeOffset: Number(progress[3]),
-      position: Number(progress[4]),
-      eventCount: Number(progress[5]),
-      lastOffset: Number(progress[6]),
-      lastTimestampNs: String(progress[7]),
-    };
-    return Object.defineProperties(result, {
-      commitPosition: { value: Number(progress[8]) },
-      repeated: { value: (Number(progress[0]) & AGGREGATE_REPEATED) !== 0 },
-    }) as Executed<S>;
+    } while (!command.settle((await Client[AGGREGATE_STEP](client, command.step)).progress));
+    return command.result();
   }
+}
 
-  #encode(
-    decision: readonly E[],
-    metadata: NewEvent['metadata'],
-    metadataJson: string | undefined,
-  ): { events: NewEvent[]; values: E[] } {
-    if (!(Symbol.iterator in Object(decision))) {
-      throw new TypeError('decide must return an array of events, or [] for none');
+/** The options of {@link executeAll}. */
+export type ExecuteAllOptions = Omit<
+  CommandOptions<never>,
+  'subject' | 'snapshot' | 'asOf' | 'expectedVersion'
+>;
+
+function checked(options: ExecuteAllOptions): ExecuteAllOptions {
+  const { requestId, metadata, metadataJson, timeoutMs, signal, ...rest } = options;
+  rejectOptions(rest);
+  return { requestId, metadata, metadataJson, timeoutMs, signal };
+}
+
+/** A list of events for each of the parts `P`. */
+export type Decisions<P> = {
+  readonly [K in keyof P]: P[K] extends AggregatePart<infer _, infer E> ? readonly E[] : never;
+};
+
+/** The state of each of the parts `P`. */
+export type States<P> = {
+  -readonly [K in keyof P]: P[K] extends AggregatePart<infer S, infer _> ? S : never;
+};
+
+/**
+ * Runs one command on several aggregates, and returns the new state of each.
+ *
+ * It loads the parts at one position, and passes their states to `decide`. That returns an array of
+ * events for each part, which commit in one transaction unless any part has changed. Conflicts and
+ * the options are as in {@link Aggregate.execute}.
+ */
+export async function executeAll<const P extends readonly Record<'definition', object>[]>(
+  client: Client,
+  parts: P,
+  decide: (states: States<P>) => Decisions<P> | PromiseLike<Decisions<P>>,
+  options: ExecuteAllOptions = {},
+): Promise<{ -readonly [K in keyof P]: Executed<States<P>[K]> }> {
+  const common = checked(options);
+  const call = { timeoutMs: common.timeoutMs, signal: common.signal };
+  const commands = parts.map(
+    (part) => new Command(part as AggregatePart<unknown, TypedEvent>, client, common),
+  );
+  for (;;) {
+    const steps = commands.map((command) => command.step);
+    const { position, progress } = await Client[AGGREGATE_TRANSACT](client, steps, call);
+    if (commands.map((command, index) => command.settle(progress[index] ?? [])).includes(true)) {
+      break;
     }
-    const events: NewEvent[] = [];
-    const values: E[] = [];
-    for (const value of decision) {
-      const { data, decoded } = this.#options.codec.roundTrip(value);
-      events.push({ data, type: value.type, metadata, metadataJson });
-      values.push(decoded);
+    for (const command of commands) {
+      await command.load(position);
     }
-    return { events, values };
+    if (commands.some((command) => command.isRepeated)) {
+      break;
+    }
+    const decided: unknown = await decide(commands.map(({ state }) => state) as States<P>);
+    if (!Array.isArray(decided) || decided.length !== commands.length) {
+      throw new TypeError(`decide must return ${parts.length} arrays of events, one for each part`);
+    }
+    const lists = decided as (readonly TypedEvent[])[];
+    if (!commands.map((command, index) => command.decide(lists[index])).includes(true)) {
+      break;
+    }
   }
+  // Only the parts that got events know of an earlier command.
+  const outcome = commands.find((command) => command.isRepeated);
+  return commands.map((command) => command.result(outcome)) as never;
 }

@@ -1,8 +1,14 @@
 import './dispose.js';
 import { addon } from './addon.js';
 import { WorkerMethods } from './worker-methods.js';
-import { relayStep } from './aggregate-relay.js';
-import { AGGREGATE_STEP, type Step, type Stepped } from './aggregate-step.js';
+import { relayStep, relayTransaction } from './aggregate-relay.js';
+import {
+  AGGREGATE_STEP,
+  AGGREGATE_TRANSACT,
+  type Step,
+  type Stepped,
+  type Transacted,
+} from './aggregate-step.js';
 import { listOf, pack } from './append.js';
 import {
   dataClassOf,
@@ -293,15 +299,27 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   }
 
   /** The methods that aggregates call, from before a program could replace them. */
-  static readonly #aggregateMethods = (['readPage', 'read', 'query', 'appendResult'] as const).map(
-    (name) => [name, Reflect.get(this.prototype, name)] as const,
-  );
+  static readonly #aggregateMethods = (
+    ['readPage', 'read', 'query', 'appendResult', 'transact'] as const
+  ).map((name) => [name, Reflect.get(this.prototype, name)] as const);
+
+  static #isPlain(client: Client): boolean {
+    // Neither a proxy nor an object that inherits from a client has the private field.
+    return #caller in client && this.#aggregateMethods.every(([name, own]) => client[name] === own);
+  }
+
+  /** Starts or commits a command on several aggregates, through the public methods. @internal */
+  static [AGGREGATE_TRANSACT](
+    client: Client,
+    parts: readonly Step[],
+    options: CallOptions,
+  ): Promise<Transacted> {
+    return relayTransaction(client, parts, options, this.#isPlain(client));
+  }
 
   /** Takes an aggregate's step, through the public methods if anything observes them. @internal */
   static [AGGREGATE_STEP](client: Client, step: Step): Promise<Stepped> {
-    // Neither a proxy nor an object that inherits from a client has the private field.
-    const isPlain =
-      #caller in client && this.#aggregateMethods.every(([name, own]) => client[name] === own);
+    const isPlain = this.#isPlain(client);
     return isPlain && client.#caller.client.tracer === undefined
       ? client.#step(step)
       : relayStep(client, step, isPlain);

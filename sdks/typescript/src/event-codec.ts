@@ -192,6 +192,11 @@ export class EventCodec<E extends TypedEvent> {
     return { ...attributes, type: value.type, data: this.roundTrip(value).data };
   }
 
+  /** Whether a type is a member of the union. @internal */
+  isRegistered(type: string): boolean {
+    return this.#types.has(type);
+  }
+
   /** Adds the types that upcasters convert to these, directly or in several steps. @internal */
   withOldTypes(types: readonly string[]): string[] {
     const all = new Set(types);

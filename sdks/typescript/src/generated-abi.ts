@@ -149,6 +149,15 @@ export const AGGREGATE_COMMITTED = 16;
 /** KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is decided. */
 export const AGGREGATE_REPEATED = 32;
 
+/** KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a conflict loads it again. */
+export const AGGREGATE_MODIFIED = 64;
+
+/** KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets it. */
+export const AGGREGATE_UNCHECKED = 128;
+
+/** KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step sets it. */
+export const AGGREGATE_SKIPPED = 256;
+
 /** The batch_size that the SDKs' batch handlers use by default. */
 export const DEFAULT_BATCH_SIZE = 100;
 
@@ -160,6 +169,9 @@ export const AGGREGATE_CHECKED_BYTES = 256;
 
 /** The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal. */
 export const AGGREGATE_RELAY_CALL = 1000;
+
+/** The number under which kmb_invoke starts or commits a command on several aggregates. Its records are internal. */
+export const AGGREGATE_TRANSACT_CALL = 1001;
 
 /** The default number of events per read in the SDKs. */
 export const READ_EVENTS = 1000;
@@ -181,6 +193,9 @@ export const READ_BEFORE_OFFSET = 2;
 
 /** KmbReadOptions flag: Skips expired events instead of failing with REMOVED. */
 export const READ_SKIP_EXPIRED = 4;
+
+/** KmbReadOptions flag: Fails with REMOVED if an erasure took some events of the subjects and left others; a forward read checks only those from its start on. Without subjects, a forward read fails if earlier events were erased after its first one was appended, and a backward read if any event before its start was removed. */
+export const READ_WHOLE_HISTORY = 8;
 
 /** KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED. */
 export const SUBSCRIBE_SKIP_EXPIRED = 2;

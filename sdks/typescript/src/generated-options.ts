@@ -6,6 +6,7 @@ import {
   READ_BACKWARDS,
   READ_BEFORE_OFFSET,
   READ_SKIP_EXPIRED,
+  READ_WHOLE_HISTORY,
   SUBSCRIBE_SKIP_EXPIRED,
   SUBSCRIBE_FROM_NOW,
   SUBSCRIBE_UNTIL_NOW,
@@ -17,41 +18,46 @@ import type { PackedAppend, PackedOptions } from './native.js';
 import type { AppendOptions, RangeOptions, StateOptions } from './types.js';
 
 /** @internal */
-export const APPEND_OPTIONS = ['idempotent', 'createStream', 'traceparent', 'readPosition', 'requestId'] as const;
+export const APPEND_OPTIONS = ['idempotent', 'createStream', 'traceparent', 'readPosition', 'requestId', 'historyPosition', 'summaryType'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packAppend(options: AppendOptions): PackedAppend {
-  const { idempotent, createStream, traceparent, readPosition, requestId } = options;
+  const { idempotent, createStream, traceparent, readPosition, requestId, historyPosition, summaryType } = options;
   let flags = 0;
   flags |= flag(idempotent, 'idempotent') ? APPEND_IDEMPOTENT : 0;
   flags |= createStream !== undefined ? APPEND_CREATE_STREAM : 0;
   const numbers = [
     createStream === undefined ? 0 : dataClassOf(createStream, 'createStream'),
     readPosition === undefined ? 0 : u64(readPosition, 'readPosition'),
+    historyPosition === undefined ? 0 : u64(historyPosition, 'historyPosition'),
   ];
   const strings = [
     traceparent === undefined ? '' : text(traceparent, 'traceparent'),
     requestId === undefined ? '' : text(requestId, 'requestId'),
+    summaryType === undefined ? '' : text(summaryType, 'summaryType'),
   ];
   return { flags, numbers, strings };
 }
 
 /** @internal */
-export const READ_OPTIONS = ['backwards', 'beforeOffset', 'skipExpired', 'lastTimestampNs'] as const;
+export const READ_OPTIONS = ['backwards', 'beforeOffset', 'skipExpired', 'lastTimestampNs', 'asOf', 'wholeHistory', 'historyPosition'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packRead(options: RangeOptions): PackedOptions {
-  const { backwards, beforeOffset, skipExpired, lastTimestampNs } = options;
+  const { backwards, beforeOffset, skipExpired, lastTimestampNs, asOf, wholeHistory, historyPosition } = options;
   let flags = 0;
   flags |= flag(backwards, 'backwards') ? READ_BACKWARDS : 0;
   flags |= beforeOffset !== undefined ? READ_BEFORE_OFFSET : 0;
   flags |= flag(skipExpired, 'skipExpired') ? READ_SKIP_EXPIRED : 0;
-  if (beforeOffset === undefined && lastTimestampNs === undefined) {
+  flags |= flag(wholeHistory, 'wholeHistory') ? READ_WHOLE_HISTORY : 0;
+  if (beforeOffset === undefined && lastTimestampNs === undefined && asOf === undefined && historyPosition === undefined) {
     return { flags, numbers: undefined };
   }
   const numbers = [
     beforeOffset === undefined ? 0 : u64(beforeOffset, 'beforeOffset'),
     lastTimestampNs === undefined ? 0 : u64(lastTimestampNs, 'lastTimestampNs'),
+    asOf === undefined ? 0 : u64(asOf, 'asOf'),
+    historyPosition === undefined ? 0 : u64(historyPosition, 'historyPosition'),
   ];
   return { flags, numbers };
 }
@@ -79,9 +85,9 @@ export function packSubscribe(options: StateOptions): PackedOptions {
 }
 
 /** @internal */
-export const TRANSACT_OPTIONS = ['idempotent', 'traceparent'] as const;
+export const TRANSACT_OPTIONS = ['idempotent', 'traceparent', 'historyPosition'] as const;
 
 /** Lets a plain append skip the packing. @internal */
 export function hasAppendOptions(options: AppendOptions): boolean {
-  return options.idempotent !== undefined || options.createStream !== undefined || options.traceparent !== undefined || options.readPosition !== undefined || options.requestId !== undefined;
+  return options.idempotent !== undefined || options.createStream !== undefined || options.traceparent !== undefined || options.readPosition !== undefined || options.requestId !== undefined || options.historyPosition !== undefined || options.summaryType !== undefined;
 }

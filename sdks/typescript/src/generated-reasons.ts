@@ -40,6 +40,8 @@ export const ErrorReason = {
   RuleViolated: 17,
   /** OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The value is the position to rewind it to. */
   ScopeWidened: 18,
+  /** REMOVED: events that the caller has read may have been removed since. Discard them and read again. */
+  HistoryChanged: 19,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

@@ -6,12 +6,19 @@
 
 export {
   Aggregate,
-  type AggregateOptions,
-  type CommandOptions,
-  type Executed,
-  type LoadOptions,
-  type Snapshot,
+  type Decisions,
+  type ExecuteAllOptions,
+  type States,
+  executeAll,
 } from './aggregate.js';
+export type {
+  AggregateOptions,
+  AggregatePart,
+  CommandOptions,
+  Executed,
+  LoadOptions,
+  Snapshot,
+} from './aggregate-types.js';
 export {
   EventCodec,
   type EventCodecOptions,

@@ -123,6 +123,12 @@ export interface WriteOptions extends CallOptions {
    * Adds this W3C trace context to the metadata of each event that has none.
    */
   traceparent?: string | undefined;
+  /**
+   * Fails the write with {@link RemovedError} if events that it was derived from were erased after
+   * this position. In a stream with subject conditions, only those subjects count, and each
+   * condition must start directly after the last event that was read, or at 0 without any.
+   */
+  historyPosition?: number | bigint | undefined;
   // /generated
   /** Throws {@link OffsetMismatchError} unless all of these hold. */
   conditions?: readonly SubjectCondition[] | undefined;
@@ -152,6 +158,10 @@ export interface AppendOptions extends WriteOptions {
    * index. They must have no ids of their own.
    */
   requestId?: string | undefined;
+  /**
+   * Only for an aggregate's step: loads from the newest event of this type. @internal
+   */
+  summaryType?: string | undefined;
   // /generated
   /**
    * Appends only if this is the stream's next offset. Otherwise the call fails with
@@ -307,6 +317,23 @@ export interface RangeOptions extends ConsistencyOptions, EventFilter {
    * has that event. In nanoseconds since the Unix epoch; 0 means unset.
    */
   lastTimestampNs?: bigint | undefined;
+  /**
+   * Omits the events after this position. Removed events stay removed.
+   */
+  asOf?: number | bigint | undefined;
+  /**
+   * Fails with {@link RemovedError} if an erasure took some events of the subjects and left others;
+   * a forward read checks only those from its start on. Without subjects, a forward read fails if
+   * earlier events were erased after its first one was appended, and a backward read if any event
+   * before its start was removed.
+   */
+  wholeHistory?: boolean | undefined;
+  /**
+   * Fails a forward read with {@link RemovedError} if events before its start were removed after
+   * this position. With subjects, only their erasures count, and the read must start directly after
+   * the last event that was read.
+   */
+  historyPosition?: number | bigint | undefined;
   // /generated
   /**
    * The approximate size limit of a page in bytes, but at least one event is read; by default the

@@ -149,6 +149,7 @@ inBothScopes('conflicts read only new events, up to the limit', async (client, i
   let evolved = 0;
   const counting = new Aggregate({
     ...definition,
+    copy: structuredClone,
     evolve: (state, event) => {
       evolved += 1;
       return evolve(state, event);
@@ -156,7 +157,8 @@ inBothScopes('conflicts read only new events, up to the limit', async (client, i
   });
   const decide = async () => count((await amounts.execute(client, id, count, { subject })).state);
   await assert.rejects(counting.execute(client, id, decide, { subject }), OffsetMismatchError);
-  assert.equal(evolved, 99);
+  // Each of the 100 attempts applies its own event, and each retry reads one more.
+  assert.equal(evolved, 100 + 99);
 });
 
 inBothScopes('a cancellation ends a command', async (client, id, subject) => {

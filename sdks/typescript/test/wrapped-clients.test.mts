@@ -128,7 +128,7 @@ test('a wrapper sees reads and queries, and an erasure is still noticed', async 
   const subject = 'patient/7';
   const snapshot = await notes.execute(spy, 'notes', note('a', 'b'), { subject });
   const loaded = await notes.load(spy, 'notes', { subject, snapshot });
-  assert.deepEqual(calls, ['readPage', 'appendResult', 'query', 'read', 'readPage']);
+  assert.deepEqual(calls, ['readPage', 'appendResult', 'read', 'readPage']);
   assert.deepEqual(loaded, await notes.load(client, 'notes', { subject, snapshot }));
   const { streamId } = await client.streamInfo('notes');
   await client.erase('request', { stream: streamId, offsets: [0] });
@@ -160,7 +160,7 @@ test('a traced client has a span for each call, and keeps the subject check', as
   instrument(client, { tracerProvider: new sdk.BasicTracerProvider({ spanProcessors }) });
   await notes.execute(client, 'notes', note('a'), { subject, snapshot });
   const names = exporter.getFinishedSpans().map((span) => span.name);
-  assert.deepEqual(names, ['query', 'read', 'read', 'append']);
+  assert.deepEqual(names, ['read', 'read', 'append']);
   const checks = (await client.read('notes')).map((event) => event.metadata?.['subjectcheck']);
   assert.ok(checks[1] !== undefined && checks[1] === checks[2]);
 });

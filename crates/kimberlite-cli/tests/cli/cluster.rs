@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::common::{CommandResult, Home, TOKEN, has_residue, signal, words};
 
 /// `kimberlite dev --members 3` with the folder `db`. It is killed if the test fails.
-struct DevCluster(Child);
+pub struct DevCluster(Child);
 
 impl DevCluster {
     /// Starts it, and makes its first member the home's address.
@@ -20,7 +20,7 @@ impl DevCluster {
         DevCluster::start_with(home, listen, &[])
     }
 
-    fn start_with(home: &mut Home, listen: &str, options: &[&str]) -> DevCluster {
+    pub fn start_with(home: &mut Home, listen: &str, options: &[&str]) -> DevCluster {
         home.write("token.txt", TOKEN);
         let args =
             format!("dev --members 3 --listen {listen} --data-dir db --token-file token.txt");
@@ -83,7 +83,7 @@ fn try_change(home: &Home, args: &[&str]) -> (CommandResult, bool) {
     })
 }
 
-fn change(home: &Home, args: &[&str]) -> String {
+pub fn change(home: &Home, args: &[&str]) -> String {
     let (ran, _) = try_change(home, args);
     assert_eq!(ran.code, 0, "{ran:?}");
     ran.out

@@ -1,6 +1,8 @@
 //! Tests the real binary with real servers, folders, pipes and terminals.
 
 mod acting;
+#[cfg(unix)]
+mod aggregate_model;
 mod attributes;
 mod audit;
 #[cfg(unix)]

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use kimberlite_wire::constant::CLOCK_PROTOCOL_VERSION;
+use kimberlite_wire::rows::ValueRef;
 use kimberlite_wire::{Error, EventBatch, Value};
 
-use super::Scope;
 use super::numbering::numbered;
 use super::page_view::PageView;
+use super::scope::Scope;
 use crate::append_options::{AppendOptions, with_ids};
 use crate::cancellation::Stop;
 use crate::client::Client;
@@ -33,7 +34,7 @@ pub(super) trait Calls {
     /// The options' request id may exceed the limit of a plain append.
     async fn append(
         &self,
-        events: Self::Events,
+        events: &Self::Events,
         earlier: u64,
         options: AppendOptions,
     ) -> Result<AppendResult, Error>;
@@ -44,7 +45,8 @@ pub(super) trait Calls {
 
 /// The result of a query.
 pub(super) struct Found {
-    pub(super) has_rows: bool,
+    /// The integer in its first row, if it has one.
+    pub(super) first: Option<u64>,
     pub(super) position: u64,
 }
 
@@ -69,16 +71,21 @@ impl Calls for DirectCalls<'_> {
 
     async fn query(&self, sql: &str, params: &[Value]) -> Result<Found, Error> {
         let result = self.client.query(sql, params, At::Now, self.options).await?;
-        Ok(Found { has_rows: result.row_count() > 0, position: result.position() })
+        let first = match result.value(0, 0) {
+            Ok(ValueRef::Int64(number)) => Some(number as u64),
+            _ => None,
+        };
+        Ok(Found { first, position: result.position() })
     }
 
     async fn append(
         &self,
-        mut events: EventBatch,
+        events: &EventBatch,
         earlier: u64,
         mut options: AppendOptions,
     ) -> Result<AppendResult, Error> {
         let Scope { stream, subject, .. } = self.scope;
+        let mut events = events.clone();
         // Older servers cannot check the position. The version is 0 while it is unknown.
         if (1..u16::from(CLOCK_PROTOCOL_VERSION)).contains(&self.client.backend.protocol_version())
         {

@@ -103,3 +103,13 @@ pub(super) fn history(page: &impl PageView, earlier: u64) -> History {
     };
     (0..page.count()).rev().find_map(compare).unwrap_or(History::Unnumbered)
 }
+
+/// The number of the subject's events before a page, according to its first numbered event.
+pub(super) fn preceding(page: &impl PageView) -> u64 {
+    let before = |index: usize| {
+        let members = members_of(page.attributes(index).metadata?)?;
+        let sequence: u64 = members.get(SEQUENCE_FIELD)?.get().parse().ok()?;
+        Some(sequence.saturating_sub(index as u64))
+    };
+    (0..page.count()).find_map(before).unwrap_or(0)
+}

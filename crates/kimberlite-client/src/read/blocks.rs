@@ -71,7 +71,7 @@ impl Blocks {
     ) -> Result<Blocks, Error> {
         let tenant_id = backend.tenant_id();
         let requested = RequestedEvents { tenant_id, stream, from_offset, max_events };
-        let answer = requested.fetch(backend, max_bytes, true, options).await?;
+        let answer = requested.fetch(backend, max_bytes, true, 0, options).await?;
         let mut intact = 0;
         let bytes = join(answer.payload);
         let answer = Answer { payload: vec![bytes.clone()], ..answer };

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use kimberlite_wire::runs::RunView;
 use kimberlite_wire::{
-    Error, ErrorCode, Place, ReadBackwardsRequest, ReadFilteredRequest, Request, Response, limit,
+    Error, ErrorCode, Place, ReadBackwardsRequest, ReadFilteredRequest, Request, Response, Tagged,
+    limit, tag,
 };
 
 use super::options::ReadOptions;
@@ -53,9 +54,12 @@ async fn fetch(
     if !read.backwards && read.before_offset.is_some() {
         return Err(Error::invalid("before_offset requires backwards"));
     }
+    if read.backwards && read.history_position != 0 {
+        return Err(Error::invalid("history_position requires a forward read"));
+    }
     let name = backend.unresolved_name();
     let has_saved_offset = read.before_offset.unwrap_or(read.from_offset) != 0;
-    let is_partial = read.backwards || read.filter.is_some();
+    let is_partial = !read.is_plain();
     let known = name.and_then(|name| backend.read_streams().get(name, is_partial));
     if let Some(known) = known.filter(|_| has_saved_offset && read.last_timestamp_ns == 0) {
         backend.pin(known);
@@ -81,7 +85,8 @@ async fn skip_expired(
     for _ in 0..MAX_SKIPS {
         let page = match read.is_plain() {
             true => {
-                Page::read(backend, stream, from_offset, read.max_events, read.max_bytes, call)
+                let bounds = (read.max_events, read.max_bytes);
+                Page::read(backend, stream, (from_offset, read.history_position), bounds, call)
                     .await
             }
             false => {
@@ -107,7 +112,10 @@ async fn read_runs(
     call: &CallOptions,
 ) -> Result<Page, Error> {
     let ReadOptions { from_offset, max_events, backwards, .. } = *options;
-    let request = request(backend, stream.0, options, call)?;
+    let request = Tagged::from(request(backend, stream.0, options, call)?)
+        .with(tag::AS_OF, options.as_of)
+        .with(tag::WHOLE_HISTORY, options.whole_history)
+        .with(tag::HISTORY_POSITION, options.history_position);
     let answer = backend.call(request, Bytes::new(), call, None).await?;
     let stream = backend.reached(stream);
     let (end, position, chunks) = match &answer.body {

@@ -23,6 +23,17 @@ pub struct ReadOptions {
     /// The commit time of the last event that the application has read, or 0. The read fails with
     /// OFFSET_OUT_OF_RANGE if the stream was recreated or restored, and no longer has that event.
     pub last_timestamp_ns: u64,
+    /// Omits the events after this position, unless it is 0. Removed events stay removed.
+    pub as_of: u64,
+    /// Fails with REMOVED if an erasure took some events of the subjects and left others; a forward
+    /// read checks only those from `from_offset` on. Without subjects, a forward read fails if earlier
+    /// events were erased after its first one was appended, and a backward read if any event before
+    /// its start was removed.
+    pub whole_history: bool,
+    /// Fails a forward read with REMOVED if events before `from_offset` were removed after this
+    /// position, unless it is 0. With subjects, only their erasures count, and `from_offset` must
+    /// directly follow the last event that was read.
+    pub history_position: u64,
 }
 
 impl Default for ReadOptions {
@@ -36,6 +47,9 @@ impl Default for ReadOptions {
             filter: None,
             skip_expired: false,
             last_timestamp_ns: 0,
+            as_of: 0,
+            whole_history: false,
+            history_position: 0,
         }
     }
 }
@@ -76,8 +90,23 @@ impl ReadOptions {
         ReadOptions { last_timestamp_ns, ..self }
     }
 
+    /// Omits the events after this position.
+    pub fn as_of(self, as_of: u64) -> ReadOptions {
+        ReadOptions { as_of, ..self }
+    }
+
+    /// Rejects a history in which an erasure has left a gap.
+    pub fn whole_history(self, whole_history: bool) -> ReadOptions {
+        ReadOptions { whole_history, ..self }
+    }
+
+    /// Checks that the events which were read at this position have not been removed since.
+    pub fn history_position(self, history_position: u64) -> ReadOptions {
+        ReadOptions { history_position, ..self }
+    }
+
     /// Whether the response consists of whole blocks.
     pub(super) fn is_plain(&self) -> bool {
-        self.filter.is_none() && !self.backwards
+        self.filter.is_none() && !self.backwards && self.as_of == 0 && !self.whole_history
     }
 }

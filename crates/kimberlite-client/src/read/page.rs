@@ -242,14 +242,13 @@ impl Page {
     pub(crate) async fn read(
         backend: &Backend,
         stream: StreamId,
-        from_offset: u64,
-        max_events: u64,
-        max_bytes: u64,
+        (from_offset, history_position): (u64, u64),
+        (max_events, max_bytes): (u64, u64),
         options: &CallOptions,
     ) -> Result<Page, Error> {
         let tenant_id = backend.tenant_id();
         let requested = RequestedEvents { tenant_id, stream, from_offset, max_events };
-        let answer = requested.fetch(backend, max_bytes, false, options).await?;
+        let answer = requested.fetch(backend, max_bytes, false, history_position, options).await?;
         let requested = RequestedEvents { stream: backend.reached(stream), ..requested };
         let mut builder = PageBuilder::new(&requested, max_bytes);
         let (end_offset, position) = requested.check(&answer, &mut |block| builder.add(block))?;

@@ -78,6 +78,7 @@ impl Pages {
             true => self.next.before_offset = Some(page.resume_offset()),
             false => self.next.from_offset = page.resume_offset(),
         }
+        self.continue_check(&page);
         (self.ended, self.next.last_timestamp_ns) = (page.is_empty(), 0);
         // A page that reaches the end is not followed by a read-ahead: events may come until the
         // next call, which must return them.
@@ -90,6 +91,19 @@ impl Pages {
         }
         self.returned_at = read_ahead::now();
         Ok((!self.ended).then_some(page))
+    }
+
+    /// Makes the next read check that the history so far is unchanged, if this one had a check.
+    fn continue_check(&mut self, page: &Page) {
+        let next = &mut self.next;
+        if next.backwards || !(next.whole_history || next.history_position != 0) {
+            return;
+        }
+        (next.whole_history, next.history_position) = (false, page.position());
+        let has_subjects = next.filter.as_ref().is_some_and(|filter| !filter.subjects.is_empty());
+        if let Some(last) = page.origin_columns().offsets().last().filter(|_| has_subjects) {
+            next.from_offset = last + 1;
+        }
     }
 
     /// The page that was read ahead, else a new one, within one deadline.

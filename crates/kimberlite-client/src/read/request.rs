@@ -27,6 +27,7 @@ impl RequestedEvents {
         backend: &Backend,
         max_bytes: u64,
         mut from_disk: bool,
+        history_position: u64,
         options: &CallOptions,
     ) -> Result<Answer, Error> {
         let RequestedEvents { stream, from_offset, max_events, .. } = *self;
@@ -40,7 +41,9 @@ impl RequestedEvents {
         loop {
             let read =
                 ReadRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale };
-            let request = Tagged::from(Request::Read(read)).with(tag::FROM_DISK, from_disk);
+            let request = Tagged::from(Request::Read(read))
+                .with(tag::FROM_DISK, from_disk)
+                .with(tag::HISTORY_POSITION, history_position);
             match backend.call(request, Bytes::new(), options, None).await {
                 // A server without `from_disk` has no block cache either.
                 Err(e) if from_disk && e.code == ErrorCode::VersionMismatch => from_disk = false,

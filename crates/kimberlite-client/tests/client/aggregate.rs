@@ -86,15 +86,12 @@ impl Account {
 fn a_snapshot_continues_until_an_erasure() {
     for account in accounts() {
         let first = account.execute("ab");
-        account.execute(&"c".repeat(1_000));
+        let whole = account.execute(&"c".repeat(1_000));
         assert_eq!(account.read(saved(first, STRICT)), Ok("c".repeat(1_000)));
         let (_, half) = account.step(&Stop::default(), Progress::default(), "").unwrap();
         account.erase(0);
-        let (rest, whole) = account.load(half).unwrap();
-        assert_eq!((&*rest, whole.event_count, whole.last_offset), ("cc", 1_002, 1_001));
-        // The erasure is older than the last event, so only its position reveals it.
-        let late = Progress { position: whole.position, ..account.execute("d") };
-        for snapshot in [first, whole, late] {
+        assert_eq!(account.read(half), Err(ErrorCode::Removed));
+        for snapshot in [first, whole] {
             assert_eq!(account.read(saved(snapshot, STRICT)), Err(ErrorCode::Removed));
             assert!(account.read(saved(snapshot, LENIENT)).unwrap().starts_with("!bc"));
         }
@@ -264,10 +261,11 @@ fn relayed_records_are_validated() {
 
     let row = ["0", "5", "noted", "a", "", r#"{"subjectsequence":0}"#, "3", "s", "1", "2", ""];
     let row = row.join("\0");
-    let scope = [Number(1), Bytes(b"s"), Number(0), Number(1), Bytes(b"a"), Bytes(b""), Number(0)];
+    let scope = [Number(1), Bytes(b"s"), Number(0), Number(1), Bytes(b"a"), Bytes(b"")];
+    let options = [Number(0), Number(0), Number(0), Bytes(b""), Number(0)];
     let page = [Number(0), Number(3), Number(1), Number(1), Bytes(row.as_bytes()), Bytes(b"{}")];
     let mut record = Vec::new();
-    for value in [Number(0); 10].into_iter().chain(scope).chain(page) {
+    for value in [Number(0); 10].into_iter().chain(scope).chain(options).chain(page) {
         put_field(&mut record, "", value).unwrap();
     }
     let step = |record: &[u8]| kimberlite_client::invoke_offline(AGGREGATE_RELAY_CALL, record);

@@ -1,6 +1,8 @@
 //! Validates idempotent and conditional writes, using only memory: pinned tails for applied events,
 //! and the group for staged ones. A group starts only when all earlier entries are applied.
 
+use std::collections::BTreeSet;
+
 use kimberlite_wire::{
     Attribute, Error, ErrorCode, ErrorReason, Response, SubjectCondition, TransactResponse, limit,
 };
@@ -57,16 +59,14 @@ impl CommitGroup<'_> {
         }
         // An erasure changes no offset, so the other conditions cannot detect it.
         if let Some(position) = guards.read_position {
-            let stream_id = write.request.stream_id;
-            // This rejects the streams of other tenants.
-            self.next_offset(&write.request, stream_id)?;
-            if self.staged.erasing.contains(&stream_id)
-                || self.catalogue.removals.last_erasure_of(stream_id) > position
-            {
-                return Err(erased_after_read(stream_id, position));
-            }
-            if self.may_be_replacement(write.request.caller.tenant_id(), stream_id, position) {
-                return Err(created_after_read(stream_id, position));
+            self.check_unerased(write, write.request.stream_id, position, &[])?;
+        }
+        if let Some(position) = guards.history_position {
+            let appends = write.appends.iter().map(|append| append.stream_id);
+            let unchanged = write.unchanged.iter().map(|unchanged| unchanged.stream_id);
+            let subjects = guards.subjects.iter().map(|guard| guard.condition.stream_id);
+            for stream_id in BTreeSet::from_iter(appends.chain(unchanged).chain(subjects)) {
+                self.check_unerased(write, stream_id, position, &guards.subjects)?;
             }
         }
         let first_offsets = self.check_conditions(write)?;
@@ -80,8 +80,11 @@ impl CommitGroup<'_> {
                 );
                 return Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(next_offset));
             }
-            // An expired event may have had the subject.
-            if let Some(stream) = self.catalogue.stream(stream_id) {
+            let is_history = guards.history_position.is_some();
+            // An expired event may have had the subject, but an empty history stays empty.
+            if let Some(stream) = self.catalogue.stream(stream_id)
+                && !(is_history && since_offset == 0)
+            {
                 stream.check_retained(since_offset)?;
             }
             let newest = self.find_subject(&tails, guard)?;
@@ -90,11 +93,43 @@ impl CommitGroup<'_> {
                 *lock(&guards.matched) = Some(matched);
                 return Err(subject_conflict(matched, since_offset).with_value(next_offset));
             }
-            if self.may_hide_subject(&guard.condition, newest) {
+            if !is_history && self.may_hide_subject(&guard.condition, newest) {
                 return Err(erased_conflict(index, &guard.condition).with_value(next_offset));
             }
         }
         Ok(first_offsets)
+    }
+
+    /// Fails if an erasure after a position may have taken events that the writer has read from a
+    /// stream. If the stream has any of the conditions, the writer has read only their subjects.
+    fn check_unerased(
+        &mut self,
+        write: &Transaction,
+        stream_id: u64,
+        position: u64,
+        subjects: &[SubjectGuard],
+    ) -> Result<(), Error> {
+        // This rejects the streams of other tenants.
+        self.next_offset(&write.request, stream_id)?;
+        let (staged, removals) = (self.staged.erasing.get(&stream_id), &self.catalogue.removals);
+        let removed = removals.streams.get(&stream_id);
+        let is_affected = |last: u64| {
+            staged.is_some_and(|affected| affected.contains(last))
+                || removed.is_some_and(|it| lock(it).may_affect_subject(last, position))
+        };
+        let conditions = subjects.iter().map(|guard| &guard.condition);
+        let mut own = conditions.filter(|condition| condition.stream_id == stream_id).peekable();
+        let is_erased = match own.peek() {
+            None => staged.is_some() || removals.last_erasure_of(stream_id) > position,
+            Some(_) => own.filter_map(|it| it.since_offset.checked_sub(1)).any(is_affected),
+        };
+        if is_erased {
+            return Err(erased_after_read(stream_id, position));
+        }
+        if self.may_be_replacement(write.request.caller.tenant_id(), stream_id, position) {
+            return Err(created_after_read(stream_id, position));
+        }
+        Ok(())
     }
 
     /// The first id that is in the window. If plain appends have repeated it, its oldest use.

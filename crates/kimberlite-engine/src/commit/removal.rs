@@ -5,7 +5,7 @@ use kimberlite_wire::{AppendResponse, Error, ErrorCode, Response};
 
 use super::sequencer::CommitGroup;
 use crate::queue::{CommitResult, RemovalBatch, RemovalChange};
-use crate::state::{Command, QuotaChange};
+use crate::state::{Command, GapMarks, QuotaChange};
 
 impl CommitGroup<'_> {
     /// Responds like an append of the step's audit record, or with `None` to an outdated batch.
@@ -50,7 +50,7 @@ impl CommitGroup<'_> {
                     self.push_release(tenant_id, batch.released_bytes);
                     self.ledger(tenant_id, &batch.records)?;
                     self.staged.removing.insert(tenant_id);
-                    self.staged.erasing.extend(batch.records.iter().filter_map(erased_stream));
+                    batch.records.iter().for_each(|record| self.stage_erasure(record));
                     for stream_id in batch.records.iter().filter_map(deleted_stream) {
                         self.staged.streams.remove(&stream_id);
                         self.staged.deleted.insert(stream_id);
@@ -89,7 +89,34 @@ impl CommitGroup<'_> {
     fn push_notes(&mut self, notes: &[Command]) {
         if self.allows_format_3 {
             for note in notes {
-                self.push_command(note);
+                if !matches!(note, Command::MarkGaps { marks, .. } if !self.stage_marks(marks)) {
+                    self.push_command(note);
+                }
+            }
+        }
+    }
+
+    /// Returns whether the marks need an entry. Most erasures leave no survivor and race no append.
+    fn stage_marks(&mut self, marks: &GapMarks) -> bool {
+        let end = self.stream(marks.stream_id).map_or(0, |stream| stream.next_offset);
+        let is_needed =
+            self.allows_format_5 && (!marks.offsets.is_empty() || marks.searched_end < end);
+        if is_needed {
+            let affected = self.staged.erasing.entry(marks.stream_id).or_default();
+            marks.offsets.ranges().for_each(|range| affected.insert(range));
+            affected.insert(marks.searched_end.min(end)..end);
+        }
+        is_needed
+    }
+
+    fn stage_erasure(&mut self, record: &LedgerEntry) {
+        if let LedgerEntry::Erase(erase) = record
+            && !erase.is_closing()
+        {
+            let affected = self.staged.erasing.entry(erase.stream_id).or_default();
+            erase.ranges.iter().for_each(|it| affected.insert(it.first_offset..it.end_offset));
+            if !self.allows_format_5 {
+                affected.insert(0..u64::MAX);
             }
         }
     }
@@ -121,13 +148,6 @@ impl CommitGroup<'_> {
 fn deleted_stream(record: &LedgerEntry) -> Option<u64> {
     match record {
         LedgerEntry::Delete(deletion) => Some(deletion.stream_id),
-        _ => None,
-    }
-}
-
-fn erased_stream(record: &LedgerEntry) -> Option<u64> {
-    match record {
-        LedgerEntry::Erase(erase) if !erase.is_closing() => Some(erase.stream_id),
         _ => None,
     }
 }

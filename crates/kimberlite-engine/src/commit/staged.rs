@@ -3,6 +3,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::block::{BlockDraft, BlockWriter, Hash, write_block_by};
 use kimberlite_wire::{DataClass, EventBatch};
 
@@ -247,8 +248,8 @@ pub(super) struct StagedChanges {
     pub(super) retention: HashMap<u64, StagedRetention>,
     /// The tenants for which the group adds removal records.
     pub(super) removing: HashSet<u64>,
-    /// The streams in which they erase events.
-    pub(super) erasing: HashSet<u64>,
+    /// The streams in which they erase events, each with the events whose subjects they may affect.
+    pub(super) erasing: HashMap<u64, OffsetSet>,
     /// The streams that the group deletes.
     pub(super) deleted: HashSet<u64>,
     pub(super) last_stream_id: u64,

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_wire::{AppendIfRequest, Attribute, Error, EventBatch, Operation, TransactRequest};
+use kimberlite_wire::{
+    AppendIfRequest, Attribute, Error, EventBatch, Operation, Tags, TransactRequest, tag,
+};
 
 use super::lookup;
 use super::lookup_queue::LookupQueue;
@@ -20,7 +22,7 @@ use crate::state::ValueHash;
 pub(crate) fn append_if(
     lookups: &Arc<LookupQueue>,
     caller: &Arc<Caller>,
-    (request, payload, read_position): (AppendIfRequest, Bytes, Option<u64>),
+    (request, payload, tags): (AppendIfRequest, Bytes, &Tags),
     deadline: Deadline,
     may_block: bool,
 ) -> Result<BoxFuture<'static, OperationResult>, Error> {
@@ -30,7 +32,7 @@ pub(crate) fn append_if(
     let stream_id = request.stream_id();
     let AppendIfRequest { appends, unchanged, mut conditions, count, payload_crc, .. } = request;
     let AppendIfRequest { producer_id, sequence, acked_below, is_transaction, .. } = request;
-    if is_transaction && read_position.is_some() {
+    if is_transaction && tags.get(tag::READ_POSITION).is_some() {
         return Err(Error::invalid("read_position is not supported in a transaction"));
     }
     if !is_transaction && (appends.len() != 1 || !unchanged.is_empty()) {
@@ -65,7 +67,7 @@ pub(crate) fn append_if(
         let subjects = conditions.iter().map(|condition| condition.stream_id).filter(is_known);
         permissions::check_write(&catalogue, caller, appends, subjects)?;
     }
-    let mut guards = Box::new(WriteGuards::pin(&reads.applied, ids, conditions, read_position));
+    let mut guards = Box::new(WriteGuards::pin(&reads.applied, ids, conditions, tags));
     lookup::try_inline(reads, caller, &mut guards);
     let matched = guards.matched.clone();
     let committed =

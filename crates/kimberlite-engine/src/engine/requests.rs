@@ -89,7 +89,7 @@ impl Engine {
                 Box::pin(read::with_first_offsets(reads.clone(), caller.clone(), request, done))
             }
             Request::AppendIf(request) => {
-                let write = (request, payload, tags.get(tag::READ_POSITION));
+                let write = (request, payload, &tags);
                 conditional::append_if(lookups, caller, write, deadline, may_block)
                     .unwrap_or_else(|error| ready(Err(error)))
             }
@@ -199,12 +199,20 @@ impl Engine {
             Request::ListReaders(_) | Request::DescribeGroup(_) | Request::WaitForReader(_) => {
                 self.describe_readers(caller.clone(), request, deadline)
             }
-            Request::ReadFiltered(request) => {
-                Box::pin(read::read_filtered(reads.clone(), caller.clone(), request, deadline))
-            }
-            Request::ReadBackwards(request) => {
-                Box::pin(read::read_backwards(reads.clone(), caller.clone(), request, deadline))
-            }
+            Request::ReadFiltered(request) => Box::pin(read::read_filtered(
+                reads.clone(),
+                caller.clone(),
+                request,
+                tags,
+                deadline,
+            )),
+            Request::ReadBackwards(request) => Box::pin(read::read_backwards(
+                reads.clone(),
+                caller.clone(),
+                request,
+                tags,
+                deadline,
+            )),
             Request::CheckHistory(request) => ready(read::check_history(reads, caller, &request)),
             Request::CheckReader(request) => ready(read::check_reader(reads, caller, &request)),
             Request::Follow(request) => {
@@ -232,10 +240,13 @@ impl Engine {
                 self.removals().load_gaps(request.tenant_id);
                 write(checks::delete_tenant(applied, caller, request.tenant_id, *allows_deletions))
             }
-            Request::Read(request) => {
-                let (paths, from_disk) = (self.read_paths(), tags.or_default(tag::FROM_DISK));
-                Box::pin(read::read_events(paths, caller.clone(), request, from_disk, deadline))
-            }
+            Request::Read(request) => Box::pin(read::read_events(
+                self.read_paths(),
+                caller.clone(),
+                request,
+                tags,
+                deadline,
+            )),
             Request::Subscribe(request) => {
                 Box::pin(read::subscribe(reads.clone(), caller.clone(), request, deadline))
             }

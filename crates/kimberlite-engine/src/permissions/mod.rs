@@ -11,7 +11,7 @@ use kimberlite_wire::{Auditor, Error, ErrorCode, ErrorReason, Operation, Role};
 
 pub(crate) use self::streams::{
     allows, check_create_stream, check_write, may_read_audit, may_read_event, sees_readers_of,
-    stream,
+    stream, unreadable_classes,
 };
 pub(crate) use self::views::sees_view;
 use crate::caller::{Caller, LOCAL_PRINCIPAL};

@@ -38,6 +38,14 @@ pub(crate) fn allows(grants: Option<&Grants>, action: Action, stream: &Stream) -
     })
 }
 
+/// Has the bit `1 << class` for each data class in which a stream of this name could not be read.
+/// It depends only on the grants, so it does not reveal whether the stream exists.
+pub(crate) fn unreadable_classes(grants: Option<&Grants>, name: &str) -> u64 {
+    let is_denied =
+        |class: &DataClass| grants.is_some_and(|it| !it.allow(Action::Read, name, *class));
+    DataClass::ALL.into_iter().filter(is_denied).map(|class| 1 << class.number()).sum()
+}
+
 /// Whether the caller's grants cover the stream of a worker group's event. A deleted stream has
 /// nothing left to protect.
 pub(crate) fn may_read_event(catalogue: &Catalogue, caller: &Caller, event: Place) -> bool {

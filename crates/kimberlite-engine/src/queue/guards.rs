@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_wire::{Attribute, EventBatch, SubjectCondition, limit};
+use kimberlite_wire::{Attribute, EventBatch, SubjectCondition, Tags, limit, tag};
 
 use crate::state::{AppliedState, ValueHash};
 use crate::sync::{Mutex, lock};
@@ -49,6 +49,8 @@ pub(crate) struct WriteGuards {
     pub(crate) subjects: Vec<SubjectGuard>,
     /// The append's stream must have no erasure after this position.
     pub(crate) read_position: Option<u64>,
+    /// The same for every stream of the write, but only for the subjects if a stream has any.
+    pub(crate) history_position: Option<u64>,
     /// The committer sets it whenever it validates the write, which may happen more than once.
     pub(crate) matched: Arc<Mutex<Option<MatchedEvent>>>,
 }
@@ -58,7 +60,7 @@ impl WriteGuards {
         applied: &Arc<AppliedState>,
         mut ids: Vec<IdGuard>,
         conditions: Vec<SubjectCondition>,
-        read_position: Option<u64>,
+        tags: &Tags,
     ) -> WriteGuards {
         let catalogue = applied.catalogue();
         let mut tails = lock(&applied.tails);
@@ -90,7 +92,8 @@ impl WriteGuards {
             applied: applied.clone(),
             ids,
             subjects,
-            read_position,
+            read_position: tags.get(tag::READ_POSITION),
+            history_position: tags.get(tag::HISTORY_POSITION),
             matched: Arc::default(),
         }
     }

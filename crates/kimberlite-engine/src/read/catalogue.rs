@@ -67,7 +67,8 @@ pub(crate) fn stream_info(
                     .filter(|s| is_known(caller, s))
                     .cloned();
                 let found = found.filter(|stream| stream.identity.created_at <= position);
-                found.ok_or_else(|| name_not_found(tenant_id, name))?
+                let unreadable = || permissions::unreadable_classes(caller.grants(), name);
+                found.ok_or_else(|| name_not_found(tenant_id, name).with_value(unreadable()))?
             }
             (id, _) => visible_stream(&catalogue, caller, id, Operation::StreamInfo)?,
         }

@@ -6,10 +6,11 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    DataClass, Error, ErrorCode, Operation, ReadRequest, ReadResponse, Response, limit,
+    DataClass, Error, ErrorCode, Operation, ReadRequest, ReadResponse, Response, Tags, limit, tag,
 };
 
 use super::block_cursor::BlockCursor;
+use super::history_check::HistoryCheck;
 use super::log_reads::LogReads;
 use super::read_path::ReadPath;
 use crate::audit::{Delivery, StreamAccess};
@@ -35,12 +36,11 @@ pub(crate) struct ReadRange {
     page: CachedPage,
 }
 
-/// `from_disk` bypasses the block cache.
 pub(crate) async fn read_events(
     (reads, log): (Arc<ReadPath>, Arc<LogReads>),
     caller: Arc<Caller>,
     request: ReadRequest,
-    from_disk: bool,
+    tags: Tags,
     mut deadline: Deadline,
 ) -> OperationResult {
     reads.check(&caller, Operation::Read)?;
@@ -57,6 +57,10 @@ pub(crate) async fn read_events(
         log.check_end(position)?;
     }
     let mut range = range?;
+    // Later erasures in this range show as tombstones.
+    if let Some(check) = HistoryCheck::of(&tags, request.from_offset, position) {
+        check.run(&reads, &stream, &[], None)?;
+    }
     let is_empty = range.end_offset <= request.from_offset;
     if stream.identity.data_class == DataClass::Phi && !is_empty {
         let delivery = delivery(&stream, &reads.loader, &request, &range)?;
@@ -71,7 +75,7 @@ pub(crate) async fn read_events(
     let next_offset = range.next_offset;
     let body = Response::Read(ReadResponse { next_offset, position });
     // Older clients verify chains without `from_disk`.
-    let may_cache = !from_disk && caller.speaks_version_4();
+    let may_cache = !tags.or_default(tag::FROM_DISK) && caller.speaks_version_4();
     let loader = if may_cache { &reads.cached_loader } else { &reads.loader };
     let mut cursor = BlockCursor::new(stream, loader.clone(), request.from_offset, &caller);
     cursor.cached_page =

@@ -12,6 +12,7 @@ mod events;
 mod filtered;
 mod held_events;
 mod history;
+mod history_check;
 mod log_entries;
 pub(crate) mod log_reads;
 mod named_readers;

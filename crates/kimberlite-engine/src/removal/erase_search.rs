@@ -14,9 +14,12 @@ use super::mentions::HeldMentions;
 use super::part::Part;
 use super::rules::Rules;
 use super::subject_matches::SubjectMatches;
+use super::survivors::SurvivorSearch;
 use crate::blocks::{BlockBatch, BlockLoader, BlockSearch, is_authentic, tombstone_hash};
 use crate::read::ReadPath;
-use crate::state::{ErasedId, IdKey, Stream, StreamNote, column_values, id_hash, parse_block};
+use crate::state::{
+    Command, ErasedId, GapMarks, IdKey, Stream, StreamNote, column_values, id_hash, parse_block,
+};
 
 /// The work of one step, in bytes read.
 const STEP_COST: usize = 16 << 20;
@@ -29,6 +32,10 @@ const FEW_STREAMS: usize = 64;
 
 /// How many streams the index is asked about at once.
 const STREAMS_PER_LOOKUP: usize = 1 << 20;
+
+/// Without subjects, a larger selection marks no survivors, because each step would search the
+/// whole stream for them. Only the erasure of a whole stream is that large.
+const MAX_MARKED_SELECTION: u64 = 1 << 17;
 
 pub(super) struct EraseSearch {
     reference: Hash,
@@ -53,6 +60,12 @@ pub(super) struct EraseSearch {
     /// With it, `mentioning` collects the erased events whose data mentions a held subject.
     pub(super) held: Option<HeldMentions>,
     pub(super) mentioning: Vec<(u64, u64)>,
+    /// With it, `marks` collects those of each record.
+    pub(super) survivors: Option<SurvivorSearch>,
+    marks: Vec<GapMarks>,
+    has_subjects: bool,
+    /// The number of selected offsets in the first stream.
+    selected_count: u64,
 }
 
 impl EraseSearch {
@@ -76,6 +89,10 @@ impl EraseSearch {
             notes: Vec::new(),
             held: None,
             mentioning: Vec::new(),
+            survivors: None,
+            marks: Vec::new(),
+            has_subjects: !subjects.is_empty(),
+            selected_count: 0,
         }
     }
 
@@ -148,6 +165,11 @@ impl EraseSearch {
         &mut self.notes[last]
     }
 
+    /// Takes the commands that must precede the records so far.
+    pub(super) fn take_marks(&mut self, tenant_id: u64) -> impl Iterator<Item = Command> {
+        self.marks.drain(..).map(move |marks| Command::MarkGaps { tenant_id, marks })
+    }
+
     pub(super) fn is_done(&self) -> bool {
         self.streams.is_empty()
     }
@@ -169,6 +191,10 @@ impl EraseSearch {
                 self.next_offset = 0;
             }
             if !record.ranges.is_empty() {
+                let is_by_offset = self.offsets != OffsetSet::all();
+                if let Some(survivors) = &mut self.survivors {
+                    self.marks.push(survivors.marks(loader, &stream, &record, is_by_offset)?);
+                }
                 records.push(Erase { genesis: stream.identity.genesis(), ..record });
             }
         }
@@ -184,6 +210,7 @@ impl EraseSearch {
     ) -> Result<bool, Error> {
         let end = stream.end_at(loader.index(), self.rules.position)?;
         let kept_from_ns = self.rules.kept_from_ns(stream);
+        self.selected_count = self.offsets.within(0..end).map(|it| it.end - it.start).sum();
         while self.cost < STEP_COST {
             self.cost += ITEM_COST;
             let from = self.next_offset.max(stream.first_offset());
@@ -227,6 +254,9 @@ impl EraseSearch {
         let ids = column_values(section, Attribute::EventId, block.count)?;
         let window_start = stream.head().0.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
         let (mut added, mut survivors) = (0, 0);
+        let is_large = !self.has_subjects && self.selected_count > MAX_MARKED_SELECTION;
+        // In a restore, the erasure may have redacted the block already.
+        let redacted = OffsetSet::from_iter(stored.erased());
         let events = offsets.clone().zip(view.events());
         for (((offset, data), subject), id) in events.zip(subjects).zip(ids) {
             if erased.contains(offset) {
@@ -241,6 +271,9 @@ impl EraseSearch {
                 continue;
             }
             added += 1;
+            if let Some(search) = &mut self.survivors {
+                search.add((!is_large && !redacted.contains(offset)).then_some(subject), offset);
+            }
             if self.held.as_ref().is_some_and(|held| held.is_in(data, subject)) {
                 self.mentioning.push((stream_id, offset));
             }

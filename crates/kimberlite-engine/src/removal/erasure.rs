@@ -185,6 +185,7 @@ impl Attempt<'_> {
         let (search, continued) = prepared.await?;
         let mut search = self.task.run(move |reads| Ok(search.narrow(&reads.loader))).await?;
         search.id_key = Some(self.note.id_key);
+        search.survivors = (!self.erasure.is_dry_run).then(Default::default);
         let mut continued = Some(continued);
         loop {
             let step = self.task.run(move |reads| Ok((search.step(&reads.loader)?, search)));
@@ -200,6 +201,7 @@ impl Attempt<'_> {
                 self.state.unfinished.retain(|call| !self.note.replaced.contains(&call.id));
             }
             self.note_findings(at, &mut search, !records.is_empty());
+            self.task.notes.extend(search.take_marks(tenant_id));
             if !self.commit(records).await? {
                 return Ok(false);
             } else if search.is_done() {

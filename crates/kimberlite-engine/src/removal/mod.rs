@@ -40,6 +40,7 @@ mod stalled;
 mod status;
 mod stored_subjects;
 mod subject_matches;
+mod survivors;
 mod task;
 mod unnotified;
 mod usage;

@@ -192,6 +192,7 @@ impl Reapplied {
         let rules = Rules::none(reads.applied.position());
         let mut search = EraseSearch::new(erase.reference, (vec![stream], &[], offsets), rules);
         search.restored_hashes = Some(hashes.clone());
+        search.survivors = Some(Default::default());
         let mut receipt = RequestState::default();
         while !search.is_done() {
             for mut record in search.step(&reads.loader)? {
@@ -201,6 +202,7 @@ impl Reapplied {
                 self.records.push(LedgerEntry::Erase(record));
             }
         }
+        self.task.notes.extend(search.take_marks(tenant_id));
         Ok(if erase.is_of_requests(tenant_id) { 0 } else { receipt.erased.events })
     }
 

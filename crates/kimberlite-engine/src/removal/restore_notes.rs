@@ -12,6 +12,7 @@ use serde_json::json;
 use super::removal_path::RemovalPath;
 use super::request::filings;
 use super::stored_subjects::{decode, encode};
+use super::survivors::mark_newest;
 use super::task::Task;
 use crate::state::chains::each_block;
 use crate::state::{
@@ -41,8 +42,25 @@ pub(crate) async fn reapply_notes(
                 restrict_filing(filing, catalogue, *tenant_id, restored);
                 *tenant_id
             }
+            // Repeating an erasure finds its survivors, unless redacted blocks hide their subjects.
+            (Command::MarkGaps { tenant_id, marks }, catalogue) => {
+                let stream = catalogue.client_stream(*tenant_id, marks.stream_id).ok();
+                let Some(stream) =
+                    stream.filter(|it| it.removed().is_some_and(|r| !r.is_complete()))
+                else {
+                    continue;
+                };
+                marks.offsets.remove(stream.head().0..u64::MAX);
+                marks.searched_end = u64::MAX;
+                *tenant_id
+            }
             _ => continue,
         };
+        if let Command::MarkGaps { marks, .. } = &mut command {
+            let stream =
+                path.reads.applied.catalogue().client_stream(tenant_id, marks.stream_id)?.clone();
+            mark_newest(&path.reads.loader, &stream, &mut marks.offsets)?;
+        }
         if path.reads.applied.catalogue().tenant(tenant_id).is_some() {
             let mut task = Task::local(path, tenant_id);
             task.notes.push(command);

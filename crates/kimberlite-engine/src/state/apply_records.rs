@@ -67,8 +67,9 @@ impl EngineStateMachine {
                     retention.set_policy(scope, policy, position);
                 }
                 LedgerEntry::Erase(erase) if !erase.is_closing() => {
+                    let has_marks = catalogue.has_format_5;
                     catalogue.change_removed(erase.stream_id, |removed| {
-                        removed.erase(index, position, &erase)
+                        removed.erase(index, position, &erase, has_marks)
                     });
                     for range in &erase.ranges {
                         tails.forget(erase.stream_id, range.first_offset..range.end_offset);
@@ -77,7 +78,8 @@ impl EngineStateMachine {
                 LedgerEntry::Expire(expire @ Expire { stream_id, end_offset, .. }) => {
                     let advances =
                         catalogue.stream(stream_id).is_some_and(|s| s.first_offset() < end_offset);
-                    catalogue.change_removed(stream_id, |removed| removed.expire(&expire));
+                    catalogue
+                        .change_removed(stream_id, |removed| removed.expire(position, &expire));
                     tails.forget(stream_id, expire.first_offset..end_offset);
                     if let Some(stream) = catalogue.stream(stream_id) {
                         let digest = stream.digest();

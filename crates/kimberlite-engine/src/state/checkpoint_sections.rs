@@ -8,6 +8,7 @@ use super::deletions;
 use super::tenant_quotas;
 use super::time_doubts;
 use super::worker_group::WorkerGroup;
+use crate::sync::lock;
 
 struct Section {
     tag: u8,
@@ -44,6 +45,7 @@ const SECTIONS: &[Section] = &[
         decode: |catalogue, reader| catalogue.removals.notes.take_filings(reader),
     },
     Section { tag: 45, encode: encode_writers, decode: decode_writers },
+    Section { tag: 46, encode: encode_gaps, decode: decode_gaps },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -279,6 +281,20 @@ fn decode_removals(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result
             stream.removed.get_or_init(|| removed.clone());
             catalogue.count_emptied(stream);
         }
+    }
+    Ok(())
+}
+
+/// Before format 5, there are no marks, and earlier releases must be able to read the checkpoint.
+fn encode_gaps(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if catalogue.has_format_5 {
+        catalogue.removals.streams.values().for_each(|removed| lock(removed).gaps.put(out));
+    }
+}
+
+fn decode_gaps(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    for removed in catalogue.removals.streams.values() {
+        lock(removed).gaps = Field::take(reader)?;
     }
     Ok(())
 }

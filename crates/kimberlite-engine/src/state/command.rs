@@ -13,6 +13,7 @@ use super::erasure_notes::ErasureNote;
 use super::field_index::FieldIndex;
 use super::filing::Filing;
 use super::group_changes::{GroupAdvance, GroupChanges};
+use super::history_gaps::GapMarks;
 use super::named_reader::ReaderRecord;
 use super::quota::QuotaChange;
 use super::retention::Hold;
@@ -23,6 +24,7 @@ const LAST_NUMBER_OF_FORMAT_1: u8 = 8;
 const FIRST_NUMBER_OF_FORMAT_5: u8 = 40;
 const NOTE_ERASURE: u8 = 13;
 const SET_FILING: u8 = 40;
+const MARK_GAPS: u8 = 42;
 
 /// A change of tenants, streams, producers, principals, named readers, holds, erasures or backups.
 #[derive(Clone, Debug, PartialEq)]
@@ -74,6 +76,8 @@ pub(crate) enum Command {
     NoteErasure { tenant_id: u64, note: ErasureNote },
     /// Adds or replaces a filing of the request with this hash. It needs member format 5.
     SetFiling { tenant_id: u64, reference: Hash, filing: Filing },
+    /// Marks the survivors of the erasure whose record follows. It needs member format 5.
+    MarkGaps { tenant_id: u64, marks: GapMarks },
     /// Replaces what is known about a backup. It needs member format 3.
     SetBackup(BackupState),
     /// Only makes earlier releases refuse the log, so that the index may hold copies of events.
@@ -195,6 +199,11 @@ impl Command {
                 reference.put(out_ref);
                 filing.put(out_ref);
             }
+            Command::MarkGaps { tenant_id, marks } => {
+                MARK_GAPS.put(out_ref);
+                tenant_id.put(out_ref);
+                marks.put(out_ref);
+            }
             Command::RequireFormat5 => 41u8.put(out_ref),
             Command::SetBackup(backup) => {
                 14u8.put(out_ref);
@@ -239,6 +248,7 @@ impl Command {
             | Command::SetAppendRule { tenant_id, .. }
             | Command::ChangeQuota { tenant_id, .. }
             | Command::SetFiling { tenant_id, .. }
+            | Command::MarkGaps { tenant_id, .. }
             | Command::NoteErasure { tenant_id, .. } => Some(*tenant_id),
             Command::ExpireProducers { .. }
             | Command::NumberPrincipal { .. }
@@ -259,7 +269,7 @@ impl Command {
     }
 
     pub(crate) fn is_erasure_note(body: &[u8]) -> bool {
-        matches!(body.get(1), Some(&(NOTE_ERASURE | SET_FILING)))
+        matches!(body.get(1), Some(&(NOTE_ERASURE | SET_FILING | MARK_GAPS)))
     }
 
     /// `None` for an unknown number.
@@ -313,6 +323,9 @@ impl Command {
                 reference: Field::take(reader)?,
                 filing: Field::take(reader)?,
             },
+            MARK_GAPS => {
+                Command::MarkGaps { tenant_id: u64::take(reader)?, marks: Field::take(reader)? }
+            }
             14 => Command::SetBackup(Field::take(reader)?),
             15 => Command::ConfirmClock {
                 tenant_id: u64::take(reader)?,
@@ -369,6 +382,7 @@ mod tests {
             Command::OpenProducer { producer_id: 3, tenant_id: 7, principal: "ann".to_string() },
             Command::ExpireProducers { producer_ids: vec![1, 2, 9] },
             Command::RequireFormat5,
+            Command::MarkGaps { tenant_id: 7, marks: GapMarks::default() },
             Command::CreateLedger { tenant_id: 7, stream_id: 3 },
             Command::ConfirmClock { tenant_id: 7, clock_ns: 9 },
             Command::SetView { tenant_id: 7, view: View { version: 2, ..View::default() } },

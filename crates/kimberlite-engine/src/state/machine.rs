@@ -290,6 +290,11 @@ impl EngineStateMachine {
             Command::ChangeQuota { tenant_id, change } => {
                 catalogue.change_quota(tenant_id, change, index);
             }
+            Command::MarkGaps { marks, .. } => {
+                if let Some(end) = catalogue.stream(marks.stream_id).map(|stream| stream.head().0) {
+                    catalogue.change_removed(marks.stream_id, |it| it.gaps.mark(&marks, end));
+                }
+            }
             Command::SetBackup(backup) => catalogue.removals.backups.set(backup),
             Command::RequireFormat5 => {}
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),

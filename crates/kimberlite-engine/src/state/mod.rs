@@ -26,6 +26,7 @@ mod former_streams;
 mod gap_search;
 mod group_changes;
 mod group_members;
+mod history_gaps;
 mod ledger;
 mod ledger_tree;
 mod machine;
@@ -77,6 +78,7 @@ pub(crate) use self::erasure_notes::{
 };
 pub(crate) use self::field_index::FieldIndex;
 pub(crate) use self::filing::{Filing, Selection, Stage};
+pub(crate) use self::history_gaps::GapMarks;
 pub(crate) use self::ledger::{DELETION_TYPE, Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};

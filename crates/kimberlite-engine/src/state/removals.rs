@@ -11,6 +11,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 use super::backups::Backups;
 use super::erasure_notes::ErasureNotes;
+use super::history_gaps::HistoryGaps;
 use crate::sync::{Mutex, lock};
 
 /// The removed events of one stream.
@@ -31,19 +32,26 @@ pub(crate) struct RemovedEvents {
     pub(super) unrecorded_erased: OffsetSet,
     /// These await an `expire` record.
     pub(super) unrecorded_expired: OffsetSet,
+    /// This has its own checkpoint section.
+    pub(crate) gaps: HistoryGaps,
 }
 
 impl RemovedEvents {
-    pub(super) fn erase(&mut self, index: u64, position: u64, erase: &Erase) {
+    pub(super) fn erase(&mut self, index: u64, position: u64, erase: &Erase, has_marks: bool) {
         self.erased_at = position;
+        let first_offset = erase.ranges.iter().map(|range| range.first_offset).min();
+        self.gaps.erase(position, first_offset.unwrap_or(u64::MAX), has_marks);
         for range in &erase.ranges {
+            self.gaps.marks.remove(range.first_offset..range.end_offset);
             self.erased.insert(range.first_offset..range.end_offset);
             self.unrecorded_erased.remove(range.first_offset..range.end_offset);
         }
         self.shared.extend(erase.shared.iter().map(|b| (b.first_offset, (index, b.body_hash))));
     }
 
-    pub(super) fn expire(&mut self, expire: &Expire) {
+    pub(super) fn expire(&mut self, position: u64, expire: &Expire) {
+        self.gaps.expired_at = position;
+        self.gaps.marks.remove(0..expire.end_offset);
         if expire.end_offset > self.first_offset {
             (self.first_offset, self.chain) = (expire.end_offset, expire.chain);
         }
@@ -51,7 +59,16 @@ impl RemovedEvents {
         self.unrecorded_erased.remove(0..expire.end_offset);
     }
 
-    fn is_complete(&self) -> bool {
+    /// Whether an erasure after a position may have affected the subject of the event at `offset`,
+    /// provided that the subject has no newer event.
+    pub(crate) fn may_affect_subject(&self, offset: u64, position: u64) -> bool {
+        self.gaps.has_erasure_after(position)
+            && (self.erased.contains(offset)
+                || self.gaps.marks.contains(offset)
+                || self.gaps.may_lack_mark(offset, position))
+    }
+
+    pub(crate) fn is_complete(&self) -> bool {
         self.unrecorded_erased.is_empty() && self.unrecorded_expired.is_empty()
     }
 }
@@ -146,6 +163,7 @@ impl Field for RemovedEvents {
             unrecorded_expired: Field::take(reader)?,
             erased_at: 0,
             shared: BTreeMap::new(),
+            gaps: HistoryGaps::default(),
         };
         for _ in 0..u64::take(reader)? {
             removed.shared.insert(u64::take(reader)?, (u64::take(reader)?, Field::take(reader)?));
@@ -154,7 +172,7 @@ impl Field for RemovedEvents {
     }
 }
 
-/// Notes and backups have their own checkpoint sections.
+/// Notes, gaps and backups have their own checkpoint sections.
 impl Field for RemovalState {
     fn put(&self, out: &mut Vec<u8>) {
         (self.tenants.len() as u64).put(out);
@@ -178,7 +196,10 @@ impl Field for RemovalState {
         for _ in 0..u64::take(reader)? {
             let (stream_id, saved) = (u64::take(reader)?, RemovedEvents::take(reader)?);
             let erased_at = if saved.erased.is_empty() { 0 } else { state.last_position };
-            state.change(stream_id, |removed| *removed = RemovedEvents { erased_at, ..saved });
+            let gaps =
+                HistoryGaps::unknown(state.last_position, erased_at > 0, saved.first_offset > 0);
+            state
+                .change(stream_id, |removed| *removed = RemovedEvents { erased_at, gaps, ..saved });
         }
         Ok(state)
     }

@@ -7,13 +7,21 @@ use super::object::Outcome;
 use super::strings::Strings;
 use crate::generated::{
     KMB_APPEND_CREATE_STREAM, KMB_APPEND_IDEMPOTENT, KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET,
-    KMB_READ_SKIP_EXPIRED,
+    KMB_READ_SKIP_EXPIRED, KMB_READ_WHOLE_HISTORY,
 };
 use crate::reads::KmbReadOptions;
 use crate::streams::KmbAppendOptions;
 
 pub(super) fn read_options(options: &Object) -> Outcome<KmbReadOptions> {
-    let [backwards, before_offset, skip_expired, last_timestamp_ns] = options.unpack()?;
+    let [
+        backwards,
+        before_offset,
+        skip_expired,
+        last_timestamp_ns,
+        as_of,
+        whole_history,
+        history_position,
+    ] = options.unpack()?;
     let mut raw = KmbReadOptions::from_packed(0, []);
     if backwards.to_bool()? {
         raw.flags |= KMB_READ_BACKWARDS;
@@ -26,11 +34,24 @@ pub(super) fn read_options(options: &Object) -> Outcome<KmbReadOptions> {
         raw.flags |= KMB_READ_SKIP_EXPIRED;
     }
     raw.last_timestamp_ns = last_timestamp_ns.to_u64()?;
+    raw.as_of = as_of.to_u64()?;
+    if whole_history.to_bool()? {
+        raw.flags |= KMB_READ_WHOLE_HISTORY;
+    }
+    raw.history_position = history_position.to_u64()?;
     Ok(raw)
 }
 
 pub(super) fn append_options(options: &Object, strings: &mut Strings) -> Outcome<KmbAppendOptions> {
-    let [idempotent, create_stream, traceparent, read_position, request_id] = options.unpack()?;
+    let [
+        idempotent,
+        create_stream,
+        traceparent,
+        read_position,
+        request_id,
+        history_position,
+        summary_type,
+    ] = options.unpack()?;
     let mut raw = KmbAppendOptions::from_packed(0, []);
     if idempotent.to_bool()? {
         raw.flags |= KMB_APPEND_IDEMPOTENT;
@@ -45,6 +66,10 @@ pub(super) fn append_options(options: &Object, strings: &mut Strings) -> Outcome
     raw.read_position = read_position.to_u64()?;
     if let Some(text) = request_id.optional() {
         (raw.request_id, raw.request_id_len) = strings.add(text)?;
+    }
+    raw.history_position = history_position.to_u64()?;
+    if let Some(text) = summary_type.optional() {
+        (raw.summary_type, raw.summary_type_len) = strings.add(text)?;
     }
     Ok(raw)
 }

@@ -9,9 +9,9 @@ use kimberlite_wire::Error;
 
 use super::filter::{KmbFilter, KmbPlace};
 use crate::generated::{
-    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_SUBSCRIBE_ACCEPT_GAP,
-    KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_ORDERED_STREAMS, KMB_SUBSCRIBE_REMOVAL_NOTICES,
-    KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_UNTIL_NOW,
+    KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_READ_WHOLE_HISTORY,
+    KMB_SUBSCRIBE_ACCEPT_GAP, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_ORDERED_STREAMS,
+    KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_UNTIL_NOW,
 };
 
 /// Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
@@ -21,7 +21,8 @@ use crate::generated::{
 pub struct KmbReadOptions {
     /// The size of this struct, which later versions may extend.
     pub size: u32,
-    /// A combination of KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED.
+    /// A combination of KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED,
+    /// KMB_READ_WHOLE_HISTORY.
     pub flags: u32,
     /// The first offset of a forward read.
     pub from_offset: u64,
@@ -41,6 +42,12 @@ pub struct KmbReadOptions {
     /// read fails with KMB_ERR_OFFSET_OUT_OF_RANGE if the stream was recreated or restored, and no
     /// longer has that event. In nanoseconds since the Unix epoch; 0 means unset.
     pub last_timestamp_ns: u64,
+    /// Omits the events after this position. Removed events stay removed.
+    pub as_of: u64,
+    /// Fails a forward read with KMB_ERR_REMOVED if events before its start were removed after this
+    /// position. With subjects, only their erasures count, and the read must start directly after
+    /// the last event that was read.
+    pub history_position: u64,
 }
 
 /// Selects the events of a subscription. Zero the struct and set size. It is copied before the call
@@ -101,7 +108,7 @@ pub struct KmbSubscribeOptions {
 }
 
 pub(super) const READ_FLAGS: u32 =
-    KMB_READ_BACKWARDS | KMB_READ_BEFORE_OFFSET | KMB_READ_SKIP_EXPIRED;
+    KMB_READ_BACKWARDS | KMB_READ_BEFORE_OFFSET | KMB_READ_SKIP_EXPIRED | KMB_READ_WHOLE_HISTORY;
 
 impl KmbReadOptions {
     /// For bindings: `numbers` has the contract's numeric options, in its order.
@@ -116,6 +123,8 @@ impl KmbReadOptions {
             flags,
             before_offset: numbers.next().unwrap_or(0),
             last_timestamp_ns: numbers.next().unwrap_or(0),
+            as_of: numbers.next().unwrap_or(0),
+            history_position: numbers.next().unwrap_or(0),
             ..zeroed
         }
     }
@@ -130,6 +139,9 @@ impl KmbReadOptions {
             (self.flags & KMB_READ_BEFORE_OFFSET != 0).then_some(self.before_offset);
         options.skip_expired = self.flags & KMB_READ_SKIP_EXPIRED != 0;
         options.last_timestamp_ns = self.last_timestamp_ns;
+        options.as_of = self.as_of;
+        options.whole_history = self.flags & KMB_READ_WHOLE_HISTORY != 0;
+        options.history_position = self.history_position;
         Ok(options)
     }
 }

@@ -15,8 +15,9 @@ use crate::boundary::sized::read_sized;
 use crate::calls::{Call, CallResult, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::generated::{
-    KMB_AGGREGATE_COMMITTED, KMB_AGGREGATE_DECIDE, KMB_AGGREGATE_REPEATED, KMB_AGGREGATE_RESET,
-    KMB_AGGREGATE_SKIP_REMOVED, KMB_AGGREGATE_STARTED,
+    KMB_AGGREGATE_COMMITTED, KMB_AGGREGATE_DECIDE, KMB_AGGREGATE_MODIFIED, KMB_AGGREGATE_REPEATED,
+    KMB_AGGREGATE_RESET, KMB_AGGREGATE_SKIP_REMOVED, KMB_AGGREGATE_SKIPPED, KMB_AGGREGATE_STARTED,
+    KMB_AGGREGATE_UNCHECKED,
 };
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
@@ -29,7 +30,10 @@ const FLAGS: u32 = KMB_AGGREGATE_SKIP_REMOVED
     | KMB_AGGREGATE_RESET
     | KMB_AGGREGATE_DECIDE
     | KMB_AGGREGATE_COMMITTED
-    | KMB_AGGREGATE_REPEATED;
+    | KMB_AGGREGATE_REPEATED
+    | KMB_AGGREGATE_MODIFIED
+    | KMB_AGGREGATE_UNCHECKED
+    | KMB_AGGREGATE_SKIPPED;
 
 /// A step's page, which also owns the new progress.
 struct Step(ResultPointer<KmbPage>);
@@ -106,13 +110,17 @@ unsafe fn step(
 /// After each step, reset the state if aggregate.flags has KMB_AGGREGATE_RESET, and apply the page.
 /// With KMB_AGGREGATE_COMMITTED, apply the appended events and stop. With KMB_AGGREGATE_DECIDE,
 /// decide, and pass the events to the next step, but stop if KMB_AGGREGATE_REPEATED is set too.
-/// Otherwise take the next step without events.
+/// Otherwise take the next step without events. To reject a bad event before it is stored, apply the
+/// events to the state before that step instead, and set KMB_AGGREGATE_MODIFIED.
 ///
 /// subject: subject_len bytes of UTF-8, or NULL for the whole stream. data, lens, count: as for
 /// kmb_stream_append, or count is 0; with a subject, the library sets it, and adds to the metadata.
-/// options: may be NULL; the key, the expected offset, conditions, read_position and idempotency
-/// must be unset. aggregate: the progress, which is updated on success. page_out: receives the
-/// page; the caller frees it with kmb_page_free.
+/// options: may be NULL; the key, conditions, history_position and idempotency must be unset. Its
+/// expected offset is the version that the state must have: 0 without events, and otherwise
+/// last_offset + 1 + last_timestamp_ns / 1000.
+/// Its read_position omits the events after that position, and then nothing can be appended.
+/// aggregate: the progress, which is updated on success. page_out: receives the page; the caller
+/// frees it with kmb_page_free.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_aggregate_step(
     client: *mut KmbClient,

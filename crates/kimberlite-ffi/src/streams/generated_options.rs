@@ -72,6 +72,15 @@ pub struct KmbAppendOptions {
     pub request_id: *const c_char,
     /// The length of request_id in bytes.
     pub request_id_len: usize,
+    /// Fails the write with KMB_ERR_REMOVED if events that it was derived from were erased after
+    /// this position. In a stream with subject conditions, only those subjects count, and each
+    /// condition must start directly after the last event that was read, or at 0 without any.
+    pub history_position: u64,
+    /// Only for an aggregate's step: loads from the newest event of this type.
+    /// UTF-8, or NULL.
+    pub summary_type: *const c_char,
+    /// The length of summary_type in bytes.
+    pub summary_type_len: usize,
 }
 
 pub(super) const APPEND_FLAGS: u32 = KMB_APPEND_IDEMPOTENT | KMB_APPEND_CREATE_STREAM;
@@ -89,6 +98,7 @@ impl KmbAppendOptions {
             flags,
             create_stream: numbers.next().unwrap_or(0),
             read_position: numbers.next().unwrap_or(0),
+            history_position: numbers.next().unwrap_or(0),
             ..zeroed
         }
     }
@@ -101,6 +111,9 @@ impl KmbAppendOptions {
         }
         if let Some(text) = strings.next() {
             (self.request_id, self.request_id_len) = (text.as_ptr().cast(), text.len());
+        }
+        if let Some(text) = strings.next() {
+            (self.summary_type, self.summary_type_len) = (text.as_ptr().cast(), text.len());
         }
         self
     }
@@ -126,6 +139,11 @@ impl KmbAppendOptions {
         let request_id =
             unsafe { text("options.request_id", self.request_id, self.request_id_len)? };
         options.request_id = (!request_id.is_empty()).then(|| request_id.to_owned());
+        options.history_position = self.history_position;
+        // SAFETY: the caller guarantees it.
+        let summary_type =
+            unsafe { text("options.summary_type", self.summary_type, self.summary_type_len)? };
+        options.summary_type = (!summary_type.is_empty()).then(|| summary_type.to_owned());
         Ok(options)
     }
 }

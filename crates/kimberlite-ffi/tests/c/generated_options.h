@@ -16,6 +16,7 @@ static void add_append_options(const cJSON *a, KmbAppendOptions *options) {
   options->read_position = number(a, "read_position");
   options->request_id = text(a, "request_id");
   options->request_id_len = strlen(options->request_id);
+  options->history_position = number(a, "history_position");
 }
 
 static void add_read_options(const cJSON *a, KmbReadOptions *options) {
@@ -24,6 +25,9 @@ static void add_read_options(const cJSON *a, KmbReadOptions *options) {
   options->before_offset = number(a, "before_offset");
   options->flags |= flag(a, "skip_expired", KMB_READ_SKIP_EXPIRED);
   options->last_timestamp_ns = number(a, "last_timestamp_ns");
+  options->as_of = number(a, "as_of");
+  options->flags |= flag(a, "whole_history", KMB_READ_WHOLE_HISTORY);
+  options->history_position = number(a, "history_position");
 }
 
 static void add_subscribe_options(const cJSON *a, KmbSubscribeOptions *options) {

@@ -34,7 +34,7 @@ impl ErrorReason {
             | Self::ReadOnly
             | Self::RemovalDisabled
             | Self::RemovalNotAllowed => ErrorCode::PermissionDenied,
-            Self::EventsExpired | Self::EventErased => ErrorCode::Removed,
+            Self::EventsExpired | Self::EventErased | Self::HistoryChanged => ErrorCode::Removed,
             Self::ScopeWidened => ErrorCode::OffsetOutOfRange,
             Self::ErasedEventId => ErrorCode::EventIdConflict,
             Self::QueryTimeLimit => ErrorCode::Timeout,

@@ -30,7 +30,7 @@ impl Session {
         // With a `read_position`, the database detects a recreated stream.
         if stream.stream_id() == 0
             && !call.is_looked_up
-            && call.tags.get(tag::READ_POSITION).is_none()
+            && call.tags.get(tag::READ_POSITION).or(call.tags.get(tag::HISTORY_POSITION)).is_none()
         {
             self.names.pin(stream, &call.request);
         }

@@ -1,38 +1,17 @@
 //! Loads a state, decides and appends, with optimistic concurrency control.
 
-use kimberlite_client::aggregate::{Progress, Scope, step};
-use kimberlite_client::constant::{
-    AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MAX_ATTEMPTS, AGGREGATE_REPEATED,
-    AGGREGATE_RESET, AGGREGATE_SKIP_REMOVED,
-};
-use kimberlite_client::{AppendOptions, DataClass, Error, EventBatch, Stop, block_on};
+use kimberlite_client::aggregate::step;
+use kimberlite_client::constant::AGGREGATE_MAX_ATTEMPTS;
+use kimberlite_client::{DataClass, Error, EventBatch, Stop, block_on};
 use serde_core::Serialize;
 use serde_core::de::DeserializeOwned;
 
 use super::codec::EventCodec;
+use super::options::CommandOptions;
+use super::part::{AggregatePart, AnyPart, Definition, load};
 use super::snapshot::{Snapshot, StateSource};
 use crate::blocking;
 use crate::client::Client;
-
-/// The options of one command.
-#[derive(Clone, Debug, Default)]
-pub struct CommandOptions {
-    request_id: Option<String>,
-    metadata: Option<String>,
-}
-
-impl CommandOptions {
-    /// Makes the command safe to repeat: if the stream or subject has events of a command with this
-    /// id, nothing is decided or appended.
-    pub fn request_id(self, request_id: impl Into<String>) -> CommandOptions {
-        CommandOptions { request_id: Some(request_id.into()), ..self }
-    }
-
-    /// Gives each event this JSON object as its metadata.
-    pub fn metadata(self, json: impl Into<String>) -> CommandOptions {
-        CommandOptions { metadata: Some(json.into()), ..self }
-    }
-}
 
 /// The result of a command.
 #[derive(Clone, Debug)]
@@ -49,26 +28,21 @@ pub struct Executed<S> {
 /// Derives a state `S` from events `E`, and runs commands on it. It holds no state itself, so one
 /// aggregate serves all streams and threads. Each call uses the client's options and actor.
 #[derive(Clone, Debug)]
-pub struct Aggregate<S, E> {
-    codec: EventCodec<E>,
-    initial: fn() -> S,
-    evolve: fn(&mut S, E),
-    max_attempts: u32,
-    skip_removed: bool,
-    create_stream: Option<DataClass>,
-}
+pub struct Aggregate<S, E>(Definition<S, E>);
 
 impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
     /// `initial` creates the state before the first event, and `evolve` applies an event to it.
     pub fn new(codec: EventCodec<E>, initial: fn() -> S, evolve: fn(&mut S, E)) -> Self {
-        Aggregate {
+        Aggregate(Definition {
             codec,
             initial,
             evolve,
             max_attempts: AGGREGATE_MAX_ATTEMPTS,
             skip_removed: false,
             create_stream: None,
-        }
+            copy: None,
+            summary_type: None,
+        })
     }
 
     /// Sets how often a command may decide before it fails with OFFSET_MISMATCH; 100 by default.
@@ -76,17 +50,55 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         if max_attempts == 0 {
             return Err(Error::invalid("max_attempts is 0, but must be at least 1"));
         }
-        Ok(Aggregate { max_attempts, ..self })
+        Ok(Aggregate(Definition { max_attempts, ..self.0 }))
     }
 
     /// Skips erased and expired events instead of failing with REMOVED.
     pub fn skip_removed(self) -> Self {
-        Aggregate { skip_removed: true, ..self }
+        Aggregate(Definition { skip_removed: true, ..self.0 })
     }
 
     /// Lets a missing stream name load as the initial state. The first append creates the stream.
     pub fn create_stream(self, class: DataClass) -> Self {
-        Aggregate { create_stream: Some(class), ..self }
+        Aggregate(Definition { create_stream: Some(class), ..self.0 })
+    }
+
+    /// Loads from the newest event of this type. Applying such an event to the initial state must
+    /// give the whole state.
+    pub fn summary_type(self, event_type: &str) -> Result<Self, Error> {
+        // A load would start at a summary that the codec skips, and so lose the earlier events.
+        if !self.0.codec.is_registered(event_type) {
+            return Err(Error::invalid(format!(
+                "the summary type {event_type:?} is not registered"
+            )));
+        }
+        Ok(Aggregate(Definition { summary_type: Some(event_type.into()), ..self.0 }))
+    }
+
+    /// Copies the state before a command applies its events, such as with `Clone::clone`. After a
+    /// conflict, the command then reads only the new events instead of loading again.
+    pub fn copy(self, copy: fn(&S) -> S) -> Self {
+        Aggregate(Definition { copy: Some(copy), ..self.0 })
+    }
+
+    /// Selects a stream, subject or snapshot for [`execute_all`](super::execute_all).
+    pub fn part(&self, source: impl Into<StateSource<S>>) -> AggregatePart<'_, S, E> {
+        AggregatePart::new(&self.0, source.into())
+    }
+
+    /// Returns the state without the events after a position.
+    pub async fn load_as_of(
+        &self,
+        client: &Client,
+        source: impl Into<StateSource<S>>,
+        position: u64,
+    ) -> Result<Snapshot<S>, Error> {
+        if position == 0 {
+            return Err(Error::invalid("the position is 0, but positions start at 1"));
+        }
+        let mut part = self.part(source);
+        load(&mut part, client, position).await?;
+        Ok(part.into_snapshot())
     }
 
     /// Returns the current state. An event that cannot be decoded is INVALID_ARGUMENT.
@@ -100,6 +112,7 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
 
     /// Appends the events that `decide` returns for the current state, and returns the new state.
     ///
+    /// `evolve` gets the events first, so one that it panics on is not stored.
     /// After a conflict, `decide` runs again, so it should have no side effects. No other error is
     /// retried; if it has `outcome_unknown`, the events may have committed.
     pub async fn execute<X: From<Error>>(
@@ -111,7 +124,7 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         Ok(self.execute_with(client, source, &CommandOptions::default(), decide).await?.snapshot)
     }
 
-    /// [`Aggregate::execute`] with metadata or a request id. It also returns the commit position.
+    /// [`Aggregate::execute`] with options. It also returns the commit position.
     pub async fn execute_with<X: From<Error>>(
         &self,
         client: &Client,
@@ -119,70 +132,38 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         options: &CommandOptions,
         mut decide: impl FnMut(&S) -> Result<Vec<E>, X>,
     ) -> Result<Executed<S>, X> {
-        let flags = if self.skip_removed { AGGREGATE_SKIP_REMOVED } else { 0 };
-        let mut progress =
-            Progress { flags, max_attempts: self.max_attempts.into(), ..Progress::default() };
-        let (stream, subject, mut kept) = match source.into() {
-            StateSource::Events(stream, subject) => (stream, subject, None),
-            StateSource::Snapshot(saved) => {
-                (progress.resume_offset, progress.position) = (saved.resume_offset, saved.position);
-                (progress.event_count, progress.last_offset) =
-                    (saved.event_count, saved.last_offset);
-                progress.last_timestamp_ns = saved.last_timestamp_ns;
-                (saved.stream, saved.subject, Some(saved.state))
+        let (mut part, stop) = (self.part(source), Stop::default());
+        part.start(options);
+        loop {
+            load(&mut part, client, 0).await?;
+            if part.is_repeated() {
+                break;
             }
-        };
-        let (mut append, stop) = (AppendOptions::default(), Stop::default());
-        (append.create_stream, append.request_id) =
-            (self.create_stream, options.request_id.clone());
-        let scope = Scope { stream: &stream, subject: subject.as_deref(), append: &append };
-        let (mut batch, mut values) = (None, Vec::new());
-        let state = loop {
-            let page;
-            (page, progress) =
-                step(client.as_core(), &stop, scope, progress, batch.take(), &client.options)
-                    .await?;
-            let valid = kept.take().filter(|_| progress.flags & AGGREGATE_RESET == 0);
-            let mut state = valid.unwrap_or_else(self.initial);
-            for (event, attributes) in page.events_with_attributes() {
-                let decoded = self.codec.decode(event, attributes.event_type).map_err(|error| {
-                    let error = Error::from(error);
-                    Error { detail: format!("stream {stream}: {}", error.detail), ..error }
-                })?;
-                decoded.into_iter().for_each(|value| (self.evolve)(&mut state, value));
+            decide(part.state())?.into_iter().for_each(|event| part.emit(event));
+            let events = part.apply_decision(options)?;
+            if events.is_empty() {
+                break;
             }
-            if progress.flags & AGGREGATE_COMMITTED != 0 {
-                values.into_iter().for_each(|value| (self.evolve)(&mut state, value));
-                break state;
+            let (events, (scope, progress)) = (EventBatch::from_events(events)?, part.target());
+            let appended =
+                step(client.as_core(), &stop, scope, progress, Some(events), &client.options);
+            let (_, progress) = appended.await?;
+            if part.settle(progress) {
+                break;
             }
-            if progress.flags & AGGREGATE_DECIDE != 0 {
-                let is_repeat = progress.flags & AGGREGATE_REPEATED != 0;
-                let decision = if is_repeat { Vec::new() } else { decide(&state)? };
-                let mut events: Vec<_>;
-                let encoded = decision.iter().map(|value| self.codec.round_trip(value));
-                (events, values) = encoded.collect::<Result<_, Error>>()?;
-                if events.is_empty() {
-                    break state;
-                }
-                events.iter_mut().for_each(|event| event.metadata.clone_from(&options.metadata));
-                batch = Some(EventBatch::from_events(events)?);
-            }
-            kept = Some(state);
-        };
-        let Progress { resume_offset, position, event_count, last_offset, .. } = progress;
-        let last_timestamp_ns = progress.last_timestamp_ns;
-        let snapshot = Snapshot {
-            state,
-            stream,
-            subject,
-            resume_offset,
-            position,
-            event_count,
-            last_offset,
-            last_timestamp_ns,
-        };
-        let repeated = progress.flags & AGGREGATE_REPEATED != 0;
-        Ok(Executed { snapshot, position: progress.commit_position, repeated })
+        }
+        let (position, repeated) = (part.target().1.commit_position, part.is_repeated());
+        Ok(Executed { snapshot: part.into_snapshot(), position, repeated })
+    }
+
+    /// [`Aggregate::load_as_of`] with a blocking client.
+    pub fn load_as_of_blocking(
+        &self,
+        client: &blocking::Client,
+        source: impl Into<StateSource<S>>,
+        position: u64,
+    ) -> Result<Snapshot<S>, Error> {
+        block_on(self.load_as_of(&client.to_async(), source, position))
     }
 
     /// [`Aggregate::load`] with a blocking client.

@@ -107,6 +107,10 @@ impl<E: Serialize + DeserializeOwned> EventCodec<E> {
         EventCodec { ignore_unknown: true, ..self }
     }
 
+    pub(super) fn is_registered(&self, name: &str) -> bool {
+        matches!(self.rules.get(name), Some(Rule::Variant))
+    }
+
     /// Adds the types that upcasters convert to any of these, directly or in several steps.
     pub(crate) fn add_old_types(&self, types: &mut Vec<String>) {
         let mut next = 0;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use kimberlite_client::aggregate::Progress;
 use kimberlite_client::{StreamId, StreamRef};
 
 /// The state of a stream or subject, from which a later call can continue.
@@ -23,6 +24,15 @@ pub struct Snapshot<S> {
     pub last_offset: u64,
     /// Its commit time, which identifies it after a restore.
     pub last_timestamp_ns: u64,
+}
+
+impl<S> Snapshot<S> {
+    /// Identifies the state for [`CommandOptions::expected_version`](super::CommandOptions). It is
+    /// 0 without any events.
+    pub fn version(&self) -> u64 {
+        let Snapshot { event_count, last_offset, last_timestamp_ns, .. } = *self;
+        Progress { event_count, last_offset, last_timestamp_ns, ..Progress::default() }.version()
+    }
 }
 
 /// Omits the state and the subject, because the output may end up in a log.

@@ -138,6 +138,9 @@ enum class ErrorReason : std::uint32_t {
   /// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
   /// value is the position to rewind it to.
   ScopeWidened = 18,
+  /// REMOVED: events that the caller has read may have been removed since. Discard them and read
+  /// again.
+  HistoryChanged = 19,
 };
 
 /// The name in the contract, the same in every language.
@@ -162,6 +165,7 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::ErasedEventId: return "ErasedEventId";
     case ErrorReason::RuleViolated: return "RuleViolated";
     case ErrorReason::ScopeWidened: return "ScopeWidened";
+    case ErrorReason::HistoryChanged: return "HistoryChanged";
   }
   return "unknown";
 }

@@ -26,6 +26,7 @@ KmbAppendOptions pack_append(const Options &options) noexcept {
   raw.read_position = options.read_position;
   raw.request_id = options.request_id.data();
   raw.request_id_len = options.request_id.size();
+  raw.history_position = options.history_position;
   return raw;
 }
 
@@ -39,6 +40,9 @@ KmbReadOptions pack_read(const Options &options) noexcept {
   raw.before_offset = options.before_offset.value_or(0);
   raw.flags |= options.skip_expired ? KMB_READ_SKIP_EXPIRED : 0U;
   raw.last_timestamp_ns = static_cast<std::uint64_t>(options.last_timestamp.time_since_epoch().count());
+  raw.as_of = options.as_of;
+  raw.flags |= options.whole_history ? KMB_READ_WHOLE_HISTORY : 0U;
+  raw.history_position = options.history_position;
   return raw;
 }
 

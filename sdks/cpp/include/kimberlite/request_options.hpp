@@ -65,6 +65,10 @@ struct WriteOptions {
   /// Makes the append `idempotent`, and gives its events ids that consist of this one and their
   /// index. They must have no ids of their own.
   std::string request_id{};
+  /// Fails the write with `REMOVED` if events that it was derived from were erased after this
+  /// position. In a stream with subject conditions, only those subjects count, and each condition
+  /// must start directly after the last event that was read, or at 0 without any.
+  std::uint64_t history_position = 0;
   // /generated
 };
 
@@ -98,6 +102,17 @@ struct PageOptions {
   /// read fails with `OFFSET_OUT_OF_RANGE` if the stream was recreated or restored, and no longer
   /// has that event. The zero value means unset.
   Timestamp last_timestamp{};
+  /// Omits the events after this position. Removed events stay removed.
+  std::uint64_t as_of = 0;
+  /// Fails with `REMOVED` if an erasure took some events of the subjects and left others; a forward
+  /// read checks only those from its start on. Without subjects, a forward read fails if earlier
+  /// events were erased after its first one was appended, and a backward read if any event before
+  /// its start was removed.
+  bool whole_history = false;
+  /// Fails a forward read with `REMOVED` if events before its start were removed after this
+  /// position. With subjects, only their erasures count, and the read must start directly after the
+  /// last event that was read.
+  std::uint64_t history_position = 0;
   // /generated
 };
 

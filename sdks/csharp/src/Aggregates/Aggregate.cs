@@ -1,6 +1,5 @@
 using System;
 using System.Collections.Generic;
-using System.Linq;
 using System.Threading;
 using System.Threading.Tasks;
 
@@ -13,20 +12,14 @@ namespace Kimberlite.Client
     public sealed class Aggregate<TState, TEvent>
         where TEvent : class
     {
-        private readonly EventCodec<TEvent> codec;
-        private readonly Func<TState> initial;
-        private readonly Func<TState, TEvent, TState> evolve;
-        private readonly Func<TState, TState>? copy;
-        private readonly int maxAttempts;
-        private readonly bool skipRemoved;
-
         /// <summary>Creates an aggregate.</summary>
         /// <param name="codec">Converts the events.</param>
         /// <param name="initial">Creates the state before the first event.</param>
-        /// <param name="evolve">Applies an event. It may modify the state that it receives, and
-        /// should not throw.</param>
-        /// <param name="copy">Copies the state of a snapshot, and is required to start from one. It
-        /// can return an immutable state itself.</param>
+        /// <param name="evolve">Applies an event. It may modify the state that it receives. If it
+        /// throws for a new event, the command appends nothing.</param>
+        /// <param name="copy">Copies a state, and is required to start from a snapshot. It can
+        /// return an immutable state itself. Without it, a command loads the state again after a
+        /// conflict, instead of reading only the new events.</param>
         /// <param name="maxAttempts">Limits how often a command decides.</param>
         /// <param name="skipRemoved">Skips erased and expired events instead of throwing
         /// <see cref="RemovedException"/>.</param>
@@ -38,25 +31,71 @@ namespace Kimberlite.Client
             int maxAttempts = (int)Abi.AggregateMaxAttempts,
             bool skipRemoved = false)
         {
-            this.codec = codec ?? throw new InvalidArgumentException("codec is null");
-            this.initial = initial ?? throw new InvalidArgumentException("initial is null");
-            this.evolve = evolve ?? throw new InvalidArgumentException("evolve is null");
-            this.copy = copy;
-            this.maxAttempts = maxAttempts > 0
+            Codec = codec ?? throw new InvalidArgumentException("codec is null");
+            Initial = initial ?? throw new InvalidArgumentException("initial is null");
+            Evolve = evolve ?? throw new InvalidArgumentException("evolve is null");
+            Copy = copy;
+            MaxAttempts = maxAttempts > 0
                 ? maxAttempts
                 : throw new InvalidArgumentException("maxAttempts must be at least 1");
-            this.skipRemoved = skipRemoved;
+            SkipRemoved = skipRemoved;
         }
 
         /// <summary>Lets a missing stream name load as the initial state. The first append then
         /// creates the stream with this class.</summary>
         public DataClass? CreateStream { get; set; }
 
+        /// <summary>Loads from the newest event of this type. Applying such an event to the initial
+        /// state must give the whole state.</summary>
+        public string? SummaryType { get; set; }
+
+        internal EventCodec<TEvent> Codec { get; }
+
+        internal Func<TState> Initial { get; }
+
+        internal Func<TState, TEvent, TState> Evolve { get; }
+
+        internal Func<TState, TState>? Copy { get; }
+
+        internal int MaxAttempts { get; }
+
+        internal bool SkipRemoved { get; }
+
+        /// <summary>Selects a stream or subject for
+        /// <see cref="AggregatePart.ExecuteAllAsync"/>.</summary>
+        /// <param name="id">The stream or subject.</param>
+        /// <param name="saved">As for <see cref="LoadAsync"/>.</param>
+        /// <returns>A part for one command.</returns>
+        public AggregatePart<TState, TEvent> Part(AggregateId id, Snapshot<TState>? saved = null) =>
+            new(this, id, saved);
+
+        /// <summary>Loads the state without the events after a position.</summary>
+        /// <param name="client">The client.</param>
+        /// <param name="id">The stream or subject.</param>
+        /// <param name="position">At least 1.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The state.</returns>
+        public async Task<Snapshot<TState>> LoadAsOfAsync(
+            KimberliteClient client,
+            AggregateId id,
+            long position,
+            CancellationToken cancellationToken = default)
+        {
+            if (position < 1)
+            {
+                throw new InvalidArgumentException("position must be at least 1");
+            }
+            AggregatePart<TState, TEvent> part = Part(id);
+            part.Start(client, null);
+            await part.LoadAsync(position, cancellationToken).ConfigureAwait(false);
+            return part.Result().Snapshot;
+        }
+
         /// <summary>Loads the current state.</summary>
         /// <param name="client">The client.</param>
         /// <param name="id">The stream or subject.</param>
-        /// <param name="saved">An earlier result to start from. It is discarded if an earlier event
-        /// of its stream has been removed since, or its last event has changed.</param>
+        /// <param name="saved">An earlier result to start from. It is discarded if a removal or a
+        /// restore may have affected it.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The state.</returns>
         public Task<Snapshot<TState>> LoadAsync(
@@ -87,8 +126,8 @@ namespace Kimberlite.Client
             (await ExecuteWithAsync(client, id, decide, null, saved, cancellationToken)
                 .ConfigureAwait(false)).Snapshot;
 
-        /// <summary><see cref="ExecuteAsync"/> with a request id or metadata. It also returns the
-        /// commit position.</summary>
+        /// <summary><see cref="ExecuteAsync"/> with options. It also returns the commit
+        /// position.</summary>
         /// <param name="client">The client.</param>
         /// <param name="id">The stream or subject.</param>
         /// <param name="decide">As for <see cref="ExecuteAsync"/>.</param>
@@ -105,108 +144,21 @@ namespace Kimberlite.Client
             Snapshot<TState>? saved = null,
             CancellationToken cancellationToken = default)
         {
-            _ = client ?? throw new InvalidArgumentException("client is null");
-            if (options?.RequestId?.Length == 0)
+            AggregatePart<TState, TEvent> part = Part(id, saved);
+            part.Start(client, options);
+            do
             {
-                // The library would take it for none, and store a repeat again.
-                throw new InvalidArgumentException("RequestId is empty");
-            }
-            KmbAggregate progress = Start(id, saved);
-            TState state = saved == null ? default! : copy!(saved.State);
-            var append = new AppendOptions
-            {
-                CreateStream = CreateStream, RequestId = options?.RequestId,
-            };
-            string? metadata = options?.Metadata;
-            var decision = new List<(NewEvent Event, TEvent Decoded)>();
-            while (true)
-            {
-                NewEvent[] events = decision
-                    .Select(one => metadata == null ? one.Event : one.Event.WithMetadata(metadata))
-                    .ToArray();
-                Page? page;
-                (page, progress) = await client
-                    .AggregateStep(id, progress, events, append, cancellationToken)
-                    .ConfigureAwait(false);
-                state = (progress.Flags & Abi.AggregateReset) == 0 ? state : initial();
-                state = page == null ? state : Apply(state, page, id.Stream);
-                if ((progress.Flags & Abi.AggregateCommitted) != 0)
+                await part.LoadAsync(0, cancellationToken).ConfigureAwait(false);
+                if (part.Has(Abi.AggregateRepeated))
                 {
-                    state = decision.Select(one => one.Decoded).Aggregate(state, evolve);
                     break;
                 }
-                decision.Clear();
-                if ((progress.Flags & Abi.AggregateDecide) != 0)
-                {
-                    if ((progress.Flags & Abi.AggregateRepeated) != 0)
-                    {
-                        break;
-                    }
-                    IEnumerable<TEvent> values = decide?.Invoke(state)
-                        ?? throw new InvalidArgumentException("decide is null, or returned null");
-                    decision.AddRange(values.Select(value => codec.RoundTrip(value, null)));
-                    if (decision.Count == 0)
-                    {
-                        break;
-                    }
-                }
+                part.EmitAll(decide?.Invoke(part.State)
+                    ?? throw new InvalidArgumentException("decide is null, or returned null"));
             }
-            return Result(id, state, progress);
-        }
-
-        private static Executed<TState> Result(AggregateId id, TState state, KmbAggregate progress)
-        {
-            var snapshot = new Snapshot<TState>
-            {
-                State = state,
-                Stream = id.Stream,
-                StreamName = id.StreamName,
-                Subject = id.Subject,
-                ResumeOffset = (long)progress.ResumeOffset,
-                Position = (long)progress.Position,
-                EventCount = (long)progress.EventCount,
-                LastOffset = (long)progress.LastOffset,
-                LastTimestampNs = (long)progress.LastTimestampNs,
-            };
-            return new Executed<TState>
-            {
-                Snapshot = snapshot,
-                CommitPosition = (long)progress.CommitPosition,
-                Repeated = (progress.Flags & Abi.AggregateRepeated) != 0,
-            };
-        }
-
-        /// <summary>Returns the progress for the first step.</summary>
-        private KmbAggregate Start(AggregateId id, Snapshot<TState>? saved)
-        {
-            if (saved != null && copy == null)
-            {
-                throw new InvalidArgumentException("starting from a snapshot requires copy");
-            }
-            if (saved != null && (saved.Stream != id.Stream || saved.StreamName != id.StreamName
-                || saved.Subject != id.Subject))
-            {
-                throw new InvalidArgumentException("saved belongs to another stream or subject");
-            }
-            return new KmbAggregate
-            {
-                Flags = skipRemoved ? Abi.AggregateSkipRemoved : 0,
-                MaxAttempts = (ulong)maxAttempts,
-                ResumeOffset = (ulong)(saved?.ResumeOffset ?? 0),
-                Position = (ulong)(saved?.Position ?? 0),
-                EventCount = (ulong)(saved?.EventCount ?? 0),
-                LastOffset = (ulong)(saved?.LastOffset ?? 0),
-                LastTimestampNs = (ulong)(saved?.LastTimestampNs ?? 0),
-            };
-        }
-
-        private TState Apply(TState state, Page page, StreamId stream)
-        {
-            foreach (Event stored in page)
-            {
-                state = codec.Decode(stored, stream) is TEvent value ? evolve(state, value) : state;
-            }
-            return state;
+            while (part.ApplyDecision()
+                && !await part.AppendAsync(cancellationToken).ConfigureAwait(false));
+            return part.Result();
         }
     }
 }

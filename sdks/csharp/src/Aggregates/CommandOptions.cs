@@ -9,5 +9,9 @@ namespace Kimberlite.Client
 
         /// <summary>The text of a JSON object, which each event receives as its metadata.</summary>
         public string? Metadata { get; set; }
+
+        /// <summary>Makes a command on one aggregate throw <see cref="OffsetMismatchException"/>
+        /// unless the state still has this <see cref="Snapshot{TState}.GetVersion"/>.</summary>
+        public long? ExpectedVersion { get; set; }
     }
 }

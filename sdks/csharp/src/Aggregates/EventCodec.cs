@@ -132,6 +132,8 @@ namespace Kimberlite.Client
         /// invalid.</exception>
         public TEvent? Decode(Event stored) => Decode(stored, stored.StreamId);
 
+        internal bool IsRegistered(string name) => names.ContainsValue(name);
+
         internal TEvent? Decode(Event stored, StreamId? stream)
         {
             if (!decoders.TryGetValue(stored.Type ?? "", out Decoder? decoder))

@@ -31,5 +31,10 @@ namespace Kimberlite.Client
 
         /// <summary>The commit time of the last event; 0 if there is none.</summary>
         public long LastTimestampNs { get; set; }
+
+        /// <summary>Identifies the state for <see cref="CommandOptions.ExpectedVersion"/>. It is a
+        /// method, so that it is not saved with the snapshot.</summary>
+        /// <returns>An opaque number; 0 without any events.</returns>
+        public long GetVersion() => EventCount == 0 ? 0 : LastOffset + 1 + (LastTimestampNs / 1000);
     }
 }

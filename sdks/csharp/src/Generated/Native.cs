@@ -144,6 +144,18 @@ namespace Kimberlite.Client
         /// complete, and nothing is decided.</summary>
         internal const uint AggregateRepeated = 32;
 
+        /// <summary>KmbAggregate flag: the caller has applied the new events to its only copy of
+        /// the state, so a conflict loads it again.</summary>
+        internal const uint AggregateModified = 64;
+
+        /// <summary>KmbAggregate flag: a later page may have hidden an erasure of earlier events.
+        /// Only a step sets it.</summary>
+        internal const uint AggregateUnchecked = 128;
+
+        /// <summary>KmbAggregate flag: a load at a position has skipped removed events of its
+        /// subject. Only a step sets it.</summary>
+        internal const uint AggregateSkipped = 256;
+
         /// <summary>The batch_size that the SDKs' batch handlers use by default.</summary>
         internal const uint DefaultBatchSize = 100;
 
@@ -157,6 +169,10 @@ namespace Kimberlite.Client
         /// <summary>The number under which kmb_invoke_offline takes an aggregate's step for an SDK
         /// that makes the calls itself. Its records are internal.</summary>
         internal const uint AggregateRelayCall = 1000;
+
+        /// <summary>The number under which kmb_invoke starts or commits a command on several
+        /// aggregates. Its records are internal.</summary>
+        internal const uint AggregateTransactCall = 1001;
 
         /// <summary>The default number of events per read in the SDKs.</summary>
         internal const ulong ReadEvents = 1000;
@@ -181,6 +197,12 @@ namespace Kimberlite.Client
         /// <summary>KmbReadOptions flag: Skips expired events instead of failing with
         /// REMOVED.</summary>
         internal const uint ReadSkipExpired = 4;
+
+        /// <summary>KmbReadOptions flag: Fails with REMOVED if an erasure took some events of the
+        /// subjects and left others; a forward read checks only those from its start on. Without
+        /// subjects, a forward read fails if earlier events were erased after its first one was
+        /// appended, and a backward read if any event before its start was removed.</summary>
+        internal const uint ReadWholeHistory = 8;
 
         /// <summary>KmbSubscribeOptions flag: Skips expired events instead of failing with
         /// REMOVED.</summary>
@@ -326,6 +348,10 @@ namespace Kimberlite.Client
         /// <summary>OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has
         /// passed. The value is the position to rewind it to.</summary>
         internal const uint ReasonScopeWidened = 18;
+
+        /// <summary>REMOVED: events that the caller has read may have been removed since. Discard
+        /// them and read again.</summary>
+        internal const uint ReasonHistoryChanged = 19;
 
         /// <summary>The handler succeeded.</summary>
         internal const uint HandlerHandled = 0;
@@ -502,7 +528,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbAppendOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 120;
+        internal const int LayoutBytes = 144;
 
         internal uint Size;
         internal uint Flags;
@@ -521,6 +547,9 @@ namespace Kimberlite.Client
         internal ulong ReadPosition;
         internal byte* RequestId;
         internal UIntPtr RequestIdLen;
+        internal ulong HistoryPosition;
+        internal byte* SummaryType;
+        internal UIntPtr SummaryTypeLen;
     }
 
     /// <summary>The result of an append.</summary>
@@ -825,7 +854,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbReadOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 72;
+        internal const int LayoutBytes = 88;
 
         internal uint Size;
         internal uint Flags;
@@ -837,6 +866,8 @@ namespace Kimberlite.Client
         internal byte* StreamName;
         internal UIntPtr StreamNameLen;
         internal ulong LastTimestampNs;
+        internal ulong AsOf;
+        internal ulong HistoryPosition;
     }
 
     /// <summary>The events that kmb_client_read returned.</summary>

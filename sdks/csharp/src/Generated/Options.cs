@@ -29,25 +29,40 @@ namespace Kimberlite.Client
         /// this one and their index. They must have no ids of their own.</summary>
         public string? RequestId { get; set; }
 
+        /// <summary>Fails the write with <c>RemovedException</c> if events that it was derived from
+        /// were erased after this position. In a stream with subject conditions, only those
+        /// subjects count, and each condition must start directly after the last event that was
+        /// read, or at 0 without any.</summary>
+        public long HistoryPosition { get; set; }
+
+        /// <summary>Only for an aggregate's step: loads from the newest event of this
+        /// type.</summary>
+        internal string? SummaryType { get; set; }
+
         private void Pack(ref KmbAppendOptions options)
         {
             options.Flags |= Idempotent ? Abi.AppendIdempotent : 0;
             options.Flags |= CreateStream.HasValue ? Abi.AppendCreateStream : 0;
             options.CreateStream = (ulong)CreateStream.GetValueOrDefault();
             options.ReadPosition = Times.Count(ReadPosition, "readPosition");
+            options.HistoryPosition = Times.Count(HistoryPosition, "historyPosition");
         }
 
         private unsafe uint LendStrings(KmbAppendOptions options, Borrower borrower)
         {
             byte[]? traceparent = Traceparent == null ? null : Text.Utf8(Traceparent, "traceparent");
             byte[]? requestId = RequestId == null ? null : Text.Utf8(RequestId, "requestId");
+            byte[]? summaryType = SummaryType == null ? null : Text.Utf8(SummaryType, "summaryType");
             fixed (byte* traceparentStart = traceparent)
             fixed (byte* requestIdStart = requestId)
+            fixed (byte* summaryTypeStart = summaryType)
             {
                 options.Traceparent = traceparentStart;
                 options.TraceparentLen = (System.UIntPtr)(traceparent?.Length ?? 0);
                 options.RequestId = requestIdStart;
                 options.RequestIdLen = (System.UIntPtr)(requestId?.Length ?? 0);
+                options.SummaryType = summaryTypeStart;
+                options.SummaryTypeLen = (System.UIntPtr)(summaryType?.Length ?? 0);
                 return borrower(&options);
             }
         }
@@ -72,6 +87,20 @@ namespace Kimberlite.Client
         /// unset.</summary>
         public long LastTimestampNs { get; set; }
 
+        /// <summary>Omits the events after this position. Removed events stay removed.</summary>
+        public long AsOf { get; set; }
+
+        /// <summary>Fails with <c>RemovedException</c> if an erasure took some events of the
+        /// subjects and left others; a forward read checks only those from its start on. Without
+        /// subjects, a forward read fails if earlier events were erased after its first one was
+        /// appended, and a backward read if any event before its start was removed.</summary>
+        public bool WholeHistory { get; set; }
+
+        /// <summary>Fails a forward read with <c>RemovedException</c> if events before its start
+        /// were removed after this position. With subjects, only their erasures count, and the read
+        /// must start directly after the last event that was read.</summary>
+        public long HistoryPosition { get; set; }
+
         private void Pack(ref KmbReadOptions options)
         {
             options.Flags |= Backwards ? Abi.ReadBackwards : 0;
@@ -79,6 +108,9 @@ namespace Kimberlite.Client
             options.BeforeOffset = Times.Count(BeforeOffset ?? 0, "beforeOffset");
             options.Flags |= SkipExpired ? Abi.ReadSkipExpired : 0;
             options.LastTimestampNs = Times.Count(LastTimestampNs, "lastTimestampNs");
+            options.AsOf = Times.Count(AsOf, "asOf");
+            options.Flags |= WholeHistory ? Abi.ReadWholeHistory : 0;
+            options.HistoryPosition = Times.Count(HistoryPosition, "historyPosition");
         }
     }
 

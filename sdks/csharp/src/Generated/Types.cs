@@ -78,6 +78,9 @@ namespace Kimberlite.Client
         /// <summary>OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has
         /// passed. The value is the position to rewind it to.</summary>
         ScopeWidened = 18,
+        /// <summary>REMOVED: events that the caller has read may have been removed since. Discard
+        /// them and read again.</summary>
+        HistoryChanged = 19,
     }
 
     /// <summary>The severity of a log message.</summary>

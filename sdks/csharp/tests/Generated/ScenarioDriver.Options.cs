@@ -12,6 +12,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             if (a.Has("traceparent")) options.Traceparent = a.Text("traceparent");
             if (a.Has("read_position")) options.ReadPosition = a.Number("read_position");
             if (a.Has("request_id")) options.RequestId = a.Text("request_id");
+            if (a.Has("history_position")) options.HistoryPosition = a.Number("history_position");
             return options;
         }
 
@@ -21,6 +22,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             if (a.Has("before_offset")) options.BeforeOffset = a.Number("before_offset");
             if (a.Has("skip_expired")) options.SkipExpired = a.Flag("skip_expired");
             if (a.Has("last_timestamp_ns")) options.LastTimestampNs = a.Number("last_timestamp_ns");
+            if (a.Has("as_of")) options.AsOf = a.Number("as_of");
+            if (a.Has("whole_history")) options.WholeHistory = a.Flag("whole_history");
+            if (a.Has("history_position")) options.HistoryPosition = a.Number("history_position");
             return options;
         }
 

@@ -83,6 +83,12 @@ const (
 	AggregateCommitted = 0x10
 	// KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is decided.
 	AggregateRepeated = 0x20
+	// KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a conflict loads it again.
+	AggregateModified = 0x40
+	// KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets it.
+	AggregateUnchecked = 0x80
+	// KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step sets it.
+	AggregateSkipped = 0x100
 	// The batch_size that the SDKs' batch handlers use by default.
 	DefaultBatchSize = 0x64
 	// How often an aggregate's command may decide by default.
@@ -91,6 +97,8 @@ const (
 	AggregateCheckedBytes = 0x100
 	// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal.
 	AggregateRelayCall = 0x3e8
+	// The number under which kmb_invoke starts or commits a command on several aggregates. Its records are internal.
+	AggregateTransactCall = 0x3e9
 	// The default number of events per read in the SDKs.
 	ReadEvents = 0x3e8
 	// The default number of events per page in SDK iterators.
@@ -105,6 +113,8 @@ const (
 	ReadBeforeOffset = 0x2
 	// KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
 	ReadSkipExpired = 0x4
+	// KmbReadOptions flag: Fails with REMOVED if an erasure took some events of the subjects and left others; a forward read checks only those from its start on. Without subjects, a forward read fails if earlier events were erased after its first one was appended, and a backward read if any event before its start was removed.
+	ReadWholeHistory = 0x8
 	// KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
 	SubscribeSkipExpired = 0x2
 	// KmbSubscribeOptions flag: Starts after the existing events, in place of an offset or a place. An existing named reader or group resumes as usual.
@@ -193,6 +203,8 @@ const (
 	ReasonRuleViolated = 17
 	// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The value is the position to rewind it to.
 	ReasonScopeWidened = 18
+	// REMOVED: events that the caller has read may have been removed since. Discard them and read again.
+	ReasonHistoryChanged = 19
 )
 
 // The result of a worker's handler.
@@ -327,23 +339,26 @@ type Aggregate struct {
 
 // AppendOptions is KmbAppendOptions: Options of an append or a transaction. Zeros select the defaults, as does a NULL pointer to the struct. Functions copy it, and all that it points to, before they return.
 type AppendOptions struct {
-	Size           uint32
-	Flags          uint32
-	ExpectedOffset uint64
-	KeyProducerID  uint64
-	KeySequence    uint64
-	Conditions     uintptr
-	ConditionCount uintptr
-	Attributes     uint32
-	Reserved       uint32
-	StreamName     uintptr
-	StreamNameLen  uintptr
-	CreateStream   uint64
-	Traceparent    uintptr
-	TraceparentLen uintptr
-	ReadPosition   uint64
-	RequestID      uintptr
-	RequestIDLen   uintptr
+	Size            uint32
+	Flags           uint32
+	ExpectedOffset  uint64
+	KeyProducerID   uint64
+	KeySequence     uint64
+	Conditions      uintptr
+	ConditionCount  uintptr
+	Attributes      uint32
+	Reserved        uint32
+	StreamName      uintptr
+	StreamNameLen   uintptr
+	CreateStream    uint64
+	Traceparent     uintptr
+	TraceparentLen  uintptr
+	ReadPosition    uint64
+	RequestID       uintptr
+	RequestIDLen    uintptr
+	HistoryPosition uint64
+	SummaryType     uintptr
+	SummaryTypeLen  uintptr
 }
 
 // Attributes is KmbAttributes: The attributes of a page's events. With n events in the page, the value of event i in column c ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be unaligned. The pointers are valid as long as the page.
@@ -494,6 +509,8 @@ type ReadOptions struct {
 	StreamName      uintptr
 	StreamNameLen   uintptr
 	LastTimestampNS uint64
+	AsOf            uint64
+	HistoryPosition uint64
 }
 
 // ReaderInfo is KmbReaderInfo: A named reader's description.

@@ -20,6 +20,9 @@ func (a arguments) appendOptions() (options []kimberlite.AppendOption) {
 	if a["request_id"] != nil {
 		options = append(options, kimberlite.RequestID(a.text("request_id")))
 	}
+	if a["history_position"] != nil {
+		options = append(options, kimberlite.HistoryPosition(a.number("history_position")))
+	}
 	return options
 }
 
@@ -35,6 +38,15 @@ func (a arguments) addReadOptions(params *kimberlite.ReadParams) {
 	}
 	if a.has("last_timestamp_ns") {
 		params.LastTimestamp = a.time("last_timestamp_ns")
+	}
+	if a.has("as_of") {
+		params.AsOf = a.number("as_of")
+	}
+	if a.has("whole_history") {
+		params.WholeHistory = a["whole_history"] == true
+	}
+	if a.has("history_position") {
+		params.HistoryPosition = a.number("history_position")
 	}
 }
 

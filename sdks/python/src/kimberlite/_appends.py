@@ -154,6 +154,17 @@ def aggregate_step(client: int, queue: int, stream: Union[int, str], /, *argumen
     )  # fmt: skip
 
 
+class StepSettings(NamedTuple):
+    """The options of a command's steps."""
+
+    create_stream: Optional[DataClass]
+    request_id: Optional[str]
+    summary_type: Optional[str]
+    expected_version: Optional[int]
+    as_of: int
+    timeout_ms: Optional[int]
+
+
 class AggregateStep(Write[Fields]):
     """A read or an append of a command. Its value is the new KmbAggregate, and the events read."""
 
@@ -164,13 +175,13 @@ class AggregateStep(Write[Fields]):
         client: int,
         target: tuple[Union[int, str], Optional[bytes], bytes],
         events: Iterable[Appendable],
-        create_stream: Optional[DataClass],
-        request_id: Optional[str],
-        timeout_ms: Optional[int],
+        settings: StepSettings,
     ) -> None:
         """``target`` has the stream, the subject and the last KmbAggregate."""
+        create_stream, request_id, summary_type, expected_version, as_of, timeout_ms = settings
         batch = packed(events)
-        options = None, None, (), (False, create_stream, None, 0, request_id, *APPEND_DEFAULTS[5:])
+        generated = False, create_stream, None, as_of, request_id, 0, summary_type
+        options = expected_version, None, (), (*generated, *APPEND_DEFAULTS[len(generated) :])
         self.function, self.target, self._convert = aggregate_step, client, tuple
         self.arguments, self.count = (*target, batch, options, call_options(timeout_ms)), batch[2]
         self.known = self.key = self._result = None

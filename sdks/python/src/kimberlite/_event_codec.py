@@ -87,6 +87,9 @@ class EventCodec(Generic[E]):
         if pending:
             raise InvalidArgumentError(f"the upcasters of {list(pending)} reach no registered type")
 
+    def _is_registered(self, name: str) -> bool:
+        return name in self._names.values()
+
     def _with_old_types(self, types: list[str]) -> list[str]:
         """Adds the types that upcasters convert to any of these, directly or in several steps."""
         newer = self._newer_types.items()

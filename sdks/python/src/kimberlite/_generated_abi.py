@@ -80,6 +80,12 @@ AGGREGATE_COMMITTED: Final = 16
 """KmbAggregate flag: the events have committed, and the progress includes them."""
 AGGREGATE_REPEATED: Final = 32
 """KmbAggregate flag: an earlier command had this request id. The state is complete, and nothing is decided."""
+AGGREGATE_MODIFIED: Final = 64
+"""KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a conflict loads it again."""
+AGGREGATE_UNCHECKED: Final = 128
+"""KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets it."""
+AGGREGATE_SKIPPED: Final = 256
+"""KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step sets it."""
 DEFAULT_BATCH_SIZE: Final = 100
 """The batch_size that the SDKs' batch handlers use by default."""
 AGGREGATE_MAX_ATTEMPTS: Final = 100
@@ -88,6 +94,8 @@ AGGREGATE_CHECKED_BYTES: Final = 256
 """How many bytes of an event's data the metadata field subjectcheck covers."""
 AGGREGATE_RELAY_CALL: Final = 1000
 """The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal."""
+AGGREGATE_TRANSACT_CALL: Final = 1001
+"""The number under which kmb_invoke starts or commits a command on several aggregates. Its records are internal."""
 READ_EVENTS: Final = 1000
 """The default number of events per read in the SDKs."""
 PAGE_EVENTS: Final = 10000
@@ -102,6 +110,8 @@ READ_BEFORE_OFFSET: Final = 2
 """KmbReadOptions flag: before_offset is set."""
 READ_SKIP_EXPIRED: Final = 4
 """KmbReadOptions flag: Skips expired events instead of failing with REMOVED."""
+READ_WHOLE_HISTORY: Final = 8
+"""KmbReadOptions flag: Fails with REMOVED if an erasure took some events of the subjects and left others; a forward read checks only those from its start on. Without subjects, a forward read fails if earlier events were erased after its first one was appended, and a backward read if any event before its start was removed."""
 SUBSCRIBE_SKIP_EXPIRED: Final = 2
 """KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED."""
 SUBSCRIBE_FROM_NOW: Final = 64
@@ -120,8 +130,8 @@ APPEND_CREATE_STREAM: Final = 16
 """KmbAppendOptions flag: create_stream is set."""
 AGGREGATE: Final = Struct("=IIQQQQQQQQ")
 """KmbAggregate: size, flags, max_attempts, conflicts, resume_offset, position, event_count, last_offset, last_timestamp_ns, commit_position."""
-APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQQQQ")
-"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len, read_position, request_id, request_id_len."""
+APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQQQQQQQ")
+"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len, read_position, request_id, request_id_len, history_position, summary_type, summary_type_len."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
 ATTRIBUTES: Final = Struct("=IIQQQ")
@@ -166,8 +176,8 @@ QUERY_RESULT: Final = Struct("=QQQ")
 """KmbQueryResult: _internal, row_count, column_count."""
 READ_INTO: Final = Struct("=QQQQQII")
 """KmbReadInto: first_offset, next_offset, end_offset, position, data_len, count, reserved."""
-READ_OPTIONS: Final = Struct("=IIQQQQQQQQ")
-"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len, last_timestamp_ns."""
+READ_OPTIONS: Final = Struct("=IIQQQQQQQQQQ")
+"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len, last_timestamp_ns, as_of, history_position."""
 READ_RESULT: Final = Struct("=QQ")
 """KmbReadResult: events, event_count."""
 READER_INFO: Final = Struct("=QQQQQQQQQII")

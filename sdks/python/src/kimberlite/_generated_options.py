@@ -17,10 +17,15 @@ APPEND_DEFAULTS: Final[Options] = (
     None,
     0,
     None,
+    0,
+    None,
 )
 READ_DEFAULTS: Final[Options] = (
     False,
     None,
+    False,
+    0,
+    0,
     False,
     0,
 )
@@ -38,7 +43,17 @@ def pack_append(options: Options, keep: list[bytes]) -> tuple[int, ...]:
     traceparent = string_fields(options[2], "traceparent", keep)
     read_position = u64(options[3], "read_position")
     request_id = string_fields(options[4], "request_id", keep)
-    return flags, create_stream, *traceparent, read_position, *request_id
+    history_position = u64(options[5], "history_position")
+    summary_type = string_fields(options[6], "summary_type", keep)
+    return (
+        flags,
+        create_stream,
+        *traceparent,
+        read_position,
+        *request_id,
+        history_position,
+        *summary_type,
+    )
 
 
 def pack_read(options: Options) -> tuple[int, ...]:
@@ -51,7 +66,16 @@ def pack_read(options: Options) -> tuple[int, ...]:
         before_offset = u64(options[1], "before_offset")
     flags |= flag(options[2], "skip_expired", abi.READ_SKIP_EXPIRED)
     last_timestamp_ns = u64(options[3], "last_timestamp_ns")
-    return flags, before_offset, last_timestamp_ns
+    as_of = u64(options[4], "as_of")
+    flags |= flag(options[5], "whole_history", abi.READ_WHOLE_HISTORY)
+    history_position = u64(options[6], "history_position")
+    return (
+        flags,
+        before_offset,
+        last_timestamp_ns,
+        as_of,
+        history_position,
+    )
 
 
 def pack_subscribe(options: Options) -> tuple[int, ...]:
@@ -64,4 +88,14 @@ def pack_subscribe(options: Options) -> tuple[int, ...]:
     until_position = u64(options[4], "until_position")
     flags |= flag(options[5], "removal_notices", abi.SUBSCRIBE_REMOVAL_NOTICES)
     flags |= flag(options[6], "accept_gap", abi.SUBSCRIBE_ACCEPT_GAP)
-    return flags, last_timestamp_ns, until_position, 0, 0, 0, 0, 0, 0
+    return (
+        flags,
+        last_timestamp_ns,
+        until_position,
+        0,
+        0,
+        0,
+        0,
+        0,
+        0,
+    )

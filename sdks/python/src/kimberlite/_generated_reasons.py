@@ -67,6 +67,10 @@ class ErrorReason(enum.IntEnum):
     """OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
     value is the position to rewind it to."""
 
+    HISTORY_CHANGED = 19
+    """REMOVED: events that the caller has read may have been removed since. Discard them and read
+    again."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

@@ -67,7 +67,8 @@ _AGGREGATE_METHODS: dict[type[Any], dict[str, object]] = {}
 
 def remember_methods(cls: type[ClientT]) -> type[ClientT]:
     """Notes the methods that aggregates call, before a program can replace them."""
-    _AGGREGATE_METHODS[cls] = {name: vars(cls)[name] for name in ("read", "query", "append_result")}
+    names = "read", "query", "append_result", "transact"
+    _AGGREGATE_METHODS[cls] = {name: vars(cls)[name] for name in names}
     return cls
 
 

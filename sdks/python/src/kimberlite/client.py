@@ -142,6 +142,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         traceparent: str | None = None,
         read_position: int = 0,
         request_id: str | None = None,
+        history_position: int = 0,
         # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
@@ -170,12 +171,25 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
               ``VersionMismatchError``.
             - ``request_id``: Makes the append ``idempotent``, and gives its events ids that consist
               of this one and their index. They must have no ids of their own.
+            - ``history_position``: Fails the write with ``RemovedError`` if events that it was
+              derived from were erased after this position. In a stream with subject conditions,
+              only those subjects count, and each condition must start directly after the last event
+              that was read, or at 0 without any.
 
         After a timeout, a cancellation or a close, the append may have committed. An idempotent
         append can be repeated as it is; retry any other with ``key=append_key_of(error)``.
         """
         # generated: python_tuple(append_options)
-        options = idempotent, create_stream, traceparent, read_position, request_id
+        summary_type = None
+        options = (
+            idempotent,
+            create_stream,
+            traceparent,
+            read_position,
+            request_id,
+            history_position,
+            summary_type,
+        )
         # /generated
         given = expected_offset, key, conditions, options
         write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, _first_offset)
@@ -194,6 +208,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         traceparent: str | None = None,
         read_position: int = 0,
         request_id: str | None = None,
+        history_position: int = 0,
         # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
@@ -202,7 +217,16 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         from kimberlite._results import append_result
 
         # generated: python_tuple(append_options)
-        options = idempotent, create_stream, traceparent, read_position, request_id
+        summary_type = None
+        options = (
+            idempotent,
+            create_stream,
+            traceparent,
+            read_position,
+            request_id,
+            history_position,
+            summary_type,
+        )
         # /generated
         given = expected_offset, key, conditions, options
         write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, append_result)
@@ -217,6 +241,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         # generated: python_parameters(append_options, transaction=true)
         idempotent: bool = False,
         traceparent: str | None = None,
+        history_position: int = 0,
         # /generated
         conditions: Iterable[SubjectCondition] = (),
         timeout_ms: int | None = None,
@@ -241,7 +266,16 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         create_stream = None
         read_position = 0
         request_id = None
-        options = idempotent, create_stream, traceparent, read_position, request_id
+        summary_type = None
+        options = (
+            idempotent,
+            create_stream,
+            traceparent,
+            read_position,
+            request_id,
+            history_position,
+            summary_type,
+        )
         # /generated
         given = None, key, conditions, options
         write = Transaction(self._handle, appends, unchanged, given, timeout_ms, transact_result)
@@ -306,6 +340,9 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        as_of: int = 0,
+        whole_history: bool = False,
+        history_position: int = 0,
         # /generated
         max_bytes: int = 0,
         min_position: int = 0,
@@ -333,6 +370,14 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
               has read from the stream. The read fails with ``OffsetOutOfRangeError`` if the stream
               was recreated or restored, and no longer has that event. In nanoseconds since the Unix
               epoch; 0 means unset.
+            - ``as_of``: Omits the events after this position. Removed events stay removed.
+            - ``whole_history``: Fails with ``RemovedError`` if an erasure took some events of the
+              subjects and left others; a forward read checks only those from its start on. Without
+              subjects, a forward read fails if earlier events were erased after its first one was
+              appended, and a backward read if any event before its start was removed.
+            - ``history_position``: Fails a forward read with ``RemovedError`` if events before its
+              start were removed after this position. With subjects, only their erasures count, and
+              the read must start directly after the last event that was read.
 
         A read sees every append that was acknowledged before it began. ``min_position`` waits for a
         position that another call returned; ``stale`` allows older data from a member that lags
@@ -340,7 +385,15 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         """
         call = operations.call_options(timeout_ms, min_position, stale)
         # generated: python_tuple(read_options)
-        options = backwards, before_offset, skip_expired, last_timestamp_ns
+        options = (
+            backwards,
+            before_offset,
+            skip_expired,
+            last_timestamp_ns,
+            as_of,
+            whole_history,
+            history_position,
+        )
         # /generated
         read = reads.Read(
             self._handle, stream_id, from_offset, max_events, call,
@@ -360,6 +413,9 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        as_of: int = 0,
+        whole_history: bool = False,
+        history_position: int = 0,
         # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
@@ -371,7 +427,15 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         or a cancellation, the iterator continues where it stopped.
         """
         # generated: python_tuple(read_options)
-        options = backwards, before_offset, skip_expired, last_timestamp_ns
+        options = (
+            backwards,
+            before_offset,
+            skip_expired,
+            last_timestamp_ns,
+            as_of,
+            whole_history,
+            history_position,
+        )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=False)
@@ -388,6 +452,9 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        as_of: int = 0,
+        whole_history: bool = False,
+        history_position: int = 0,
         # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
@@ -395,7 +462,15 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
     ) -> Iterator[Page]:
         """Iterates like ``events``, but over whole pages."""
         # generated: python_tuple(read_options)
-        options = backwards, before_offset, skip_expired, last_timestamp_ns
+        options = (
+            backwards,
+            before_offset,
+            skip_expired,
+            last_timestamp_ns,
+            as_of,
+            whole_history,
+            history_position,
+        )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         return self._iterate(selection, (page_events, max_bytes, timeout_ms), whole=True)
@@ -420,6 +495,9 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
+        as_of: int = 0,
+        whole_history: bool = False,
+        history_position: int = 0,
         # /generated
         attributes: bool = False,
         page_events: int = PAGE_EVENTS,
@@ -434,7 +512,15 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
             frame = client.event_table(visits).to_polars()
         """
         # generated: python_tuple(read_options)
-        options = backwards, before_offset, skip_expired, last_timestamp_ns
+        options = (
+            backwards,
+            before_offset,
+            skip_expired,
+            last_timestamp_ns,
+            as_of,
+            whole_history,
+            history_position,
+        )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
         arguments = selection, page_events, 0, timeout_ms

@@ -12,6 +12,7 @@ export function appendOptions(a: Arguments): AppendOptions {
     ...(a.has('traceparent') && { traceparent: a.text('traceparent') }),
     ...(a.has('read_position') && { readPosition: a.number('read_position') }),
     ...(a.has('request_id') && { requestId: a.text('request_id') }),
+    ...(a.has('history_position') && { historyPosition: a.number('history_position') }),
   };
 }
 
@@ -23,6 +24,9 @@ export function readOptions(a: Arguments): RangeOptions {
     ...(a.has('before_offset') && { beforeOffset: a.number('before_offset') }),
     ...(a.has('skip_expired') && { skipExpired: a.flag('skip_expired') }),
     ...(a.has('last_timestamp_ns') && { lastTimestampNs: a.time('last_timestamp_ns') }),
+    ...(a.has('as_of') && { asOf: a.number('as_of') }),
+    ...(a.has('whole_history') && { wholeHistory: a.flag('whole_history') }),
+    ...(a.has('history_position') && { historyPosition: a.number('history_position') }),
   };
 }
 

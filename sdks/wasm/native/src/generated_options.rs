@@ -15,6 +15,8 @@ pub fn append(a: &mut Arguments, mut options: AppendOptions) -> Result<AppendOpt
     options.traceparent = Some(a.text()?).filter(|text| !text.is_empty());
     options.read_position = a.number();
     options.request_id = Some(a.text()?).filter(|text| !text.is_empty());
+    options.history_position = a.number();
+    options.summary_type = Some(a.text()?).filter(|text| !text.is_empty());
     Ok(options)
 }
 
@@ -24,6 +26,9 @@ pub fn read(a: &mut Arguments, mut options: ReadOptions) -> ReadOptions {
     options.before_offset = (flags & constant::READ_BEFORE_OFFSET != 0).then_some(a.number());
     options.skip_expired = flags & constant::READ_SKIP_EXPIRED != 0;
     options.last_timestamp_ns = a.number();
+    options.as_of = a.number();
+    options.whole_history = flags & constant::READ_WHOLE_HISTORY != 0;
+    options.history_position = a.number();
     options
 }
 

@@ -12,12 +12,16 @@ pub fn of(operation: &str) -> &'static [(&'static str, Kind)] {
             ("traceparent", Text),
             ("read_position", Number),
             ("request_id", Text),
+            ("history_position", Number),
         ],
         "read" | "read_all" | "read_filtered" => &[
             ("backwards", Bool),
             ("before_offset", Number),
             ("skip_expired", Bool),
             ("last_timestamp_ns", Number),
+            ("as_of", Number),
+            ("whole_history", Bool),
+            ("history_position", Number),
         ],
         "subscribe" | "follow" | "reader" => &[
             ("skip_expired", Bool),

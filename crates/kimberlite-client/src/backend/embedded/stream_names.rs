@@ -41,7 +41,7 @@ impl EmbeddedBackend {
         }
         let Some(stream) = stream else { return Ok(turn) };
         // With a `read_position`, the database detects a recreated stream.
-        if tags.get(tag::READ_POSITION).is_none() {
+        if tags.get(tag::READ_POSITION).or(tags.get(tag::HISTORY_POSITION)).is_none() {
             lock(&self.names).pin(stream, request);
         }
         let stream_id = match self.find(actor, stream, deadline).await? {

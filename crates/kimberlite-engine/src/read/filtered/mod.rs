@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::constant::FROM_NOW;
 use kimberlite_wire::{
-    Error, FollowRequest, FollowResponse, Operation, Place, ReadBackwardsRequest,
+    Error, ErrorCode, FollowRequest, FollowResponse, Operation, Place, ReadBackwardsRequest,
     ReadBackwardsResponse, ReadFilteredRequest, ReadFilteredResponse, Response, Tags, tag,
 };
 
@@ -30,6 +30,7 @@ use self::payload::RunsPayload;
 use self::runs::{RunBounds, RunWriter};
 use super::events::{check_named_offset, check_offset, read_bytes};
 use super::history::check_place;
+use super::history_check::HistoryCheck;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
 use crate::queue::Deadline;
@@ -40,6 +41,7 @@ pub(crate) async fn read_filtered(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     request: ReadFilteredRequest,
+    tags: Tags,
     mut deadline: Deadline,
 ) -> OperationResult {
     reads.check(&caller, Operation::ReadFiltered)?;
@@ -47,13 +49,22 @@ pub(crate) async fn read_filtered(
     let bounds = bounds(request.max_events, request.max_bytes)?;
     reads.wait_for_position(request.min_position, &mut deadline).await?;
     let position = reads.applied.position();
+    let upto = last_position(&tags, position)?;
     let (followed, from, next_offset) =
-        one_stream(&reads, &caller, request.stream_id, request.from_offset, position)?;
+        one_stream(&reads, &caller, request.stream_id, request.from_offset, upto)?;
     followed.check_retained(from)?;
-    let merge = BlockMerge::new(followed, from, &request.filter, Some(position));
-    let writer = RunWriter::new(request.filter, bounds);
     let body = Response::ReadFiltered(ReadFilteredResponse { next_offset, position });
+    let history = HistoryCheck::of(&tags, request.from_offset, position);
+    let merge = BlockMerge::new(followed, from, &request.filter, Some(upto));
+    // A search would report the stream's end at that position, which an expiry may have passed.
+    if let Some(stream) = merge.stream().filter(|_| upto < position && from.offset == next_offset) {
+        history
+            .map_or(Ok(()), |check| check.run(&reads, stream, &request.filter.subjects, None))?;
+        return Ok(TaggedResponse::new(body));
+    }
+    let writer = RunWriter::new(request.filter, bounds);
     let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer));
+    payload.history = history;
     payload.await_first_record(&mut deadline).await?;
     Ok(TaggedResponse::streaming(body, payload))
 }
@@ -62,6 +73,7 @@ pub(crate) async fn read_backwards(
     reads: Arc<ReadPath>,
     caller: Arc<Caller>,
     request: ReadBackwardsRequest,
+    tags: Tags,
     mut deadline: Deadline,
 ) -> OperationResult {
     reads.check(&caller, Operation::ReadBackwards)?;
@@ -70,18 +82,33 @@ pub(crate) async fn read_backwards(
     reads.wait_for_position(request.min_position, &mut deadline).await?;
     let position = reads.applied.position();
     let stream = reads.stream(&caller, request.stream_id)?;
-    let next_offset = stream.end_at(reads.loader.index(), position)?;
+    let upto = last_position(&tags, position)?;
+    let next_offset = stream.end_at(reads.loader.index(), upto)?;
     let end = if request.before_offset == u64::MAX { next_offset } else { request.before_offset };
     check_named_offset("before_offset", &stream, end, next_offset)?;
+    if tags.or_default(tag::WHOLE_HISTORY) {
+        HistoryCheck::run_backwards(&reads, &stream, &request.filter.subjects, end)?;
+    }
     let matches_all = request.filter == Default::default();
     let start = if matches_all { end.saturating_sub(bounds.events) } else { 0 };
-    let mut merge = BlockMerge::backwards(stream, start..end, &request.filter, position);
+    let mut merge = BlockMerge::backwards(stream, start..end, &request.filter, upto);
     merge.skips_expired = request.skip_expired;
     let writer = RunWriter::new(request.filter, bounds).backwards(end);
     let body = Response::ReadBackwards(ReadBackwardsResponse { next_offset, position });
     let mut payload = Box::new(RunsPayload::new(reads, caller, merge, writer));
     payload.await_first_record(&mut deadline).await?;
     Ok(TaggedResponse::streaming(body, payload))
+}
+
+/// The position of the last entry that a read includes.
+fn last_position(tags: &Tags, position: u64) -> Result<u64, Error> {
+    match tags.get(tag::AS_OF) {
+        Some(as_of) if as_of > position => {
+            let detail = format!("as_of is {as_of}, but the newest position is {position}");
+            Err(Error::new(ErrorCode::OffsetOutOfRange, detail).with_value(position))
+        }
+        as_of => Ok(as_of.unwrap_or(position)),
+    }
 }
 
 fn bounds(max_events: u64, max_bytes: u64) -> Result<RunBounds, Error> {
@@ -144,7 +171,8 @@ fn one_stream(
     position: u64,
 ) -> Result<(Followed, Place, u64), Error> {
     let stream = reads.stream(caller, stream_id)?;
-    let next_offset = stream.end_at(reads.loader.index(), position)?;
+    // Since a past position, the stream may have expired beyond the end that it had then.
+    let next_offset = stream.end_at(reads.loader.index(), position)?.max(stream.first_offset());
     check_offset(&stream, offset, next_offset)?;
     Ok((Followed::Stream(stream), Place { position: 0, stream_id, offset }, next_offset))
 }

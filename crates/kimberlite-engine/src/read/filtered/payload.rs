@@ -19,6 +19,7 @@ use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::events::stream_access;
 use crate::read::history::time_before;
+use crate::read::history_check::HistoryCheck;
 use crate::read::read_path::ReadPath;
 use crate::response::{BoxFuture, PayloadStream};
 use crate::state::Stream;
@@ -62,6 +63,8 @@ pub(super) struct RunsPayload {
     end: Option<Result<(), Error>>,
     /// The last step found no event, so other work gets a turn before the next.
     must_yield: bool,
+    /// A read runs this after its last block.
+    pub(super) history: Option<HistoryCheck>,
 }
 
 impl RunsPayload {
@@ -91,6 +94,7 @@ impl RunsPayload {
             tickets: HashMap::new(),
             end: None,
             must_yield: false,
+            history: None,
         }
     }
 
@@ -214,6 +218,12 @@ impl RunsPayload {
             Err(error) => Some(Err(error)),
             Ok(()) => (self.is_read() && is_done).then_some(Ok(())),
         };
+        if let (Some(Ok(())), Some(history), Some(stream)) =
+            (&self.end, &self.history, self.merge.stream())
+        {
+            let RunWriter { filter, first_offset, .. } = &self.writer;
+            self.end = Some(history.run(&self.reads, stream, &filter.subjects, *first_offset));
+        }
         self.gather(runs, recipe);
     }
 

@@ -114,6 +114,8 @@ pub(super) struct RunWriter {
     /// Whether the client takes every event of their type for a removal notice.
     pub(super) has_notices: bool,
     has_written: bool,
+    /// The offset of the first event that it has written.
+    pub(super) first_offset: Option<u64>,
     /// The last principal that a block named by its number.
     principal: (u32, Arc<str>),
 }
@@ -136,6 +138,7 @@ impl RunWriter {
             may_batch: false,
             has_notices: false,
             has_written: false,
+            first_offset: None,
             principal,
         }
     }
@@ -274,6 +277,7 @@ impl RunWriter {
             return Err(damaged("a column is malformed"));
         }
         self.has_written = true;
+        self.first_offset.get_or_insert(header.first_offset + u64::from(first));
         self.bounds.events -= count as u64;
         self.bounds.bytes = self.bounds.bytes.saturating_sub((runs.bytes.len() - before) as u64);
         if identity.data_class == DataClass::Phi {

@@ -148,6 +148,20 @@ fn append_options(t: &mut Table) {
         &["is 7"],
         || other.read_with(empty, &lost, &NONE),
     );
+    let (read, back) = (kimberlite::ReadOptions::default, kimberlite::ReadOptions::backwards);
+    for (name, options, code, word) in [
+        ("as_of", read().as_of(1 << 40), ErrorCode::OffsetOutOfRange, "as_of"),
+        ("whole_history", back().whole_history(true).max_events(0), INVALID, "max_events"),
+        ("history_position", back().history_position(1), INVALID, "forward"),
+    ] {
+        let read = || other.read_with(empty, &options, &NONE);
+        t.refused(&format!("ReadOptions::{name}"), word, code, &[word], read);
+    }
+    let (missing, code) = (kimberlite::StreamId(77), ErrorCode::StreamNotFound);
+    t.refused("AppendOptions::history_position", "no stream", code, &["77"], || {
+        let transaction = Transaction::new().append(missing, ["x"]);
+        core.transact_with(transaction, &new().history_position(1), &NONE)
+    });
     t.refused("AppendOptions::read_position", "a transaction", INVALID, &["read_position"], || {
         core.transact_with(Transaction::new().append(s, ["x"]), &new().read_position(1), &NONE)
     });

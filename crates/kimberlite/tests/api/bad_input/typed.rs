@@ -2,7 +2,9 @@
 
 use kimberlite::core::aggregate::{Progress, Scope, step};
 use kimberlite::core::{self, block_on};
-use kimberlite::typed::{Aggregate, CommandOptions, EventCodec};
+use kimberlite::typed::{
+    Aggregate, AggregatePart, CommandOptions, EventCodec, execute_all, execute_all_blocking,
+};
 use kimberlite::{Consumer, Error, ErrorCode, Event, SubscribeOptions, blocking};
 use serde::{Deserialize, Serialize};
 
@@ -74,6 +76,30 @@ pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
     });
     let executed = count().execute_with_blocking(blocking, source, &list, valid);
     row("CommandOptions::metadata", "metadata", executed.map(drop));
+    let past = block_on(count().load_as_of(&client, source, 0));
+    row("Aggregate::load_as_of", "position", past.map(drop));
+    let past = count().load_as_of_blocking(blocking, source, 0);
+    row("Aggregate::load_as_of_blocking", "position", past.map(drop));
+    row("Aggregate::summary_type", "not registered", count().summary_type("measured").map(drop));
+    let executed = count().copy(Clone::clone).execute_blocking(blocking, source, decide);
+    row("Aggregate::copy", "Measured", executed.map(drop));
+    let (count, plain) = (count(), CommandOptions::default());
+    let both = (count.part(source), count.part(source));
+    let executed = execute_all_blocking(blocking, both, &plain, |_| Ok::<_, Error>(()));
+    row("Aggregate::part", "share events", executed.map(drop));
+    let none = Vec::<AggregatePart<'_, u32, Reading>>::new;
+    let executed = block_on(execute_all(&client, none(), &plain, |_| Ok(())));
+    row("execute_all", "at least one", executed.map(drop));
+    let executed = execute_all_blocking(blocking, none(), &plain, |_| Ok(()));
+    row("execute_all_blocking", "at least one", executed.map(drop));
+    let executed = execute_all_blocking(blocking, count.part(source), &plain, |part| {
+        part.emit(nan());
+        Ok(())
+    });
+    row("AggregatePart::emit", "Measured", executed.map(drop));
+    let versioned = plain.expected_version(0);
+    let executed = execute_all_blocking(blocking, count.part(source), &versioned, |_| Ok(()));
+    row("CommandOptions::expected_version", "one aggregate", executed.map(drop));
 
     let plain = Consumer::new(SubscribeOptions::group(""));
     let typed = Consumer::typed(SubscribeOptions::all_streams(0), codec());

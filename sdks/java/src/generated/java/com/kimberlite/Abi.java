@@ -202,6 +202,24 @@ final class Abi {
     static final int AGGREGATE_REPEATED = 32;
 
     /**
+     * KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a
+     * conflict loads it again.
+     */
+    static final int AGGREGATE_MODIFIED = 64;
+
+    /**
+     * KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step
+     * sets it.
+     */
+    static final int AGGREGATE_UNCHECKED = 128;
+
+    /**
+     * KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a
+     * step sets it.
+     */
+    static final int AGGREGATE_SKIPPED = 256;
+
+    /**
      * The batch_size that the SDKs' batch handlers use by default.
      */
     static final int DEFAULT_BATCH_SIZE = 100;
@@ -221,6 +239,12 @@ final class Abi {
      * calls itself. Its records are internal.
      */
     static final int AGGREGATE_RELAY_CALL = 1000;
+
+    /**
+     * The number under which kmb_invoke starts or commits a command on several aggregates. Its
+     * records are internal.
+     */
+    static final int AGGREGATE_TRANSACT_CALL = 1001;
 
     /**
      * The default number of events per read in the SDKs.
@@ -256,6 +280,14 @@ final class Abi {
      * KmbReadOptions flag: Skips expired events instead of failing with REMOVED.
      */
     static final int READ_SKIP_EXPIRED = 4;
+
+    /**
+     * KmbReadOptions flag: Fails with REMOVED if an erasure took some events of the subjects and
+     * left others; a forward read checks only those from its start on. Without subjects, a forward
+     * read fails if earlier events were erased after its first one was appended, and a backward
+     * read if any event before its start was removed.
+     */
+    static final int READ_WHOLE_HISTORY = 8;
 
     /**
      * KmbSubscribeOptions flag: Skips expired events instead of failing with REMOVED.
@@ -467,6 +499,12 @@ final class Abi {
      * value is the position to rewind it to.
      */
     static final int REASON_SCOPE_WIDENED = 18;
+
+    /**
+     * REMOVED: events that the caller has read may have been removed since. Discard them and read
+     * again.
+     */
+    static final int REASON_HISTORY_CHANGED = 19;
 
     /**
      * The handler succeeded.

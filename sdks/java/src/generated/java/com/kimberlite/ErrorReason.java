@@ -101,7 +101,13 @@ public enum ErrorReason {
      * OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
      * value is the position to rewind it to.
      */
-    SCOPE_WIDENED;
+    SCOPE_WIDENED,
+
+    /**
+     * REMOVED: events that the caller has read may have been removed since. Discard them and read
+     * again.
+     */
+    HISTORY_CHANGED;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -123,6 +129,7 @@ public enum ErrorReason {
             case 16 -> ERASED_EVENT_ID;
             case 17 -> RULE_VIOLATED;
             case 18 -> SCOPE_WIDENED;
+            case 19 -> HISTORY_CHANGED;
             default -> UNSPECIFIED;
         };
     }

@@ -6,12 +6,12 @@ import java.util.Objects;
 
 /** The generated part of {@link AppendOptions}. */
 abstract class GeneratedAppendOptions {
-    static final long[] UNSET = new long[3];
+    static final long[] UNSET = new long[4];
 
     /** The flags, then the numbers. Copies share the array, so it is never changed. */
     final long[] packed;
 
-    static final byte[][] NO_STRINGS = new byte[2][0];
+    static final byte[][] NO_STRINGS = new byte[3][0];
 
     /** The strings in UTF-8, which are shared in the same way. */
     final byte[][] strings;
@@ -92,6 +92,35 @@ abstract class GeneratedAppendOptions {
     public AppendOptions withRequestId(String requestId) {
         byte[][] changed = strings.clone();
         changed[1] = Text.utf8(requestId, "requestId");
+        return withStrings(changed);
+    }
+
+    /**
+     * Fails the write with {@link RemovedException} if events that it was derived from were erased
+     * after this position. In a stream with subject conditions, only those subjects count, and each
+     * condition must start directly after the last event that was read, or at 0 without any.
+     *
+     * @param historyPosition 0 or more
+     * @return a copy with this option
+     */
+    public AppendOptions withHistoryPosition(long historyPosition) {
+        long[] changed = packed.clone();
+        if (historyPosition < 0) {
+            throw new InvalidArgumentException("historyPosition is " + historyPosition + "; it must be 0 or more");
+        }
+        changed[3] = historyPosition;
+        return withPacked(changed);
+    }
+
+    /**
+     * Only for an aggregate's step: loads from the newest event of this type.
+     *
+     * @param summaryType the value; empty for none
+     * @return a copy with this option
+     */
+    AppendOptions withSummaryType(String summaryType) {
+        byte[][] changed = strings.clone();
+        changed[2] = Text.utf8(summaryType, "summaryType");
         return withStrings(changed);
     }
 }

@@ -6,7 +6,7 @@ import java.util.Arrays;
 
 /** The generated part of {@link ReadOptions}. */
 abstract class GeneratedReadOptions {
-    static final long[] UNSET = new long[3];
+    static final long[] UNSET = new long[5];
 
     /** The flags, then the numbers. Copies share the array, so it is never changed. */
     final long[] packed;
@@ -76,6 +76,53 @@ abstract class GeneratedReadOptions {
             throw new InvalidArgumentException("lastTimestampNs is " + lastTimestampNs + "; it must be 0 or more");
         }
         changed[2] = lastTimestampNs;
+        return withPacked(changed);
+    }
+
+    /**
+     * Omits the events after this position. Removed events stay removed.
+     *
+     * @param asOf 0 or more
+     * @return a copy with this option
+     */
+    public ReadOptions withAsOf(long asOf) {
+        long[] changed = packed.clone();
+        if (asOf < 0) {
+            throw new InvalidArgumentException("asOf is " + asOf + "; it must be 0 or more");
+        }
+        changed[3] = asOf;
+        return withPacked(changed);
+    }
+
+    /**
+     * Fails with {@link RemovedException} if an erasure took some events of the subjects and left
+     * others; a forward read checks only those from its start on. Without subjects, a forward read
+     * fails if earlier events were erased after its first one was appended, and a backward read if
+     * any event before its start was removed.
+     *
+     * @param wholeHistory whether to enable the option
+     * @return a copy with this option
+     */
+    public ReadOptions withWholeHistory(boolean wholeHistory) {
+        long[] changed = packed.clone();
+        changed[0] = wholeHistory ? packed[0] | Abi.READ_WHOLE_HISTORY : packed[0] & ~Abi.READ_WHOLE_HISTORY;
+        return withPacked(changed);
+    }
+
+    /**
+     * Fails a forward read with {@link RemovedException} if events before its start were removed
+     * after this position. With subjects, only their erasures count, and the read must start
+     * directly after the last event that was read.
+     *
+     * @param historyPosition 0 or more
+     * @return a copy with this option
+     */
+    public ReadOptions withHistoryPosition(long historyPosition) {
+        long[] changed = packed.clone();
+        if (historyPosition < 0) {
+            throw new InvalidArgumentException("historyPosition is " + historyPosition + "; it must be 0 or more");
+        }
+        changed[4] = historyPosition;
         return withPacked(changed);
     }
 }

@@ -1,10 +1,7 @@
 package com.kimberlite;
 
-import com.kimberlite.EventCodec.Encoded;
-
 import java.util.List;
 import java.util.Objects;
-import java.util.Optional;
 import java.util.function.BiFunction;
 import java.util.function.Function;
 import java.util.function.Supplier;
@@ -18,24 +15,25 @@ import java.util.function.UnaryOperator;
  * @param <E> the events' common type
  */
 public final class Aggregate<S, E> {
-    private final EventCodec<E> codec;
-    private final Supplier<S> initial;
-    private final BiFunction<S, E, S> evolve;
-    private final UnaryOperator<S> copy;
-    private final int maxAttempts;
-    private final boolean skipRemoved;
-    private final DataClass createStream;
+    final EventCodec<E> codec;
+    final Supplier<S> initial;
+    final BiFunction<S, E, S> evolve;
+    final UnaryOperator<S> copy;
+    final int maxAttempts;
+    final boolean skipRemoved;
+    final DataClass createStream;
+    final String summaryType;
 
     /**
      * Creates an aggregate.
      *
      * @param codec converts the events
      * @param initial creates the state before the first event
-     * @param evolve applies an event; it may modify the state that it receives, and should not
-     *     throw
+     * @param evolve applies an event; it may modify the state that it receives. If it throws for a
+     *     new event, the command appends nothing.
      */
     public Aggregate(EventCodec<E> codec, Supplier<S> initial, BiFunction<S, E, S> evolve) {
-        this(codec, initial, evolve, null, Abi.AGGREGATE_MAX_ATTEMPTS, false, null);
+        this(codec, initial, evolve, null, Abi.AGGREGATE_MAX_ATTEMPTS, false, null, "");
     }
 
     private Aggregate(
@@ -45,7 +43,8 @@ public final class Aggregate<S, E> {
             UnaryOperator<S> copy,
             int maxAttempts,
             boolean skipRemoved,
-            DataClass createStream) {
+            DataClass createStream,
+            String summaryType) {
         this.codec = Objects.requireNonNull(codec, "codec");
         this.initial = Objects.requireNonNull(initial, "initial");
         this.evolve = Objects.requireNonNull(evolve, "evolve");
@@ -53,17 +52,19 @@ public final class Aggregate<S, E> {
         this.maxAttempts = maxAttempts;
         this.skipRemoved = skipRemoved;
         this.createStream = createStream;
+        this.summaryType = Objects.requireNonNull(summaryType, "summaryType");
     }
 
     /**
-     * Allows calls to start from a snapshot.
+     * Allows calls to start from a snapshot. After a conflict, a command then reads only the new
+     * events instead of loading the state again.
      *
-     * @param copy copies the snapshot's state; {@code state -> state} if that is immutable
+     * @param copy copies a state; {@code state -> state} if that is immutable
      * @return a copy with this option
      */
     public Aggregate<S, E> withCopy(UnaryOperator<S> copy) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
     }
 
     /**
@@ -77,7 +78,7 @@ public final class Aggregate<S, E> {
             throw new InvalidArgumentException("maxAttempts must be at least 1");
         }
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
     }
 
     /**
@@ -88,7 +89,7 @@ public final class Aggregate<S, E> {
      */
     public Aggregate<S, E> withSkipRemoved(boolean skipRemoved) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
     }
 
     /**
@@ -99,7 +100,61 @@ public final class Aggregate<S, E> {
      */
     public Aggregate<S, E> withCreateStream(DataClass createStream) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
+    }
+
+    /**
+     * Loads from the newest summary. Applying it to the initial state must give the whole state.
+     *
+     * @param summaryType the event type of summaries
+     * @return a copy with this option
+     */
+    public Aggregate<S, E> withSummaryType(String summaryType) {
+        // A load would start at a summary that the codec skips, and so lose the earlier events.
+        if (!codec.isRegistered(summaryType)) {
+            throw new InvalidArgumentException("summaryType " + summaryType + " is not registered");
+        }
+        return new Aggregate<>(
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
+    }
+
+    /**
+     * Selects a stream or subject for {@link AggregatePart#executeAll}.
+     *
+     * @param id the stream or subject
+     * @return a part for one command
+     */
+    public AggregatePart<S, E> part(AggregateId id) {
+        return part(id, null);
+    }
+
+    /**
+     * Like {@link #part(AggregateId)}, starting from a snapshot.
+     *
+     * @param id the stream or subject
+     * @param saved as for {@link #load(KimberliteClient, AggregateId, Snapshot)}
+     * @return a part for one command
+     */
+    public AggregatePart<S, E> part(AggregateId id, Snapshot<S> saved) {
+        return new AggregatePart<>(this, id, saved);
+    }
+
+    /**
+     * Loads the state without the events after a position.
+     *
+     * @param client the client
+     * @param id the stream or subject
+     * @param position at least 1
+     * @return the state
+     */
+    public Snapshot<S> loadAsOf(KimberliteClient client, AggregateId id, long position) {
+        if (position < 1) {
+            throw new InvalidArgumentException("position must be at least 1");
+        }
+        AggregatePart<S, E> part = part(id);
+        part.start(CommandOptions.DEFAULT);
+        part.load(client, position);
+        return part.result().snapshot();
     }
 
     /**
@@ -160,8 +215,8 @@ public final class Aggregate<S, E> {
     }
 
     /**
-     * Like {@link #execute(KimberliteClient, AggregateId, Function)}, with a request id or
-     * metadata. It also returns the commit position.
+     * Like {@link #execute(KimberliteClient, AggregateId, Function)}, with options. It also returns
+     * the commit position.
      *
      * @param client the client
      * @param id the stream or subject
@@ -194,61 +249,16 @@ public final class Aggregate<S, E> {
             Snapshot<S> saved,
             CommandOptions command,
             Function<S, List<? extends E>> decide) {
-        long[] progress = start(id, saved);
-        S state = saved == null ? null : copy.apply(saved.state());
-        StreamArgument stream =
-                id.stream == null
-                        ? new StreamArgument(id.streamName)
-                        : new StreamArgument(id.stream);
-        byte[] subject = id.subject == null ? null : Text.utf8(id.subject, "subject");
-        AppendOptions options = command.append;
-        options = createStream == null ? options : options.withCreateStream(createStream);
-        List<Encoded<E>> decision = List.of();
-        while (true) {
-            Batch batch =
-                    Batch.ofEvents(decision.stream().map(e -> command.applyTo(e.event())).toList());
-            List<Event> page =
-                    client.operations().aggregateStep(stream, subject, batch, options, progress);
-            long flags = progress[0];
-            state = (flags & Abi.AGGREGATE_RESET) == 0 ? state : initial.get();
-            for (Event event : page) {
-                Optional<E> value = codec.decode(event, stream.id);
-                state = value.isPresent() ? evolve.apply(state, value.get()) : state;
+        AggregatePart<S, E> part = part(id, saved);
+        part.start(command);
+        do {
+            part.load(client, 0);
+            if (part.has(Abi.AGGREGATE_REPEATED)) {
+                break;
             }
-            if ((flags & Abi.AGGREGATE_COMMITTED) != 0) {
-                for (Encoded<E> committed : decision) {
-                    state = evolve.apply(state, committed.decoded());
-                }
-                return Executed.of(state, id, progress);
-            }
-            if ((flags & Abi.AGGREGATE_DECIDE) == 0) {
-                // An embedded database responds too quickly for a call to notice an interrupt.
-                Waiting.checkInterrupt();
-                decision = List.of();
-                continue;
-            }
-            boolean repeated = (flags & Abi.AGGREGATE_REPEATED) != 0;
-            List<? extends E> values = repeated ? List.of() : decide.apply(state);
-            Objects.requireNonNull(values, "decide must return a list of events");
-            decision = values.stream().map(codec::roundTrip).toList();
-            if (decision.isEmpty()) {
-                return Executed.of(state, id, progress);
-            }
-        }
-    }
-
-    /** Returns the progress for the first step. */
-    private long[] start(AggregateId id, Snapshot<S> saved) {
-        long flags = skipRemoved ? Abi.AGGREGATE_SKIP_REMOVED : 0;
-        if (saved == null) {
-            return new long[] {flags, maxAttempts, 0, 0, 0, 0, 0, 0, 0};
-        }
-        if (copy == null) {
-            throw new InvalidArgumentException("starting from a snapshot requires withCopy");
-        }
-        if (!id.equals(new AggregateId(saved.stream(), saved.streamName(), saved.subject()))) {
-            throw new InvalidArgumentException("the snapshot belongs to another stream or subject");
-        }
-        return saved.progress(flags, maxAttempts);
+            List<? extends E> values = decide.apply(part.state());
+            part.emitAll(Objects.requireNonNull(values, "decide must return a list of events"));
+        } while (part.applyDecision() && !part.append(client));
+        return part.result();
     }
 }

@@ -2,19 +2,39 @@ package com.kimberlite;
 
 import java.util.Objects;
 
-/** The immutable options of {@link Aggregate#executeWith}. */
+/** The immutable options of {@link Aggregate#executeWith} and {@link AggregatePart#executeAll}. */
 public final class CommandOptions {
     /** A command without a request id or metadata. */
-    public static final CommandOptions DEFAULT = new CommandOptions(AppendOptions.DEFAULT, null);
+    public static final CommandOptions DEFAULT =
+            new CommandOptions(AppendOptions.DEFAULT, "", false, null);
 
     final AppendOptions append;
+
+    /** Empty if there is none. */
+    final String requestId;
+
+    final boolean hasExpectedVersion;
 
     /** Null if there is none. */
     private final String metadata;
 
-    private CommandOptions(AppendOptions append, String metadata) {
+    private CommandOptions(
+            AppendOptions append, String requestId, boolean hasExpectedVersion, String metadata) {
         this.append = append;
+        this.requestId = requestId;
+        this.hasExpectedVersion = hasExpectedVersion;
         this.metadata = metadata;
+    }
+
+    /**
+     * Makes a command on one aggregate fail with {@link OffsetMismatchException} if its state has
+     * changed.
+     *
+     * @param version the {@link Snapshot#version} that the state must still have
+     * @return a copy with this option
+     */
+    public CommandOptions withExpectedVersion(long version) {
+        return new CommandOptions(append.withExpectedOffset(version), requestId, true, metadata);
     }
 
     /**
@@ -29,7 +49,8 @@ public final class CommandOptions {
         if (requestId.isEmpty()) {
             throw new InvalidArgumentException("requestId is empty");
         }
-        return new CommandOptions(append.withRequestId(requestId), metadata);
+        return new CommandOptions(
+                append.withRequestId(requestId), requestId, hasExpectedVersion, metadata);
     }
 
     /**
@@ -39,7 +60,8 @@ public final class CommandOptions {
      * @return a copy with this option
      */
     public CommandOptions withMetadata(String metadata) {
-        return new CommandOptions(append, Objects.requireNonNull(metadata, "metadata"));
+        Objects.requireNonNull(metadata, "metadata");
+        return new CommandOptions(append, requestId, hasExpectedVersion, metadata);
     }
 
     NewEvent applyTo(NewEvent event) {

@@ -107,6 +107,10 @@ public final class EventCodec<E> {
         return new EventCodec<>(this, ignoreUnknown);
     }
 
+    boolean isRegistered(String name) {
+        return names.containsValue(name);
+    }
+
     private EventCodec<E> with(String name, Decoder<E> decoder) {
         EventCodec<E> copy = new EventCodec<>(this, ignoreUnknown);
         if (name.isEmpty() || isTombstone(name) || copy.decoders.put(name, decoder) != null) {

@@ -27,7 +27,7 @@ final class Invocation {
         }
     }
 
-    private void putBytes(String name, byte[] value) {
+    void putBytes(String name, byte[] value) {
         put(name, Abi.FIELD_BYTES, value.length);
         arguments.writeBytes(value);
     }

@@ -46,6 +46,15 @@ public record Snapshot<S>(
         };
     }
 
+    /**
+     * Identifies the state for {@link CommandOptions#withExpectedVersion}.
+     *
+     * @return an opaque number; 0 without any events
+     */
+    public long version() {
+        return eventCount == 0 ? 0 : lastOffset + 1 + lastTimestampNs / 1000;
+    }
+
     /** Omits the state and the subject, because the text may end up in a log. */
     @Override
     public String toString() {

@@ -23,6 +23,9 @@ final class ScenarioGeneratedOptions {
         if (given.has("request_id")) {
             options = options.withRequestId(given.text("request_id"));
         }
+        if (given.has("history_position")) {
+            options = options.withHistoryPosition(given.number("history_position"));
+        }
         return options;
     }
 
@@ -39,6 +42,15 @@ final class ScenarioGeneratedOptions {
         }
         if (given.has("last_timestamp_ns")) {
             options = options.withLastTimestampNs(given.number("last_timestamp_ns"));
+        }
+        if (given.has("as_of")) {
+            options = options.withAsOf(given.number("as_of"));
+        }
+        if (given.has("whole_history")) {
+            options = options.withWholeHistory(given.flag("whole_history"));
+        }
+        if (given.has("history_position")) {
+            options = options.withHistoryPosition(given.number("history_position"));
         }
         return options;
     }

@@ -1,6 +1,5 @@
 package com.kimberlite;
 
-import com.google.gson.Gson;
 import com.google.gson.JsonElement;
 
 import java.util.ArrayList;
@@ -78,7 +77,7 @@ final class ScenarioOperations {
             }
             case "stream_info" -> streamInfo(a.text("name"), stream);
             case "query" -> query(a);
-            case "aggregate" -> aggregate(client, a);
+            case "aggregate" -> new ScenarioAggregate(a, this::call).run(client);
             case "consume" -> consume(a);
             default -> ScenarioGeneratedAdmin.call(op, this, a);
         };
@@ -228,65 +227,6 @@ final class ScenarioOperations {
             }
         }
         return List.of(rows, columns, result.position(), times);
-    }
-
-    record Added(long amount) {}
-
-    /** Aggregates have only blocking calls. */
-    private Object aggregate(KimberliteClient target, ScenarioArguments a) {
-        var format = EventFormat.records(new Gson()::fromJson, new Gson()::toJson);
-        var codec = new EventCodec<Added>(format).withType("added", Added.class);
-        var sum =
-                new Aggregate<Long, Added>(codec, () -> 0L, (total, e) -> total + e.amount())
-                        .withCopy(total -> total)
-                        .withMaxAttempts((int) a.number("max_attempts"))
-                        .withSkipRemoved(a.flag("skip_removed"));
-        StreamId stream = a.stream("stream");
-        String subject = a.text("subject");
-        var id =
-                subject == null
-                        ? AggregateId.ofStream(stream)
-                        : AggregateId.ofSubject(stream, subject);
-        Snapshot<Long> saved = null;
-        if (a.has("snapshot")) {
-            List<Long> n = a.numbers("snapshot");
-            saved =
-                    new Snapshot<>(
-                            n.get(0), stream, null, subject, n.get(1), n.get(2), n.get(3), n.get(4),
-                            n.get(5));
-        }
-        List<Long> decidedOn = new ArrayList<>();
-        var nested = a.records("during_decide", one -> one).iterator();
-        Function<Long, List<? extends Added>> decide =
-                total -> {
-                    if (nested.hasNext()) {
-                        ScenarioArguments request = nested.next();
-                        call(request.text("op"), request.object("args"));
-                    }
-                    decidedOn.add(total);
-                    return a.numbers("add").stream().map(Added::new).toList();
-                };
-        CommandOptions command = CommandOptions.DEFAULT;
-        command = a.has("request_id") ? command.withRequestId(a.text("request_id")) : command;
-        if (a.has("command_metadata")) {
-            command = command.withMetadata(a.text("command_metadata"));
-        }
-        Executed<Long> done =
-                a.has("add")
-                        ? sum.executeWith(target, id, saved, command, decide)
-                        : new Executed<>(sum.load(target, id, saved), 0, false);
-        Snapshot<Long> s = done.snapshot();
-        return List.of(
-                List.of(
-                        s.state(),
-                        s.resumeOffset(),
-                        s.position(),
-                        s.eventCount(),
-                        s.lastOffset(),
-                        s.lastTimestampNs()),
-                decidedOn,
-                done.commitPosition(),
-                done.repeated());
     }
 
     private Object consume(ScenarioArguments a) {

@@ -1,0 +1,135 @@
+"""Commands on several subjects, summaries, versions and past states."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from typing import Union
+
+from kimberlite import Client, DataClass, OffsetMismatchError, RemovedError
+from kimberlite.testing import database
+from kimberlite.typed import Aggregate, EventCodec, execute_all
+
+
+@dataclass
+class Moved:
+    amount: int
+
+
+# cut-begin summary
+@dataclass
+class Closed:
+    balance: int
+
+
+def evolve(balance: int, event: Moved | Closed) -> int:
+    return event.balance if isinstance(event, Closed) else balance + event.amount
+
+
+codec: EventCodec[Union[Moved, Closed]] = EventCodec({"moved": Moved, "closed": Closed})
+account = Aggregate(codec, int, evolve, create_stream=DataClass.NON_PHI, summary_type="closed")
+
+
+def close_month(client: Client, subject: str) -> None:
+    account.execute(client, "accounts", lambda balance: [Closed(balance)], subject=subject)
+    # cut-end
+
+
+# cut-begin transfer
+def transfer(client: Client, source: str, target: str, amount: int, request_id: str) -> None:
+    def decide(balance: int, _target_balance: int) -> list[list[Moved]]:
+        if balance < amount:
+            raise ValueError("insufficient funds")
+        return [[Moved(-amount)], [Moved(amount)]]
+
+    parts = [account.part("accounts", subject=source), account.part("accounts", subject=target)]
+    execute_all(client, parts, decide, request_id=request_id)
+    # cut-end
+
+
+@dataclass
+class Registered:
+    email: str
+
+
+@dataclass
+class Claimed:
+    user: str
+
+
+user: Aggregate[str, Registered] = Aggregate(
+    EventCodec({"registered": Registered}), str, lambda _, e: e.email, create_stream=DataClass.PHI
+)
+address: Aggregate[str, Claimed] = Aggregate(
+    EventCodec({"claimed": Claimed}), str, lambda _, e: e.user, create_stream=DataClass.PHI
+)
+
+
+# cut-begin unique
+def address_subject(email: str) -> str:
+    return "email/" + sha256(email.lower().encode()).hexdigest()
+
+
+def register(client: Client, subject: str, email: str) -> None:
+    def decide(own_email: str, owner: str) -> list[list[object]]:
+        if own_email or owner:
+            raise ValueError("the user or the address exists")
+        return [[Registered(email)], [Claimed(subject)]]
+
+    claim = address.part("addresses", subject=address_subject(email))
+    execute_all(client, [user.part("users", subject=subject), claim], decide)
+
+
+def forget(client: Client, subject: str, reference: str) -> None:
+    email = user.load(client, "users", subject=subject).state
+    # A user whom a hold keeps must keep the address too.
+    is_kept = client.erase_subject(reference, subject, dry_run=True).kept > 0
+    claims = [address_subject(email)] if email and not is_kept else []
+    client.erase_subjects(reference, [subject, *claims])
+    # cut-end
+
+
+def demonstrate(client: Client) -> None:
+    opened = account.execute(client, "accounts", lambda _: [Moved(100)], subject="account/1")
+    for _ in range(2):
+        transfer(client, "account/1", "account/2", 30, "order-17")
+    close_month(client, "account/1")
+
+    try:
+        # cut-begin version
+        shown = account.load(client, "accounts", subject="account/1")  # Send shown.version along.
+        transfer(client, "account/1", "account/2", 5, "order-18")  # Someone else comes first.
+        account.execute(
+            client,
+            "accounts",
+            lambda balance: [Moved(-balance)],
+            subject="account/1",
+            expected_version=shown.version,
+        )  # Raises OffsetMismatchError.
+        # cut-end
+    except OffsetMismatchError:
+        print("the form is stale")
+
+    # cut-begin past
+    then = account.load(client, "accounts", subject="account/1", as_of=opened.commit_position)
+    # cut-end
+    print(f"then: {then.state}, now: {account.load(client, 'accounts', subject='account/1').state}")
+
+    client.erase_offsets("ticket-1", client.stream_info("accounts").stream_id, [0])
+    try:
+        account.load(client, "accounts", subject="account/1")
+    except RemovedError:
+        # cut-begin recover
+        lenient = replace(account, skip_removed=True)
+        lenient.execute(client, "accounts", lambda balance: [Closed(balance)], subject="account/1")
+        # cut-end
+    print(f"after the erasure: {account.load(client, 'accounts', subject='account/1').state}")
+
+    register(client, "user/1", "ann@example.org")
+    forget(client, "user/1", "ticket-2")
+    register(client, "user/2", "Ann@example.org")
+
+
+if __name__ == "__main__":
+    with database() as connected:
+        demonstrate(connected)
