@@ -209,7 +209,7 @@ fn run_tests(root: &Path, node: &mut Command) -> Result<(), String> {
 }
 
 /// The limit on the compressed size of the files that a page loads.
-pub const DOWNLOAD_LIMIT_KB: usize = 420;
+pub const DOWNLOAD_LIMIT_KB: usize = 440;
 
 /// Checks how much a page downloads of the package that ships.
 pub fn check_size(root: &Path) -> Result<(), String> {

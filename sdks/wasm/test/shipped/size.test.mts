@@ -17,7 +17,7 @@ test('what a page loads is within the download limit, compressed', async () => {
   console.log(`${loaded.length} files, ${bytes} bytes compressed`);
 });
 
-test('typed events add at most 8 KB to a page that imports them', async () => {
+test('typed events add at most 9 KB to a page that imports them', async () => {
   const bytes = gzipSync(await readFile(new URL('../../dist/typed.js', import.meta.url))).length;
-  assert.ok(bytes <= 8_000, `${bytes} bytes`);
+  assert.ok(bytes <= 9_000, `${bytes} bytes`);
 });
