@@ -61,7 +61,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let start = || -> Result<_, Box<dyn Error>> {
         let data_dir = directory.path().join("data");
-        let server = Server::start(ServerConfig { data_dir, ..ServerConfig::development(TOKEN) })?;
+        let ServerConfig { listen, tokens, tenants, .. } = ServerConfig::development(TOKEN);
+        let server = Server::start(ServerConfig {
+            data_dir,
+            listen,
+            tokens,
+            tenants,
+            ..Default::default()
+        })?;
         let client = Client::connect(Config::new([server.local_addr().to_string()]).token(TOKEN))?;
         Ok((server, client))
     };
@@ -81,6 +88,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     drop((client, server));
     let (_server, client) = start()?;
+    let loaded = summarized.load_blocking(&client, ("long", "0"))?;
+    assert!(loaded.event_count > LONG_EVENTS as u64, "the restart has lost the history");
     let (mut short, mut long) = (Vec::new(), Vec::new());
     for _ in 0..ROUNDS {
         short.push(add(&client, &plain, "short", 1, false)?);

@@ -40,11 +40,15 @@ async def run_aggregate(client: Any, a: dict[str, Any], dispatch: Any) -> Any:
         summary_type="closed" if a.get("summaries") else None,
     )
     stream = a["stream"]
-    own = {"subject": a.get("subject"), "snapshot": None}
+    own: dict[str, Any] = {"subject": a.get("subject"), "snapshot": None}
     if "snapshot" in a:
         own["snapshot"] = Snapshot(a["snapshot"][0], stream, a.get("subject"), *a["snapshot"][1:])
-    call = {"timeout_ms": a.get("timeout_ms")}
-    command = {"request_id": a.get("request_id"), "metadata": a.get("command_metadata"), **call}
+    call: dict[str, Any] = {"timeout_ms": a.get("timeout_ms")}
+    command: dict[str, Any] = {
+        "request_id": a.get("request_id"),
+        "metadata": a.get("command_metadata"),
+        **call,
+    }
     decided_on: list[int] = []
     nested = list(a["during_decide"])
 
@@ -74,7 +78,7 @@ async def run_aggregate(client: Any, a: dict[str, Any], dispatch: Any) -> Any:
         _, s = await run(*calls)
     elif "add" in a:
         version = (await load(a["if_version_at"])).version if "if_version_at" in a else None
-        options = {"expected_version": version, **own, **command}
+        options: dict[str, Any] = {"expected_version": version, **own, **command}
         executes = total.execute, total.execute_async
         s = await run(*(partial(f, client, stream, **options) for f in executes))
     else:

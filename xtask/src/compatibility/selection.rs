@@ -110,7 +110,10 @@ impl Suite {
 fn declares(text: &str, test: &str) -> bool {
     let function = test.rsplit([':', '#']).next().unwrap_or(test);
     let function = function.split(['[', '/']).next().unwrap_or(function);
-    text.contains(&format!("'{test}'")) || text.contains(&format!(" {function}("))
+    // A helper may add a variant in parentheses to a title.
+    let title = test.rsplit_once(" (").map_or(test, |(title, _)| title);
+    [test, title].iter().any(|title| text.contains(&format!("'{title}'")))
+        || text.contains(&format!(" {function}("))
 }
 
 impl Differences {

@@ -14,7 +14,7 @@ mod progress;
 pub(crate) mod records;
 pub(crate) mod relay;
 mod scope;
-mod step;
+mod steps;
 mod transaction;
 
 use kimberlite_wire::{Error, EventBatch};

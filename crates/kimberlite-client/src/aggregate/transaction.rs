@@ -9,7 +9,7 @@ use super::command::unless_stopped;
 use super::numbering::{check_value, numbered_metadata};
 use super::progress::Progress;
 use super::scope::Scope;
-use super::step::{LASTING_FLAGS, check_decided};
+use super::steps::{LASTING_FLAGS, check_decided};
 use crate::append_options::AppendOptions;
 use crate::cancellation::Stop;
 use crate::client::Client;

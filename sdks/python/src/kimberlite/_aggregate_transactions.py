@@ -99,10 +99,11 @@ class _Transaction:
 
     def decide(self, decision: Any, metadata: Mapping[str, Any] | str | None) -> bool:
         """Applies a decision, and returns whether it has events."""
-        if not isinstance(decision, (list, tuple)) or len(decision) != len(self.commands):
+        lists: Sequence[Any] = decision
+        if not isinstance(decision, (list, tuple)) or len(lists) != len(self.commands):
             count = len(self.commands)
             raise TypeError(f"decide must return {count} lists of events, one for each part")
-        applied = [one.decide(events, metadata) for one, events in zip(self.commands, decision)]
+        applied = [one.decide(events, metadata) for one, events in zip(self.commands, lists)]
         return any(applied)
 
     def snapshots(self) -> list[Snapshot[Any]]:
