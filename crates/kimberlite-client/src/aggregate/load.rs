@@ -156,7 +156,7 @@ impl<C: Calls> Command<'_, C> {
         };
         let page = match (read.await, self.scope.created_class()) {
             (Err(error), Some(class)) if error.code == ErrorCode::StreamNotFound => {
-                // The stream may exist, and the initial state would then be wrong.
+                // Without a grant, an existing stream looks missing and would load as empty.
                 if error.value & (1 << class.number()) != 0 {
                     let stream = self.scope.stream;
                     let detail = format!("loading stream {stream} needs a read grant for it");

@@ -1,4 +1,4 @@
-//! Validates a step's arguments, and loads or appends.
+//! The steps of an aggregate's command: each validates its arguments, then loads or appends.
 
 use kimberlite_wire::Error;
 use kimberlite_wire::constant::{

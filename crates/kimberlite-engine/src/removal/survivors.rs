@@ -16,7 +16,7 @@ use crate::state::{GapMarks, Stream, column_values, parse_block};
 pub(super) struct SurvivorSearch {
     /// By subject: the offsets that the current step erases in the current stream, ascending.
     erased: HashMap<Vec<u8>, Vec<u64>>,
-    /// Whether the subjects of some of those events are unknown.
+    /// Whether the current step erases events whose subjects are unknown.
     is_incomplete: bool,
     /// The stream of `newest`.
     stream_id: u64,

@@ -285,7 +285,8 @@ fn decode_removals(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result
     Ok(())
 }
 
-/// Before format 5, there are no marks, and earlier releases must be able to read the checkpoint.
+/// Writes the erasure marks. Before member format 5 it writes nothing, so that earlier releases
+/// can read the checkpoint.
 fn encode_gaps(catalogue: &Catalogue, out: &mut Vec<u8>) {
     if catalogue.has_format_5 {
         catalogue.removals.streams.values().for_each(|removed| lock(removed).gaps.put(out));

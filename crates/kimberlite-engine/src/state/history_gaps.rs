@@ -11,7 +11,8 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 use super::fields::{fields, put_list, take_list};
 
-/// Beyond this length, a list merges its oldest changes, which only widens them.
+/// The longest list of changes that the erasure marks keep. A longer list merges its oldest
+/// changes, so that they cover more but never less.
 const MAX_CHANGES: usize = 4_096;
 
 /// The marks that precede an erasure's record for one stream.

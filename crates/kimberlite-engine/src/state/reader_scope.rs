@@ -80,7 +80,7 @@ impl ReaderScope {
     }
 }
 
-/// The streams of which a reader has received all events that it has passed.
+/// The streams in which a reader has skipped no event between its start and its current place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReceivedScope {
     /// The position at which the reader started. It never asked for earlier events.
@@ -143,7 +143,7 @@ impl ReceivedScope {
         patterns.sort_unstable();
     }
 
-    /// Notes that the reader advances from a place, and receives only these streams.
+    /// Records that the reader receives only the streams of `scope` from `place` on.
     pub(crate) fn advance(&mut self, scope: ReaderScope, place: Place) {
         if !scope.covers(&self.streams) {
             let former = std::mem::replace(&mut self.streams, scope);

@@ -36,7 +36,7 @@ impl Scheduler {
         }
         let is_late = self.deadline_ms(&job, 0).is_some_and(|deadline_ms| now_ms >= deadline_ms);
         if outcome == HandlerOutcome::Failed && is_late {
-            // An overrun has been counted already.
+            // A job that overran its deadline has already been counted as a failure.
             outcome = if job.overruns > 0 { HandlerOutcome::RetryLater } else { outcome };
             error_type = HANDLER_TIMEOUT;
         }
@@ -199,7 +199,7 @@ impl Scheduler {
     /// next owner parks that event. Returns whether it leaves with a batch instead, whose events the
     /// next owner must treat as the suspects of a crash.
     pub(super) fn abandon(&mut self, now_ms: u64) -> bool {
-        // An overrun has been counted already.
+        // A job that overran its deadline has already been counted as a failure.
         let counts = |job: &mut Job| {
             !self.is_stopped && job.delivered_ms.is_some() && job.overruns == 0 && !job.is_notice()
         };
