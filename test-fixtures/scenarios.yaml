@@ -1431,6 +1431,15 @@ scenarios:
     steps:
       - connect: {client: lonely, addresses: ["127.0.0.1:1"], options: {connect_timeout_ms: 1000}, expected_error: CONNECTION_FAILED, expected_error_detail_contains: "127.0.0.1:1", expected_error_retryable: true}
 
+  - name: connect_on_first_use
+    backends: [server]
+    steps:
+      - connect: {client: lonely, addresses: ["127.0.0.1:1"], options: {connect_on_first_use: true, timeout_ms: 200}}
+      - create_stream: {client: lonely, name: s, data_class: NonPHI, expected_error: CONNECTION_FAILED, expected_error_detail_contains: "127.0.0.1:1"}
+      - connect: {client: eager, addresses: ["127.0.0.1:1"], options: {connect_on_first_use: false}, expected_error: CONNECTION_FAILED}
+      - connect: {client: late, options: {connect_on_first_use: true}}
+      - create_stream: {client: late, name: s, data_class: NonPHI}
+
   - name: bad_addresses
     steps:
       - connect: {client: bad, addresses: [], expected_error: INVALID_ARGUMENT}

@@ -3441,7 +3441,8 @@ KmbError kmb_options_set_auth_token(KmbOptions *options,
                                     KmbDetail **detail_out);
 
 /**
- * Sets a string option by name, such as `tls_ca_file`. INVALID_ARGUMENT names an unknown option.
+ * Sets a string option by name, such as `tls_ca_file`, or a boolean option to `true` or `false`.
+ * INVALID_ARGUMENT names an unknown option.
  *
  * name, value: UTF-8 of name_len and value_len bytes, copied.
  */

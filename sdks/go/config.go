@@ -57,6 +57,12 @@ func (o *options) text(name, value string) {
 	}
 }
 
+func (o *options) flag(name string, value bool) {
+	if value {
+		o.text(name, "true")
+	}
+}
+
 // count sets a number; the library has no negative numbers, so they become 0, which it refuses.
 func (o *options) count(name string, value int) {
 	if value != 0 {

@@ -497,6 +497,10 @@ type Config struct {
 	// What to do if an embedded database or its tenant does not exist: `create` (the default) or
 	// `fail`.
 	IfMissing string
+	// Creates the client without contacting a server, so that a program can start while its
+	// database is down. Calls then wait for a connection until their deadlines. Embedded databases
+	// still open at once.
+	ConnectOnFirstUse bool
 }
 
 // apply hands on what was chosen.
@@ -515,6 +519,7 @@ func (c *Config) apply(to *options) {
 	to.text("client_name", c.ClientName)
 	to.text("token_file", c.TokenFile)
 	to.text("if_missing", c.IfMissing)
+	to.flag("connect_on_first_use", c.ConnectOnFirstUse)
 }
 
 // errorPages is the site's folder with a page for each error.

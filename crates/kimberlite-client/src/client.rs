@@ -92,7 +92,8 @@ impl Client {
         Client { has_audited_queries: true, ..self.clone() }
     }
 
-    /// The identity of the database.
+    /// The identity of the database. With `connect_on_first_use`, it is all zeros until a call has
+    /// reached a server.
     pub fn log_id(&self) -> [u8; 16] {
         self.backend.log_id()
     }

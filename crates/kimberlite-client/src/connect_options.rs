@@ -12,6 +12,7 @@ use kimberlite_wire::{ClientOptions, Error};
 pub struct ConnectOptions {
     pub(crate) token_file: Option<PathBuf>,
     pub(crate) must_exist: bool,
+    pub(crate) on_first_use: bool,
     pub(crate) keys: KeySources,
 }
 
@@ -30,6 +31,13 @@ impl ConnectOptions {
         self
     }
 
+    /// Returns the client without contacting a server. Its calls then wait for a connection until
+    /// their deadlines. An embedded database still opens at once.
+    pub fn connect_on_first_use(mut self) -> ConnectOptions {
+        self.on_first_use = true;
+        self
+    }
+
     /// Reads the keys of an embedded database from these sources, instead of its address's
     /// `key_file` and `signing_key_file`. Unlike an address, a source can run a command.
     #[cfg(feature = "embedded")]
@@ -42,8 +50,8 @@ impl ConnectOptions {
         self
     }
 
-    /// Sets any string option by name, here or in `base`. INVALID_ARGUMENT names an unknown option
-    /// or the valid values.
+    /// Sets any string or boolean option by name, here or in `base`. INVALID_ARGUMENT names an
+    /// unknown option or the valid values.
     pub fn set_string(
         &mut self,
         base: &mut ClientOptions,
@@ -54,6 +62,10 @@ impl ConnectOptions {
             ("token_file", _) => self.token_file = (!value.is_empty()).then(|| value.into()),
             ("if_missing", "" | "create" | "fail") => self.must_exist = value == "fail",
             ("if_missing", _) => return Err(Error::invalid("if_missing must be create or fail")),
+            ("connect_on_first_use", "true" | "false") => self.on_first_use = value == "true",
+            ("connect_on_first_use", _) => {
+                return Err(Error::invalid("connect_on_first_use must be true or false"));
+            }
             _ => return base.set_string(name, value),
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::sync::{LazyLock, Mutex};
 use kimberlite_wire::{AppendKey, Attribute, Error, EventBatch, limit};
 
 use crate::append_options::AppendOptions;
-use crate::backend::Backend;
+use crate::backend::{Backend, UNKNOWN_LOG_ID};
 use crate::process;
 use crate::sync::lock;
 
@@ -39,6 +39,16 @@ struct RetryContexts {
 static RETRY_CONTEXTS: LazyLock<Mutex<RetryContexts>> = LazyLock::new(Mutex::default);
 
 impl RetryContexts {
+    /// A client that has not connected yet gets the newest context with its tenant and key.
+    fn get(&self, write: WriteId) -> Option<TraceContext> {
+        let (log_id, tenant_id, key) = write;
+        if log_id != UNKNOWN_LOG_ID {
+            return self.by_write.get(&write).copied();
+        }
+        let mut matching = self.order.iter().filter(|(_, t, k)| (*t, *k) == (tenant_id, key));
+        self.by_write.get(matching.next_back()?).copied()
+    }
+
     fn insert(&mut self, write: WriteId, context: TraceContext) {
         if self.by_write.insert(write, context).is_none() {
             self.order.push_back(write);
@@ -72,7 +82,10 @@ impl WriteTrace {
         // After a fork, the locks may be held forever.
         process::check()?;
         Ok(WriteTrace(match options.key {
-            Some(key) => lock(&RETRY_CONTEXTS).by_write.get(&write_id(backend, key)).copied(),
+            Some(key) => {
+                let write = write_id(backend, key);
+                lock(&RETRY_CONTEXTS).get(write)
+            }
             None => given.map(|traceparent| {
                 let with_ids = backend.protocol_version() >= IGNORED_FROM_VERSION;
                 TraceContext { traceparent, with_ids }

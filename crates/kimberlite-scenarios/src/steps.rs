@@ -7,9 +7,9 @@ use kimberlite::{Consumer, Message};
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::constant::FROM_NOW;
 use kimberlite_client::{
-    AppendKey, AppendOptions, At, ClientOptions, Config, Error, EventBatch, Page, Place,
-    ReadOptions, Stop, SubjectCondition, SubscribeOptions, SubscriptionState, Transaction, Value,
-    block_on, from_cloud_events,
+    AppendKey, AppendOptions, At, ClientOptions, Config, ConnectOptions, Error, EventBatch, Page,
+    Place, ReadOptions, Stop, SubjectCondition, SubscribeOptions, SubscriptionState, Transaction,
+    Value, block_on, from_cloud_events,
 };
 use serde_json::{Value as Json, json};
 
@@ -113,15 +113,18 @@ impl Live {
 
 fn connect(a: &Json) -> Result<Client, Error> {
     let mut options = ClientOptions::default();
+    let mut extra = ConnectOptions::default();
     for (name, value) in a["options"].as_object().into_iter().flatten() {
-        match value.as_str() {
-            Some(text) => options.set_string(name, text)?,
-            None => options.set_u64(name, value.number())?,
+        match value {
+            Json::String(text) => extra.set_string(&mut options, name, text)?,
+            Json::Bool(flag) => extra.set_string(&mut options, name, &flag.to_string())?,
+            _ => options.set_u64(name, value.number())?,
         }
     }
     let addresses = a["addresses"].items().iter().map(Json::text);
     let config = Config::new(addresses).tenant(a["tenant"].number()).options(options);
-    Client::connect(if a["token"] == "" { config } else { config.token(a["token"].text()) })
+    let config = if a["token"] == "" { config } else { config.token(a["token"].text()) };
+    Client::connect_with(config, extra)
 }
 
 fn subscribe(client: &Client, op: &str, a: &Json) -> Result<Subscription, Error> {

@@ -59,7 +59,8 @@ impl Client {
         self.inner.as_core().clone().into()
     }
 
-    /// The identity of the database.
+    /// The identity of the database. With `connect_on_first_use`, it is all zeros until a call has
+    /// reached a server.
     pub fn log_id(&self) -> [u8; 16] {
         self.inner.log_id()
     }

@@ -39,6 +39,8 @@ Client connect(const Json &a) {
     using Field = std::decay_t<decltype(field)>;
     if constexpr (std::is_same_v<Field, std::string>) {
       field = text(*value);
+    } else if constexpr (std::is_same_v<Field, bool>) {
+      field = *value == true;
     } else {
       field = Field(number(*value));
     }

@@ -42,6 +42,9 @@ namespace Kimberlite.Client
         private long Number(string name, long otherwise) =>
             chosen.TryGetValue(name, out object? value) ? (long)value : otherwise;
 
+        private bool Flag(string name, bool otherwise) =>
+            chosen.TryGetValue(name, out object? value) ? (bool)value : otherwise;
+
         private string Text(string name, string otherwise) =>
             chosen.TryGetValue(name, out object? value) ? (string)value : otherwise;
 
@@ -89,8 +92,12 @@ namespace Kimberlite.Client
                 Give(options, "client_name", "kimberlite-csharp");
                 foreach (KeyValuePair<string, object> option in chosen.ToArray())
                 {
+                    if (option.Value is bool flag)
+                    {
+                        Give(options, option.Key, flag ? "true" : "false");
+                    }
                     // Configuration binders write back the empty defaults that they have read.
-                    if (option.Value is not "")
+                    else if (option.Value is not "")
                     {
                         Give(options, option.Key, option.Value);
                     }

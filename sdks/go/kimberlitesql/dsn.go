@@ -116,6 +116,11 @@ func setOption(config *kimberlite.Config, name, text string) error {
 	switch {
 	case field.CanSet() && field.Kind() == reflect.String && !isDuration:
 		field.SetString(text)
+	case field.CanSet() && field.Kind() == reflect.Bool && !isDuration:
+		if text != "true" && text != "false" {
+			return invalid("the option %s must be true or false", name)
+		}
+		field.SetBool(text == "true")
 	case field.CanSet() && field.CanInt() &&
 		isDuration == (field.Type() == reflect.TypeFor[time.Duration]()):
 		number, err := strconv.ParseUint(text, 10, 32)

@@ -22,7 +22,13 @@ import {
   u64,
   wrongType,
 } from './arguments.js';
-import { AtKind, CLOSE_TIMEOUT_MS, OPTION_NAMES, READ_EVENTS } from './generated-abi.js';
+import {
+  AtKind,
+  BOOLEAN_OPTIONS,
+  CLOSE_TIMEOUT_MS,
+  OPTION_NAMES,
+  READ_EVENTS,
+} from './generated-abi.js';
 import { Batch } from './batch.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
 import { Cursor } from './cursor.js';
@@ -93,11 +99,12 @@ function connection(options: ConnectOptions): Connection {
   const names: string[] = [];
   const values: (string | U64)[] = [];
   const known: Readonly<Record<string, string | undefined>> = OPTION_NAMES;
-  for (const [key, value] of Object.entries<string | number | undefined>(more)) {
+  for (const [key, value] of Object.entries<string | number | boolean | undefined>(more)) {
     if (value !== undefined) {
       // The library refuses an unknown name, so that a misspelt option is not ignored.
       names.push(known[key] ?? key);
-      values.push(typeof value === 'string' ? text(value, key) : u64(value, key));
+      const given = BOOLEAN_OPTIONS.includes(key) ? String(flag(value as boolean, key)) : value;
+      values.push(typeof given === 'string' ? text(given, key) : u64(given as number, key));
     }
   }
   return {

@@ -396,4 +396,8 @@ export const OPTION_NAMES: Readonly<Record<keyof ClientOptions, string>> = {
   clientName: 'client_name',
   tokenFile: 'token_file',
   ifMissing: 'if_missing',
+  connectOnFirstUse: 'connect_on_first_use',
 };
+
+/** The options whose values are booleans. */
+export const BOOLEAN_OPTIONS: readonly string[] = ['connectOnFirstUse'];

@@ -913,4 +913,6 @@ export interface ClientOptions {
   tokenFile?: string | undefined;
   /** What to do if an embedded database or its tenant does not exist: `create` (the default) or `fail`. Default: "". */
   ifMissing?: string | undefined;
+  /** Creates the client without contacting a server, so that a program can start while its database is down. Calls then wait for a connection until their deadlines. Embedded databases still open at once. Default: false. */
+  connectOnFirstUse?: boolean | undefined;
 }

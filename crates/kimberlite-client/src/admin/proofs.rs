@@ -61,11 +61,12 @@ pub(super) async fn signed_checkpoint(
     options: &SignedCheckpointOptions,
     call: &CallOptions,
 ) -> Result<String, Error> {
-    let (log_id, tenant_id) = (client.log_id(), client.backend.tenant_id());
+    let tenant_id = client.backend.tenant_id();
     let since = options.since.as_deref().map(Checkpoint::parse_unverified).transpose()?;
     since.iter().try_for_each(|since| since.check_tenant(tenant_id))?;
     let signed = sign_ledger(client, since.as_ref().map_or(0, |since| since.size), 0, call).await?;
     let new = Checkpoint::parse_unverified(&signed.checkpoint)?;
+    let log_id = client.log_id();
     if !new.is_from(&log_id, tenant_id) {
         return Err(new.foreign(&log_id));
     }
@@ -168,7 +169,8 @@ impl Client {
         call: &CallOptions,
     ) -> Result<(HistoryReport, u64), Error> {
         let tenant_id = self.backend.tenant_id();
-        let mut verifier = HistoryVerifier::new(checkpoint, public_key, self.log_id(), tenant_id)?;
+        let log_id = self.backend.connected_log_id(call).await?;
+        let mut verifier = HistoryVerifier::new(checkpoint, public_key, log_id, tenant_id)?;
         // A lagging member would look like a rollback.
         read_history(self, &mut verifier, &CallOptions { stale: false, ..*call }).await?;
         let report = verifier.finish(unix_time_ns())?;

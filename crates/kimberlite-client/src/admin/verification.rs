@@ -40,7 +40,7 @@ pub(super) async fn verify_cluster(
     } else if let Some(member) = tags.or_default(tag::SKIPPED_MEMBERS).first() {
         let detail = format!("could not verify the copy at {member}");
         Err(Error::new(ErrorCode::ClusterUnavailable, detail))
-    } else if (1..CLOCK_PROTOCOL_VERSION.into()).contains(&client.backend.protocol_version()) {
+    } else if client.backend.protocol_version() < CLOCK_PROTOCOL_VERSION.into() {
         let detail = "the server does not report which members it has verified; upgrade it";
         Err(Error::new(ErrorCode::VersionMismatch, detail))
     } else {

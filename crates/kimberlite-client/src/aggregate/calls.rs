@@ -86,9 +86,8 @@ impl Calls for DirectCalls<'_> {
     ) -> Result<AppendResult, Error> {
         let Scope { stream, subject, .. } = self.scope;
         let mut events = events.clone();
-        // Older servers cannot check the position. The version is 0 while it is unknown.
-        if (1..u16::from(CLOCK_PROTOCOL_VERSION)).contains(&self.client.backend.protocol_version())
-        {
+        // Older servers cannot check the position.
+        if self.client.backend.protocol_version() < CLOCK_PROTOCOL_VERSION.into() {
             options.read_position = 0;
         }
         if let Some(request_id) = options.request_id.take() {

@@ -57,6 +57,8 @@ impl fmt::Debug for Backend {
     }
 }
 
+pub(crate) const UNKNOWN_LOG_ID: [u8; 16] = [0; 16];
+
 enum BackendKind {
     Server(ServerBackend),
     #[cfg(feature = "local")]
@@ -70,8 +72,7 @@ impl Backend {
         process::check()?;
         process::mark_used();
         config.check()?;
-        let token_file = extra.token_file.as_deref();
-        if token_file.is_some() && config.auth_token.is_some() {
+        if extra.token_file.is_some() && config.auth_token.is_some() {
             return Err(Error::invalid("auth_token and token_file are both set; use one of them"));
         }
         let tenant_id = config.tenant_id;
@@ -81,7 +82,7 @@ impl Backend {
         let kind = match target {
             Target::Servers(servers) => {
                 config.check_tls_is_used(&servers)?;
-                BackendKind::Server(ServerBackend::connect(config, token_file, servers).await?)
+                BackendKind::Server(ServerBackend::connect(config, &extra, servers).await?)
             }
             #[cfg(feature = "local")]
             Target::Embedded(address, parameters) => {
@@ -220,7 +221,7 @@ impl Backend {
         }
     }
 
-    /// The version that was negotiated with the last server.
+    /// The version that was negotiated with the last server; before the first, the client's own.
     pub(crate) fn protocol_version(&self) -> u16 {
         match &self.shared.kind {
             BackendKind::Server(server) => server.protocol_version(),
@@ -231,6 +232,18 @@ impl Backend {
         }
     }
 
+    /// The identity of the database, for which a client may first have to reach a server.
+    pub(crate) async fn connected_log_id(&self, options: &CallOptions) -> Result<[u8; 16], Error> {
+        process::check()?;
+        if self.log_id() == UNKNOWN_LOG_ID
+            && let BackendKind::Server(server) = &self.shared.kind
+        {
+            server.await_connection(Duration::from_millis(self.timeout_ms(options)?)).await?;
+        }
+        Ok(self.log_id())
+    }
+
+    /// The identity of the database; [`UNKNOWN_LOG_ID`] until a server has been reached.
     pub(crate) fn log_id(&self) -> [u8; 16] {
         match &self.shared.kind {
             BackendKind::Server(server) => server.log_id(),

@@ -135,7 +135,8 @@ pub unsafe extern "C" fn kmb_options_set_u64(
     })
 }
 
-/// Sets a string option by name, such as `tls_ca_file`. INVALID_ARGUMENT names an unknown option.
+/// Sets a string option by name, such as `tls_ca_file`, or a boolean option to `true` or `false`.
+/// INVALID_ARGUMENT names an unknown option.
 ///
 /// name, value: UTF-8 of name_len and value_len bytes, copied.
 #[unsafe(no_mangle)]

@@ -15,7 +15,8 @@ static KmbError set_options(KmbOptions *options, const cJSON *a) {
   }
   cJSON_ArrayForEach(item, argument(a, "options")) {
     const char *name = item->string, *value = item->valuestring;
-    TRY(cJSON_IsString(item)
+    if (cJSON_IsBool(item)) value = cJSON_IsTrue(item) ? "true" : "false";
+    TRY(value != NULL
             ? kmb_options_set_string(options, name, strlen(name), value, strlen(value), &detail)
             : kmb_options_set_u64(options, name, strlen(name), number_of(item), &detail));
   }

@@ -451,6 +451,10 @@ struct Options {
   /// What to do if an embedded database or its tenant does not exist: `create` (the default) or
   /// `fail`.
   std::string if_missing{};
+  /// Creates the client without contacting a server, so that a program can start while its database
+  /// is down. Calls then wait for a connection until their deadlines. Embedded databases still open
+  /// at once.
+  bool connect_on_first_use = false;
 
   /// Hands each option to `visit`, with its name in the contract.
   template <typename Self, typename Visit>
@@ -469,6 +473,7 @@ struct Options {
     visit("client_name", options.client_name);
     visit("token_file", options.token_file);
     visit("if_missing", options.if_missing);
+    visit("connect_on_first_use", options.connect_on_first_use);
   }
 };
 

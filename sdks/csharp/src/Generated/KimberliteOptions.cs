@@ -114,5 +114,14 @@ namespace Kimberlite.Client
             get => Text("if_missing", "");
             set => Set("if_missing", value);
         }
+
+        /// <summary>Creates the client without contacting a server, so that a program can start
+        /// while its database is down. Calls then wait for a connection until their deadlines.
+        /// Embedded databases still open at once. Default: false.</summary>
+        public bool ConnectOnFirstUse
+        {
+            get => Flag("connect_on_first_use", false);
+            set => Set("connect_on_first_use", value);
+        }
     }
 }

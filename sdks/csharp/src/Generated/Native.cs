@@ -1286,8 +1286,8 @@ namespace Kimberlite.Client
             UIntPtr @tokenLen,
             KmbDetail** @detailOut);
 
-        /// <summary>Sets a string option by name, such as <c>tls_ca_file</c>. INVALID_ARGUMENT
-        /// names an unknown option.</summary>
+        /// <summary>Sets a string option by name, such as <c>tls_ca_file</c>, or a boolean option
+        /// to <c>true</c> or <c>false</c>. INVALID_ARGUMENT names an unknown option.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_options_set_string(
             IntPtr @options,

@@ -1028,7 +1028,7 @@ func OptionsSetAuthToken(options uintptr, token *byte, tokenLen uintptr, detailO
 	return uint32(r)
 }
 
-// OptionsSetString is kmb_options_set_string: Sets a string option by name, such as `tls_ca_file`. INVALID_ARGUMENT names an unknown option.
+// OptionsSetString is kmb_options_set_string: Sets a string option by name, such as `tls_ca_file`, or a boolean option to `true` or `false`. INVALID_ARGUMENT names an unknown option.
 func OptionsSetString(options uintptr, name *byte, nameLen uintptr, value *byte, valueLen uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inOptionsSetString], options, uintptr(unsafe.Pointer(name)), nameLen, uintptr(unsafe.Pointer(value)), valueLen, uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)

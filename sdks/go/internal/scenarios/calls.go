@@ -131,6 +131,8 @@ func (a arguments) config() kimberlite.Config {
 			config.PoolConnections = options.count(name)
 		case "subscription_buffer_bytes":
 			config.SubscriptionBufferBytes = options.count(name)
+		case "connect_on_first_use":
+			config.ConnectOnFirstUse = options[name] == true
 		case "client_name":
 			config.ClientName = options.text(name)
 		default:

@@ -933,6 +933,9 @@ class ClientOptions(TypedDict, total=False):
     if_missing: str
     """What to do if an embedded database or its tenant does not exist: `create` (the default) or `fail`. Default: ""."""
 
+    connect_on_first_use: bool
+    """Creates the client without contacting a server, so that a program can start while its database is down. Calls then wait for a connection until their deadlines. Embedded databases still open at once. Default: False."""
+
 
 # Every option's default; a text's default is a text.
 OPTION_DEFAULTS: Final[dict[str, Union[int, str]]] = {
@@ -950,6 +953,7 @@ OPTION_DEFAULTS: Final[dict[str, Union[int, str]]] = {
     "client_name": "",
     "token_file": "",
     "if_missing": "",
+    "connect_on_first_use": False,
 }
 
 __all__ = [

@@ -139,7 +139,11 @@ class Options:
 
     def _set(self, name: str, value: Any) -> None:
         key = name.encode()
-        if isinstance(value, str) and isinstance(OPTION_DEFAULTS.get(name), int):
+        if isinstance(OPTION_DEFAULTS.get(name), bool):
+            if not isinstance(value, bool):
+                raise TypeError(f"{name} must be a bool, not {type(value).__name__}")
+            value = str(value).lower()
+        elif isinstance(value, str) and isinstance(OPTION_DEFAULTS.get(name), int):
             raise TypeError(f"{name} must be an int, not str")
         is_text = isinstance(value, (str, os.PathLike))
         if not is_text and isinstance(OPTION_DEFAULTS.get(name), str):

@@ -32,6 +32,8 @@ def connect_arguments(url: URL) -> dict[str, Any]:
             raise ArgumentError(f"the URL repeats the option {name}")
         if name == "as_of":
             arguments[name] = _moment(value)
+        elif isinstance(OPTION_DEFAULTS.get(name), bool):
+            arguments[name] = _boolean(value, name)
         elif isinstance(OPTION_DEFAULTS.get(name), int):
             arguments[name] = _number(value, name)
         elif name in (*OPTION_DEFAULTS, "acting_for", "purpose"):
@@ -46,15 +48,18 @@ def _addresses(url: URL) -> list[str]:
     if url.host:
         host = f"[{url.host}]" if ":" in url.host else url.host
         addresses.insert(0, f"{host}:{DEFAULT_PORT if url.port is None else url.port}")
-    tls = url.query.get("tls", "false")
-    if tls == "true":
+    if _boolean(url.query.get("tls", "false"), "tls"):
         return [f"tls://{address.removeprefix('tls://')}" for address in addresses]
-    if tls != "false":
-        raise ArgumentError("the option tls must be true or false")
     for name in url.query:
         if name.startswith("tls_"):
             raise ArgumentError(f"the option {name} requires tls=true")
     return addresses
+
+
+def _boolean(text: object, name: str) -> bool:
+    if text not in ("true", "false"):
+        raise ArgumentError(f"the option {name} must be true or false")
+    return text == "true"
 
 
 def _number(text: str, name: str) -> int:

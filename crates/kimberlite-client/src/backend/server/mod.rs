@@ -26,14 +26,13 @@ mod tls;
 #[cfg(not(target_family = "wasm"))]
 mod token_file;
 
-use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::session::{Call, CallId, CallKind, NamedStream, SessionConfig};
-use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role, Tagged};
+use kimberlite_wire::{Actor, Error, ErrorCode, PROTOCOL_VERSION, Request, Response, Role, Tagged};
 
 pub(crate) use self::driver::SessionDriver;
 use self::response_buffer::ResponseBuffer;
@@ -42,32 +41,47 @@ use crate::address::ServerAddress;
 use crate::answer::Answer;
 use crate::cancellation::Stop;
 use crate::config::Config;
+use crate::connect_options::ConnectOptions;
 use crate::process;
 use crate::wait::timer::Timer;
 
 /// One client of a database behind sockets. Dropping it closes it.
 pub(crate) struct ServerBackend {
     driver: Arc<SessionDriver>,
-    log_id: [u8; 16],
 }
 
 impl ServerBackend {
-    /// Reaches a server. The session limits the time of each attempt, the option
-    /// `connect_timeout_ms` that of all together.
+    /// Reaches a server, unless that is left to the first call. The session limits the time of
+    /// each attempt, the option `connect_timeout_ms` that of all together.
     pub(crate) async fn connect(
         config: Config,
-        token_file: Option<&Path>,
+        extra: &ConnectOptions,
         servers: Vec<ServerAddress>,
     ) -> Result<ServerBackend, Error> {
         let timeout = Duration::from_millis(config.options.connect_timeout_ms);
-        let driver = SessionDriver::start(config, token_file, &servers)?;
-        let mut server = ServerBackend { driver, log_id: [0; 16] };
-        let connect = server.begin(|calls, response, now_ms| {
-            calls.connect(response, deadline_ms(now_ms, timeout), now_ms)
-        });
-        connect.result(None).await?;
-        server.log_id = server.driver.log_id();
+        let driver = SessionDriver::start(config, extra.token_file.as_deref(), &servers)?;
+        let server = ServerBackend { driver };
+        if !extra.on_first_use {
+            let connect = server.begin(|calls, response, now_ms| {
+                calls.connect(response, deadline_ms(now_ms, timeout), now_ms)
+            });
+            connect.result(None).await?;
+        }
         Ok(server)
+    }
+
+    /// Waits for a connection as a call does: unlike `connect`, it tries again until the deadline.
+    pub(crate) async fn await_connection(&self, timeout: Duration) -> Result<(), Error> {
+        let now_ms = || self.driver.drive(|_, now_ms| now_ms);
+        let until_ms = deadline_ms(now_ms(), timeout);
+        loop {
+            let connect =
+                self.begin(|calls, response, now_ms| calls.connect(response, until_ms, now_ms));
+            match connect.result(None).await {
+                Err(e) if e.code == ErrorCode::ConnectionFailed && now_ms() < until_ms => {}
+                result => return result.map(drop),
+            }
+        }
     }
 
     /// Returns the principal and role once a server has accepted the token.
@@ -86,7 +100,7 @@ impl ServerBackend {
     }
 
     pub(crate) fn log_id(&self) -> [u8; 16] {
-        self.log_id
+        self.driver.log_id()
     }
 
     pub(crate) fn cached_stream_id(&self, name: &str) -> Option<u64> {
@@ -94,7 +108,9 @@ impl ServerBackend {
     }
 
     pub(crate) fn protocol_version(&self) -> u16 {
-        self.driver.drive(|calls, _| calls.session.welcome().map_or(0, |w| w.protocol_version))
+        let welcomed =
+            self.driver.drive(|calls, _| Some(calls.session.welcome()?.protocol_version));
+        welcomed.unwrap_or(PROTOCOL_VERSION)
     }
 
     pub(crate) fn is_cluster(&self) -> bool {

@@ -172,4 +172,16 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     public final B ifMissing(String value) {
         return option("if_missing", value);
     }
+
+    /**
+     * Creates the client without contacting a server, so that a program can start while its
+     * database is down. Calls then wait for a connection until their deadlines. Embedded databases
+     * still open at once. Default: false.
+     *
+     * @param value the setting
+     * @return this builder
+     */
+    public final B connectOnFirstUse(boolean value) {
+        return option("connect_on_first_use", String.valueOf(value));
+    }
 }

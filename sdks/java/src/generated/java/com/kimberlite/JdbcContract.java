@@ -28,7 +28,8 @@ final class JdbcContract {
             Map.entry("tls_server_name", false),
             Map.entry("client_name", false),
             Map.entry("token_file", false),
-            Map.entry("if_missing", false));
+            Map.entry("if_missing", false),
+            Map.entry("connect_on_first_use", false));
 
     static final Table STREAM = new Table(
             List.of(

@@ -126,7 +126,11 @@ final class ScenarioOperations {
             builder.authToken(a.text("token"));
         }
         var options = a.object("options").json().asMap();
-        options.forEach((name, value) -> builder.option(name, ScenarioArguments.value(value)));
+        options.forEach(
+                (name, json) -> {
+                    Object value = ScenarioArguments.value(json);
+                    builder.option(name, value instanceof Boolean ? value.toString() : value);
+                });
         return async ? joined(builder.connectAsync()) : builder.connect();
     }
 
