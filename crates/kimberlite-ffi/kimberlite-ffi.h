@@ -14,8 +14,9 @@
  * - KmbClient, KmbOptions, KmbQueue, KmbReader, KmbCursor and KmbSubscription are handles: safe from
  *   every thread, and a closed one gives KMB_ERR_CLOSED. Everything else that a function gives is a
  *   plain result: freed once by the function of its type, and not used after.
- * - In the child of a fork every function that can fail gives KMB_ERR_FORKED if the parent had used
- *   the library; nothing that was inherited is touched, and nothing is freed.
+ * - The child of a fork can connect, and open embedded databases if its parent had none open.
+ *   If the parent had connected, inherited handles give KMB_ERR_FORKED, and nothing inherited is
+ *   freed. Inherited results stay readable.
  * - No function of this library blocks for longer than its deadline, and none ends the process.
  */
 
@@ -2666,7 +2667,7 @@ typedef struct {
 #define KMB_ERR_OVERLOADED 24
 
 /**
- * The process was forked after the library was used.
+ * A forked process used a client or an embedded database of its parent.
  */
 #define KMB_ERR_FORKED 25
 
@@ -3342,7 +3343,7 @@ KmbError kmb_list_tenants(KmbClient *client,
 /**
  * Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL
  * removes it, after waiting up to 250 ms for queued lines. Waits until the previous callback has
- * returned, unless called from it.
+ * returned, unless called from it. A forked child starts without a callback.
  *
  * user_data: passed to the callback; must stay valid until the callback is replaced. max_level:
  * the least important KMB_LOG_LEVEL_* to report.

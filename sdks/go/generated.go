@@ -226,8 +226,8 @@ const (
 	ErrStorage ErrorCode = 23
 	// ErrOverloaded: The server is temporarily overloaded. Retry after a short delay.
 	ErrOverloaded ErrorCode = 24
-	// ErrForked: The process was forked after the library was used. Fork before using the library,
-	// or exec in the child. Closing clients is not enough.
+	// ErrForked: A forked process used a client or an embedded database of its parent. Connect
+	// again in the child. To open embedded databases there, close the parent's before the fork.
 	ErrForked ErrorCode = 25
 	// ErrPanic: The call failed because of a bug in Kimberlite. Report the bug, including the error
 	// detail and the log.
@@ -318,7 +318,7 @@ func (c ErrorCode) text() (name, message string) {
 	case ErrOverloaded:
 		return "OVERLOADED", "The server is temporarily overloaded."
 	case ErrForked:
-		return "FORKED", "The process was forked after the library was used."
+		return "FORKED", "A forked process used a client or an embedded database of its parent."
 	case ErrPanic:
 		return "PANIC", "The call failed because of a bug in Kimberlite."
 	case ErrVersionMismatch:

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use kimberlite_wire::{Error, ErrorCode};
 
+use crate::process::Process;
 use crate::sync::lock;
 
 /// Cancels a call without dropping it: the call ends with CANCELLED, and if an append was already
@@ -56,16 +57,21 @@ pub(crate) fn cancelled() -> Error {
 
 /// Whether a client was closed, for those who must not keep it open.
 #[derive(Clone, Default)]
-pub(crate) struct ClosedFlag(Arc<AtomicBool>);
+pub(crate) struct ClosedFlag {
+    is_closed: Arc<AtomicBool>,
+    /// The process that opened the client.
+    pub(crate) process: Process,
+}
 
 impl ClosedFlag {
     pub(crate) fn set(&self) {
-        self.0.store(true, Ordering::Release);
+        self.is_closed.store(true, Ordering::Release);
     }
 
-    /// CLOSED after the close.
+    /// CLOSED after the close, and FORKED in a child process.
     pub(crate) fn check(&self) -> Result<(), Error> {
-        if self.0.load(Ordering::Acquire) {
+        self.process.check()?;
+        if self.is_closed.load(Ordering::Acquire) {
             return Err(client_closed());
         }
         Ok(())

@@ -736,7 +736,7 @@ impl Client {
     /// it then continues in the background. Closing twice has no effect. Named readers and workers
     /// are released first, which takes a second at most.
     pub async fn close(&self, timeout_ms: u64) -> Result<(), Error> {
-        crate::process::check()?;
+        self.backend.process().check()?;
         if self.backend.actor().is_some() {
             return Ok(());
         }

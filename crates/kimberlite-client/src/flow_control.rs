@@ -3,6 +3,7 @@
 use std::sync::{Mutex, Weak};
 
 use crate::backend::FlowControl;
+use crate::process::Process;
 use crate::sync::lock;
 
 /// A subscription's window: the payload bytes that came in and were not granted to the sender
@@ -74,11 +75,14 @@ impl CreditWindow {
 pub(crate) struct PageCredit {
     pub(crate) window: Weak<CreditWindow>,
     pub(crate) bytes: u64,
+    pub(crate) process: Process,
 }
 
 impl PageCredit {
     pub(crate) fn release(self) {
-        if let Some(window) = self.window.upgrade() {
+        if !self.process.is_ancestor()
+            && let Some(window) = self.window.upgrade()
+        {
             window.release(self.bytes);
         }
     }

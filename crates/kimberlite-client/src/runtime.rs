@@ -7,7 +7,7 @@ use std::time::Duration;
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use crate::process;
+use crate::process::{self, PerProcess};
 use crate::sync::lock;
 
 /// How many threads serve the sockets and clocks of all clients of the process.
@@ -22,8 +22,8 @@ const WAIT_THREADS: usize = 4;
 const WAIT_THREAD_NAME: &str = "kimberlite-wait";
 const WAIT_THREAD_IDLE: Duration = Duration::from_secs(1);
 
-static RUNTIME: OnceLock<Runtime> = OnceLock::new();
-static STARTING: Mutex<()> = Mutex::new(());
+static RUNTIME: PerProcess<OnceLock<Runtime>> = PerProcess::new();
+static STARTING: PerProcess<Mutex<()>> = PerProcess::new();
 
 /// The runtime that serves all clients, started by the first call. It is never stopped, because
 /// threads cannot be joined while the process exits. OVERLOADED if the system refuses a thread.
@@ -31,11 +31,11 @@ pub fn handle() -> Result<Handle, Error> {
     if let Some(runtime) = RUNTIME.get() {
         return Ok(runtime.handle().clone());
     }
+    process::mark_used();
     let _starting = lock(&STARTING);
     if let Some(runtime) = RUNTIME.get() {
         return Ok(runtime.handle().clone());
     }
-    process::mark_used();
     let runtime = Builder::new_multi_thread()
         .worker_threads(IO_THREADS)
         .thread_name_fn(thread_name)
@@ -53,7 +53,7 @@ pub fn handle() -> Result<Handle, Error> {
 
 /// The runtime starts its own threads first, and those of the blocking pool later.
 fn thread_name() -> String {
-    static STARTED: AtomicUsize = AtomicUsize::new(0);
+    static STARTED: PerProcess<AtomicUsize> = PerProcess::new();
     let earlier = STARTED.fetch_add(1, Ordering::Relaxed);
     if earlier < IO_THREADS { IO_THREAD_NAME } else { WAIT_THREAD_NAME }.to_string()
 }

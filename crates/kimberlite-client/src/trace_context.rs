@@ -1,13 +1,13 @@
 //! Adds a `traceparent` to the events of a write, and the same one to those of its retry.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{LazyLock, Mutex};
+use std::sync::Mutex;
 
 use kimberlite_wire::{AppendKey, Attribute, Error, EventBatch, limit};
 
 use crate::append_options::AppendOptions;
 use crate::backend::{Backend, UNKNOWN_LOG_ID};
-use crate::process;
+use crate::process::PerProcess;
 use crate::sync::lock;
 
 /// WebAssembly has no tracing, and omits this module's code to stay small.
@@ -36,7 +36,7 @@ struct RetryContexts {
     order: VecDeque<WriteId>,
 }
 
-static RETRY_CONTEXTS: LazyLock<Mutex<RetryContexts>> = LazyLock::new(Mutex::default);
+static RETRY_CONTEXTS: PerProcess<Mutex<RetryContexts>> = PerProcess::new();
 
 impl RetryContexts {
     /// A client that has not connected yet gets the newest context with its tenant and key.
@@ -79,8 +79,7 @@ impl WriteTrace {
             };
         }
         let given = given.map(parse).transpose()?;
-        // After a fork, the locks may be held forever.
-        process::check()?;
+        backend.process().check()?;
         Ok(WriteTrace(match options.key {
             Some(key) => {
                 let write = write_id(backend, key);

@@ -97,6 +97,7 @@ impl Engine {
     /// none may or can be created there; CORRUPTION if the log is damaged; INVALID_ARGUMENT for an
     /// option out of bounds.
     pub fn open(options: EngineOptions) -> Result<Engine, Error> {
+        crate::commit::discard_unused_salts();
         kimberlite_log::PendingRepair::check_absent(&*options.storage.disk())?;
         Engine::open_for_repair(options)
     }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kimberlite_client::Stop;
+use kimberlite_client::process::PerProcess;
 
 use crate::boundary::boundary;
 use crate::detail::KmbDetail;
@@ -24,10 +25,9 @@ struct Canceller {
 /// The operations are spread over several maps, so that threads seldom wait for each other's lock.
 const SHARDS: usize = 16;
 
-/// `None` until its first operation, because a map cannot be made at compile time.
-type CancellerMap = Option<HashMap<u64, Canceller>>;
+type CancellerMap = HashMap<u64, Canceller>;
 
-static CANCELLERS: [Mutex<CancellerMap>; SHARDS] = [const { Mutex::new(None) }; SHARDS];
+static CANCELLERS: PerProcess<[Mutex<CancellerMap>; SHARDS]> = PerProcess::new();
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 fn shard(id: u64) -> MutexGuard<'static, CancellerMap> {
@@ -38,13 +38,13 @@ fn shard(id: u64) -> MutexGuard<'static, CancellerMap> {
 pub(crate) fn register(queue: QueueId, stop: &Arc<Stop>) -> u64 {
     let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
     let canceller = Canceller { queue, stop: Arc::clone(stop) };
-    shard(id).get_or_insert_with(HashMap::new).insert(id, canceller);
+    shard(id).insert(id, canceller);
     id
 }
 
 /// Forgets an operation that has ended.
 pub(crate) fn unregister(id: u64) {
-    let canceller = shard(id).as_mut().and_then(|cancellers| cancellers.remove(&id));
+    let canceller = shard(id).remove(&id);
     // Only now is the lock released: the canceller may be the stop's last owner.
     drop(canceller);
 }
@@ -52,13 +52,8 @@ pub(crate) fn unregister(id: u64) {
 /// Cancels every operation whose completion goes to this queue.
 pub(crate) fn cancel_all(queue: QueueId) {
     for index in 0..SHARDS as u64 {
-        let found: Vec<_> = match shard(index).as_ref() {
-            Some(cancellers) => {
-                let found = cancellers.values().filter(|c| c.queue == queue);
-                found.map(|c| Arc::clone(&c.stop)).collect()
-            }
-            None => continue,
-        };
+        let stop = |c: &Canceller| (c.queue == queue).then(|| Arc::clone(&c.stop));
+        let found: Vec<_> = shard(index).values().filter_map(stop).collect();
         found.iter().for_each(|stop| stop.request());
     }
 }
@@ -69,9 +64,7 @@ pub(crate) fn cancel_all(queue: QueueId) {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_cancel(operation: u64, detail_out: *mut *mut KmbDetail) -> KmbError {
     boundary!(detail_out, {
-        let stop = shard(operation)
-            .as_ref()
-            .and_then(|cancellers| Some(Arc::clone(&cancellers.get(&operation)?.stop)));
+        let stop = shard(operation).get(&operation).map(|c| Arc::clone(&c.stop));
         if let Some(stop) = stop {
             stop.request();
         }

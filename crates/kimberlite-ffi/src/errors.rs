@@ -3,8 +3,8 @@
 
 use std::collections::HashMap;
 use std::ffi::{CString, c_char};
-use std::sync::LazyLock;
 
+use kimberlite_client::process::PerProcess;
 use kimberlite_wire::ErrorCode;
 
 use crate::boundary::quietly;
@@ -52,24 +52,24 @@ pub unsafe extern "C" fn kmb_detail_free(detail: *mut KmbDetail) {
     quietly(|| unsafe { OwnedDetail::free(detail) });
 }
 
-/// Every name, message and remedy with a NUL behind it, made once. Reading them takes no lock, so
-/// the child of a fork may do it too.
-static TEXTS: LazyLock<HashMap<&'static str, CString>> = LazyLock::new(|| {
-    let texts = |code: ErrorCode| [code.name(), code.message(), code.remedy()];
-    // The contract's texts hold no NUL.
-    let c_string = |text: &'static str| (text, CString::new(text).unwrap_or_default());
-    ErrorCode::ALL.into_iter().flat_map(texts).map(c_string).collect()
-});
+/// Every name, message and remedy with a NUL behind it. They are never freed.
+static TEXTS: PerProcess<ErrorTexts> = PerProcess::new();
 
-/// Makes the static texts now rather than at the first use, which may come after a fork.
-pub(crate) fn prepare_texts() {
-    LazyLock::force(&TEXTS);
+struct ErrorTexts(HashMap<&'static str, CString>);
+
+impl Default for ErrorTexts {
+    fn default() -> ErrorTexts {
+        let texts = |code: ErrorCode| [code.name(), code.message(), code.remedy()];
+        // The contract's texts hold no NUL.
+        let c_string = |text: &'static str| (text, CString::new(text).unwrap_or_default());
+        ErrorTexts(ErrorCode::ALL.into_iter().flat_map(texts).map(c_string).collect())
+    }
 }
 
 /// A static text of an error.
 fn static_text(error: KmbError, text: fn(ErrorCode) -> &'static str) -> *const c_char {
     let code = ErrorCode::from_number(error).unwrap_or(ErrorCode::Unknown);
-    TEXTS.get(text(code)).map(CString::as_c_str).unwrap_or_default().as_ptr()
+    TEXTS.0.get(text(code)).map(CString::as_c_str).unwrap_or_default().as_ptr()
 }
 
 /// The error's name in the contract, such as `STREAM_NOT_FOUND`; `UNKNOWN` for a number that this

@@ -82,7 +82,7 @@ pub const KMB_ERR_STORAGE: KmbError = 23;
 /// The server is temporarily overloaded.
 pub const KMB_ERR_OVERLOADED: KmbError = 24;
 
-/// The process was forked after the library was used.
+/// A forked process used a client or an embedded database of its parent.
 pub const KMB_ERR_FORKED: KmbError = 25;
 
 /// The call failed because of a bug in Kimberlite.

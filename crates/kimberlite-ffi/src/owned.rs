@@ -1,5 +1,7 @@
 //! Memory and handles that pass into the caller's ownership.
 
+use kimberlite_client::process::Process;
+
 /// A handle, or a pointer to a result, on its way to the caller, who will own it.
 pub(crate) struct ResultPointer<C>(pub(crate) *mut C);
 
@@ -14,12 +16,13 @@ unsafe impl<C> Send for ResultPointer<C> {}
 pub(crate) struct OwnedResult<C, M> {
     pub(crate) public: C,
     pub(crate) memory: M,
+    process: Process,
 }
 
 impl<C, M> OwnedResult<C, M> {
     /// The memory must stay where it is when `memory` itself moves, as that of a `Vec` does.
     pub(crate) fn new(public: C, memory: M) -> Box<OwnedResult<C, M>> {
-        Box::new(OwnedResult { public, memory })
+        Box::new(OwnedResult { public, memory, process: Process::current() })
     }
 
     /// The pointer for the caller, who frees it.
@@ -34,7 +37,11 @@ impl<C, M> OwnedResult<C, M> {
     pub(crate) unsafe fn free(pointer: *mut C) {
         if !pointer.is_null() {
             // SAFETY: the caller's promise.
-            drop(unsafe { Box::from_raw(pointer.cast::<OwnedResult<C, M>>()) });
+            let result = unsafe { Box::from_raw(pointer.cast::<OwnedResult<C, M>>()) };
+            if result.process.is_ancestor() {
+                // Its memory may be on loan from one of the parent's connections or databases.
+                std::mem::forget(result);
+            }
         }
     }
 }

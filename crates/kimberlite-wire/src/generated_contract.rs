@@ -1449,7 +1449,7 @@ pub enum ErrorCode {
     Storage = 23,
     /// The server is temporarily overloaded. Retry after a short delay.
     Overloaded = 24,
-    /// The process was forked after the library was used. Fork before using the library, or exec in the child. Closing clients is not enough.
+    /// A forked process used a client or an embedded database of its parent. Connect again in the child. To open embedded databases there, close the parent's before the fork.
     Forked = 25,
     /// The call failed because of a bug in Kimberlite. Report the bug, including the error detail and the log.
     Panic = 26,
@@ -1643,7 +1643,9 @@ impl ErrorCode {
             ErrorCode::Protocol => "The peer violated the protocol.",
             ErrorCode::Storage => "A disk or data directory operation failed.",
             ErrorCode::Overloaded => "The server is temporarily overloaded.",
-            ErrorCode::Forked => "The process was forked after the library was used.",
+            ErrorCode::Forked => {
+                "A forked process used a client or an embedded database of its parent."
+            }
             ErrorCode::Panic => "The call failed because of a bug in Kimberlite.",
             ErrorCode::VersionMismatch => "Two components have incompatible versions.",
             ErrorCode::Corruption => "Stored data is damaged.",
@@ -1721,7 +1723,7 @@ impl ErrorCode {
             }
             ErrorCode::Overloaded => "Retry after a short delay.",
             ErrorCode::Forked => {
-                "Fork before using the library, or exec in the child. Closing clients is not enough."
+                "Connect again in the child. To open embedded databases there, close the parent's before the fork."
             }
             ErrorCode::Panic => "Report the bug, including the error detail and the log.",
             ErrorCode::VersionMismatch => "Install matching versions. The error detail lists both.",

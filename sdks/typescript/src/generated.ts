@@ -524,7 +524,7 @@ export class OverloadedError extends KimberliteError {
   }
 }
 
-/** The process was forked after the library was used. Fork before using the library, or exec in the child. Closing clients is not enough. */
+/** A forked process used a client or an embedded database of its parent. Connect again in the child. To open embedded databases there, close the parent's before the fork. */
 export class ForkedError extends KimberliteError {
   declare readonly code: 'FORKED';
 
@@ -534,7 +534,7 @@ export class ForkedError extends KimberliteError {
       name: 'ForkedError',
       code: 'FORKED',
       number: 25,
-      meaning: "The process was forked after the library was used.",
+      meaning: "A forked process used a client or an embedded database of its parent.",
       retryable: false,
       helpUrl: `${ERROR_PAGES}FORKED.html`,
     };

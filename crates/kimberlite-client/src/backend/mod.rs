@@ -29,7 +29,7 @@ use crate::answer::Answer;
 use crate::cancellation::{ClosedFlag, Stop};
 use crate::config::{CallOptions, Config};
 use crate::connect_options::ConnectOptions;
-use crate::process;
+use crate::process::{self, Process};
 use crate::types::StreamId;
 
 /// One client's database, and the person for whom its calls are made.
@@ -69,7 +69,6 @@ enum BackendKind {
 
 impl Backend {
     pub(crate) async fn open(config: Config, extra: ConnectOptions) -> Result<Backend, Error> {
-        process::check()?;
         process::mark_used();
         config.check()?;
         if extra.token_file.is_some() && config.auth_token.is_some() {
@@ -199,6 +198,11 @@ impl Backend {
         self.shared.tenant_id
     }
 
+    /// The process that opened the client. No other may use it.
+    pub(crate) fn process(&self) -> Process {
+        self.shared.closed.process
+    }
+
     /// Tells whether the client was closed.
     pub(crate) fn closed(&self) -> &ClosedFlag {
         &self.shared.closed
@@ -234,7 +238,7 @@ impl Backend {
 
     /// The identity of the database, for which a client may first have to reach a server.
     pub(crate) async fn connected_log_id(&self, options: &CallOptions) -> Result<[u8; 16], Error> {
-        process::check()?;
+        self.process().check()?;
         if self.log_id() == UNKNOWN_LOG_ID
             && let BackendKind::Server(server) = &self.shared.kind
         {
@@ -286,7 +290,7 @@ impl Backend {
         options: &CallOptions,
         stop: Option<&Stop>,
     ) -> Result<Answer, Error> {
-        process::check()?;
+        self.process().check()?;
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
         match &self.shared.kind {
             BackendKind::Server(server) => {
@@ -321,7 +325,7 @@ impl Backend {
         request: Tagged<Request>,
         options: &CallOptions,
     ) -> Result<(Tagged<Response>, ResponseStream), Error> {
-        process::check()?;
+        self.process().check()?;
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
         match &self.shared.kind {
             BackendKind::Server(server) => {
@@ -350,7 +354,6 @@ impl Backend {
         token: &str,
         options: &CallOptions,
     ) -> Result<(String, Role), Error> {
-        process::check()?;
         self.closed().check()?;
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
         match &self.shared.kind {
@@ -365,7 +368,7 @@ impl Backend {
     }
 
     pub(crate) async fn close(&self, timeout_ms: u64) -> Result<(), Error> {
-        process::check()?;
+        self.process().check()?;
         let timeout = Duration::from_millis(timeout_ms);
         self.shared.closed.set();
         match &self.shared.kind {

@@ -74,7 +74,7 @@ impl RowCursor {
     /// takes longer than the database's own limit. Any error closes the cursor, and later calls
     /// return CLOSED.
     pub async fn next_batch(&mut self) -> Result<Option<QueryResult>, Error> {
-        crate::process::check()?;
+        self.backend.process().check()?;
         if let Err(e) = self.backend.closed().check() {
             // Batches that arrived before the close are not returned after it.
             self.close();

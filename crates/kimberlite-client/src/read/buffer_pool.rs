@@ -3,13 +3,14 @@
 
 use std::sync::PoisonError;
 
+use crate::process::PerProcess;
 use crate::sync::{Mutex, MutexGuard};
 
 /// A pool keeps at most this many sets of buffers.
 const MAX_IDLE: usize = 8;
 
 /// A set of buffers.
-pub(super) trait Reusable: Default {
+pub(super) trait Reusable: Default + Send {
     fn capacity_bytes(&self) -> usize;
 
     /// Removes the contents, but keeps the memory.
@@ -17,13 +18,13 @@ pub(super) trait Reusable: Default {
 }
 
 pub(super) struct BufferPool<T> {
-    idle: Mutex<Vec<T>>,
+    idle: PerProcess<Mutex<Vec<T>>>,
     max_bytes: usize,
 }
 
 impl<T: Reusable> BufferPool<T> {
     pub(super) const fn new(max_bytes: usize) -> BufferPool<T> {
-        BufferPool { idle: Mutex::new(Vec::new()), max_bytes }
+        BufferPool { idle: PerProcess::new(), max_bytes }
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<T>> {

@@ -16,7 +16,6 @@ use super::request::RequestedEvents;
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::flow_control::PageCredit;
-use crate::process;
 use crate::types::StreamId;
 
 #[cfg(all(test, shuttle))]
@@ -291,9 +290,6 @@ impl fmt::Debug for Page {
 
 impl Drop for Page {
     fn drop(&mut self) {
-        if process::is_forked() {
-            return;
-        }
         POOL.recycle(std::mem::take(&mut self.buffers));
         if let Some(credit) = self.credit.take() {
             credit.release();

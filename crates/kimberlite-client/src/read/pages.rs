@@ -108,7 +108,7 @@ impl Pages {
 
     /// The page that was read ahead, else a new one, within one deadline.
     async fn read(&mut self) -> Result<Page, Error> {
-        crate::process::check()?;
+        self.backend.process().check()?;
         let mut options = self.options;
         if let Some(read_ahead) = &mut self.read_ahead {
             let timeout = Duration::from_millis(self.backend.timeout_ms(&options)?);

@@ -14,11 +14,12 @@ use super::options::ReadOptions;
 use super::page::Page;
 use crate::backend::Backend;
 use crate::config::CallOptions;
+use crate::process::Process;
+use crate::runtime;
 use crate::sync::lock;
 use crate::types::StreamId;
 use crate::wait::block_on::block_on;
 use crate::wait::timer::Timer;
-use crate::{process, runtime};
 
 /// Another thread reads ahead only for callers that spend at least this long on each page, because
 /// that costs nearly as much in wakeups and cache misses.
@@ -38,6 +39,7 @@ pub(super) fn now() -> Option<Instant> {
 pub(super) struct ReadAhead {
     /// `None` only while it is dropped. The mutex makes it `Sync`.
     read: Option<Mutex<PageFuture>>,
+    process: Process,
 }
 
 impl ReadAhead {
@@ -69,7 +71,7 @@ impl ReadAhead {
         {
             read = Box::pin(ready(page));
         }
-        Some(ReadAhead { read: Some(Mutex::new(read)) })
+        Some(ReadAhead { read: Some(Mutex::new(read)), process: Process::current() })
     }
 
     /// The page; `None` if it could not be read or does not come in time, so that the caller must
@@ -89,7 +91,7 @@ impl ReadAhead {
 
 impl Drop for ReadAhead {
     fn drop(&mut self) {
-        if process::is_forked() {
+        if self.process.is_ancestor() {
             // The read belongs to threads that the child process does not have.
             std::mem::forget(self.read.take());
         }

@@ -76,7 +76,7 @@ pub(super) struct LeaseGuard {
 
 impl Drop for LeaseGuard {
     fn drop(&mut self) {
-        if !self.may_own || crate::process::is_forked() {
+        if !self.may_own || self.lease.backend.process().is_ancestor() {
             return;
         }
         let (lease, claim) = (Arc::clone(&self.lease), self.claim.take());

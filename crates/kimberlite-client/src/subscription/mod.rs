@@ -30,7 +30,6 @@ use self::receiver::SubscriptionReceiver;
 use self::shared::{Delivery, PageSource, SharedSubscription, Waiter};
 use crate::backend::Backend;
 use crate::config::CallOptions;
-use crate::process;
 use crate::read::page::Page;
 use crate::types::StreamId;
 use crate::wait::background::now_ms;
@@ -54,7 +53,7 @@ impl Subscription {
         call: &CallOptions,
     ) -> Result<Subscription, Error> {
         options.check()?;
-        process::check()?;
+        backend.process().check()?;
         let (started_ms, name) = (now_ms(), options.stream_name.as_deref());
         let mut is_cached = name.and_then(|name| backend.cached_stream_id(name)).is_some();
         loop {
@@ -144,7 +143,7 @@ impl Subscription {
 
     /// [`Subscription::commit`] with a deadline of its own.
     pub async fn commit_with(&self, place: Place, options: &CallOptions) -> Result<(), Error> {
-        process::check()?;
+        self.shared.process().check()?;
         let Some(lease) = &self.shared.lease else {
             return Err(Error::invalid("only a named reader can commit; open one with reader"));
         };
@@ -192,7 +191,7 @@ impl Subscription {
     /// Waits until another [`Subscription::poll`] is due, or the timeout expires. This includes
     /// another consumer having taken a page since the ticket was issued. It consumes nothing.
     pub async fn wait(&self, ticket: u64, timeout: Option<Duration>) -> Result<(), Error> {
-        process::check()?;
+        self.shared.process().check()?;
         let mut waiter = Waiter::new(&self.shared);
         within(timeout, |context| waiter.poll_ready(context, Some(ticket))).await.map(drop)
     }
@@ -206,7 +205,7 @@ impl Subscription {
     /// Ends the subscription: waiting and later calls return CLOSED, but returned pages stay valid.
     /// Pending commits finish before the lease is released. Closing twice has no effect.
     pub fn close(&self) {
-        if !process::is_forked() {
+        if !self.shared.process().is_ancestor() {
             self.shared.close();
         }
     }
@@ -237,7 +236,7 @@ impl Subscription {
     }
 
     fn membership(&self) -> Result<&worker::Membership, Error> {
-        process::check()?;
+        self.shared.process().check()?;
         self.worker.as_deref().ok_or_else(|| Error::invalid("the subscription is not a worker"))
     }
 
@@ -276,7 +275,7 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        if process::is_forked() {
+        if self.shared.process().is_ancestor() {
             return std::mem::forget(Arc::clone(&self.shared));
         }
         self.shared.close();

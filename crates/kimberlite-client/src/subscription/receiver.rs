@@ -220,7 +220,8 @@ impl SubscriptionReceiver {
             std::mem::swap(&mut open.builder, &mut builder);
             std::mem::swap(&mut open.page_bytes, &mut bytes);
         }
-        let credit = PageCredit { window: Arc::downgrade(&self.credit), bytes };
+        let process = self.backend.process();
+        let credit = PageCredit { window: Arc::downgrade(&self.credit), bytes, process };
         self.feed.finish(builder).build(0, self.backlog_end.offset, Some(credit))
     }
 

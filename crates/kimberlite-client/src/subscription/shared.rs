@@ -10,7 +10,7 @@ use kimberlite_wire::{DeliveryAction, Error, ErrorCode, Place, SubscriptionState
 
 use super::lease::ReaderLease;
 use crate::cancellation::ClosedFlag;
-use crate::process;
+use crate::process::Process;
 use crate::read::page::Page;
 use crate::sync::{Mutex, MutexGuard};
 
@@ -236,11 +236,16 @@ impl<S: PageSource + ?Sized> SharedSubscription<S> {
         result.map_err(|error| self.end(error))
     }
 
+    /// The process that opened the subscription.
+    pub(super) fn process(&self) -> Process {
+        self.client_closed.process
+    }
+
     fn refresh(
         self: &Arc<Self>,
         fetches: bool,
     ) -> Result<(MutexGuard<'_, Progress<S>>, u64), Error> {
-        process::check()?;
+        self.process().check()?;
         self.client_closed.check().map_err(|error| self.end(error))?;
         let waker = Waker::from(Arc::clone(self));
         if fetches {

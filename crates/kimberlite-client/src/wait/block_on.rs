@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::poller::Poller;
 use super::timer::Timer;
-use crate::process;
+use crate::process::Process;
 
 /// Wakes one thread.
 struct ThreadWaker {
@@ -20,6 +20,16 @@ struct ThreadWaker {
     poller: Arc<Poller>,
     /// The thread waits in its poller instead of being parked.
     polling: AtomicBool,
+    process: Process,
+}
+
+impl Drop for ThreadWaker {
+    fn drop(&mut self) {
+        if self.process.is_ancestor() {
+            // The poller's descriptors are shared with the parent.
+            std::mem::forget(Arc::clone(&self.poller));
+        }
+    }
 }
 
 impl Wake for ThreadWaker {
@@ -51,12 +61,14 @@ impl ThreadWaker {
 
     fn take() -> (Arc<ThreadWaker>, Waker) {
         // A thread that is being torn down has no locals any more; a new waker works as well.
-        IDLE_WAKER.try_with(Cell::take).ok().flatten().unwrap_or_else(|| {
+        let idle = IDLE_WAKER.try_with(Cell::take).ok().flatten();
+        idle.filter(|(waker, _)| !waker.process.is_ancestor()).unwrap_or_else(|| {
             let thread_waker = Arc::new(ThreadWaker {
                 thread: thread::current(),
                 woken: AtomicBool::new(false),
                 poller: Arc::default(),
                 polling: AtomicBool::new(false),
+                process: Process::current(),
             });
             (Arc::clone(&thread_waker), Waker::from(thread_waker))
         })
@@ -70,7 +82,7 @@ impl ThreadWaker {
     fn sleep(&self) {
         while !self.woken.swap(false, Ordering::Acquire) {
             // After a fork, the sockets belong to the parent.
-            if process::is_forked() || !self.poller.has_sockets() {
+            if self.process.is_ancestor() || !self.poller.has_sockets() {
                 thread::park();
                 continue;
             }

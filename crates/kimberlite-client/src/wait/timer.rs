@@ -4,15 +4,16 @@
 //! ordered map. The task behind it is woken only for a deadline earlier than the one it waits for.
 
 use std::collections::BTreeMap;
-use std::sync::{LazyLock, Mutex};
+use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use kimberlite_wire::Error;
 use tokio::sync::Notify;
 
+use crate::process::PerProcess;
+use crate::runtime;
 use crate::sync::lock;
-use crate::{process, runtime};
 
 /// When a timer fires, and a number that tells timers of the same moment apart.
 type TimerKey = (Instant, u64);
@@ -26,9 +27,9 @@ struct TimerTable {
     started: bool,
 }
 
-static TABLE: LazyLock<Mutex<TimerTable>> = LazyLock::new(Mutex::default);
+static TABLE: PerProcess<Mutex<TimerTable>> = PerProcess::new();
 /// A timer was armed that fires before `armed`.
-static EARLIER: Notify = Notify::const_new();
+static EARLIER: PerProcess<Notify> = PerProcess::new();
 
 /// A moment that a future can wait for beside something else.
 #[derive(Debug)]
@@ -83,9 +84,7 @@ impl Timer {
 
 impl Drop for Timer {
     fn drop(&mut self) {
-        if let Some(key) = self.key
-            && !process::is_forked()
-        {
+        if let Some(key) = self.key {
             let waker = lock(&TABLE).wakers.remove(&key);
             // A waker's destructor may run foreign code, so it runs outside the lock.
             drop(waker);

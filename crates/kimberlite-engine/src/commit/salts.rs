@@ -1,6 +1,7 @@
 //! Block salts. Once a salt is erased, the block's hashes cannot confirm a guess of its events.
 
 use std::cell::RefCell;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_wire::Origin;
 use kimberlite_wire::attributes::SALT_FIELD;
@@ -10,8 +11,17 @@ const SALT_BYTES: usize = 16;
 const FIELD_HEADER: [u8; 5] = [SALT_FIELD, SALT_BYTES as u8, 0, 0, 0];
 const SALTS_PER_SYSTEM_CALL: usize = 256;
 
+/// Unused salts from an earlier generation are discarded.
+static GENERATION: AtomicU64 = AtomicU64::new(0);
+
 thread_local! {
-    static UNUSED: RefCell<Vec<[u8; SALT_BYTES]>> = const { RefCell::new(Vec::new()) };
+    static UNUSED: RefCell<(u64, Vec<[u8; SALT_BYTES]>)> = const { RefCell::new((0, Vec::new())) };
+}
+
+/// Discards every thread's unused salts. A forked child has a copy of them, and would otherwise
+/// give its blocks the same salts as its parent and its siblings.
+pub(crate) fn discard_unused_salts() {
+    GENERATION.fetch_add(1, Ordering::Relaxed);
 }
 
 /// The fields that end a block. The salt is zero until [`draw`] sets it.
@@ -21,7 +31,11 @@ pub(super) fn trailer(origin: Origin<'_>) -> Vec<u8> {
 
 /// Gives a [`trailer`] a new salt.
 pub(super) fn draw(trailer: &mut [u8]) {
-    let salt = UNUSED.with_borrow_mut(|unused| {
+    let salt = UNUSED.with_borrow_mut(|(generation, unused)| {
+        let current = GENERATION.load(Ordering::Relaxed);
+        if std::mem::replace(generation, current) != current {
+            unused.clear();
+        }
         loop {
             if let Some(salt) = unused.pop() {
                 return salt;

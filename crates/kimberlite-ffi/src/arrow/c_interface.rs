@@ -109,7 +109,7 @@ unsafe extern "C" fn release_schema(schema: *mut CSchema) {
             }
         }
     });
-    // SAFETY: as above. In a forked child nothing else is done.
+    // SAFETY: as above.
     unsafe { (*schema).release = None };
 }
 
@@ -176,7 +176,7 @@ unsafe extern "C" fn release_array(array: *mut CArray) {
             }
         }
     });
-    // SAFETY: as above. In a forked child nothing else is done.
+    // SAFETY: as above.
     unsafe { (*array).release = None };
 }
 

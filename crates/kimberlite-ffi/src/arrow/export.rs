@@ -2,6 +2,7 @@
 
 use std::ffi::{CString, c_char, c_int};
 
+use kimberlite_client::process::Process;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::c_interface::{ArrowField, CArray, CSchema, CStream, array_of, no_array, schema_of};
@@ -26,11 +27,13 @@ pub(crate) trait BatchSource: Send {
 struct StreamOwner {
     batches: Box<dyn BatchSource>,
     last_error: Option<CString>,
+    process: Process,
 }
 
 /// Makes a stream for the caller, who releases it.
 pub(crate) fn export(batches: impl BatchSource + 'static) -> CStream {
-    let owner = Box::new(StreamOwner { batches: Box::new(batches), last_error: None });
+    let (batches, process) = (Box::new(batches), Process::current());
+    let owner = Box::new(StreamOwner { batches, last_error: None, process });
     CStream {
         get_schema: Some(get_schema),
         get_next: Some(get_next),
@@ -53,7 +56,7 @@ unsafe fn run<T>(
     // SAFETY: the caller's promise.
     let owner = unsafe { &mut *(*stream).private_data.cast::<StreamOwner>() };
     let batches = &mut owner.batches;
-    match caught(move || work(&mut **batches)) {
+    match owner.process.check().and_then(|()| caught(move || work(&mut **batches))) {
         Ok(value) => {
             // SAFETY: Arrow's consumer passes a valid pointer.
             unsafe { out.write(value) };
@@ -90,9 +93,13 @@ unsafe extern "C" fn get_last_error(stream: *mut CStream) -> *const c_char {
 unsafe extern "C" fn release(stream: *mut CStream) {
     quietly(|| {
         // SAFETY: the consumer passes a stream that it has not released; the owner is ours.
-        drop(unsafe { Box::from_raw((*stream).private_data.cast::<StreamOwner>()) });
+        let owner = unsafe { Box::from_raw((*stream).private_data.cast::<StreamOwner>()) };
+        if owner.process.is_ancestor() {
+            // Its reader or cursor belongs to the parent.
+            std::mem::forget(owner);
+        }
     });
-    // SAFETY: as above. In a forked child nothing else is done.
+    // SAFETY: as above.
     unsafe { (*stream).release = None };
 }
 

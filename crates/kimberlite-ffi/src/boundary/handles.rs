@@ -1,8 +1,10 @@
 //! Handles: indexes with a generation, in the form of pointers. They are looked up and never
-//! followed, so that using a closed one gives CLOSED and never touches freed memory.
+//! followed, so that using a closed one gives CLOSED and never touches freed memory. A forked child
+//! has empty tables of its own, and its parent's handles give FORKED.
 
 use std::sync::{Arc, PoisonError};
 
+use kimberlite_client::process::{self, PerProcess, Process};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::arguments::null;
@@ -16,9 +18,11 @@ mod schedules;
 /// type.
 const TYPE_BITS: u32 = 4;
 const INDEX_BITS: u32 = if usize::BITS >= 64 { 24 } else { 14 };
-const GENERATION_BITS: u32 = if usize::BITS >= 64 { 32 } else { 14 };
+const GENERATION_BITS: u32 = if usize::BITS >= 64 { 28 } else { 10 };
+/// The highest bits hold the number of forks that led to the process.
+const PROCESS_SHIFT: u32 = TYPE_BITS + INDEX_BITS + GENERATION_BITS;
 const INDEX_MASK: usize = (1 << INDEX_BITS) - 1;
-const GENERATION_MASK: usize = ((1u64 << GENERATION_BITS) - 1) as usize;
+const GENERATION_MASK: usize = (1 << GENERATION_BITS) - 1;
 
 struct Slot<T> {
     generation: usize,
@@ -30,18 +34,28 @@ struct Slots<T> {
     free: Vec<usize>,
 }
 
+impl<T> Default for Slots<T> {
+    fn default() -> Slots<T> {
+        Slots { slots: Vec::new(), free: Vec::new() }
+    }
+}
+
+/// The bits that all handles of this process have in common.
+fn process_bits() -> usize {
+    (Process::current().depth() as usize) << PROCESS_SHIFT
+}
+
 /// The objects of one type that have handles.
 pub(crate) struct HandleTable<T> {
     type_number: usize,
     type_name: &'static str,
-    slots: RwLock<Slots<T>>,
+    slots: PerProcess<RwLock<Slots<T>>>,
 }
 
-impl<T> HandleTable<T> {
+impl<T: Send + Sync> HandleTable<T> {
     /// An empty table; each type has its own number, from 1 to 15.
     pub(crate) const fn new(type_number: usize, type_name: &'static str) -> HandleTable<T> {
-        let slots = RwLock::new(Slots { slots: Vec::new(), free: Vec::new() });
-        HandleTable { type_number, type_name, slots }
+        HandleTable { type_number, type_name, slots: PerProcess::new() }
     }
 
     /// Adds a value and returns its handle. OVERLOADED if every index is taken.
@@ -64,11 +78,11 @@ impl<T> HandleTable<T> {
         let slot = &mut slots.slots[index];
         slot.value = Some(value);
         let number = (slot.generation << INDEX_BITS | index) << TYPE_BITS | self.type_number;
-        Ok(std::ptr::without_provenance_mut(number))
+        Ok(std::ptr::without_provenance_mut(process_bits() | number))
     }
 
-    /// The value of a handle. NULL_POINTER for NULL, CLOSED for a stale one, INVALID_ARGUMENT for a
-    /// pointer that is not a handle of this type.
+    /// The value of a handle. NULL_POINTER for NULL, CLOSED for a stale one, FORKED for an
+    /// inherited one, INVALID_ARGUMENT for a pointer that is not a handle of this type.
     pub(crate) fn get<C>(&self, argument: &str, handle: *const C) -> Result<Arc<T>, Error> {
         let (index, generation) = self.parts(argument, handle)?;
         let slots = self.slots.read().unwrap_or_else(PoisonError::into_inner);
@@ -120,6 +134,11 @@ impl<T> HandleTable<T> {
         }
         if number & ((1 << TYPE_BITS) - 1) != self.type_number {
             return Err(Error::invalid(format!("{argument} is not a {}", self.type_name)));
+        }
+        // Only a handle of this process is left with no high bits.
+        let number = number ^ process_bits();
+        if number >> PROCESS_SHIFT != 0 && process::is_forked() {
+            return Err(process::inherited(argument));
         }
         let number = number >> TYPE_BITS;
         Ok((number & INDEX_MASK, number >> INDEX_BITS))

@@ -1,7 +1,6 @@
 //! The boundary that every export goes through. `boundary!` wraps the body of an export;
 //! `arguments` checks pointers, texts and lengths; `handles` holds the objects that callers can
-//! close. No panic crosses it, a forked child gets FORKED, and a failure never looks like a
-//! success.
+//! close. No panic crosses it, and a failure never looks like a success.
 
 pub(crate) mod arguments;
 pub(crate) mod handles;
@@ -12,7 +11,6 @@ pub(crate) mod vector_state;
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use kimberlite_client::process;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::detail::{self, KmbDetail};
@@ -84,26 +82,21 @@ where
 }
 
 /// Runs the body of an export that cannot report an error, such as a `_free`; it is logged instead.
-/// In a forked child this does nothing: threads that the child lacks may have locked the memory
-/// pools.
 pub(crate) fn quietly<F: FnOnce()>(body: F) {
     let result = caught(move || {
         body();
         Ok(())
     });
-    if let Err(e) = result
-        && e.code != ErrorCode::Forked
-    {
+    if let Err(e) = result {
         tracing::error!("{e}");
     }
 }
 
-/// Runs a body; a panic becomes PANIC, and a forked child gets FORKED at once.
+/// Runs a body; a panic becomes PANIC.
 pub(crate) fn caught<T, F>(body: F) -> Result<T, Error>
 where
     F: FnOnce() -> Result<T, Error>,
 {
-    process::check()?;
     let place = std::any::type_name::<F>();
     catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|payload| Err(panicked(place, &*payload)))
 }

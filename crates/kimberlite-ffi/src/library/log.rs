@@ -7,6 +7,7 @@ use std::sync::{OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use kimberlite_client::LogSubscriber;
+use kimberlite_client::process::PerProcess;
 use kimberlite_wire::{Error, ErrorCode, LogLevel};
 
 use crate::boundary::boundary;
@@ -58,6 +59,7 @@ struct LogLine {
 }
 
 /// The queue of lines between the threads that log and the callback.
+#[derive(Default)]
 struct Log {
     state: Mutex<LogState>,
     arrived: Condvar,
@@ -68,6 +70,7 @@ struct Log {
     dropped: AtomicU64,
 }
 
+#[derive(Default)]
 struct LogState {
     sink: Option<LogSink>,
     /// How often the sink was replaced.
@@ -79,7 +82,7 @@ struct LogState {
     calling: Option<u64>,
 }
 
-static LOG: Log = Log::new();
+static LOG: PerProcess<Log> = PerProcess::new();
 
 const SUBSCRIBER: LogSubscriber = LogSubscriber {
     max_level: || LOG.max_level.load(Ordering::Relaxed),
@@ -87,18 +90,6 @@ const SUBSCRIBER: LogSubscriber = LogSubscriber {
 };
 
 impl Log {
-    const fn new() -> Log {
-        let (sink, thread, calling) = (None, None, None);
-        let state = LogState { sink, replaced: 0, lines: VecDeque::new(), thread, calling };
-        Log {
-            state: Mutex::new(state),
-            arrived: Condvar::new(),
-            returned: Condvar::new(),
-            max_level: AtomicU8::new(0),
-            dropped: AtomicU64::new(0),
-        }
-    }
-
     fn state(&self) -> MutexGuard<'_, LogState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -206,6 +197,13 @@ fn call_back(sink: LogSink, line: &LogLine) {
     }
 }
 
+/// Removes the callback in a forked child, which lacks the log's thread even if the parent never
+/// connected.
+#[cfg(unix)]
+pub(super) fn abandon() {
+    LOG.abandon();
+}
+
 /// Removes the callback.
 pub(crate) fn stop() {
     LOG.flush(FLUSH_TIMEOUT);
@@ -225,7 +223,7 @@ fn subscribe() -> Result<(), Error> {
 
 /// Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL
 /// removes it, after waiting up to 250 ms for queued lines. Waits until the previous callback has
-/// returned, unless called from it.
+/// returned, unless called from it. A forked child starts without a callback.
 ///
 /// user_data: passed to the callback; must stay valid until the callback is replaced. max_level:
 /// the least important KMB_LOG_LEVEL_* to report.

@@ -64,7 +64,7 @@ unsafe extern "C" fn note(
 
 /// A log for one schedule: like the real one it is never freed.
 fn log() -> &'static Log {
-    Box::leak(Box::new(Log::new()))
+    Box::leak(Box::<Log>::default())
 }
 
 fn logger(log: &'static Log, lines: usize) -> thread::JoinHandle<()> {

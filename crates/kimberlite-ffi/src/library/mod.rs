@@ -6,31 +6,32 @@ pub(crate) mod log;
 mod pin;
 
 use std::ffi::{CStr, c_char};
-use std::sync::Once;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 pub use engine::{kmb_engine_is_needed, kmb_engine_load};
 pub use log::{KmbLogCallback, kmb_log_set_callback};
 
-use crate::errors;
 use crate::generated::KMB_ABI_VERSION;
 
 /// The version with a NUL behind it.
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\0");
 
-/// Prepares, once, for threads and descriptors of the library's own.
+/// Prepares for threads and descriptors of the library's own. Threads that start at the same time
+/// repeat this, which is harmless; a `Once` would block a child that is forked in the middle.
 pub(crate) fn start() {
-    static START: Once = Once::new();
-    START.call_once(|| {
+    static STARTED: AtomicBool = AtomicBool::new(false);
+    if !STARTED.load(Ordering::Acquire) {
         pin::pin_library();
-        errors::prepare_texts();
         watch_forks();
-    });
+        STARTED.store(true, Ordering::Release);
+    }
 }
 
 #[cfg(unix)]
 fn watch_forks() {
     extern "C" fn in_child() {
         kimberlite_client::process::mark_forked();
+        log::abandon();
         release_file_locks();
     }
     // SAFETY: the handler calls only functions that are allowed after a fork, and stays in memory

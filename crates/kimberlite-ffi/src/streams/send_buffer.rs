@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::ptr::NonNull;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use kimberlite_client::process;
+use kimberlite_client::process::{self, PerProcess};
 use kimberlite_wire::{Error, EventBatch, limit};
 
 use crate::boundary::arguments::{OutParam, bounded};
@@ -24,9 +24,9 @@ const REUSED_COPY_BYTES: Range<usize> = 64 << 10..1 << 20;
 const IDLE_BYTES: usize = 8 << 20;
 
 /// The buffers that callers hold: about one for each thread that is packing.
-static RESERVED: Mutex<Vec<Reservation>> = Mutex::new(Vec::new());
+static RESERVED: PerProcess<Mutex<Vec<Reservation>>> = PerProcess::new();
 /// Unused memory, oldest first.
-static IDLE: Mutex<Vec<Box<[u8]>>> = Mutex::new(Vec::new());
+static IDLE: PerProcess<Mutex<Vec<Box<[u8]>>>> = PerProcess::new();
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -73,7 +73,7 @@ impl Drop for SendBuffer {
     fn drop(&mut self) {
         // SAFETY: `new` leaked this box, and its last user is gone.
         let memory = unsafe { Box::from_raw(self.memory.as_ptr()) };
-        if memory.len() <= IDLE_BYTES && !process::is_forked() {
+        if memory.len() <= IDLE_BYTES {
             let mut idle = lock(&IDLE);
             idle.push(memory);
             while idle.iter().map(|memory| memory.len()).sum::<usize>() > IDLE_BYTES {
@@ -156,8 +156,12 @@ fn reserve(previous: *mut u8, capacity: usize) -> Result<*mut u8, Error> {
     let mut kept = None;
     if !previous.is_null() {
         let mut reserved = lock(&RESERVED);
-        let index = find(&reserved, "*buffer_inout", previous)?;
-        kept = Arc::into_inner(reserved.swap_remove(index).buffer);
+        match find(&reserved, "*buffer_inout", previous) {
+            Ok(index) => kept = Arc::into_inner(reserved.swap_remove(index).buffer),
+            // The forking thread still has the buffer that it reserved in the parent.
+            Err(_) if process::is_forked() => {}
+            Err(e) => return Err(e),
+        }
     }
     if capacity == 0 {
         return Ok(std::ptr::null_mut());

@@ -1,11 +1,10 @@
-/* The process: logs, threads, forks, forced panics, and the end. */
+/* The process: logs, threads, forced panics, and the end. */
 #include "harness.h"
 
 #include <dirent.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 typedef struct {
@@ -97,50 +96,6 @@ void test_threads(const Backend *backend) {
   while (!(few = has_few_threads(names, sizeof names)) && now_ms() < deadline) poll_pause();
   if (!CHECK(few)) fprintf(stderr, "%s", names);
   for (int i = 0; i < CLIENTS; i++) OK(kmb_client_close(clients[i], CLOSE_TIMEOUT_MS, DETAIL));
-}
-
-/* In the child of a fork every call fails with FORKED at once, and the parent can go on. */
-void test_fork(const Backend *backend) {
-  KmbClient *client = client_for(backend);
-  uint64_t stream_id = stream_for(client, "fork");
-  append_some(client, stream_id, 1);
-  KmbPage *page = NULL;
-  KmbQueue *queue = NULL;
-  OK(kmb_read_page(client, stream_id, 0, 1, 0, NULL, &page, DETAIL));
-  /* The child answers through a pipe: its exit status belongs to Valgrind, which counts what the
-     child must not free as lost. */
-  int answer[2];
-  CHECK(pipe(answer) == 0);
-  pid_t child = fork();
-  if (child == 0) {
-    KmbError error = KMB_OK;
-    KmbQueue *none = NULL;
-    const char *address = backend->address;
-    int right = kmb_client_create_stream(client, "x", 1, &stream_id) == KMB_ERR_FORKED;
-    const KmbDetail *why = kmb_last_error_detail();
-    right = right && why->code == KMB_ERR_FORKED;
-    right = right && strstr(why->message, "fork before the parent uses it") != NULL;
-    right = right && kmb_client_close(client, 1000, NULL) == KMB_ERR_FORKED;
-    right = right && kmb_queue_new(true, &none, NULL) == KMB_ERR_FORKED && none == NULL;
-    right = right && kmb_client_connect(&address, 1, 1, NULL, &error) == NULL;
-    right = right && error == KMB_ERR_FORKED;
-    KmbAttributes attributes;
-    right = right && kmb_page_attributes(page, &attributes, NULL) == KMB_ERR_FORKED;
-    kmb_page_free(page);
-    kmb_client_disconnect(client);
-    _exit(write(answer[1], right ? "y" : "n", 1) != 1);
-  }
-  int status = -1;
-  char right = 0;
-  CHECK(child > 0 && waitpid(child, &status, 0) == child);
-  CHECK(WIFEXITED(status) && read(answer[0], &right, 1) == 1 && right == 'y');
-  close(answer[0]);
-  close(answer[1]);
-  kmb_page_free(page);
-  append_some(client, stream_id, 1);
-  OK(kmb_queue_new(true, &queue, DETAIL));
-  OK(kmb_queue_close(queue, DETAIL));
-  OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
 /* Only the development build exports these. */

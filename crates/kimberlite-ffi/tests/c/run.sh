@@ -71,7 +71,7 @@ trap 'exit 130' INT TERM
 warnings="-Wall -Wextra -Wpedantic -Werror"
 sources="$here/main.c $here/harness.c $here/library.c $here/connect.c $here/nulls.c $here/data.c
   $here/attributes.c $here/cloud_events.c $here/sql.c $here/arrow.c $here/live.c $here/queue.c
-  $here/process.c $here/ways.c $here/append_options.c $here/consumers.c
+  $here/process.c $here/fork.c $here/ways.c $here/append_options.c $here/consumers.c
   $here/transactions.c $here/filters.c $here/named_readers.c
   $here/acting.c $here/admin.c $here/aggregates.c $here/misuse.c"
 

@@ -192,8 +192,8 @@ class OverloadedError final : public Error {
   explicit OverloadedError(Error error) : Error(std::move(error)) {}
 };
 
-/// The process was forked after the library was used. Fork before using the library, or exec in the
-/// child. Closing clients is not enough.
+/// A forked process used a client or an embedded database of its parent. Connect again in the
+/// child. To open embedded databases there, close the parent's before the fork.
 class ForkedError final : public Error {
  public:
   /// Made by the library, and by tests.

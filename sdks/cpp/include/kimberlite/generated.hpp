@@ -260,8 +260,8 @@ enum class ErrorCode : std::uint32_t {
   Storage = 23,
   /// The server is temporarily overloaded. Retry after a short delay.
   Overloaded = 24,
-  /// The process was forked after the library was used. Fork before using the library, or exec in
-  /// the child. Closing clients is not enough.
+  /// A forked process used a client or an embedded database of its parent. Connect again in the
+  /// child. To open embedded databases there, close the parent's before the fork.
   Forked = 25,
   /// The call failed because of a bug in Kimberlite. Report the bug, including the error detail and
   /// the log.

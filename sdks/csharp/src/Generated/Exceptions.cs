@@ -380,8 +380,9 @@ namespace Kimberlite.Client
             "The server is temporarily overloaded.";
     }
 
-    /// <summary>The process was forked after the library was used. Fork before using the library,
-    /// or exec in the child. Closing clients is not enough.</summary>
+    /// <summary>A forked process used a client or an embedded database of its parent. Connect again
+    /// in the child. To open embedded databases there, close the parent's before the
+    /// fork.</summary>
     public sealed class ForkedException : KimberliteException
     {
         /// <summary>Makes one, for tests of programs that handle it.</summary>
@@ -393,7 +394,7 @@ namespace Kimberlite.Client
             : base(failure, "FORKED", Meaning) { }
 
         private const string Meaning =
-            "The process was forked after the library was used.";
+            "A forked process used a client or an embedded database of its parent.";
     }
 
     /// <summary>The call failed because of a bug in Kimberlite. Report the bug, including the error

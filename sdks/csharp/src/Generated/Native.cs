@@ -1235,7 +1235,8 @@ namespace Kimberlite.Client
 
         /// <summary>Sets the function that gets the library's log lines, on a thread named
         /// <c>kimberlite-log</c>. NULL removes it, after waiting up to 250 ms for queued lines.
-        /// Waits until the previous callback has returned, unless called from it.</summary>
+        /// Waits until the previous callback has returned, unless called from it. A forked child
+        /// starts without a callback.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_log_set_callback(
             IntPtr @callback,

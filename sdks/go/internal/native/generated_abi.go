@@ -993,7 +993,7 @@ func InvokeOffline(number uint32, arguments *byte, argumentsLen uintptr, recordO
 	return uint32(r)
 }
 
-// LogSetCallback is kmb_log_set_callback: Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL removes it, after waiting up to 250 ms for queued lines. Waits until the previous callback has returned, unless called from it.
+// LogSetCallback is kmb_log_set_callback: Sets the function that gets the library's log lines, on a thread named `kimberlite-log`. NULL removes it, after waiting up to 250 ms for queued lines. Waits until the previous callback has returned, unless called from it. A forked child starts without a callback.
 func LogSetCallback(callback uintptr, userData uintptr, maxLevel uint32, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inLogSetCallback], callback, userData, uintptr(maxLevel), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)

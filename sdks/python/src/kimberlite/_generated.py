@@ -553,14 +553,14 @@ class OverloadedError(KimberliteError):
 
 
 class ForkedError(KimberliteError):
-    """The process was forked after the library was used.
+    """A forked process used a client or an embedded database of its parent.
 
-    Fork before using the library, or exec in the child. Closing clients is not enough.
+    Connect again in the child. To open embedded databases there, close the parent's before the fork.
     """
 
     code = 25
     name = "FORKED"
-    message = "The process was forked after the library was used."
+    message = "A forked process used a client or an embedded database of its parent."
     retryable = False
 
 

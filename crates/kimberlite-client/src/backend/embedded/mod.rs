@@ -10,7 +10,7 @@ mod stream_names;
 use std::borrow::Cow;
 use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ use crate::answer::Answer;
 use crate::cancellation::{ClosedFlag, Stop, client_closed};
 use crate::config::Config;
 use crate::connect_options::ConnectOptions;
-use crate::process;
+use crate::process::{OpenDatabase, Process};
 use crate::sync::lock;
 use crate::wait::block_on::in_blocking_wait;
 use crate::wait::spawn_blocking::spawn_blocking;
@@ -47,7 +47,8 @@ pub(crate) struct EmbeddedBackend {
     creations: CreationQueue,
     names: Mutex<NameCache>,
     /// `None` once the client is closed.
-    database: Mutex<Option<Arc<Database>>>,
+    database: Mutex<Option<(Arc<Database>, OpenDatabase)>>,
+    process: Process,
 }
 
 impl EmbeddedBackend {
@@ -64,6 +65,7 @@ impl EmbeddedBackend {
         let (tenant_id, max_response_bytes) = (config.tenant_id, config.options.max_response_bytes);
         let (must_exist, keys) = (options.must_exist, options.keys.clone());
         let options = OpenOptions { address, parameters, tenant_id, must_exist, timeout };
+        let (counted, process) = (OpenDatabase::new()?, closed.process);
         let opened = spawn_blocking("kimberlite-open", move || -> Result<_, Error> {
             let (database, identity) = Database::open(options, keys)?;
             Ok(Arc::new(EmbeddedBackend {
@@ -73,7 +75,8 @@ impl EmbeddedBackend {
                 numbers: AppendNumbers::default(),
                 creations: CreationQueue::default(),
                 names: Mutex::default(),
-                database: Mutex::new(Some(Arc::new(database))),
+                database: Mutex::new(Some((Arc::new(database), counted))),
+                process,
             }))
         })?;
         // If the caller has given up by then, the new client is dropped, which closes it.
@@ -174,7 +177,8 @@ impl EmbeddedBackend {
         let may_block = is_single && in_blocking_wait();
         let call =
             Call { actor: actor.cloned(), request: Cow::Borrowed(request), timeout, may_block };
-        let database = lock(&self.database).clone().ok_or_else(client_closed)?;
+        let database = lock(&self.database).as_ref().map(|(database, _)| Arc::clone(database));
+        let database = database.ok_or_else(client_closed)?;
         let reply = database.handle(call, payload);
         // A waiting call must not keep the memory of a closed database.
         drop(database);
@@ -214,11 +218,14 @@ impl EmbeddedBackend {
     /// [`ClosedFlag`] must be set before.
     pub(crate) async fn close(&self, timeout: Duration) -> Result<(), Error> {
         self.pending.wake_all();
-        let Some(database) = lock(&self.database).take() else {
+        let Some((database, counted)) = lock(&self.database).take() else {
             return Ok(());
         };
         let deadline = CallDeadline::new("closing the database", timeout, None);
-        let released = spawn_blocking("kimberlite-close", move || database.close())?;
+        let released = spawn_blocking("kimberlite-close", move || {
+            let _counted = counted;
+            database.close()
+        })?;
         Arc::new(PendingCalls::default()).bounded(released, &deadline).await?.map_err(|_| {
             Error::new(ErrorCode::Panic, "closing the database panicked; see the log")
         })?
@@ -227,8 +234,8 @@ impl EmbeddedBackend {
 
 impl Drop for EmbeddedBackend {
     fn drop(&mut self) {
-        let database = lock(&self.database).take();
-        if process::is_forked() {
+        let database = self.database.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        if self.process.is_ancestor() {
             // The engine's threads and files belong to the parent process.
             return std::mem::forget(database);
         }

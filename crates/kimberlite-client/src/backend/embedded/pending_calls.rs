@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::cancellation::{ClosedFlag, Stop, cancelled};
-use crate::process;
 use crate::sync::lock;
 use crate::wait::timer::Timer;
 
@@ -130,7 +129,7 @@ impl PendingCall {
 impl Drop for PendingCall {
     fn drop(&mut self) {
         if let Some(id) = self.id
-            && !process::is_forked()
+            && !self.calls.closed.process.is_ancestor()
         {
             let waker = lock(&self.calls.wakers).by_id.remove(&id);
             drop(waker);

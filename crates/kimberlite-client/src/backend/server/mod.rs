@@ -37,17 +37,19 @@ use kimberlite_wire::{Actor, Error, ErrorCode, PROTOCOL_VERSION, Request, Respon
 pub(crate) use self::driver::SessionDriver;
 use self::response_buffer::ResponseBuffer;
 use self::session_calls::SessionCalls;
+use super::UNKNOWN_LOG_ID;
 use crate::address::ServerAddress;
 use crate::answer::Answer;
 use crate::cancellation::Stop;
 use crate::config::Config;
 use crate::connect_options::ConnectOptions;
-use crate::process;
+use crate::process::Process;
 use crate::wait::timer::Timer;
 
 /// One client of a database behind sockets. Dropping it closes it.
 pub(crate) struct ServerBackend {
     driver: Arc<SessionDriver>,
+    process: Process,
 }
 
 impl ServerBackend {
@@ -60,7 +62,7 @@ impl ServerBackend {
     ) -> Result<ServerBackend, Error> {
         let timeout = Duration::from_millis(config.options.connect_timeout_ms);
         let driver = SessionDriver::start(config, extra.token_file.as_deref(), &servers)?;
-        let server = ServerBackend { driver };
+        let server = ServerBackend { driver, process: Process::current() };
         if !extra.on_first_use {
             let connect = server.begin(|calls, response, now_ms| {
                 calls.connect(response, deadline_ms(now_ms, timeout), now_ms)
@@ -100,6 +102,10 @@ impl ServerBackend {
     }
 
     pub(crate) fn log_id(&self) -> [u8; 16] {
+        // In a forked child, the session's lock may be held forever.
+        if self.process.is_ancestor() {
+            return UNKNOWN_LOG_ID;
+        }
         self.driver.log_id()
     }
 
@@ -205,7 +211,8 @@ impl ServerBackend {
         let response = Arc::new(ResponseBuffer::default());
         let filled = Arc::clone(&response);
         let id = self.driver.drive(|calls, now_ms| begin(calls, filled, now_ms));
-        InFlightCall { driver: Arc::clone(&self.driver), id, response, ended: false, waiter: None }
+        let (driver, process) = (Arc::clone(&self.driver), self.process);
+        InFlightCall { driver, id, response, ended: false, waiter: None, process }
     }
 
     /// Ends every pending call with CLOSED, and waits until the sockets are closed.
@@ -234,7 +241,7 @@ impl ServerBackend {
 
 impl Drop for ServerBackend {
     fn drop(&mut self) {
-        if process::is_forked() {
+        if self.process.is_ancestor() {
             // The sockets belong to the parent, whose threads may hold the locks: nothing is
             // closed.
             return std::mem::forget(Arc::clone(&self.driver));
@@ -278,6 +285,7 @@ struct InFlightCall {
     ended: bool,
     /// Who last waited for the response.
     waiter: Option<usize>,
+    process: Process,
 }
 
 impl InFlightCall {
@@ -304,7 +312,7 @@ impl InFlightCall {
 
 impl Drop for InFlightCall {
     fn drop(&mut self) {
-        if process::is_forked() {
+        if self.process.is_ancestor() {
             return;
         }
         self.driver.end_wait(self.waiter);
@@ -337,7 +345,8 @@ impl ServerResponseStream {
     }
 
     pub(crate) fn flow_control(&self) -> ServerFlowControl {
-        ServerFlowControl { driver: Arc::downgrade(&self.call.driver), id: self.call.id }
+        let InFlightCall { ref driver, id, process, .. } = self.call;
+        ServerFlowControl { driver: Arc::downgrade(driver), id, process }
     }
 }
 
@@ -346,12 +355,13 @@ impl ServerResponseStream {
 pub(crate) struct ServerFlowControl {
     driver: Weak<SessionDriver>,
     id: CallId,
+    process: Process,
 }
 
 impl ServerFlowControl {
     pub(crate) fn grant(&self, bytes: u64) {
         if let Some(driver) = self.driver.upgrade()
-            && !process::is_forked()
+            && !self.process.is_ancestor()
         {
             driver.drive(|calls, _| calls.grant(self.id, bytes));
         }

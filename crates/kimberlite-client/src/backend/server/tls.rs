@@ -10,10 +10,11 @@ use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::ServerName;
 use tokio_rustls::TlsConnector;
 
+use crate::process::PerProcess;
 use crate::sync::lock;
 
 /// The system's certificate authorities. Reading them takes many milliseconds, so it happens once.
-static SYSTEM_ROOTS: OnceLock<Result<Arc<RootCertStore>, Error>> = OnceLock::new();
+static SYSTEM_ROOTS: PerProcess<OnceLock<Result<Arc<RootCertStore>, Error>>> = PerProcess::new();
 
 /// What a client needs to speak TLS.
 pub(super) struct TlsSetup {

@@ -304,7 +304,7 @@ impl PageSource for WorkerSource {
 
 impl Drop for WorkerSource {
     fn drop(&mut self) {
-        if !crate::process::is_forked() {
+        if !self.membership.backend.process().is_ancestor() {
             self.membership.start_leaving();
         }
     }

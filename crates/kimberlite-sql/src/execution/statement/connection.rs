@@ -3,7 +3,7 @@
 use std::ffi::{CStr, CString, c_int, c_void};
 use std::ptr::{self, NonNull};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use kimberlite_wire::{Error, ErrorCode, limit};
 use rusqlite::ffi;
@@ -50,7 +50,19 @@ pub(super) fn start_sqlite() -> bool {
     let charges_allocations = allocator::install();
     // Registering the file system starts SQLite, which accepts no allocator afterwards.
     file_system();
+    reseed_in_new_process();
     charges_allocations
+}
+
+/// A forked child inherits the state of `random()`, and would repeat its parent's values.
+fn reseed_in_new_process() {
+    static SEEDED_IN: AtomicU32 = AtomicU32::new(0);
+    let process = std::process::id();
+    if SEEDED_IN.load(Ordering::Acquire) != process {
+        // SAFETY: without a buffer, this only makes the next call read a new seed from the system.
+        unsafe { ffi::sqlite3_randomness(0, ptr::null_mut()) };
+        SEEDED_IN.store(process, Ordering::Release);
+    }
 }
 
 /// A connection. It may move between threads, but only one uses it at a time.

@@ -2,9 +2,10 @@
 package com.kimberlite;
 
 /**
- * The process was forked after the library was used.
+ * A forked process used a client or an embedded database of its parent.
  *
- * <p>Fork before using the library, or exec in the child. Closing clients is not enough.
+ * <p>Connect again in the child. To open embedded databases there, close the parent's before the
+ * fork.
  */
 public final class ForkedException extends KimberliteException {
     private static final long serialVersionUID = 1L;
@@ -19,6 +20,6 @@ public final class ForkedException extends KimberliteException {
     }
 
     ForkedException(Failure failure) {
-        super(failure, "FORKED", "The process was forked after the library was used.");
+        super(failure, "FORKED", "A forked process used a client or an embedded database of its parent.");
     }
 }
