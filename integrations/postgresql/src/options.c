@@ -50,15 +50,39 @@ StaticAssertDecl(lengthof(REMOTE_TYPES) == REMOTE_OTHER + 1, "each RemoteType ne
 static char *purpose_setting;
 static char *as_of_setting;
 
+// Whether PostgreSQL has discarded a value of kimberlite.as_of that came from SET, or one that came
+// from the connection's options.
+static bool set_was_denied;
+static bool default_was_denied;
+
+static const char *copy_or_empty(const char *value) { return pstrdup(value ? value : ""); }
+
+// kimberlite.as_of also applies inside other owners' views, where the past can undo a restriction.
+// It therefore needs a grant.
 void kfdw_define_settings(void) {
   DefineCustomStringVariable("kimberlite.purpose", "The purpose that the audit trail records.",
                              NULL, &purpose_setting, "", PGC_USERSET, 0, NULL, NULL, NULL);
-  DefineCustomStringVariable("kimberlite.as_of", "The log position or time that queries see.", NULL,
-                             &as_of_setting, "", PGC_USERSET, 0, NULL, NULL, NULL);
+  // Anyone can set a parameter that is not yet defined. PostgreSQL checks it here, but only warns.
+  const char *name = "kimberlite.as_of";
+  const char *placeholder = GetConfigOption(name, true, false);
+  const char *old_value = copy_or_empty(placeholder);
+  const char *old_default = copy_or_empty(placeholder ? GetConfigOptionResetString(name) : NULL);
+  DefineCustomStringVariable(name, "The log position or time that queries see.", NULL,
+                             &as_of_setting, "", PGC_SUSET, 0, NULL, NULL, NULL);
+  set_was_denied = strcmp(old_value, as_of_setting) != 0;
+  default_was_denied = strcmp(old_default, GetConfigOptionResetString(name)) != 0;
   MarkGUCPrefixReserved("kimberlite");
 }
 
 Caller kfdw_caller(Oid server, Oid user) {
+  // The present must not pass for the past. Had the parameter been defined, SET would have failed
+  // once, and a connection with such options would have been rejected.
+  if (set_was_denied || default_was_denied) {
+    set_was_denied = false;
+    ereport(ERROR, errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+            errmsg("permission denied to set parameter \"kimberlite.as_of\""),
+            errhint("A superuser can run GRANT SET ON PARAMETER kimberlite.as_of."));
+  }
   Oid mapped = OidIsValid(user) ? user : GetUserId();
   return (Caller){server, mapped, pstrdup(purpose_setting), pstrdup(as_of_setting)};
 }

@@ -81,7 +81,9 @@ class Postgres:
     links to the installed files.
     """
 
-    def __init__(self, cleanup: ExitStack, directory: Path, built: Path = BUILT) -> None:
+    def __init__(
+        self, cleanup: ExitStack, directory: Path, built: Path = BUILT, *, preload: bool = True
+    ) -> None:
         self.directory = directory
         self.programs = _pg_config("bindir")
         self.port = int(reserve_address(cleanup).rpartition(":")[2])
@@ -96,8 +98,10 @@ class Postgres:
         settings = (
             f"listen_addresses = '127.0.0.1'\nport = {self.port}\nunix_socket_directories = ''\n"
             "fsync = off\njit = off\nautovacuum = off\ntimezone = UTC\n"
-            f"statement_timeout = '{TIMEOUT_S}s'\nshared_preload_libraries = kimberlite_fdw\n"
+            f"statement_timeout = '{TIMEOUT_S}s'\n"
         )
+        if preload:
+            settings += "shared_preload_libraries = kimberlite_fdw\n"
         # conda-forge's server cannot be relocated, but version 18 has settings for these paths.
         if int((directory / "data/PG_VERSION").read_text()) >= 18:
             settings += f"dynamic_library_path = '{self._in_tree(_pg_config('pkglibdir'))}'\n"
