@@ -2,6 +2,7 @@
 
 #include "kimberlite_fdw.h"
 
+#include "catalog/heap.h"
 #include "common/hashfn.h"
 #include "generated_tables.h"
 #include "mb/pg_wchar.h"
@@ -36,16 +37,21 @@ typedef struct Import {
   ImportForeignSchemaStmt *request;
   Caller caller;
   Cursor *cursor;
-  // The local names of all remote tables, and the commands for the selected ones.
+  // The names of all remote tables and their local names, and the commands for the selected ones.
+  List *remote_names;
   List *names;
   List *commands;
 } Import;
 
 // A table that is being described. `columns` has a list of the name and the type for each column.
 typedef struct Definition {
+  Import *import;
   const char *name;
+  const char *select_list;
   bool is_view;
   List *columns;
+  // The names of the remote columns, and of the local ones so far.
+  List *taken;
   StringInfoData sql;
 } Definition;
 
@@ -53,30 +59,55 @@ static bool is_listed(const char *list, const char *name) {
   return strstr(list, psprintf(" %s ", name)) != NULL;
 }
 
-// Shortens a name that PostgreSQL would truncate, and adds a hash to keep it unique.
-static const char *local_name(const char *name) {
-  int length = (int)strlen(name);
-  if (length < NAMEDATALEN) return name;
-  int kept = pg_mbcliplen(name, length, NAMEDATALEN - 10);
-  char *shortened =
-      psprintf("%.*s_%08x", kept, name, hash_bytes((const unsigned char *)name, length));
-  ereport(NOTICE, errmsg("\"%s\" is too long, and is named \"%s\"", name, shortened));
-  return shortened;
+static bool contains(List *names, const char *name) {
+  return list_member(names, makeString(pstrdup(name)));
 }
 
-// Returns a list of strings for each row. NULL becomes an empty string.
-static List *query_strings(Import *import, char *sql, int width) {
+// Returns a name that PostgreSQL accepts unchanged. A long one is shortened and gets a hash, and a
+// reserved one gets an underscore. If the result is taken, it also gets a number.
+static char *local_name(const char *name, bool is_reserved, List *taken) {
+  int length = (int)strlen(name);
+  if (length < NAMEDATALEN && !is_reserved) return pstrdup(name);
+  uint32 hash = hash_bytes((const unsigned char *)name, length);
+  // In SQL_ASCII, names keep their UTF-8.
+  int encoding = GetDatabaseEncoding() == PG_SQL_ASCII ? PG_UTF8 : GetDatabaseEncoding();
+  for (int attempt = 1;; attempt++) {
+    const char *suffix = psprintf("_%s%s", is_reserved ? "" : psprintf("%08x", hash),
+                                  attempt > 1 ? psprintf("%d", attempt) : "");
+    int kept = pg_encoding_mbcliplen(encoding, name, length, NAMEDATALEN - 1 - (int)strlen(suffix));
+    char *local = psprintf("%.*s%s", kept, name, suffix);
+    if (contains(taken, local)) continue;
+    ereport(NOTICE, errmsg("\"%s\" is %s, and is named \"%s\"", name,
+                           is_reserved ? "reserved" : "too long", local));
+    return local;
+  }
+}
+
+typedef struct Conversion {
+  Cell cell;
+  char *text;
+} Conversion;
+
+static void convert(void *argument) {
+  Conversion *conversion = argument;
+  conversion->text = kfdw_cell_string(&conversion->cell);
+}
+
+// Returns a list of two strings for each row. NULL becomes an empty string. A row that the
+// database's encoding cannot hold is an error, or is omitted.
+static List *query_pairs(Import *import, char *sql, bool may_omit) {
   Statement statement = {.sql = {.data = sql}};
   kfdw_cursor_open(import->cursor, &import->caller, &statement, false);
   List *rows = NIL;
   while (kfdw_cursor_next(import->cursor)) {
     List *row = NIL;
-    for (int column = 0; column < width; column++) {
-      Cell cell = kfdw_cursor_cell(import->cursor, column);
-      char *text = kfdw_cell_string(&cell);
-      row = lappend(row, text ? text : "");
+    for (int column = 0; column < 2; column++) {
+      Conversion conversion = {kfdw_cursor_cell(import->cursor, column), NULL};
+      ErrorData *error = kfdw_attempt(convert, &conversion, kfdw_is_data_error);
+      if (error && !may_omit) ReThrowError(error);
+      if (!error) row = lappend(row, conversion.text ? conversion.text : "");
     }
-    rows = lappend(rows, row);
+    if (list_length(row) == 2) rows = lappend(rows, row);
   }
   return rows;
 }
@@ -94,9 +125,14 @@ static void add_column(Definition *table, const char *name, const char *type, co
   bool is_data = strcmp(type, "jsonb") == 0 && strcmp(remote_type, "blob") == 0;
   bool has_events =
       !table->is_view && has_column(table, "data") && has_column(table, "timestamp_ns");
+  char *local = local_name(name, !name[0] || SystemAttributeByName(name), table->taken);
+  table->taken = lappend(table->taken, makeString(local));
+  // Without the option, a view's column of this name would count as built in.
+  bool is_strict = table->is_view && strcmp(type, "jsonb") == 0 && strcmp(name, "metadata") == 0;
+  const char *or_null = is_data ? ", or_null 'true'" : is_strict ? ", or_null 'false'" : "";
   appendStringInfo(&table->sql, "%s%s %s OPTIONS (column_name %s, remote_type '%s'%s)%s",
-                   table->sql.len ? ", " : "", quote_identifier(local_name(name)), type,
-                   quote_literal_cstr(source), remote_type, is_data ? ", or_null 'true'" : "",
+                   table->sql.len ? ", " : "", quote_identifier(local), type,
+                   quote_literal_cstr(source), remote_type, or_null,
                    has_events && is_listed(" id position timestamp ", name) ? " NOT NULL" : "");
 }
 
@@ -140,22 +176,52 @@ static void add_columns(Definition *table, const char *name, const char *describ
   }
 }
 
+static void describe(void *argument) {
+  Definition *table = argument;
+  StringInfoData sql;
+  initStringInfo(&sql);
+  appendStringInfo(&sql, "DESCRIBE SELECT %s FROM ", table->select_list);
+  kfdw_append_name(&sql, table->name);
+  table->columns = query_pairs(table->import, sql.data, false);
+}
+
+static bool is_remote_error(int sqlstate) {
+  return sqlstate == ERRCODE_INSUFFICIENT_PRIVILEGE || sqlstate == ERRCODE_FDW_ERROR;
+}
+
+// Returns false for a table that the token cannot read, or that has just been deleted. That is an
+// error if the statement has asked for the table, by LIMIT TO or by importing the audit tables.
+static bool try_describe(Definition *table) {
+  const ImportForeignSchemaStmt *request = table->import->request;
+  ErrorData *error = kfdw_attempt(describe, table, is_remote_error);
+  if (!error) return true;
+  if (!kfdw_cursor_was_rejected(table->import->cursor) ||
+      request->list_type == FDW_IMPORT_SCHEMA_LIMIT_TO ||
+      strcmp(request->remote_schema, "audit") == 0) {
+    ReThrowError(error);
+  }
+  ereport(NOTICE, errmsg("skipping \"%s\", which cannot be read", table->name),
+          errdetail_internal("%s", error->message));
+  return false;
+}
+
 static void add_table(Import *import, const char *name, const char *select_list, bool is_view) {
   ImportForeignSchemaStmt *request = import->request;
-  char *local = pstrdup(local_name(name));
+  bool is_long = strlen(name) >= NAMEDATALEN;
+  char *local = local_name(name, false,
+                           is_long ? list_concat_copy(import->remote_names, import->names) : NIL);
   import->names = lappend(import->names, makeString(local));
-  if (!IsImportableForeignTable(local, request)) return;
-  StringInfoData describe;
-  initStringInfo(&describe);
-  appendStringInfo(&describe, "DESCRIBE SELECT %s FROM ", select_list);
-  kfdw_append_name(&describe, name);
-  Definition table = {name, is_view, query_strings(import, describe.data, 2), {0}};
+  Definition table = {import, name, select_list, is_view, NIL, NIL, {0}};
+  if (!IsImportableForeignTable(local, request) || !try_describe(&table)) return;
   initStringInfo(&table.sql);
   ListCell *cell;
   foreach (cell, table.columns) {
+    table.taken = lappend(table.taken, makeString(linitial((List *)lfirst(cell))));
+  }
+  foreach (cell, table.columns) {
     add_columns(&table, linitial((List *)lfirst(cell)), lsecond((List *)lfirst(cell)));
   }
-  // _access cannot be scanned, so the planner must prefer lookups to any other join.
+  // _access cannot be scanned, so a join must always look it up.
   const char *rows = strcmp(name, "_access") == 0 ? ", rows '1000000000000'" : "";
   char *command = psprintf("CREATE FOREIGN TABLE %s (%s) SERVER %s OPTIONS (table_name %s%s)",
                            quote_identifier(local), table.sql.data,
@@ -168,7 +234,7 @@ static void check_listed_names(const Import *import) {
   ListCell *cell;
   foreach (cell, import->request->table_list) {
     char *name = lfirst_node(RangeVar, cell)->relname;
-    if (list_member(import->names, makeString(name))) continue;
+    if (contains(import->names, name)) continue;
     ereport(
         ERROR, errcode(ERRCODE_FDW_TABLE_NOT_FOUND),
         errmsg("remote schema \"%s\" has no table \"%s\"", import->request->remote_schema, name),
@@ -184,14 +250,20 @@ List *kfdw_import(ImportForeignSchemaStmt *request, Oid server) {
             errhint("Import public for streams and views, or audit for the audit tables."));
   }
   kfdw_validate_options(request->options, InvalidOid);
-  Import import = {request, kfdw_caller(server, InvalidOid), kfdw_cursor_new(), NIL, NIL};
+  Import import = {request, kfdw_caller(server, InvalidOid), kfdw_cursor_new(), NIL, NIL, NIL};
   for (size_t i = 0; i < lengthof(SYSTEM_TABLES); i++) {
     if (is_listed(PUBLIC_TABLES, SYSTEM_TABLES[i].name) != is_public) continue;
     add_table(&import, SYSTEM_TABLES[i].name, SYSTEM_TABLES[i].columns, false);
   }
   char *list = "SELECT name, '' FROM _streams UNION ALL SELECT name, 'view' FROM _views";
+  // LIMIT TO cannot name a table whose name the database's encoding cannot hold.
+  bool is_limited = request->list_type == FDW_IMPORT_SCHEMA_LIMIT_TO;
+  List *tables = is_public ? query_pairs(&import, list, is_limited) : NIL;
   ListCell *cell;
-  foreach (cell, is_public ? query_strings(&import, list, 2) : NIL) {
+  foreach (cell, tables) {
+    import.remote_names = lappend(import.remote_names, makeString(linitial((List *)lfirst(cell))));
+  }
+  foreach (cell, tables) {
     bool is_view = strcmp(lsecond((List *)lfirst(cell)), "view") == 0;
     add_table(&import, linitial((List *)lfirst(cell)), is_view ? "*" : STREAM_COLUMNS, is_view);
   }

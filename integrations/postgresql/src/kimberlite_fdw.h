@@ -25,6 +25,13 @@ static inline int64 floor_divide(int64 value, int64 divisor) {
   return value / divisor - (value % divisor < 0);
 }
 
+// module.c
+
+// Runs an action, and returns its error if `is_expected` accepts the SQLSTATE; otherwise NULL.
+// There is no subtransaction, so the action must hold no locks or pins at such an error.
+extern ErrorData *kfdw_attempt(void (*action)(void *), void *argument, bool (*is_expected)(int));
+extern bool kfdw_is_data_error(int sqlstate);
+
 // options.c
 
 // A column's type in Kimberlite, which determines its unit and the conditions that can be sent.
@@ -48,7 +55,7 @@ typedef struct Column {
   bool not_null;
   const char *remote_name;
   RemoteType remote_type;
-  // Whether a value that jsonb cannot hold becomes NULL, and whether the scan has warned of that.
+  // Whether a value that the type cannot hold becomes NULL, and whether the scan has warned of it.
   bool or_null;
   bool has_warned;
 } Column;
@@ -105,6 +112,7 @@ extern void kfdw_register_callbacks(void);
 extern void kfdw_append_name(StringInfo sql, const char *name);
 extern void kfdw_bind_integer(Statement *statement, int64 value);
 extern void kfdw_bind_text(Statement *statement, const char *value);
+extern const char *kfdw_to_utf8(const char *text);
 extern Cursor *kfdw_cursor_new(void);
 // Without `in_snapshot`, the query sees the current state instead of the transaction's snapshot.
 extern void kfdw_cursor_open(Cursor *cursor, const Caller *caller, const Statement *statement,
@@ -112,10 +120,13 @@ extern void kfdw_cursor_open(Cursor *cursor, const Caller *caller, const Stateme
 extern bool kfdw_cursor_next(Cursor *cursor);
 extern Cell kfdw_cursor_cell(const Cursor *cursor, int column);
 extern void kfdw_cursor_close(Cursor *cursor);
+// Whether Kimberlite rejected the last query itself, as opposed to being unavailable.
+extern bool kfdw_cursor_was_rejected(const Cursor *cursor);
 
 // values.c
 
 // Returns a cell as a string in the database's encoding; NULL if it is null or not valid text.
+// Raises an error if the encoding lacks one of its characters.
 extern char *kfdw_cell_string(const Cell *cell);
 extern Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null);
 

@@ -35,3 +35,23 @@ Datum kimberlite_fdw_validator(PG_FUNCTION_ARGS) {
   kfdw_validate_options(untransformRelOptions(PG_GETARG_DATUM(0)), PG_GETARG_OID(1));
   PG_RETURN_VOID();
 }
+
+ErrorData *kfdw_attempt(void (*action)(void *), void *argument, bool (*is_expected)(int)) {
+  MemoryContext context = CurrentMemoryContext;
+  ErrorData *volatile error = NULL;
+  PG_TRY();
+  { action(argument); }
+  PG_CATCH();
+  {
+    MemoryContextSwitchTo(context);
+    if (!is_expected(geterrcode())) PG_RE_THROW();
+    error = CopyErrorData();
+    FlushErrorState();
+  }
+  PG_END_TRY();
+  return error;
+}
+
+bool kfdw_is_data_error(int sqlstate) {
+  return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_DATA_EXCEPTION;
+}

@@ -6,6 +6,7 @@
 #include "catalog/pg_attribute.h"
 #include "catalog/pg_foreign_server.h"
 #include "catalog/pg_foreign_table.h"
+#include "catalog/pg_type.h"
 #include "catalog/pg_user_mapping.h"
 #include "commands/defrem.h"
 #include "miscadmin.h"
@@ -197,20 +198,30 @@ List *kfdw_client_options(Oid server_id, Oid user) {
   return list_concat(server->options, mapping);
 }
 
-static Column column_of(Oid relation, Form_pg_attribute attribute) {
+// Whether a column has an event's attribute, or a string or JSON of a system table. Nobody can
+// correct such a value, so one that does not fit must not make the table unreadable.
+static bool is_built_in(const Table *table, const Column *column) {
+  bool is_metadata = column->type == JSONBOID && strcmp(column->remote_name, "metadata") == 0;
+  return is_metadata || column->remote_type == REMOTE_ATTRIBUTE || table->remote_name[0] == '_';
+}
+
+static Column column_of(const Table *table, Oid relation, Form_pg_attribute attribute) {
   Column column = {.name = pstrdup(NameStr(attribute->attname)),
                    .type = attribute->atttypid,
                    .typmod = attribute->atttypmod,
                    .not_null = attribute->attnotnull};
   column.remote_name = column.name;
+  DefElem *or_null = NULL;
   ListCell *cell;
   foreach (cell, GetForeignColumnOptions(relation, attribute->attnum)) {
     DefElem *option = lfirst_node(DefElem, cell);
     OptionKind kind = find_option(option->defname, AttributeRelationId)->kind;
     if (kind == STRING) column.remote_name = defGetString(option);
     if (kind == TYPE_NAME) column.remote_type = parse_remote_type(defGetString(option));
-    if (kind == BOOLEAN) column.or_null = defGetBoolean(option);
+    if (kind == BOOLEAN) or_null = option;
   }
+  column.or_null = (column.type == JSONBOID || column.type == TEXTOID) &&
+                   (or_null ? defGetBoolean(or_null) : is_built_in(table, &column));
   return column;
 }
 
@@ -229,7 +240,7 @@ Table *kfdw_table(Oid relation_id) {
                    .columns = palloc0(sizeof(Column) * (attributes->natts + 1))};
   for (int number = 1; number <= attributes->natts; number++) {
     Form_pg_attribute attribute = TupleDescAttr(attributes, number - 1);
-    if (!attribute->attisdropped) table->columns[number] = column_of(relation_id, attribute);
+    if (!attribute->attisdropped) table->columns[number] = column_of(table, relation_id, attribute);
   }
   table_close(relation, NoLock);
   return table;

@@ -51,6 +51,7 @@ struct Cursor {
   KmbQueryResult *batch;
   KmbCells cells;
   size_t next_row;
+  KmbError error;
 };
 
 static Connection *connections;
@@ -59,7 +60,7 @@ static List *snapshots;
 // The queue has at most one pending operation.
 static KmbQueue *queue;
 
-static const char *to_utf8(const char *text) {
+const char *kfdw_to_utf8(const char *text) {
   return pg_server_to_any(text, (int)strlen(text), PG_UTF8);
 }
 
@@ -104,7 +105,7 @@ static KmbQueue *get_queue(void) {
 }
 
 // Waits for the submitted operation, and returns its result. Interrupts are handled meanwhile.
-static void *await_result(void) {
+static void *await_result(KmbError *error) {
   KmbCompletion completion = {0};
   PG_TRY();
   {
@@ -127,12 +128,13 @@ static void *await_result(void) {
     PG_RE_THROW();
   }
   PG_END_TRY();
+  if (error) *error = completion.error;
   check(completion.error, completion.detail);
   return completion.result;
 }
 
 static void set_option(KmbOptions *builder, const char *name, const char *text) {
-  const char *value = to_utf8(text);
+  const char *value = kfdw_to_utf8(text);
   size_t length = strlen(value);
   if (strcmp(name, "addresses") == 0) {
     CHECKED(kmb_options_add_address(builder, value, length, &detail));
@@ -169,7 +171,7 @@ static KmbClient *connect_with(List *options) {
   PG_FINALLY();
   { kmb_options_free(builder); }
   PG_END_TRY();
-  return await_result();
+  return await_result(NULL);
 }
 
 static KmbClient *get_client(List *options) {
@@ -267,7 +269,7 @@ void kfdw_bind_integer(Statement *statement, int64 value) {
 }
 
 void kfdw_bind_text(Statement *statement, const char *value) {
-  bind_param(statement, (KmbQueryParam){KMB_PARAM_STRING, {.str = to_utf8(value)}});
+  bind_param(statement, (KmbQueryParam){KMB_PARAM_STRING, {.str = kfdw_to_utf8(value)}});
 }
 
 static void free_batch(Cursor *cursor) {
@@ -283,6 +285,11 @@ void kfdw_cursor_close(Cursor *cursor) {
   cursor->handle = NULL;
 }
 
+bool kfdw_cursor_was_rejected(const Cursor *cursor) {
+  return cursor->error == KMB_ERR_PERMISSION_DENIED || cursor->error == KMB_ERR_QUERY_SYNTAX ||
+         cursor->error == KMB_ERR_QUERY_EXECUTION || cursor->error == KMB_ERR_STREAM_NOT_FOUND;
+}
+
 static void release_cursor(void *cursor) { kfdw_cursor_close(cursor); }
 
 Cursor *kfdw_cursor_new(void) {
@@ -295,8 +302,8 @@ Cursor *kfdw_cursor_new(void) {
 static void submit_query(KmbClient *client, const char *purpose, const Statement *statement,
                          const RemoteSnapshot *snapshot) {
   // Unlike current_user, the session's user does not change with SET ROLE or SECURITY DEFINER.
-  const char *user = to_utf8(GetUserNameFromId(GetSessionUserId(), false));
-  const char *sql = to_utf8(statement->sql.data);
+  const char *user = kfdw_to_utf8(GetUserNameFromId(GetSessionUserId(), false));
+  const char *sql = kfdw_to_utf8(statement->sql.data);
   int count = list_length(statement->params);
   KmbQueryParam *params = palloc(sizeof(KmbQueryParam) * count);
   for (int i = 0; i < count; i++) params[i] = *(KmbQueryParam *)list_nth(statement->params, i);
@@ -321,11 +328,12 @@ static void submit_query(KmbClient *client, const char *purpose, const Statement
 void kfdw_cursor_open(Cursor *cursor, const Caller *caller, const Statement *statement,
                       bool in_snapshot) {
   kfdw_cursor_close(cursor);
+  cursor->error = KMB_OK;
   List *options = kfdw_client_options(caller->server, caller->user);
   RemoteSnapshot current = {.at_kind = KMB_AT_NOW};
   RemoteSnapshot *snapshot = in_snapshot ? get_snapshot(options, caller->as_of) : &current;
-  submit_query(get_client(options), to_utf8(caller->purpose), statement, snapshot);
-  cursor->handle = await_result();
+  submit_query(get_client(options), kfdw_to_utf8(caller->purpose), statement, snapshot);
+  cursor->handle = await_result(&cursor->error);
   // The transaction's first query fixes the position of the others.
   if (snapshot->at_kind == KMB_AT_NOW) {
     CHECKED(kmb_cursor_schema(cursor->handle, &cursor->batch, &detail));
@@ -341,7 +349,7 @@ bool kfdw_cursor_next(Cursor *cursor) {
     KmbQueue *completions = get_queue();
     uint64_t operation;
     CHECKED(kmb_submit_cursor_next(cursor->handle, completions, 0, &operation, &detail));
-    cursor->batch = await_result();
+    cursor->batch = await_result(&cursor->error);
     if (cursor->batch) {
       CHECKED(kmb_query_result_cells(cursor->batch, &cursor->cells, &detail));
     } else {

@@ -1,5 +1,8 @@
 // Converts Kimberlite's values to a column's type. Errors never contain the value, because
 // PostgreSQL writes them to its log.
+//
+// Invariant: the database's encoding changes no result. A character that it lacks is an error, even
+// in a column in which other misfits become NULL.
 
 #include "kimberlite_fdw.h"
 
@@ -17,7 +20,8 @@
 // Doubles represent every integer up to this magnitude.
 #define MAX_EXACT_DOUBLE (INT64CONST(1) << 53)
 
-char *kfdw_cell_string(const Cell *cell) {
+// Returns NULL for a cell that is null or not valid text.
+static char *cell_utf8(const Cell *cell) {
   if (cell->type == KMB_PARAM_INT64) return psprintf(INT64_FORMAT, cell->integer);
   if (cell->type == KMB_PARAM_FLOAT64) return double_to_shortest_decimal(cell->real);
   // The check also rejects NUL.
@@ -25,32 +29,75 @@ char *kfdw_cell_string(const Cell *cell) {
   char *text = palloc(cell->length + 1);
   memcpy(text, cell->bytes, cell->length);
   text[cell->length] = '\0';
-  return GetDatabaseEncoding() == PG_UTF8 ? text : pg_any_to_server(text, cell->length, PG_UTF8);
+  return text;
 }
 
-// Calls a built-in input function. These hold no resources other than memory, so their errors can
-// be discarded without a subtransaction.
-static bool try_input(PGFunction input, const char *text, int32 typmod, Datum *value) {
-  MemoryContext context = CurrentMemoryContext;
-  volatile bool is_valid = text != NULL;
-  if (!is_valid) return false;
-  PG_TRY();
-  {
-    *value = DirectFunctionCall3(input, CStringGetDatum(text), ObjectIdGetDatum(InvalidOid),
-                                 Int32GetDatum(typmod));
+static char *from_utf8(char *text) {
+  if (!text || GetDatabaseEncoding() == PG_UTF8) return text;
+  char *converted = pg_any_to_server(text, (int)strlen(text), PG_UTF8);
+  // EUC_JP and others map two characters to one, after which a condition would miss the value.
+  if (pg_database_encoding_max_length() > 1 && strcmp(kfdw_to_utf8(converted), text) != 0) {
+    ereport(ERROR, errcode(ERRCODE_UNTRANSLATABLE_CHARACTER),
+            errmsg("a character has no exact equivalent in encoding \"%s\"",
+                   GetDatabaseEncodingName()));
   }
-  PG_CATCH();
-  {
-    MemoryContextSwitchTo(context);
-    int category = ERRCODE_TO_CATEGORY(geterrcode());
-    if (category != ERRCODE_DATA_EXCEPTION && category != ERRCODE_PROGRAM_LIMIT_EXCEEDED &&
-        category != ERRCODE_FEATURE_NOT_SUPPORTED) {
-      PG_RE_THROW();
+  return converted;
+}
+
+char *kfdw_cell_string(const Cell *cell) { return from_utf8(cell_utf8(cell)); }
+
+// Returns the code unit of a JSON escape such as \u00fc, or 0 if the text does not start with one.
+static pg_wchar escaped_unit(const char *text) {
+  if (text[0] != '\\' || text[1] != 'u') return 0;
+  const char *digits = pnstrdup(text + 2, 4);
+  return strspn(digits, "0123456789abcdefABCDEF") == 4 ? strtoul(digits, NULL, 16) : 0;
+}
+
+// Replaces JSON's escapes of characters beyond ASCII with UTF-8, in place. jsonb_in would convert
+// them itself, but its error for a missing character is also its error for \u0000.
+static char *unescape(char *json) {
+  if (!json || GetDatabaseEncoding() == PG_UTF8) return json;
+  char *to = json;
+  for (const char *from = json; *from;) {
+    pg_wchar code = escaped_unit(from);
+    pg_wchar second = is_utf16_surrogate_first(code) ? escaped_unit(from + 6) : 0;
+    bool is_pair = is_utf16_surrogate_second(second);
+    if (is_pair) code = surrogate_pair_to_codepoint(code, second);
+    if (code < 0x80 || is_utf16_surrogate_first(code) || is_utf16_surrogate_second(code)) {
+      if (from[0] == '\\' && from[1]) *to++ = *from++;
+      *to++ = *from++;
+    } else {
+      to += pg_utf_mblen(unicode_to_utf8(code, (unsigned char *)to));
+      from += is_pair ? 12 : 6;
     }
-    FlushErrorState();
-    is_valid = false;
   }
-  PG_END_TRY();
+  *to = '\0';
+  return json;
+}
+
+typedef struct Input {
+  PGFunction function;
+  const char *text;
+  int32 typmod;
+  Datum value;
+} Input;
+
+static void call_input(void *argument) {
+  Input *input = argument;
+  input->value = DirectFunctionCall3(input->function, CStringGetDatum(input->text),
+                                     ObjectIdGetDatum(InvalidOid), Int32GetDatum(input->typmod));
+}
+
+static bool is_misfit(int sqlstate) {
+  return kfdw_is_data_error(sqlstate) ||
+         ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_PROGRAM_LIMIT_EXCEEDED;
+}
+
+// Calls a built-in input function, and returns whether it accepts the text.
+static bool try_input(PGFunction function, const char *text, int32 typmod, Datum *value) {
+  Input input = {function, text, typmod, 0};
+  bool is_valid = text && !kfdw_attempt(call_input, &input, is_misfit);
+  *value = input.value;
   return is_valid;
 }
 
@@ -134,7 +181,7 @@ static bool convert(const Cell *cell, const Column *column, Datum *value) {
       if (string) *value = CStringGetTextDatum(string);
       return string != NULL;
     case JSONBOID:
-      string = kfdw_cell_string(cell);
+      string = from_utf8(unescape(cell_utf8(cell)));
       return try_input(jsonb_in, string, -1, value) && has_all_keys(DatumGetJsonbP(*value), string);
     case TIMESTAMPTZOID: return to_timestamptz(cell, column, value);
     case NUMERICOID: return to_numeric(cell, column->typmod, value);
@@ -152,7 +199,7 @@ Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null) {
   Datum value = 0;
   *is_null = cell->type == KMB_PARAM_NULL;
   if (*is_null || convert(cell, column, &value)) return value;
-  if (!column->or_null || column->type != JSONBOID) {
+  if (!column->or_null) {
     bool lacks_unit = column->type == TIMESTAMPTZOID && column->remote_type != REMOTE_SECONDS &&
                       column->remote_type != REMOTE_NANOSECONDS;
     ereport(ERROR, errcode(ERRCODE_DATA_EXCEPTION),
@@ -162,8 +209,11 @@ Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null) {
                                      : "Change the column's type, for example to text or bytea."));
   }
   if (!column->has_warned) {
-    ereport(WARNING, errmsg("column \"%s\" is NULL where jsonb cannot hold the data", column->name),
-            errhint("The column \"bytes\" has every event's exact data."));
+    ereport(WARNING,
+            errmsg("column \"%s\" is NULL where %s cannot hold the data", column->name,
+                   format_type_be(column->type)),
+            errhint("A bytea column with the option column_name '%s' has the exact value.",
+                    column->remote_name));
   }
   column->has_warned = true;
   *is_null = true;

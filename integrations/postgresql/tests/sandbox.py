@@ -77,6 +77,12 @@ class Sandbox:
         plan = "\n".join(column(self.db, f"EXPLAIN (ANALYZE) {sql}"))
         return re.findall(r"Remote SQL: (.*)", plan)
 
+    def notices(self) -> list[str | None]:
+        """Returns a list that receives the session's notices and warnings from now on."""
+        messages: list[str | None] = []
+        self.db.add_notice_handler(lambda notice: messages.append(notice.message_primary))
+        return messages
+
     def subjects_seen_by(self, user: str) -> set[str]:
         """Returns the subjects that the access report lists for a PostgreSQL user."""
         report = self.client.query("SELECT subject FROM _access WHERE acting_for = ?", [user])

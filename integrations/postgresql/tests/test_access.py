@@ -30,8 +30,15 @@ def test_grants_and_roles_apply(box: Sandbox) -> None:
     box.db.execute(f"CREATE SCHEMA own AUTHORIZATION {user}")
     box.db.execute(f"GRANT USAGE ON FOREIGN SERVER kimberlite TO {user}")
     with pytest.raises(InsufficientPrivilege, match='"billing" needs a read grant'):
-        nurse.execute("IMPORT FOREIGN SCHEMA public FROM SERVER kimberlite INTO own")
-    nurse.execute("IMPORT FOREIGN SCHEMA public EXCEPT (billing) FROM SERVER kimberlite INTO own")
+        nurse.execute(
+            "IMPORT FOREIGN SCHEMA public LIMIT TO (billing) FROM SERVER kimberlite INTO own"
+        )
+    with pytest.raises(InsufficientPrivilege):
+        nurse.execute("IMPORT FOREIGN SCHEMA audit FROM SERVER kimberlite INTO own")
+    notices: list[str | None] = []
+    nurse.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+    nurse.execute("IMPORT FOREIGN SCHEMA public FROM SERVER kimberlite INTO own")
+    assert notices == ['skipping "billing", which cannot be read']
     imported = "SELECT relname FROM pg_class WHERE relnamespace = 'own'::regnamespace ORDER BY 1"
     assert column(nurse, imported) == ["_events", "_removals", "_streams", "_views", "visits"]
 
@@ -48,6 +55,19 @@ def test_grants_and_roles_apply(box: Sandbox) -> None:
     box.db.execute(f"ALTER USER MAPPING FOR admin SERVER kimberlite OPTIONS (SET token '{token}')")
     box.db.execute("IMPORT FOREIGN SCHEMA audit FROM SERVER kimberlite INTO own")
     assert rows(box.db, "SELECT * FROM own._audit")
+
+
+def test_import_skips_what_the_token_cannot_read(box: Sandbox) -> None:
+    box.append("visits", b"{}")
+    box.client.create_view("ids", "SELECT id FROM visits")
+    token = box.server.tokens["auditor"]
+    box.db.execute(f"ALTER USER MAPPING FOR admin SERVER kimberlite OPTIONS (SET token '{token}')")
+    notices = box.notices()
+    box.db.execute(
+        "IMPORT FOREIGN SCHEMA public EXCEPT (_events) FROM SERVER kimberlite INTO public"
+    )
+    assert notices == [f'skipping "{name}", which cannot be read' for name in ("visits", "ids")]
+    assert "visits" in column(box.db, "SELECT name FROM _streams")
 
 
 def test_the_trail_names_the_login_and_the_purpose(box: Sandbox) -> None:

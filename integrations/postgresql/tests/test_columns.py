@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from contextlib import ExitStack
 from datetime import UTC, date, datetime
 from decimal import Decimal
@@ -115,13 +116,32 @@ def test_data_that_jsonb_cannot_hold_is_kept_in_bytes(box: Sandbox) -> None:
     unfit += [b'[{"a": {"b": 1, "b": 1}}]', b"[" * 100_000 + b"]" * 100_000, b"{a: 1}"]
     box.append("mixed", *unfit, b'{"a:\\"": {"b\\\\": [":"]}}')
     box.import_tables()
-    warnings: list[str | None] = []
-    box.db.add_notice_handler(lambda notice: warnings.append(notice.message_primary))
+    warnings = box.notices()
     found = rows(box.db, "SELECT bytes, data FROM mixed")
     assert found[:-1] == [(data, None) for data in unfit]
     assert found[-1][1] == {'a:"': {"b\\": [":"]}}
     assert warnings == ['column "data" is NULL where jsonb cannot hold the data']
     assert "secret" not in box.postgres.log()
+
+
+def test_metadata_that_jsonb_cannot_hold_is_null(box: Sandbox) -> None:
+    unfit = ['"\\u0000"', '"\\ud800"', '"\\udc00\\ud800"', "1e999999", '1, "v": 2']
+    texts = [f'{{"k": "a", "v": {value}}}' for value in [*unfit, "1"]]
+    box.append("visits", *(NewEvent(b"{}", metadata=text) for text in texts))
+    box.client.create_view("strict", "SELECT metadata FROM visits", columns="metadata json")
+    box.import_tables()
+    warnings = box.notices()
+    for table in "visits", "_events":
+        assert len(rows(box.db, f"SELECT * FROM {table}")) == 6
+        assert column(box.db, f"SELECT id FROM {table} WHERE metadata IS NULL") == [0, 1, 2, 3, 4]
+        assert column(box.db, f"SELECT id FROM {table} WHERE metadata ->> 'k' = 'a' LIMIT 1") == [5]
+    assert set(warnings) == {'column "metadata" is NULL where jsonb cannot hold the data'}
+    box.db.execute("ALTER TABLE visits ADD exact bytea OPTIONS (column_name 'metadata')")
+    assert column(box.db, "SELECT convert_from(exact, 'UTF8') FROM visits") == texts
+    box.db.execute("ALTER TABLE visits ALTER metadata OPTIONS (or_null 'false')")
+    for table in "visits", "strict":
+        with pytest.raises(psycopg.Error, match="cannot be represented as jsonb"):
+            rows(box.db, f"SELECT metadata FROM {table}")
 
 
 @pytest.mark.parametrize(
@@ -160,6 +180,109 @@ def test_a_latin1_database_converts_text(
     assert rows(box.db, sql) == [("é", {"é": "ü"})]
     with pytest.raises(psycopg.errors.UntranslatableCharacter):
         rows(box.db, "SELECT subject FROM café")
+
+
+@pytest.mark.parametrize("encoding", ["SQL_ASCII", "LATIN1", "EUC_JP"])
+def test_an_encoding_preserves_a_value_or_fails(
+    cleanup: ExitStack, postgres: Postgres, server: Kimberlite, encoding: str
+) -> None:
+    box = Sandbox(cleanup, postgres, server, encoding)
+    held = {"ü": "Müller \\u00fc"}
+    unfit = [
+        b'"\\u0000"',
+        b'"\\ud800"',
+        b'"\\ud800\\u00fc"',
+        b'"\\u00f"',
+        b"\\u00fc",
+        b"\xff",
+        b"\\",
+    ]
+    box.append("held", json.dumps(held).encode(), *unfit)
+    for name, escapes in ("escaped", True), ("raw", False):
+        text = json.dumps({"v": "😀"}, ensure_ascii=escapes)
+        box.append(name, NewEvent(text.encode(), metadata=text, subject="😀"))
+    box.client.create_view("fields", "SELECT data ->> 'v' AS v, data -> 'v' AS j FROM escaped")
+    box.import_tables()
+    box.db.execute("ALTER TABLE fields ALTER j TYPE jsonb")
+    assert column(box.db, "SELECT data FROM held") == [held, *[None] * len(unfit)]
+    assert column(box.db, "SELECT id FROM held WHERE data ->> 'ü' = %s", held["ü"]) == [0]
+    sources = ["subject FROM raw", "v FROM fields", "j #>> '{}' FROM fields"]
+    sources += [f"{c} ->> 'v' FROM {t}" for c in ("data", "metadata") for t in ("escaped", "raw")]
+    for source in sources:
+        if encoding == "SQL_ASCII":
+            assert column(box.db, f"SELECT {source}") == ["😀"]
+        else:
+            with pytest.raises(psycopg.errors.UntranslatableCharacter):
+                rows(box.db, f"SELECT count(v) FROM (SELECT {source}) s(v)")
+    for local in ("date", "numeric") if encoding != "SQL_ASCII" else ():
+        box.db.execute(f"ALTER TABLE fields ALTER v TYPE {local}")
+        with pytest.raises(psycopg.errors.UntranslatableCharacter):
+            rows(box.db, "SELECT v FROM fields")
+
+
+def test_a_character_that_the_encoding_would_change_is_an_error(
+    cleanup: ExitStack, postgres: Postgres, server: Kimberlite
+) -> None:
+    """EUC_JP has one code for the broken bar and its fullwidth form."""
+    box = Sandbox(cleanup, postgres, server, "EUC_JP")
+    box.append("visits", NewEvent(b"1", subject="\u00a6"), NewEvent(b"1", subject="\uffe4"))
+    box.import_tables()
+    with pytest.raises(psycopg.errors.UntranslatableCharacter, match="no exact equivalent"):
+        rows(box.db, "SELECT count(DISTINCT subject) FROM visits")
+
+
+def test_parameters_and_names_that_cannot_be_converted_are_errors(
+    cleanup: ExitStack, postgres: Postgres, server: Kimberlite
+) -> None:
+    box = Sandbox(cleanup, postgres, server, "SQL_ASCII")
+    box.append("é" * 30 + "aé" * 3, b"1")
+    box.add_visits()
+    assert len(column(box.db, TABLES)) == 13
+    for sql in (
+        "SELECT id FROM visits WHERE subject = E'\\xfc'",
+        "SELECT id FROM visits WHERE data ->> 'mrn' IN ('a', E'\\xfc')",
+        "SELECT id FROM visits WHERE data ->> E'\\xfc' = 'a'",
+        "SELECT (SELECT min(id) FROM visits WHERE subject = s)"
+        " FROM unnest(E'{a,b,\\xfc}'::text[]) s",
+        "SET LOCAL kimberlite.purpose = E'\\xfc'; SELECT id FROM visits",
+        "ALTER TABLE visits OPTIONS (SET table_name E'\\xfc'); SELECT id FROM visits",
+    ):
+        with pytest.raises(psycopg.errors.CharacterNotInRepertoire):
+            box.db.execute(sql)
+
+    box = Sandbox(cleanup, postgres, server, "LATIN1")
+    box.append("€", b"1")
+    box.append("visits", b"1")
+    box.client.create_view("prices", 'SELECT id AS "€" FROM visits')
+    for request in "public EXCEPT (prices)", "public LIMIT TO (prices)":
+        with pytest.raises(psycopg.errors.UntranslatableCharacter):
+            box.db.execute(IMPORT.format(request))
+    box.db.execute(IMPORT.format("public LIMIT TO (visits)"))
+    assert column(box.db, TABLES) == ["visits"]
+
+
+def test_reserved_and_colliding_names_are_renamed(box: Sandbox) -> None:
+    long = "x" * 70
+    box.append(long, b"1")
+    box.db.execute(IMPORT.format("public EXCEPT (_events, _removals, _streams, _views)"))
+    [shortened] = column(box.db, TABLES)
+    box.db.execute(f"DROP FOREIGN TABLE {shortened}")
+    box.append(shortened, b"2")
+    names = {name: f"{name}_" for name in ("cmin", "xmin", "xmax", "ctid", "tableoid", "")}
+    names |= {"cmax": "cmax_3", "cmax_": "cmax_", "cmax_2": "cmax_2", "oid": "oid"}
+    second = f"{shortened[:53]}{shortened[54:]}2"
+    names |= {long: second, shortened: shortened}
+    selected = ", ".join(f'{number} AS "{name}"' for number, name in enumerate(names))
+    box.client.create_view("doses", f"SELECT {selected}")
+    notices = box.notices()
+    box.import_tables()
+    assert list(types(box, "doses")) == list(names.values())
+    assert rows(box.db, "SELECT * FROM doses") == [tuple(range(len(names)))]
+    assert column(box.db, f"SELECT data FROM {second} UNION ALL SELECT data FROM {shortened}") == [
+        1,
+        2,
+    ]
+    assert '"cmax" is reserved, and is named "cmax_3"' in notices
 
 
 def test_long_and_unusual_names_stay_distinct(box: Sandbox) -> None:

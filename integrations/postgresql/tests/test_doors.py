@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from sandbox import Sandbox
+from sandbox import Sandbox, column, rows
 from servers import BUILT, Kimberlite, Postgres, output_of
 
 
@@ -20,14 +20,14 @@ def curl(box: Sandbox, route: str, body: object) -> Any:
     return json.loads(output_of("curl", *flags, "--json", json.dumps(body), url, input=headers))
 
 
-def mcp(box: Sandbox, tool: str, subject: str) -> list[dict[str, Any]]:
-    """Calls one tool in a new session, and returns its rows."""
+def call_tool(box: Sandbox, tool: str, **arguments: str) -> Any:
+    """Calls one tool in a new MCP session, and returns its result."""
     flags = f"--address {box.server.addresses[0]} --tenant {box.tenant} --acting-for lee"
     command = [str(BUILT / "kimberlite"), "mcp", *flags.split(), "--allow-phi", "--purpose=review"]
     environment = {**os.environ, "KIMBERLITE_TOKEN": box.server.tokens["admin"]}
     client = {"name": "test", "version": "1"}
     hello = {"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": client}
-    call = {"name": tool, "arguments": {"subject": subject}}
+    call = {"name": tool, "arguments": arguments}
     pipe = subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True, env=environment) as server:
         assert server.stdin
@@ -39,10 +39,30 @@ def mcp(box: Sandbox, tool: str, subject: str) -> list[dict[str, Any]]:
         ):
             print(json.dumps({"jsonrpc": "2.0", **message}), file=server.stdin, flush=True)
         server.stdout.readline()
-        result = json.loads(server.stdout.readline())["result"]
+        return json.loads(server.stdout.readline())["result"]
+
+
+def mcp(box: Sandbox, tool: str, subject: str) -> list[dict[str, Any]]:
+    result = call_tool(box, tool, subject=subject)
     assert not result.get("isError"), result
     table = json.loads(result["content"][0]["text"])
     return [dict(zip(table["columns"], row, strict=True)) for row in table["rows"]]
+
+
+def test_a_nul_in_a_statement_leaves_the_system_tables_readable(box: Sandbox) -> None:
+    box.add_visits()
+    for sql in "SELECT nothing\0", "SELECT nothing":
+        assert call_tool(box, "query", sql=sql)["isError"]
+    warnings = box.notices()
+    assert rows(box.db, "SELECT * FROM _audit")
+    assert warnings == [
+        'column "data" is NULL where jsonb cannot hold the data',
+        'column "sql" is NULL where text cannot hold the data',
+    ]
+    logged = "FROM _audit WHERE event = 'query_logged'"
+    assert column(box.db, f"SELECT sql {logged} ORDER BY id")[0] is None
+    assert rows(box.db, "SELECT id FROM _audit WHERE sql = 'SELECT nothing' LIMIT 1")
+    assert b"nothing\\u0000" in column(box.db, f"SELECT bytes {logged}")[0]
 
 
 def test_an_event_is_found_audited_and_erased_through_every_door(
