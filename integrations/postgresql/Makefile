@@ -5,7 +5,7 @@ KIMBERLITE_INCLUDE ?= $(srcdir)/../include
 KIMBERLITE_LIB ?= $(srcdir)/../lib
 
 MODULE_big = kimberlite_fdw
-OBJS = $(patsubst %,src/%.o,conditions import module options plan remote scan values)
+OBJS = $(patsubst %,src/%.o,conditions import module options origin plan remote scan store values)
 EXTENSION = kimberlite_fdw
 DATA = kimberlite_fdw--1.0.sql
 PG_CPPFLAGS = -I$(KIMBERLITE_INCLUDE)

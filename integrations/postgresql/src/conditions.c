@@ -6,7 +6,6 @@
 #include "kimberlite_fdw.h"
 
 #include "access/stratnum.h"
-#include "access/transam.h"
 #include "catalog/pg_type.h"
 #include "common/jsonapi.h"
 #include "executor/executor.h"
@@ -93,6 +92,7 @@ Condition *kfdw_target(const Table *table, Index relid, Expr *expression) {
   if (path.len) appendStringInfo(&target, " ->> '$%s'", path.data);
   Condition *condition = palloc0(sizeof(Condition));
   condition->target = target.data;
+  condition->local_target = expression;
   condition->column = column;
   // Other strings also equal numbers and times that are spelled differently.
   condition->is_exact =
@@ -102,16 +102,6 @@ Condition *kfdw_target(const Table *table, Index relid, Expr *expression) {
 
 static Oid compared_type(const Condition *condition) {
   return condition->column->type == JSONBOID ? TEXTOID : condition->column->type;
-}
-
-static bool is_user_function(Oid function, void *unused) { return function >= FirstNormalObjectId; }
-
-// Joins and subqueries pass their values as executor parameters. A user's function may read tables.
-static bool reads_rows(Node *node, void *unused) {
-  if (!node) return false;
-  return IsA(node, Var) || (IsA(node, Param) && ((Param *)node)->paramkind != PARAM_EXTERN) ||
-         check_functions_in_node(node, is_user_function, NULL) ||
-         expression_tree_walker(node, reads_rows, NULL);
 }
 
 // Completes a condition, if its operator is built in and its value is the same for all rows.
@@ -131,7 +121,7 @@ static bool set_comparison(Condition *condition, Index relid, Oid opno, Oid coll
   Bitmapset *own_columns = NULL;
   pull_varattnos(value, relid, &own_columns);
   if (own_columns || contain_volatile_functions(value) || contain_subplans(value)) return false;
-  condition->is_found = reads_rows(value, NULL);
+  condition->is_found = kfdw_reads_rows((Expr *)value);
   // Implicit casts lose nothing: they widen integers, and convert dates as the operators do.
   condition->value = (Expr *)coerce_to_target_type(
       NULL, value, exprType(value), condition->is_array ? get_array_type(type) : type, -1,
@@ -240,8 +230,7 @@ static Binding bind_values(Statement *statement, const Condition *condition, con
   return BOUND;
 }
 
-// Returns the number of values other than NULL, which equals nothing.
-static int evaluate(const Condition *condition, ExprContext *context, Datum **values) {
+int kfdw_condition_values(const Condition *condition, ExprContext *context, Datum **values) {
   bool is_null;
   *values = palloc(sizeof(Datum));
   **values = ExecEvalExpr(condition->state, context, &is_null);
@@ -256,21 +245,34 @@ static int evaluate(const Condition *condition, ExprContext *context, Datum **va
   return count;
 }
 
+// A function's variables may come from rows, and reach its statements as constants. Only strings
+// that the client has sent are known to be supplied.
+static bool may_be_found(const Condition *condition, const Datum *values, int count) {
+  if (condition->is_found || !condition->is_in_function) return condition->is_found;
+  if (compared_type(condition) != TEXTOID) return true;
+  for (int i = 0; i < count; i++) {
+    if (!kfdw_is_in_request(TextDatumGetCString(values[i]))) return true;
+  }
+  return false;
+}
+
 Binding kfdw_append_condition(Statement *statement, const Condition *condition,
                               ExprContext *context) {
   StringInfo sql = &statement->sql;
   const char *keyword = statement->params == NIL ? "WHERE" : "AND";
   int count = 1;
+  bool is_found = condition->is_found;
   if (context) {
     Datum *values;
-    count = evaluate(condition, context, &values);
+    count = kfdw_condition_values(condition, context, &values);
     Binding binding = bind_values(statement, condition, values, count);
     if (binding != BOUND) return binding;
+    is_found = may_be_found(condition, values, count);
   } else {
     kfdw_bind_integer(statement, 0);
   }
   // The mark keeps the value out of the audit trail. Earlier servers ignore it.
-  const char *param = condition->is_found ? "?/*found*/" : "?";
+  const char *param = is_found ? "?/*found*/" : "?";
   appendStringInfo(sql, " %s %s ", keyword, condition->target);
   if (!condition->is_exact) {
     // Unlike `=`, this form does not fail when a date meets an ambiguous time in another event.

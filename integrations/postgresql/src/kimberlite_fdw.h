@@ -63,9 +63,8 @@ typedef struct Column {
 typedef struct Table {
   Oid server;
   const char *remote_name;
-  // The assumed size, and the planner's estimate of the rows that a scan receives.
+  // The assumed size.
   double rows;
-  double received_rows;
   // The columns by attribute number, from 1. Dropped columns have no type.
   int column_count;
   Column *columns;
@@ -130,12 +129,21 @@ extern bool kfdw_cursor_was_rejected(const Cursor *cursor);
 extern char *kfdw_cell_string(const Cell *cell);
 extern Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null);
 
+// origin.c
+
+extern bool kfdw_reads_rows(Expr *expression);
+// Whether a function, a trigger or a DO block runs the current statement.
+extern bool kfdw_is_in_function(void);
+// Whether the client's statement has the string as a literal or a parameter.
+extern bool kfdw_is_in_request(const char *value);
+
 // conditions.c
 
 // A comparison that Kimberlite can evaluate. It returns at least the rows that PostgreSQL keeps.
 typedef struct Condition {
   // The remote expression: a column, or a JSON field of it.
   const char *target;
+  Expr *local_target;
   const Column *column;
   // Whether Kimberlite returns no other rows.
   bool is_exact;
@@ -144,6 +152,7 @@ typedef struct Condition {
   bool is_array;
   // Whether the value comes from rows, as a join key does, rather than from the user.
   bool is_found;
+  bool is_in_function;
   Expr *value;
   ExprState *state;
 } Condition;
@@ -157,11 +166,30 @@ typedef enum Binding { BOUND, NOT_SENT, MATCHES_NOTHING } Binding;
 extern Binding kfdw_append_condition(Statement *statement, const Condition *condition,
                                      ExprContext *context);
 
+// Returns the number of the condition's current values other than NULL, which equals nothing.
+extern int kfdw_condition_values(const Condition *condition, ExprContext *context, Datum **values);
+
+// store.c
+
+// Rows in a temporary file, which are found by a hash of their key. It uses about work_mem.
+typedef struct Store Store;
+
+extern Store *kfdw_store_new(int width);
+extern void kfdw_store_add(Store *store, uint32 hash, const Cell *cells);
+// Ends the additions, and permits searches.
+extern void kfdw_store_seal(Store *store);
+// Starts a search for any of the hashes, and returns the most bytes that it will read.
+extern uint64 kfdw_store_find(Store *store, const uint32 *hashes, int count);
+// Rows with the same hash keep their order. The cells are valid until the next call.
+extern bool kfdw_store_next(Store *store, Cell *cells);
+extern void kfdw_store_close(Store *store);
+
 // plan.c, scan.c and import.c
 
 // The items of a ForeignScan's fdw_private. Its fdw_exprs are the terms of the remote LIMIT.
 enum { PLAN_COLUMNS, PLAN_ORDER };
 
+extern void kfdw_install_join_hook(void);
 extern void kfdw_add_planner(FdwRoutine *routine);
 extern void kfdw_add_executor(FdwRoutine *routine);
 extern List *kfdw_import(ImportForeignSchemaStmt *import, Oid server);

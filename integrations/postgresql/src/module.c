@@ -19,6 +19,7 @@ void _PG_init(void) {  // NOLINT
   }
   kfdw_define_settings();
   kfdw_register_callbacks();
+  kfdw_install_join_hook();
 }
 
 // Without further callbacks, tables are read-only, and parallel workers never scan them. ANALYZE

@@ -1,10 +1,14 @@
 // Offers the planner a scan, and a lookup for each join on a value that Kimberlite has indexed.
+//
+// There are no statistics, so the costs express a rule: a scan reads the whole stream, whatever its
+// conditions, and a lookup is nearly free. If there are many keys after all, the executor switches.
 
 #include "kimberlite_fdw.h"
 
 #include "access/stratnum.h"
 #include "access/sysattr.h"
 #include "catalog/pg_type.h"
+#include "nodes/nodeFuncs.h"
 #include "optimizer/clauses.h"
 #include "optimizer/cost.h"
 #include "optimizer/optimizer.h"
@@ -17,9 +21,29 @@
 // A remote query costs about as much as receiving a few hundred rows.
 #define QUERY_COST 10.0
 #define ROW_COST 0.03
+#define LOOKUP_COST 0.001
 // The assumed number of events that have one subject, or one value of an indexed field.
 #define ROWS_PER_KEY 10.0
 #define KEYS_PER_LIST 10
+// The assumed number of event types.
+#define TYPES 10
+
+// The planner's state for one table in a query.
+typedef struct Estimate {
+  const Table *table;
+  double scan_cost;
+  double lookup_cost;
+  // For each lookup by a key, the Relids of the tables from which the key comes.
+  List *key_sources;
+} Estimate;
+
+typedef enum IndexKind { NO_INDEX, ATTRIBUTE_INDEX, FIELD_INDEX } IndexKind;
+
+static set_join_pathlist_hook_type next_join_hook;
+
+static const Table *table_of(const RelOptInfo *rel) {
+  return ((const Estimate *)rel->fdw_private)->table;
+}
 
 static bool is_named(const Condition *condition, const char *name) {
   return strcmp(condition->column->remote_name, name) == 0;
@@ -30,22 +54,21 @@ static bool is_key(const Condition *condition) {
          (is_named(condition, "id") || is_named(condition, "subject"));
 }
 
-static void add_scan(PlannerInfo *root, RelOptInfo *rel, double rows, double received, Relids outer,
+static void add_scan(PlannerInfo *root, RelOptInfo *rel, double rows, double cost, Relids outer,
                      List *pathkeys, const char *order) {
-  double per_row = ROW_COST + cpu_tuple_cost + rel->baserestrictcost.per_tuple;
   add_path(rel, (Path *)create_foreignscan_path(root, rel, NULL, rows,
 #if PG_VERSION_NUM >= 180000
                                                 0,
 #endif
-                                                QUERY_COST, QUERY_COST + received * per_row,
-                                                pathkeys, outer, NULL,
+                                                Min(cost, QUERY_COST), cost, pathkeys, outer, NULL,
 #if PG_VERSION_NUM >= 170000
                                                 NIL,
 #endif
                                                 list_make1(makeString(pstrdup(order)))));
 }
 
-// Whether the rows of this scan pass unchanged to a LIMIT, apart from sorting.
+// Whether the rows of this scan pass unchanged to a LIMIT, apart from sorting. The audit trail
+// would show a limit that comes from rows, as the last offset that the query read.
 static bool feeds_limit(PlannerInfo *root, RelOptInfo *rel) {
   Query *query = root->parse;
   Node *terms = (Node *)list_make2(query->limitCount, query->limitOffset);
@@ -53,7 +76,8 @@ static bool feeds_limit(PlannerInfo *root, RelOptInfo *rel) {
          rel->reloptkind == RELOPT_BASEREL && bms_equal(root->all_baserels, rel->relids) &&
          !query->groupClause && !query->groupingSets && !query->distinctClause && !query->hasAggs &&
          !query->hasWindowFuncs && !query->hasTargetSRFs && !root->hasHavingQual &&
-         !query->rowMarks && !contain_volatile_functions(terms) && !contain_subplans(terms);
+         !query->rowMarks && !kfdw_reads_rows((Expr *)terms) &&
+         !contain_volatile_functions(terms) && !contain_subplans(terms);
 }
 
 // Returns the remote ORDER BY of a query for the first or newest events, or an empty string. The
@@ -63,7 +87,7 @@ static const char *remote_order(PlannerInfo *root, RelOptInfo *rel) {
   if (!feeds_limit(root, rel) || list_length(query->sortClause) != 1) return "";
   SortGroupClause *sort = linitial(query->sortClause);
   Node *key = get_sortgroupclause_expr(sort, root->processed_tlist);
-  Condition *target = kfdw_target(rel->fdw_private, rel->relid, (Expr *)key);
+  Condition *target = kfdw_target(table_of(rel), rel->relid, (Expr *)key);
   const Column *column = target ? target->column : NULL;
   if (!column || !column->not_null || (column->type != INT8OID && column->type != TIMESTAMPTZOID)) {
     return "";
@@ -95,42 +119,70 @@ static char *remote_plan(const Table *table, const Caller *caller, const Conditi
   return plan.data;
 }
 
-// Whether a join can look up each value. Without an index, every lookup would be a full scan.
-static bool is_indexed(const RelOptInfo *rel, const Condition *condition) {
-  if (!condition || condition->strategy != BTEqualStrategyNumber) return false;
-  const Table *table = rel->fdw_private;
+// Returns the index that finds a condition's values. Without one, each lookup would be a full scan.
+static IndexKind index_of(const RelOptInfo *rel, const Condition *condition) {
+  if (!condition || condition->strategy != BTEqualStrategyNumber) return NO_INDEX;
+  const Table *table = table_of(rel);
   const Column *column = condition->column;
-  if (column->type == TIMESTAMPTZOID || column->type == DATEOID) return false;
-  if (is_key(condition) && (column->remote_type == REMOTE_ATTRIBUTE || column->not_null))
-    return true;
+  if (column->type == TIMESTAMPTZOID || column->type == DATEOID) return NO_INDEX;
+  if (is_key(condition) && (column->remote_type == REMOTE_ATTRIBUTE || column->not_null)) {
+    return ATTRIBUTE_INDEX;
+  }
   // Only the server knows the indexes, and how a view's columns lead to them.
   Caller caller = kfdw_caller(table->server, rel->userid);
-  return strcmp(remote_plan(table, &caller, condition, true),
-                remote_plan(table, &caller, condition, false)) != 0;
+  const char *plan = remote_plan(table, &caller, condition, true);
+  if (strcmp(plan, remote_plan(table, &caller, condition, false)) == 0) return NO_INDEX;
+  return strstr(plan, " field") ? FIELD_INDEX : ATTRIBUTE_INDEX;
+}
+
+// Whether an expression has a value from the current row of an enclosing query.
+static bool is_correlated(Node *node, void *root) {
+  if (!node) return false;
+  if (!IsA(node, Param)) return expression_tree_walker(node, is_correlated, root);
+  const Param *param = (Param *)node;
+  for (PlannerInfo *level = root; level && param->paramkind == PARAM_EXEC;
+       level = level->parent_root) {
+    ListCell *cell;
+    foreach (cell, level->plan_params) {
+      if (lfirst_node(PlannerParamItem, cell)->paramId == param->paramid) return true;
+    }
+  }
+  return false;
 }
 
 static void estimate_size(PlannerInfo *root, RelOptInfo *rel, Oid relation) {
-  Table *table = kfdw_table(relation);
-  rel->fdw_private = table;
+  const Table *table = kfdw_table(relation);
+  Estimate *estimate = palloc(sizeof(Estimate));
+  *estimate = (Estimate){.table = table, .lookup_cost = LOOKUP_COST};
+  rel->fdw_private = estimate;
   rel->tuples = table->rows;
   // The size decides whether a join looks up the other table, so it is worth asking the server.
   bool is_joined = rel->joininfo != NIL || rel->has_eclass_joins;
-  double most = table->rows;
-  List *sent = NIL;
+  bool is_alone = bms_membership(root->all_baserels) == BMS_SINGLETON;
+  bool is_subquery_lookup = false;
+  double kept = table->rows;
+  double read = table->rows;
   ListCell *cell;
   foreach (cell, rel->baserestrictinfo) {
-    RestrictInfo *info = lfirst_node(RestrictInfo, cell);
-    Condition *condition = kfdw_condition(table, rel->relid, info->clause);
-    if (!condition) continue;
-    sent = lappend(sent, info);
-    if (is_key(condition) || (is_joined && !condition->is_exact && is_indexed(rel, condition))) {
-      most = Min(most, ROWS_PER_KEY * (condition->is_array ? KEYS_PER_LIST : 1));
-    }
+    Condition *condition =
+        kfdw_condition(table, rel->relid, lfirst_node(RestrictInfo, cell)->clause);
+    if (!condition || is_named(condition, "type")) continue;
+    bool is_lookup = is_alone && is_correlated((Node *)condition->value, root->parent_root);
+    bool asks = !is_key(condition) && (is_lookup || (is_joined && !condition->is_exact));
+    IndexKind index = asks ? index_of(rel, condition) : NO_INDEX;
+    if (!is_key(condition) && index == NO_INDEX) continue;
+    double rows = ROWS_PER_KEY * (condition->is_array ? KEYS_PER_LIST : 1);
+    kept = Min(kept, rows);
+    // A view's column for an attribute may be the type under another name.
+    read = Min(read, index == ATTRIBUTE_INDEX ? table->rows / TYPES : rows);
+    is_subquery_lookup |= is_lookup;
+    // The query has named its events, so one remote query is better than a join's lookups.
+    if (is_key(condition)) estimate->lookup_cost = QUERY_COST;
   }
-  double kept = clauselist_selectivity(root, rel->baserestrictinfo, 0, JOIN_INNER, NULL);
-  double received = clauselist_selectivity(root, sent, 0, JOIN_INNER, NULL);
-  rel->rows = clamp_row_est(Min(most, table->rows * kept));
-  table->received_rows = Min(most, table->rows * received);
+  double share = clauselist_selectivity(root, rel->baserestrictinfo, 0, JOIN_INNER, NULL);
+  rel->rows = is_subquery_lookup ? 1 : clamp_row_est(Min(kept, table->rows * share));
+  estimate->scan_cost =
+      is_subquery_lookup ? LOOKUP_COST : QUERY_COST + read * (ROW_COST + cpu_tuple_cost);
 }
 
 // Accepts each comparable member of the equivalence classes once. `seen` is a List **.
@@ -139,7 +191,7 @@ static bool is_new_target(PlannerInfo *root, RelOptInfo *rel, EquivalenceClass *
   List **members = seen;
   if (list_member_ptr(*members, member)) return false;
   *members = lappend(*members, member);
-  return kfdw_target(rel->fdw_private, rel->relid, member->em_expr) != NULL;
+  return kfdw_target(table_of(rel), rel->relid, member->em_expr) != NULL;
 }
 
 static List *join_clauses(PlannerInfo *root, RelOptInfo *rel) {
@@ -155,10 +207,9 @@ static List *join_clauses(PlannerInfo *root, RelOptInfo *rel) {
 }
 
 static void add_paths(PlannerInfo *root, RelOptInfo *rel, Oid relation) {
-  const Table *table = rel->fdw_private;
-  double received = table->received_rows;
+  Estimate *estimate = rel->fdw_private;
   const char *order = remote_order(root, rel);
-  add_scan(root, rel, rel->rows, received, rel->lateral_relids,
+  add_scan(root, rel, rel->rows, estimate->scan_cost, rel->lateral_relids,
            order[0] ? root->sort_pathkeys : NIL, order);
 
   ListCell *cell;
@@ -167,21 +218,48 @@ static void add_paths(PlannerInfo *root, RelOptInfo *rel, Oid relation) {
     Relids outer =
         bms_del_member(bms_union(info->clause_relids, rel->lateral_relids), (int)rel->relid);
     if (bms_is_empty(outer) || !join_clause_is_movable_to(info, rel)) continue;
-    Condition *condition = kfdw_condition(table, rel->relid, info->clause);
-    if (!is_indexed(rel, condition)) continue;
+    Condition *condition = kfdw_condition(estimate->table, rel->relid, info->clause);
+    if (index_of(rel, condition) == NO_INDEX) continue;
     // Unlike a key, a type selects a large part of a stream.
-    double share = is_named(condition, "type") ? received / 10 : Min(received, ROWS_PER_KEY);
-    double rows = clamp_row_est(Min(rel->rows, share));
-    get_baserel_parampathinfo(root, rel, outer)->ppi_rows = rows;
-    add_scan(root, rel, rows, share, outer, NIL, "");
+    bool is_type = is_named(condition, "type");
+    if (!is_type) estimate->key_sources = lappend(estimate->key_sources, outer);
+    // The planner charges a nested loop for each of these rows, which would favor hash joins.
+    get_baserel_parampathinfo(root, rel, outer)->ppi_rows = 1;
+    add_scan(root, rel, 1, is_type ? QUERY_COST : estimate->lookup_cost, outer, NIL, "");
   }
+}
+
+// Limits the estimated size of a join by a key. Without statistics, PostgreSQL assumes only 200
+// distinct keys, and would scan and merge both tables to avoid sorting the imagined result.
+static void limit_join_size(PlannerInfo *root, RelOptInfo *join, RelOptInfo *outer,
+                            RelOptInfo *inner, JoinType type, JoinPathExtraData *extra) {
+  if (next_join_hook) next_join_hook(root, join, outer, inner, type, extra);
+  if (!IS_SIMPLE_REL(inner) || !inner->fdwroutine || !inner->fdw_private ||
+      inner->fdwroutine->GetForeignRelSize != estimate_size) {
+    return;
+  }
+  ListCell *source;
+  foreach (source, ((Estimate *)inner->fdw_private)->key_sources) {
+    if (!bms_is_subset(lfirst(source), outer->relids)) continue;
+    join->rows = Min(join->rows, outer->rows * ROWS_PER_KEY);
+    ListCell *cell;
+    foreach (cell, join->pathlist) {
+      Path *path = lfirst(cell);
+      path->rows = Min(path->rows, join->rows);
+    }
+  }
+}
+
+void kfdw_install_join_hook(void) {
+  next_join_hook = set_join_pathlist_hook;
+  set_join_pathlist_hook = limit_join_size;
 }
 
 // All conditions stay in the plan. The executor derives the remote ones from them, once their
 // values are known.
 static ForeignScan *make_plan(PlannerInfo *root, RelOptInfo *rel, Oid relation, ForeignPath *path,
                               List *targets, List *clauses, Plan *outer) {
-  const Table *table = rel->fdw_private;
+  const Table *table = table_of(rel);
   List *conditions = extract_actual_clauses(clauses, false);
   Bitmapset *used = NULL;
   pull_varattnos((Node *)rel->reltarget->exprs, rel->relid, &used);

@@ -11,7 +11,7 @@ from typing import Any
 import psycopg
 
 from kimberlite import DataClass, NewEvent
-from servers import Kimberlite, Postgres, output_of
+from servers import Kimberlite, Postgres, output_of, wait_until
 
 Connection = psycopg.Connection[Any]
 _numbers = itertools.count(2)
@@ -77,6 +77,16 @@ class Sandbox:
         plan = "\n".join(column(self.db, f"EXPLAIN (ANALYZE) {sql}"))
         return re.findall(r"Remote SQL: (.*)", plan)
 
+    def remote_queries(self, sql: str) -> list[int]:
+        """Runs a query, and returns the number of statements that each of its scans sent."""
+        plan = "\n".join(column(self.db, f"EXPLAIN (ANALYZE) {sql}"))
+        return [int(count) for count in re.findall(r"Remote Queries: (\d+)", plan)]
+
+    def switch_at_once(self, *tables: str) -> None:
+        """Makes joins switch to a scan of these tables after their first lookup."""
+        for table in tables:
+            self.db.execute(f"ALTER TABLE {table} OPTIONS (rows '1')")
+
     def notices(self) -> list[str | None]:
         """Returns a list that receives the session's notices and warnings from now on."""
         messages: list[str | None] = []
@@ -87,6 +97,11 @@ class Sandbox:
         """Returns the subjects that the access report lists for a PostgreSQL user."""
         report = self.client.query("SELECT subject FROM _access WHERE acting_for = ?", [user])
         return {row[0] for row in report}
+
+
+def create_index(box: Sandbox, stream: str, field: str) -> None:
+    box.client.create_index(stream, field)
+    wait_until(lambda: box.client.query("SELECT min(ready) FROM _indexes")[0][0])
 
 
 def visit(number: int) -> NewEvent:

@@ -220,9 +220,10 @@ class Kimberlite:
             return False
         return True
 
-    def metric(self, name: str, member: int = 0) -> float:
-        """Returns the sum of a metric over its labels."""
-        values = re.findall(rf"^{name}(?:{{.*}})? (\S+)$", self._get(member, "/metrics"), re.M)
+    def metric(self, name: str, member: int = 0, labels: str = "") -> float:
+        """Returns the sum of a metric over the series whose labels start with `labels`."""
+        pattern = rf"^{name}(?:{{{labels}.*}})? (\S+)$"
+        values = re.findall(pattern, self._get(member, "/metrics"), re.M)
         assert values, f"there is no metric {name}"
         return sum(map(float, values))
 

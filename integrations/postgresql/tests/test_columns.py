@@ -237,6 +237,7 @@ def test_parameters_and_names_that_cannot_be_converted_are_errors(
     box = Sandbox(cleanup, postgres, server, "SQL_ASCII")
     box.append("é" * 30 + "aé" * 3, b"1")
     box.add_visits()
+    box.switch_at_once("visits")
     assert len(column(box.db, TABLES)) == 13
     for sql in (
         "SELECT id FROM visits WHERE subject = E'\\xfc'",

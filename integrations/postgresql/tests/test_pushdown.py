@@ -8,8 +8,8 @@ from collections import Counter
 import pytest
 
 from kimberlite import NewEvent
-from sandbox import Sandbox, column, rows
-from servers import LONG, wait_until
+from sandbox import Sandbox, column, create_index, rows
+from servers import LONG
 
 LIST = "IN (SELECT value FROM json_each(?))"
 # Values that Kimberlite, PostgreSQL or both consider equal, or that are ambiguous times.
@@ -139,12 +139,7 @@ class Generator:
         )
 
 
-def create_index(box: Sandbox, stream: str, field: str) -> None:
-    box.client.create_index(stream, field)
-    wait_until(lambda: box.client.query("SELECT min(ready) FROM _indexes")[0][0])
-
-
-@pytest.mark.parametrize("seed", range(6 if LONG else 1))
+@pytest.mark.parametrize("seed", range(6 if LONG else 2))
 def test_generated_queries_match_local_tables(box: Sandbox, seed: int) -> None:
     rng = random.Random(seed)
     for start in range(0, 200, 40):
@@ -153,6 +148,8 @@ def test_generated_queries_match_local_tables(box: Sandbox, seed: int) -> None:
     box.client.create_view("typed", VIEW, columns="t text, n integer or null, day date")
     box.client.erase_subject("request", "10")
     box.import_tables()
+    if seed % 2:
+        box.switch_at_once(*TARGETS)
     box.db.execute("SET client_min_messages = error; SET timezone = 'Asia/Kolkata'")
     for table in TARGETS:
         box.db.execute(f"CREATE TABLE local_{table} AS SELECT * FROM {table}")

@@ -190,12 +190,32 @@ def test_open_cursors_use_bounded_memory(box: Sandbox) -> None:
 def test_many_lookups_use_bounded_memory(box: Sandbox) -> None:
     box.client.append(box.client.create_stream("plain", DataClass.NON_PHI), [b"{}"])
     box.import_tables()
+    box.db.execute("ALTER TABLE plain OPTIONS (rows '1000000000')")
     lookups = "SELECT (SELECT count(data) FROM plain WHERE id = i) FROM generate_series(0, 99999) i"
     with box.db.transaction():
         box.db.execute(f"DECLARE c CURSOR FOR {lookups}; MOVE 200 IN c")
         before = private_bytes(box.db)
         box.db.execute(f"MOVE {20_000 if LONG else 2000} IN c")
         assert private_bytes(box.db) - before < 2 * MEGABYTE
+
+
+def test_a_switched_join_uses_bounded_memory_and_removes_its_file(box: Sandbox) -> None:
+    wide = f"{NUMBERS} SELECT i, zeroblob(16384) AS padding FROM n LIMIT 4096"
+    box.client.create_view("wide", wide, columns="i integer, padding blob")
+    box.import_tables()
+    box.switch_at_once("wide")
+    lookups = (
+        "SELECT (SELECT length(padding) FROM wide WHERE i = n) FROM generate_series(0, 4096) n"
+    )
+    files = "SELECT coalesce(sum(size), 0) FROM pg_ls_tmpdir()"
+    for end in "COMMIT", "ROLLBACK":
+        box.db.execute(f"BEGIN; SET LOCAL work_mem = 256; DECLARE c CURSOR FOR {lookups}; MOVE c")
+        peak_kib = int(status(process_of(box.db), "VmHWM"))
+        assert column(box.db, "FETCH 4096 FROM c") == [*[16384] * 4095, None]
+        assert column(box.db, files)[0] > 64 * MEGABYTE
+        assert (int(status(process_of(box.db), "VmHWM")) - peak_kib) * 1024 < 32 * MEGABYTE
+        box.db.execute(end)
+        assert column(box.db, files) == [0]
 
 
 def test_parallel_workers_never_scan(box: Sandbox) -> None:

@@ -1,0 +1,53 @@
+// Distinguishes the values that a client has supplied from those that its query has found in rows.
+//
+// The audit trail cannot be erased, so it may record only the former. A value of unknown origin
+// counts as found, which widens an access report but never omits an access.
+
+#include "kimberlite_fdw.h"
+
+#include "access/transam.h"
+#include "catalog/pg_type.h"
+#include "nodes/nodeFuncs.h"
+#include "nodes/params.h"
+#include "tcop/tcopprot.h"
+#include "utils/builtins.h"
+
+static bool is_user_function(Oid function, void *unused) { return function >= FirstNormalObjectId; }
+
+// Joins and subqueries pass their values as executor parameters. A user's function may read tables.
+static bool reads_rows(Node *node, void *unused) {
+  if (!node) return false;
+  return IsA(node, Var) || (IsA(node, Param) && ((Param *)node)->paramkind != PARAM_EXTERN) ||
+         check_functions_in_node(node, is_user_function, NULL) ||
+         expression_tree_walker(node, reads_rows, NULL);
+}
+
+bool kfdw_reads_rows(Expr *expression) { return reads_rows((Node *)expression, NULL); }
+
+// Every function that runs SQL adds an error context. A client's own statement has only that of its
+// parameters. Executor hooks would miss the statement that loads this library.
+bool kfdw_is_in_function(void) {
+  for (ErrorContextCallback *context = error_context_stack; context; context = context->previous) {
+    if (context->callback != ParamsErrorCallback) return true;
+  }
+  return false;
+}
+
+static bool is_parameter(const ParamListInfoData *params, const char *value) {
+  for (int i = 0; params && i < params->numParams; i++) {
+    const ParamExternData *param = &params->params[i];
+    bool is_string = !param->isnull && (param->ptype == TEXTOID || param->ptype == VARCHAROID);
+    if (is_string && strcmp(TextDatumGetCString(param->value), value) == 0) return true;
+  }
+  return false;
+}
+
+bool kfdw_is_in_request(const char *value) {
+  for (ErrorContextCallback *context = error_context_stack; context; context = context->previous) {
+    if (context->callback == ParamsErrorCallback &&
+        is_parameter(((ParamsErrorCbData *)context->arg)->params, value)) {
+      return true;
+    }
+  }
+  return debug_query_string && strstr(debug_query_string, quote_literal_cstr(value));
+}
