@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::setup::{
-    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, CURL, GTEST, JSON, OPENSSL, PGXS, POSTGRES,
-    POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND, WEBSOCKET,
+    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, CURL, GTEST, JSON, OPENSSL, PGBOUNCER, PGXS,
+    POSTGRES, POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND, WEBSOCKET,
 };
 use super::{alerts, deny, http, oidc, postgresql, proofs, vault, workflows};
 use crate::needs::{
@@ -126,7 +126,7 @@ pub static PARTS: &[Part] = {
         part(Check, "python-postgres", "a read model in PostgreSQL", python::postgres)
             .needing(&[PYTHON, POSTGRES]),
         part(Check, "postgresql", "the foreign data wrapper", postgresql::test)
-            .needing(&[PYTHON, POSTGRES, PGXS, OPENSSL, CURL]),
+            .needing(&[PYTHON, POSTGRES, PGXS, PGBOUNCER, OPENSSL, CURL]),
         part(Check, "postgresql-lint", "style, clang-tidy and types", postgresql::lint).needing(&[
             PYTHON,
             PGXS,
@@ -207,7 +207,17 @@ pub static PARTS: &[Part] = {
         part(Long, "java-postgres", "the JDBC driver compared with PostgreSQL's", java::postgres)
             .needing(&[JAVA, POSTGRES]),
         part(Long, "postgresql-long", "JDBC, ODBC and the newest PostgreSQL", postgresql::long)
-            .needing(&[PYTHON, POSTGRES, PGXS, OPENSSL, CURL, JAVA, POSTGRES_DRIVERS, CONDA]),
+            .needing(&[
+                PYTHON,
+                POSTGRES,
+                PGXS,
+                PGBOUNCER,
+                OPENSSL,
+                CURL,
+                JAVA,
+                POSTGRES_DRIVERS,
+                CONDA,
+            ]),
         part(Long, "csharp-versions", "oldest and newest .NET", csharp::versions)
             .needing(&[DOTNET, CONDA]),
         part(Manual, "spark", "Spark reads through JDBC and from Parquet", java::spark)

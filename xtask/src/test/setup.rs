@@ -34,6 +34,9 @@ pub const PGXS: Toolchain =
         let headers = quiet(cmd!("pg_config --includedir-server")).unwrap_or_default();
         exists("make") && Path::new(headers.trim()).join("postgres.h").exists()
     })];
+pub const PGBOUNCER: Toolchain = &[need("PgBouncer", "pgbouncer", || {
+    exists("pgbouncer") || Path::new("/usr/sbin/pgbouncer").exists()
+})];
 pub const POSTGRES_DRIVERS: Toolchain =
     &[need("pgjdbc and psqlODBC", "libpostgresql-jdbc-java odbc-postgresql unixodbc", || {
         let drivers = quiet(cmd!("odbcinst -q -d")).unwrap_or_default();
