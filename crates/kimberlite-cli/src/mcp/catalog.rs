@@ -48,11 +48,13 @@ pub(super) fn tools(allow_phi: bool) -> Vec<Tool> {
     subject["subject"] = json!({"type": "string", "description": "Exact, as in patient/7."});
     let streams = format!(
         "Lists the event streams. Each is a SQL table with the columns {STREAM_COLUMNS}. \
-         json_fields has common fields of recent events' data, but is null for PHI streams."
+         events includes erased events. last_event is an RFC 3339 string in UTC. json_fields has \
+         common fields of recent events' data, but is null for PHI streams."
     );
-    let views = "Lists the saved views, which are SQL tables with typed columns.";
-    let timeline = "Lists one subject's events in the readable streams, oldest first. It omits \
-        erased and expired events.";
+    let views = "Lists the saved views, which are SQL tables with typed columns. Their boolean \
+        columns are shown as true or false, and their timestamp columns as RFC 3339 strings.";
+    let timeline = "Lists one subject's events in the readable streams, oldest first. recorded \
+        and occurred are RFC 3339 strings in UTC. It omits erased and expired events.";
     let report = "Lists who accessed a subject's events in PHI streams, oldest first; needs the \
         auditor or admin role. seen is certain, possible (as for SQL) or same_block; incomplete \
         marks a gap in the trail. A misspelled subject has no rows.";
@@ -69,8 +71,14 @@ pub(super) fn tools(allow_phi: bool) -> Vec<Tool> {
 fn query_tool() -> Tool {
     let description = format!(
         "Runs one SQLite SELECT on streams and views. _events has the events of all streams, with \
-         the columns stream and position. Read JSON with data->>'field'. A stream's times are Unix \
-         seconds: compare them with ISO 8601 strings, and format them with datetime(timestamp). \
+         the columns stream and position. Read JSON with data->>'field'. Booleans in JSON are 1 \
+         and 0: write = true or = false without quotes, because = 'true' matches none. A stream's \
+         timestamp (when it was recorded) and time (when it occurred, or NULL) are Unix seconds, \
+         and timestamp_ns and time_ns are nanoseconds: compare them with ISO 8601 strings, and \
+         format them with datetime(timestamp), which is in UTC. A time in JSON stays as it was \
+         written. An erased event remains a row with its id and timestamp, the type \
+         'kimberlite.erased', and NULL data and subject, so count(*) includes it; exclude it with \
+         type IS NOT 'kimberlite.erased', because <> also drops events without a type. \
          Filter by subject = ? where possible, because a scan of PHI is audited as an access to \
          everyone in it. Results stop at {MAX_ROWS} rows or {MAX_RESULT_BYTES} bytes; if truncated \
          is true, aggregate or continue with WHERE id > ?. A value above {MAX_VALUE_BYTES} bytes \

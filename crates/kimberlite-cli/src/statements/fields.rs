@@ -31,8 +31,10 @@ pub(crate) async fn json_fields(client: &Client, stream: &str) -> Result<Vec<Str
          GROUP BY key ORDER BY count(*) DESC, key LIMIT 200",
         quoted(stream)
     );
-    let fields: Vec<(String,)> = client.query_as(&sql, ()).await?;
-    Ok(fields.into_iter().map(|(field,)| field).collect())
+    let fields: Vec<(Value,)> = client.query_as(&sql, ()).await?;
+    // A name with an unpaired surrogate is returned as bytes.
+    let name = |(field,)| if let Value::String(name) = field { Some(name) } else { None };
+    Ok(fields.into_iter().filter_map(name).collect())
 }
 
 /// Says how to read a JSON field, if the statement failed because it used one as a column.

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout};
 
+use chrono::DateTime;
 use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
 use kimberlite_testbed::wait_until;
 use serde_json::{Value, json};
@@ -298,6 +299,81 @@ fn results_are_exact_and_bounded() {
     ] {
         rejected(assistant.call("query", arguments), words);
     }
+}
+
+/// Each statement of the tools' descriptions about booleans, times and erased events is true.
+#[test]
+fn descriptions_say_how_values_appear() {
+    let (_server, home) = clinic("reader", "");
+    let noon = "2026-03-01T12:00:00Z";
+    let data = r#"{"ok":true,"at":"2026-03-01T13:00:00+01:00"}"#;
+    home.ok(&["append", "labs", data, "--create", "phi", "--subject", "p1", "--time", noon]);
+    home.ok(&words(r#"append labs {"ok":false} --subject p2 --type result"#));
+    home.ok(&words(r#"append labs {"ok":true} --subject p3 --type result"#));
+    let select = "SELECT data->>'ok' AS ok, data->>'at' AS at FROM labs";
+    home.ok(&["views", "create", "results", select, "--columns", "ok boolean, at timestamp"]);
+    let mut assistant = Assistant::start(&home, WITH_PHI);
+    let last = assistant.query("SELECT timestamp FROM labs WHERE id = 2").unwrap()["rows"].take();
+    let last = last[0][0].as_i64().unwrap();
+    assert_eq!(home.run(&words("erase --subject p3 --reference r1 --yes")).code, 0);
+    assistant.send(&json!({"jsonrpc": "2.0", "id": 1, "method": "tools/list"}));
+    let described = assistant.receive().to_string();
+    let mut check = |words: &str, sql: &str, expected: Value| {
+        assert!(described.contains(words), "{words}");
+        assert_eq!(assistant.query(sql).unwrap()["rows"], expected, "{sql}");
+    };
+    let ids = |condition| format!("SELECT id FROM labs WHERE {condition}");
+    check("are 1 and 0", "SELECT data->>'ok' FROM labs WHERE id < 2", json!([[1], [0]]));
+    check("write = true", &ids("data->>'ok' = true"), json!([[0]]));
+    check("or = false", &ids("data->>'ok' = false"), json!([[1]]));
+    check("= 'true' matches none", &ids("data->>'ok' = 'true'"), json!([]));
+    check(
+        "or NULL) are Unix seconds",
+        "SELECT time FROM labs",
+        json!([[1772366400], [null], [null]]),
+    );
+    let sql = "SELECT time_ns, timestamp_ns / 1000000000 = timestamp FROM labs LIMIT 1";
+    check("are nanoseconds", sql, json!([[{"int64": "1772366400000000000"}, 1]]));
+    let condition = "time = '2026-03-01T13:00+01:00' AND time_ns < '2026-03-02' \
+        AND timestamp > '2001-01-01' AND timestamp_ns > '2001-01-01'";
+    check("with ISO 8601 strings", &ids(condition), json!([[0]]));
+    let sql = "SELECT datetime(time) FROM labs LIMIT 1";
+    check("which is in UTC", sql, json!([["2026-03-01 12:00:00"]]));
+    let sql = "SELECT data->>'at' FROM labs LIMIT 1";
+    check("stays as it was written", sql, json!([["2026-03-01T13:00:00+01:00"]]));
+    let sql = "SELECT id, timestamp, data, subject FROM labs WHERE type = 'kimberlite.erased'";
+    check("An erased event remains a row", sql, json!([[2, last, null, null]]));
+    check("count(*) includes it", "SELECT count(*) FROM labs", json!([[3]]));
+    check("with type IS NOT", &ids("type IS NOT 'kimberlite.erased'"), json!([[0], [1]]));
+    check("<> also drops", &ids("type <> 'kimberlite.erased'"), json!([[1]]));
+    let sql = "SELECT ok, at FROM results LIMIT 2";
+    check("shown as true or false, and", sql, json!([[true, noon], [false, null]]));
+    let sql = "SELECT count(*) FROM results WHERE ok = true AND at = '2026-03-01T12:00:00Z'";
+    check("columns as RFC 3339 strings", sql, json!([[1]]));
+
+    let seconds =
+        |time: &Value| DateTime::parse_from_rfc3339(time.as_str().unwrap()).unwrap().timestamp();
+    assert!(described.contains("events includes erased events. last_event is an RFC 3339 string"));
+    let labs = assistant.call("list_streams", json!({})).unwrap()["rows"][0].take();
+    assert_eq!((&labs[2], seconds(&labs[3])), (&json!(3), last));
+    assert!(described.contains("occurred are RFC 3339 strings in UTC. It omits erased"));
+    let first =
+        assistant.call("subject_timeline", json!({"subject": "p1"})).unwrap()["rows"].take();
+    assert!(seconds(&first[0][3]) <= last && first[0][4] == noon, "{first}");
+    assert_eq!(assistant.column("subject_timeline", json!({"subject": "p3"}), 0), json!([]));
+}
+
+/// Stored JSON is a string in results, so an event that parsers reject affects no other value.
+#[test]
+fn results_have_only_valid_unicode() {
+    let (_server, home) = clinic("reader", WITHOUT_PHI);
+    let data = r#"{"cost":"\ud83d","\ud83d":1e999}"#;
+    home.ok(&["append", "prices", data, "--subject", "p8"]);
+    let mut assistant = Assistant::start(&home, "--token own");
+    let result = assistant.query("SELECT data, data->>'cost' FROM prices WHERE id = 1").unwrap();
+    assert_eq!(result["rows"], json!([[data, {"base64": "7aC9"}]]));
+    assert_eq!(assistant.column("subject_timeline", json!({"subject": "p8"}), 6), json!([data]));
+    assert_eq!(assistant.column("list_streams", json!({}), 4), json!([["cost"]]));
 }
 
 /// Cancelled calls get no response and free their places, and an endless one times out.
