@@ -632,6 +632,12 @@ pub mod tag {
     pub const WHOLE_HISTORY: Tag<bool> = Tag::new(54, false);
     /// Fails with REMOVED if the events that the caller has read were erased after this position. In a read, they must not have expired either.
     pub const HISTORY_POSITION: Tag<u64> = Tag::new(55, true);
+    /// Reports EVENT_ID_CONFLICT with `rejection` and `used_ids`. Not for transactions.
+    pub const LISTS_USED_IDS: Tag<bool> = Tag::new(56, false);
+    /// The body of an error frame. Nothing was appended, and the fixed fields are empty.
+    pub const REJECTION: Tag<Vec<u8>> = Tag::new(57, false);
+    /// The ascending indexes of the first 1,000 events whose ids are in use.
+    pub const USED_IDS: Tag<Vec<u32>> = Tag::new(58, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -922,5 +928,23 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::HISTORY_POSITION.number,
         requests: &[Operation::Read, Operation::ReadFiltered, Operation::AppendIf],
         is_valid: |bytes| is_valid(tag::HISTORY_POSITION, bytes),
+    },
+    TaggedField {
+        name: "lists_used_ids",
+        number: tag::LISTS_USED_IDS.number,
+        requests: &[Operation::AppendIf],
+        is_valid: |bytes| is_valid(tag::LISTS_USED_IDS, bytes),
+    },
+    TaggedField {
+        name: "rejection",
+        number: tag::REJECTION.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::REJECTION, bytes),
+    },
+    TaggedField {
+        name: "used_ids",
+        number: tag::USED_IDS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::USED_IDS, bytes),
     },
 ];

@@ -8,9 +8,14 @@ use kimberlite_wire::{
 };
 
 use super::sequencer::CommitGroup;
-use crate::queue::{IdGuard, MatchedEvent, SubjectGuard, Transaction, WriteGuards};
+use crate::queue::{
+    IdGuard, MatchedEvent, Matches, SubjectGuard, Transaction, UsedIds, WriteGuards,
+};
 use crate::state::{AppendOutcome, TailCache, ValueWindow, column_values};
 use crate::sync::lock;
+
+/// Each listed id of a PHI stream may need an audit record.
+const MAX_LISTED_IDS: usize = 1_000;
 
 impl CommitGroup<'_> {
     /// Responds as [`CommitGroup::transact`] does. Any known event id is EVENT_ID_CONFLICT here,
@@ -21,7 +26,7 @@ impl CommitGroup<'_> {
         guards: &WriteGuards,
     ) -> Result<Response, Error> {
         let Transaction { request, appends, .. } = write;
-        *lock(&guards.matched) = None;
+        *lock(&guards.matched) = Matches::default();
         self.check_tenant(request.caller.tenant_id())?;
         self.check_grants(write, guards.subjects.iter().map(|guard| guard.condition.stream_id))?;
         let is_transaction = request.stream_id == 0;
@@ -51,11 +56,7 @@ impl CommitGroup<'_> {
         let tails = lock(&guards.applied.tails);
         for guard in &guards.ids {
             let next_offset = self.next_offset(&write.request, guard.stream_id)?;
-            self.check_erased_ids(guard, guards, next_offset)?;
-            if let Some(matched) = self.find_id(&tails, guard, next_offset)? {
-                *lock(&guards.matched) = Some(matched);
-                return Err(id_conflict(matched));
-            }
+            self.check_ids(&tails, guard, guards, next_offset)?;
         }
         // An erasure changes no offset, so the other conditions cannot detect it.
         if let Some(position) = guards.read_position {
@@ -90,7 +91,7 @@ impl CommitGroup<'_> {
             let newest = self.find_subject(&tails, guard)?;
             if let Some(offset) = newest.filter(|offset| *offset >= since_offset) {
                 let matched = MatchedEvent { stream_id, offset, index };
-                *lock(&guards.matched) = Some(matched);
+                lock(&guards.matched).cause = Some(matched);
                 return Err(subject_conflict(matched, since_offset).with_value(next_offset));
             }
             if !is_history && self.may_hide_subject(&guard.condition, newest) {
@@ -132,39 +133,72 @@ impl CommitGroup<'_> {
         Ok(())
     }
 
-    /// The first id that is in the window. If plain appends have repeated it, its oldest use.
-    fn find_id(
+    /// Fails if an id is in use. The error names the first erased event, or else the first other.
+    fn check_ids(
+        &mut self,
+        tails: &TailCache,
+        guard: &IdGuard,
+        guards: &WriteGuards,
+        next_offset: u64,
+    ) -> Result<(), Error> {
+        let stream_id = guard.stream_id;
+        let max_ids = if guards.lists_used_ids { MAX_LISTED_IDS } else { 1 };
+        let mut erased = self.find_erased_ids(guard, next_offset, max_ids)?;
+        let mut used_ids = self.find_ids(tails, guard, next_offset, max_ids)?;
+        let Some((&index, &offset)) = erased.first_key_value().or(used_ids.first_key_value())
+        else {
+            return Ok(());
+        };
+        let cause = offset.map(|offset| MatchedEvent { stream_id, offset, index });
+        let error = match cause {
+            Some(matched) if erased.is_empty() => id_conflict(matched),
+            _ => erased_id_conflict(stream_id, index).with_value(offset.unwrap_or(0)),
+        };
+        used_ids.append(&mut erased);
+        let listed = used_ids.into_iter().take(if guards.lists_used_ids { max_ids } else { 0 });
+        *lock(&guards.matched) = Matches { cause, used_ids: listed.collect() };
+        Err(error)
+    }
+
+    /// Finds at least the first `max_ids` ids that are in the window. If plain appends have
+    /// repeated one, its oldest use counts.
+    fn find_ids(
         &mut self,
         tails: &TailCache,
         guard: &IdGuard,
         next_offset: u64,
-    ) -> Result<Option<MatchedEvent>, Error> {
+        max_ids: usize,
+    ) -> Result<UsedIds, Error> {
         let stream_id = guard.stream_id;
         let applied = tails.get((stream_id, Attribute::EventId))?.window();
         let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
         // An event may have been removed, or have left the window, since the lookup found it.
         let stream = self.catalogue.stream(stream_id);
         let counts = |at: u64| at >= start && stream.is_some_and(|s| !s.has_removed(at..at + 1));
-        let looked_up = guard.found.iter().copied().filter(|(_, offset)| counts(*offset)).min();
+        let looked_up = Vec::from_iter(guard.found.iter().copied().filter(|(_, at)| counts(*at)));
         let staged = self.staged_values(stream_id, Attribute::EventId)?;
-        let recent = guard.ids.iter().enumerate().find_map(|(index, id)| {
+        let recent = guard.ids.iter().enumerate().filter_map(|(index, id)| {
             let oldest =
                 |window: &ValueWindow| window.offsets(*id).filter(|at| *at >= start).last();
             Some((index, oldest(applied).or_else(|| oldest(staged?))?))
         });
-        let first = looked_up.into_iter().chain(recent).min();
-        Ok(first.map(|(index, offset)| MatchedEvent { stream_id, offset, index }))
+        let mut used = UsedIds::new();
+        for (index, offset) in looked_up.into_iter().chain(recent.take(max_ids)) {
+            let oldest = used.entry(index).or_insert(Some(offset));
+            *oldest = Some(offset).min(*oldest);
+        }
+        Ok(used)
     }
 
-    /// Rejects the id of an erased event in the window, even in a deleted stream of the same name.
-    /// Its content is gone, so a correction cannot be told from a repeat. A hash of the content
+    /// Finds the ids of erased events in the window, even in a deleted stream of the same name.
+    /// Their content is gone, so a correction cannot be told from a repeat. A hash of the content
     /// would let writers confirm guesses about it.
-    fn check_erased_ids(
+    fn find_erased_ids(
         &self,
         IdGuard { stream_id, batch, .. }: &IdGuard,
-        guards: &WriteGuards,
         next_offset: u64,
-    ) -> Result<(), Error> {
+        max_ids: usize,
+    ) -> Result<UsedIds, Error> {
         let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
         let own =
             self.catalogue.removals.notes.streams.get(stream_id).filter(|e| e.ids_end > start);
@@ -173,20 +207,15 @@ impl CommitGroup<'_> {
         });
         let former = former.map_or(&[][..], |former| &former.erased);
         if own.is_none() && former.is_empty() {
-            return Ok(());
+            return Ok(UsedIds::new());
         }
         let ids = column_values(batch.attributes(), Attribute::EventId, batch.count())?;
-        for (index, id) in ids.into_iter().enumerate() {
-            if let Some(offset) = own.and_then(|erased| erased.find(id, start)) {
-                *lock(&guards.matched) =
-                    Some(MatchedEvent { stream_id: *stream_id, offset, index });
-                return Err(erased_id_conflict(*stream_id, index).with_value(offset));
-            }
-            if former.iter().any(|erased| erased.find(id, 0).is_some()) {
-                return Err(erased_id_conflict(*stream_id, index));
-            }
-        }
-        Ok(())
+        let used = ids.into_iter().enumerate().filter_map(|(index, id)| {
+            let offset = own.and_then(|erased| erased.find(id, start));
+            let is_former = || former.iter().any(|erased| erased.find(id, 0).is_some());
+            (offset.is_some() || is_former()).then_some((index, offset))
+        });
+        Ok(used.take(max_ids).collect())
     }
 
     /// Whether an erased event may have violated a condition. Such an event is newer than the

@@ -16,7 +16,7 @@ use crate::audit::Delivery;
 use crate::caller::Caller;
 use crate::grants::Action;
 use crate::permissions;
-use crate::queue::{Deadline, MatchedEvent};
+use crate::queue::{Deadline, MatchedEvent, Matches, UsedIds};
 use crate::read::{ReadPath, stream_access};
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Stream, column_values};
@@ -29,7 +29,7 @@ pub(super) struct PendingOutcome {
     pub(super) caller: Arc<Caller>,
     /// Each append's stream id and events; empty unless the write is idempotent.
     pub(super) batches: Vec<(u64, EventBatch)>,
-    pub(super) matched: Arc<Mutex<Option<MatchedEvent>>>,
+    pub(super) matched: Arc<Mutex<Matches>>,
 }
 
 impl PendingOutcome {
@@ -38,21 +38,31 @@ impl PendingOutcome {
         committed: OperationResult,
         mut deadline: Deadline,
     ) -> OperationResult {
-        let matched = *lock(&self.matched);
+        let Matches { cause, used_ids } = std::mem::take(&mut *lock(&self.matched));
         let is_repeat = committed.is_err();
-        let body = match (committed.map(|response| response.body), matched) {
+        let outcome = match (committed.map(|response| response.body), cause) {
             (Ok(Response::Transact(body)), _) => {
                 let TransactResponse { first_offsets, timestamp_ns, position } = body;
-                AppendIfResponse { first_offsets, timestamp_ns, position }
+                Ok(AppendIfResponse { first_offsets, timestamp_ns, position })
             }
             (Ok(_), _) => return Err(Error::new(ErrorCode::Internal, "append_if has no result")),
             (Err(conflict), Some(matched)) if conflict.stream_id().is_some() => {
                 // Boxed, because it is large and rarely needed.
                 let resolved = Box::pin(self.resolve(conflict, matched));
                 let resolved = deadline.bound("checking the matching events", resolved).await;
-                resolved.map_err(Error::without_effect)?
+                resolved.map_err(Error::without_effect)
             }
-            (Err(error), _) => return Err(error),
+            (Err(error), _) => Err(error),
+        };
+        let body = match outcome {
+            Err(conflict)
+                if conflict.code == ErrorCode::EventIdConflict && !used_ids.is_empty() =>
+            {
+                let listed = Box::pin(self.list(conflict, used_ids, cause));
+                let listed = deadline.bound("auditing the matching events", listed).await;
+                return listed.map_err(Error::without_effect);
+            }
+            outcome => outcome?,
         };
         let mut response = TaggedResponse::new(Response::AppendIf(body));
         if !self.batches.is_empty() {
@@ -96,6 +106,30 @@ impl PendingOutcome {
             ));
         }
         Err(conflict)
+    }
+
+    /// Reports a conflict with the indexes of the used ids, which an error has no field for. Any
+    /// writer may learn that an id is in use, but not where, so the offsets go only to the audit
+    /// trail. It already has the `cause`.
+    async fn list(
+        &self,
+        conflict: Error,
+        used_ids: UsedIds,
+        cause: Option<MatchedEvent>,
+    ) -> OperationResult {
+        let mut offsets = Vec::from_iter(used_ids.values().flatten().copied());
+        offsets.retain(|offset| cause.is_none_or(|cause| cause.offset != *offset));
+        offsets.sort_unstable();
+        let stream_id = self.batches[0].0;
+        let runs = offsets.chunk_by(|a, b| a + 1 == *b);
+        self.audit(runs.map(|run| (stream_id, run[0]..run[0] + run.len() as u64)).collect())
+            .await?;
+        let mut rejection = Vec::new();
+        conflict.encode(&mut rejection);
+        let mut response = TaggedResponse::new(Response::AppendIf(AppendIfResponse::default()));
+        response.tags.set(tag::REJECTION, rejection);
+        response.tags.set(tag::USED_IDS, used_ids.into_keys().map(|index| index as u32).collect());
+        Ok(response)
     }
 
     /// A caller that cannot read the stream may repeat only its own events. Otherwise it could

@@ -35,6 +35,9 @@ pub(crate) fn append_if(
     if is_transaction && tags.get(tag::READ_POSITION).is_some() {
         return Err(Error::invalid("read_position is not supported in a transaction"));
     }
+    if is_transaction && tags.or_default(tag::LISTS_USED_IDS) {
+        return Err(Error::invalid("lists_used_ids is not supported in a transaction"));
+    }
     if !is_transaction && (appends.len() != 1 || !unchanged.is_empty()) {
         return Err(Error::invalid("is_transaction is false, which allows only one append"));
     }

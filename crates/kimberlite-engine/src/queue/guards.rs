@@ -1,5 +1,6 @@
 //! The event ids and subjects that must be absent for a conditional write to commit.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -40,6 +41,19 @@ pub(crate) struct MatchedEvent {
     pub(crate) index: usize,
 }
 
+/// The offset at which each id of an append is in use, by the index of its event. An id that was
+/// erased from a deleted stream of the same name has no offset.
+pub(crate) type UsedIds = BTreeMap<usize, Option<u64>>;
+
+/// The stored events that a rejected write has matched.
+#[derive(Debug, Default)]
+pub(crate) struct Matches {
+    /// The event that the error names.
+    pub(crate) cause: Option<MatchedEvent>,
+    /// Empty unless the write `lists_used_ids`.
+    pub(crate) used_ids: UsedIds,
+}
+
 /// Pins the tails that the committer needs for a write, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct WriteGuards {
@@ -51,8 +65,10 @@ pub(crate) struct WriteGuards {
     pub(crate) read_position: Option<u64>,
     /// The same for every stream of the write, but only for the subjects if a stream has any.
     pub(crate) history_position: Option<u64>,
+    /// Whether the writer wants to know all of its ids that are in use.
+    pub(crate) lists_used_ids: bool,
     /// The committer sets it whenever it validates the write, which may happen more than once.
-    pub(crate) matched: Arc<Mutex<Option<MatchedEvent>>>,
+    pub(crate) matched: Arc<Mutex<Matches>>,
 }
 
 impl WriteGuards {
@@ -94,6 +110,7 @@ impl WriteGuards {
             subjects,
             read_position: tags.get(tag::READ_POSITION),
             history_position: tags.get(tag::HISTORY_POSITION),
+            lists_used_ids: tags.or_default(tag::LISTS_USED_IDS),
             matched: Arc::default(),
         }
     }

@@ -11,7 +11,7 @@ pub(crate) mod reply;
 
 pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
 pub(crate) use self::deadline::Deadline;
-pub(crate) use self::guards::{IdGuard, MatchedEvent, SubjectGuard, WriteGuards};
+pub(crate) use self::guards::{IdGuard, MatchedEvent, Matches, SubjectGuard, UsedIds, WriteGuards};
 pub(crate) use self::job::{
     AppendEvents, AppendOperation, BlockBodies, BlockBody, CommitJob, CommitResult, EventsRequest,
     FilingBatch, Heartbeat, MeasuredUsage, MoveKind, MoveRequest, QuotaRequest, ReaderChange,
