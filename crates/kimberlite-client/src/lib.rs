@@ -32,6 +32,7 @@ pub mod host;
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub mod import;
+mod portable_json;
 pub mod process;
 mod query;
 mod read;
@@ -76,6 +77,8 @@ pub use kimberlite_wire::{
     SubscriptionState, Value, ValueType, VerifyResponse, constant, limit, sql_table,
     system_event_type,
 };
+#[doc(hidden)]
+pub use portable_json::is_portable_json;
 pub use query::cursor::RowCursor;
 pub use query::from_row::{ColumnRef, FromCell, FromRow, Parsed};
 pub use query::mask::mask_sql;

@@ -5,13 +5,13 @@ use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, SecondsFormat};
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::{Attributes, Error, limit};
-use serde_json::value::RawValue;
 
 use super::members::{
     BINARY, ESCAPED, Members, NO_SOURCE, OTHER_METADATA, has_json_data, is_context, media_type,
     members_of, object, quoted, text, texts,
 };
 use super::syntax::{escaped, is_string, to_reference};
+use crate::portable_json::has_portable_structure;
 
 /// The type of an event that has none, because CloudEvents require one.
 const DEFAULT_TYPE: &str = "kimberlite.event";
@@ -95,8 +95,8 @@ fn data_member(data: &[u8], context: &Members<'_>) -> Option<(&'static str, Stri
     let json = match has_json_data(context) {
         // JSON has line ends only between its tokens.
         true => text
-            .and_then(|text| serde_json::from_str::<&RawValue>(text).ok())
-            .map(|json| json.get().replace(['\n', '\r'], "")),
+            .filter(|text| has_portable_structure(text))
+            .map(|json| json.trim_ascii().replace(['\n', '\r'], "")),
         false => text.map(quoted),
     };
     match json {

@@ -10,6 +10,7 @@ use super::members::{
     BINARY, CONTENT_TYPE, ESCAPED, Members, NO_SOURCE, OTHER_METADATA, STORED_ID, has_json_data,
     is_context, members_of, object, quoted, text, texts,
 };
+use crate::portable_json::has_portable_structure;
 
 /// The events of one CloudEvent in JSON, or of an array of them. INVALID_ARGUMENT names the event
 /// and the member that is wrong; LIMIT_EXCEEDED for more than one append takes.
@@ -55,7 +56,8 @@ fn event(document: &RawValue) -> Result<NewEvent, String> {
     let is_untyped = members.contains_key("data_base64") && !members.contains_key(CONTENT_TYPE);
     let mut event = NewEvent::new(take_data(&mut members)?);
     // Without a content type, such bytes would come back as JSON.
-    let looks_like_json = is_untyped && serde_json::from_slice::<&RawValue>(&event.data).is_ok();
+    let looks_like_json =
+        is_untyped && str::from_utf8(&event.data).is_ok_and(has_portable_structure);
     let binary = looks_like_json.then(|| quoted(BINARY));
     event.time_ns = take_text(&mut members, "time")?.as_deref().map(time_ns).transpose()?;
     let mut take_flag = |name: &str| members.remove(name).is_some_and(|flag| flag.get() == "true");

@@ -81,6 +81,7 @@ fn cloud_events_come_back() {
         (r#""source":"/a","data":null"#, b"null"),
         (r#""source":"/a""#, b""),
         (r#""source":"/a","data_base64":"AP8=""#, &[0, 255]),
+        (r#""source":"/a","data_base64":"Ilx1ZDgzZCI=""#, br#""\ud83d""#),
         (r#""datacontenttype":"text/xml","source":"/a","data":"<a b=\"\"/>""#, br#"<a b=""/>"#),
         (r#""datacontenttype":"application/FHIR+json; a=b","source":"/a","data":[1]"#, b"[1]"),
         (r#""time":"1931-05-06T07:08:09.000000001Z","n":-5,"ok":true,"source":"/a""#, b""),

@@ -417,6 +417,9 @@ fn queries(t: &mut Table, f: &Clients<'_>) {
     t.holds("from_cloud_event", "no object", || {
         ["", "[]", "{"].iter().all(|json| kimberlite_client::from_cloud_event(json).is_err())
     });
+    t.holds("is_portable_json", "no JSON", || {
+        !["", "]", "\"\\", "1e"].into_iter().any(kimberlite_client::is_portable_json)
+    });
     t.holds("mask_sql", "unfinished tokens, and too much text", || {
         let long = "é".repeat(2046);
         ["'a", "/*a", "--a", "[a", "$é(a", "1."].map(kimberlite_client::mask_sql) == ["?"; 6]
