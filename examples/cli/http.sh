@@ -44,6 +44,20 @@ curl -sS -H "$AUTH" "$API/streams/labs/events?create_stream=PHI&idempotent=true"
   -H 'ce-subject: patient/7' --json '{"peak_flow": 410}'
 # cut-end
 
+# cut-begin redelivery
+result() {
+  echo '{"specversion": "1.0", "id": "'"$1"'", "source": "/lab", "type": "lab.result",
+    "subject": "patient/7", "datacontenttype": "application/json", "data": {"peak_flow": 410}}'
+}
+send() {
+  curl -sS -H "$AUTH" -H 'Content-Type: application/cloudevents-batch+json' \
+    "$API/streams/labs/events?idempotent=true" --data "[$1]"
+}
+send "$(result result-1), $(result result-2)" | jq -c '{code, conflicts}'
+send "$(result result-1)" | jq -c '{first_offset, repeated}'
+send "$(result result-2)" | jq -c '{first_offset, repeated}'
+# cut-end
+
 # cut-begin query
 curl -sS -H "$AUTH" "$API/query" --json '{
   "sql": "SELECT id, type, timestamp_ns FROM visits WHERE subject = :who ORDER BY id",

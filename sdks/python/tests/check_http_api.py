@@ -1,10 +1,11 @@
-"""The HTTP API with other projects' clients: curl, the CloudEvents SDK, Chromium and schemathesis.
+"""The HTTP API with curl, jq, PHP, requests, the CloudEvents SDK, Chromium and schemathesis.
 
 These tests need those tools, so they run only by name: `cargo xtask test http`.
 """
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import queue
@@ -12,7 +13,6 @@ import shlex
 import subprocess
 import sys
 import threading
-import urllib.request
 from collections.abc import Iterator
 from datetime import datetime, timezone
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -20,14 +20,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import requests
 from cloudevents.core.bindings import http as binding
 from cloudevents.core.v1.event import CloudEvent
 
 import built
-from conftest import TIMEOUT_S, wait_until
+from conftest import TIMEOUT_S
+from http_server import TOKEN, call, fetch, serve
 from test_tutorial import ROOT, check_transcript
 
-TOKEN = "http-test-token"
+JSON = {"Content-Type": "application/json"}
 # Subscribes, appends, waits for that event, and posts what it saw to the page's own server.
 PAGE = b"""<!doctype html><script type="module">
 const { api, token } = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
@@ -75,32 +77,12 @@ def page_port() -> Iterator[int]:
 @pytest.fixture
 def origin(tmp_path: Path, page_port: int) -> Iterator[str]:
     """A server in memory that allows the page at 127.0.0.1, but not at localhost."""
-    (tmp_path / "server.toml").write_text(
-        f"[http]\nenabled = true\nallowed_origins = ['http://127.0.0.1:{page_port}']\n"
+    options = (
+        f"allowed_origins = ['http://127.0.0.1:{page_port}']\n"
         "[limits]\nauth_failures_burst = 1000000\n"
     )
-    flags = (
-        f"--config server.toml --memory --listen 127.0.0.1:0 --port-file port --dev-token {TOKEN}"
-    )
-    port = tmp_path / "port"
-    with subprocess.Popen(
-        [built.SERVER, *flags.split(), "--log-level=warn"], cwd=tmp_path
-    ) as server:
-        try:
-            wait_until(lambda: port.exists() and port.read_text().endswith("\n"))
-            yield f"http://127.0.0.1:{port.read_text().split()[0].rsplit(':')[-1]}"
-        finally:
-            server.terminate()
-    assert server.returncode == 0
-
-
-def call(url: str, body: bytes | None = None, headers: dict[str, str] | None = None) -> Any:
-    request = urllib.request.Request(
-        url, body, {"Authorization": f"Bearer {TOKEN}", **(headers or {})}
-    )
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with direct.open(request, timeout=TIMEOUT_S) as response:
-        return json.load(response)
+    with serve(tmp_path, options) as url:
+        yield url
 
 
 def test_guide(tmp_path: Path) -> None:
@@ -135,6 +117,63 @@ def test_cloud_events_sdk(origin: str, media_type: str, data: Any, stored: dict[
 
 
 @pytest.mark.parametrize(
+    "parser",
+    [
+        ["jq", "-c", "."],
+        ["php", "-r", "echo json_encode(json_decode(fgets(STDIN), flags: JSON_THROW_ON_ERROR));"],
+        [sys.executable, "-m", "json.tool"],
+    ],
+    ids=["jq", "php", "python"],
+)
+def test_parsers_read_every_event(origin: str, parser: list[str]) -> None:
+    """Reads, subscriptions and queries stay readable, and return each event exactly."""
+
+    def parse(text: bytes) -> Any:
+        done = subprocess.run(parser, input=text, stdout=subprocess.PIPE, check=True)
+        return json.loads(done.stdout)
+
+    def nested(depth: int) -> str:
+        return '{"a":' * depth + "1" + "}" * depth
+
+    portable = [r'{"a":"Müller \ud83d\ude00 \\ud83d \u0000"}', nested(60)]
+    others = [r'{"a":"\ud83d"}', r'{"a":"\ude00\ud83d"}', r'{"\udfff":1}', r'{"\u0000":1}']
+    others += [nested(600), '{"a":1e999}', '{"a":' + "9" * 5000 + "}", '{"a":1,"a":2}']
+    url = f"{origin}/v1/tenants/1"
+    for text in portable + others:
+        body = f'{{"data":{text},"metadata":{text},"create_stream":"PHI"}}'
+        call(f"{url}/streams/visits/events", body.encode(), JSON)
+    events = parse(fetch(f"{url}/streams/visits/events"))["events"]
+    for name in "data", "metadata":
+        assert [event[name] for event in events[:2]] == [json.loads(text) for text in portable]
+        encoded = [event[f"{name}_base64"] for event in events[2:]]
+        assert [base64.b64decode(text).decode() for text in encoded] == others
+    lines = fetch(f"{url}/subscribe?until_now=true").splitlines()
+    assert [parse(line[5:]) for line in lines if line.startswith(b"data:")][1:-1] == events
+    sql = "SELECT text, metadata, data ->> 'a', data -> 'a' FROM visits"
+    rows = parse(fetch(f"{url}/query", json.dumps({"sql": sql}).encode(), JSON))["rows"]
+    assert [row[:2] for row in rows] == [[text, text] for text in portable + others]
+
+
+def test_requests_decodes_text(origin: str) -> None:
+    """The usual ways to read a response with `requests` return the text that was stored."""
+    url, names = f"{origin}/v1/tenants/1", ["Müller", "Åsa", "a\u0085b\u2028c\u2029d"]
+    for name in names:
+        event = {"data": name, "create_stream": "PHI"}
+        call(f"{url}/streams/visits/events", json.dumps(event, ensure_ascii=False).encode(), JSON)
+    with requests.Session() as session:
+        session.trust_env = False
+        session.headers["Authorization"] = f"Bearer {TOKEN}"
+        feed = session.get(f"{url}/subscribe?until_now=true", stream=True, timeout=TIMEOUT_S)
+        lines = [str(line) for line in feed.iter_lines(decode_unicode=True)]
+        received = [json.loads(line[5:]) for line in lines if line.startswith("data:")][1:-1]
+        page = session.get(f"{url}/streams/visits/events", timeout=TIMEOUT_S)
+        problem = session.get(f"{url}/streams/Müller/events", timeout=TIMEOUT_S)
+    assert [event["data"] for event in received] == names
+    assert json.loads(page.text)["events"] == received
+    assert "Müller" in json.loads(problem.text)["detail"]
+
+
+@pytest.mark.parametrize(
     ("host", "report"),
     [
         ("127.0.0.1", ["hello", "Zoë", "OFFSET_MISMATCH", "9007199254740994"]),
@@ -161,7 +200,16 @@ def test_schemathesis(origin: str, tmp_path: Path) -> None:
     """Generated requests cause no server error, and every response matches the OpenAPI document."""
     event = {"type": "t", "subject": "s", "data": [1], "metadata": {}, "create_stream": "PHI"}
     url = f"{origin}/v1/tenants/1/streams/visits/events"
-    call(url, json.dumps(event).encode(), {"Content-Type": "application/json"})
+    call(url, json.dumps(event).encode(), JSON)
+    document = call(f"{origin}/v1/openapi.json")
+    # The document leaves out that a request's decimal strings may be numbers.
+    for name, schema in document["components"]["schemas"].items():
+        for field in (
+            schema["properties"].values() if name.endswith(("Request", "Condition")) else ()
+        ):
+            if field.get("pattern") == "^[0-9]+$":
+                field["anyOf"] = [{"type": field.pop("type")}, {"type": "integer", "minimum": 0}]
+    (tmp_path / "openapi.json").write_text(json.dumps(document))
     (tmp_path / "schemathesis.toml").write_text(
         '[parameters]\n"path.tenant" = "1"\n"path.stream" = "visits"\n'
     )
@@ -171,7 +219,7 @@ def test_schemathesis(origin: str, tmp_path: Path) -> None:
     )
     # A subscription never ends, so it has no response to check.
     flags = (
-        f"run {origin}/v1/openapi.json --checks {checks} --phases fuzzing --max-examples 25 "
+        f"run openapi.json --url {origin} --checks {checks} --phases fuzzing --max-examples 25 "
         "--seed 1 --generation-database none --exclude-path-regex subscribe"
     )
     tool, header = os.environ["KIMBERLITE_SCHEMATHESIS"], f"Authorization: Bearer {TOKEN}"

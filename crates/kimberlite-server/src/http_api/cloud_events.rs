@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use hyper::HeaderMap;
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{CONTENT_TYPE, HeaderValue};
 use kimberlite_client::from_cloud_event;
 use kimberlite_wire::{Error, NewEvent, limit};
 use percent_encoding::percent_decode;
 use serde_json::Value;
 
 use super::json::split;
+use super::trace_context::{TRACEPARENT, TRACESTATE};
 
 pub(super) const STRUCTURED: &str = "application/cloudevents+json";
 pub(super) const BATCH: &str = "application/cloudevents-batch+json";
@@ -31,14 +32,25 @@ pub(super) fn structured(what: &str, json: &str) -> Result<NewEvent, Error> {
     split(what, json, '{', MAX_MEMBERS)?;
     let mut event =
         from_cloud_event(json).map_err(|e| Error::invalid(format!("{what}: {}", e.detail)))?;
-    if let Some(metadata) = event.metadata.as_mut().filter(|text| text.contains("kimberlite")) {
-        let mut members = split(what, metadata, '{', MAX_MEMBERS)?;
-        members.retain(|(name, _)| !ORIGIN_EXTENSIONS.contains(&name.as_str()));
-        let members =
-            members.into_iter().map(|(name, json)| format!("{}:{json}", Value::from(name)));
-        *metadata = format!("{{{}}}", Vec::from_iter(members).join(","));
+    let Some(metadata) = &mut event.metadata else { return Ok(event) };
+    if metadata.contains("kimberlite") {
+        *metadata = without(what, metadata, &ORIGIN_EXTENSIONS)?;
+    }
+    // Trace context must not fail an append, and a `tracestate` means nothing without its parent.
+    for name in [TRACESTATE, TRACEPARENT] {
+        if metadata.len() as u64 > limit::METADATA_BYTES {
+            *metadata = without(what, metadata, &[name])?;
+        }
     }
     Ok(event)
+}
+
+/// Removes members from a JSON object.
+fn without(what: &str, object: &str, names: &[&str]) -> Result<String, Error> {
+    let mut members = split(what, object, '{', MAX_MEMBERS)?;
+    members.retain(|(name, _)| !names.contains(&name.as_str()));
+    let members = members.into_iter().map(|(name, json)| format!("{}:{json}", Value::from(name)));
+    Ok(format!("{{{}}}", Vec::from_iter(members).join(",")))
 }
 
 pub(super) fn batch(json: &str) -> Result<Vec<NewEvent>, Error> {
@@ -59,7 +71,8 @@ pub(super) fn binary(headers: &HeaderMap, data: &[u8]) -> Result<NewEvent, Error
             Some("" | "data" | "data_base64" | "datacontenttype") => {
                 return Err(invalid("is not allowed; use the body and Content-Type"));
             }
-            Some(name) => (name, percent_decode(&unquoted(value.as_bytes())).collect()),
+            Some(TRACEPARENT | TRACESTATE) => continue,
+            Some(name) => (name, decoded(value)),
             None if header == CONTENT_TYPE => ("datacontenttype", value.as_bytes().to_vec()),
             None => continue,
         };
@@ -70,9 +83,19 @@ pub(super) fn binary(headers: &HeaderMap, data: &[u8]) -> Result<NewEvent, Error
             return Err(invalid("is given twice"));
         }
     }
+    // A `tracestate` may span several headers. Trace context that is not text is ignored.
+    for name in [TRACEPARENT, TRACESTATE] {
+        let values = Vec::from_iter(headers.get_all(format!("ce-{name}")).iter().map(decoded));
+        let Ok(text) = String::from_utf8(values.join(&b',')) else { break };
+        members.extend((!values.is_empty()).then(|| (name, text.into())));
+    }
     let mut event = structured("the CloudEvent", &Value::from_iter(members).to_string())?;
     event.data = data.to_vec();
     Ok(event)
+}
+
+fn decoded(value: &HeaderValue) -> Vec<u8> {
+    percent_decode(&unquoted(value.as_bytes())).collect()
 }
 
 /// The content of a header's quoted string, or any other value unchanged.

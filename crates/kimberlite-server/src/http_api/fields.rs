@@ -189,7 +189,7 @@ fn expected(kind: Kind) -> &'static str {
         Kind::Class => "PHI, NonPHI or Deidentified",
         Kind::Base64 => "a string in Base64, with padding",
         Kind::JsonObject | Kind::Object(_) => "a JSON object",
-        Kind::Json | Kind::Value | Kind::Params | Kind::List(..) => "JSON",
+        Kind::Integer | Kind::Json | Kind::Value | Kind::Params | Kind::List(..) => "JSON",
     }
 }
 

@@ -18,6 +18,7 @@ use kimberlite_wire::{
 use super::fields::Fields;
 use super::json::JsonWriter;
 use super::output::{Output, Work};
+use super::problem::Problem;
 use super::schema::MAX_SAFE_INTEGER;
 use super::session::{RequestExecutor, page_bytes};
 
@@ -35,7 +36,7 @@ pub(super) struct Call {
 
 impl Call {
     /// Closes the response's object.
-    fn end(mut self) -> Result<Output, Error> {
+    fn end(mut self) -> Result<Output, Problem> {
         self.out.json.close("}\n");
         Ok(self.out)
     }
@@ -52,7 +53,7 @@ pub(super) fn list_streams(mut call: Call, _: &mut Fields) -> Result<Work, Error
             let request = Request::ListStreams(request).into();
             let listed = call.executor.clone().execute(request, Bytes::new(), timeout).await?.0;
             let Response::ListStreams(page) = listed.body else {
-                return Err(Error::protocol("unexpected response to list_streams"));
+                return Err(Error::protocol("unexpected response to list_streams").into());
             };
             next = page.streams.last().filter(|_| page.more).map(|last| last.stream_id);
             for stream in page.streams {
@@ -118,7 +119,9 @@ pub(super) fn append(mut call: Call, fields: &mut Fields) -> Result<Work, Error>
     Ok(Box::pin(async move {
         let stop = Stop::default();
         let result =
-            call.client.append_result(&stop, &stream, batch, &options, &call.options).await?;
+            call.client.append_result(&stop, &stream, batch.clone(), &options, &call.options).await;
+        let used_ids = call.executor.used_ids.get().map_or(&[][..], Vec::as_slice);
+        let result = result.map_err(|error| Problem::of_append(error, &batch, used_ids))?;
         let json = &mut call.out.json;
         json.raw("{");
         json.number("first_offset", result.appended.first_offset);

@@ -16,6 +16,7 @@ use super::problem::Problem;
 use super::routes::Route;
 use super::schema::{Kind, fields};
 use super::session::Session;
+use super::trace_context::{TRACEPARENT, traceparent};
 use crate::budget::RequestReservation;
 use crate::connection::execution::memory_exhausted;
 use crate::connection::stall_detection::MIN_BYTES_PER_SECOND;
@@ -135,6 +136,10 @@ fn add_headers(found: &mut Fields, route: &Route, headers: &HeaderMap) -> Result
             continue;
         };
         let text = match field.1 {
+            _ if name == TRACEPARENT => match traceparent(headers) {
+                Some(valid) => valid,
+                None => continue,
+            },
             Kind::Text if is_own => decoded(field.0, value)?,
             _ => String::from_utf8(unquoted(value)).map_err(|_| not_utf8(field.0))?,
         };

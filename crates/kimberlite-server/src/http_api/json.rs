@@ -5,9 +5,10 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, Datelike, Timelike};
+use kimberlite_client::is_portable_json;
 use kimberlite_wire::Error;
 use serde::Serialize;
-use serde::de::{Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
 /// The names and texts of an object's members, or an array's elements with empty names.
@@ -144,15 +145,34 @@ impl JsonWriter {
         self.value(name, STANDARD.encode(bytes));
     }
 
-    /// Embeds bytes that are JSON, and writes others in Base64 as `NAME_base64`. Server-sent events
-    /// cannot carry a carriage return.
+    /// Embeds bytes that are portable JSON, and writes others in Base64 as `NAME_base64`.
+    /// Server-sent events cannot carry a carriage return.
     pub(super) fn embed(&mut self, name: &str, bytes: &[u8], is_sse: bool) {
-        let is_json = |text| serde_json::from_str::<IgnoredAny>(text).is_ok();
-        if std::str::from_utf8(bytes).is_ok_and(is_json) && !(is_sse && bytes.contains(&b'\r')) {
+        if str::from_utf8(bytes).is_ok_and(is_portable_json) && !(is_sse && bytes.contains(&b'\r'))
+        {
             self.key(name);
             self.bytes.extend_from_slice(bytes);
         } else {
             self.base64(&format!("{name}_base64"), bytes);
+        }
+    }
+
+    /// Escapes the chosen characters in the JSON after byte `start`. It considers only those beyond
+    /// ASCII, which can occur only in strings.
+    pub(super) fn escape_from(&mut self, start: usize, is_chosen: impl Fn(char) -> bool) {
+        let is_escaped = |c: char| !c.is_ascii() && is_chosen(c);
+        let written = &self.bytes[start..];
+        if written.is_ascii() || !String::from_utf8_lossy(written).contains(is_escaped) {
+            return;
+        }
+        for c in String::from_utf8_lossy(&self.bytes.split_off(start)).chars() {
+            if is_escaped(c) {
+                for unit in c.encode_utf16(&mut [0; 2]) {
+                    self.bytes.extend_from_slice(format!("\\u{unit:04x}").as_bytes());
+                }
+            } else {
+                self.bytes.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
+            }
         }
     }
 }

@@ -19,6 +19,7 @@ mod service;
 mod session;
 mod socket;
 mod subscribe;
+mod trace_context;
 
 pub(crate) use connection::serve;
 pub(crate) use service::{HttpApi, serves};

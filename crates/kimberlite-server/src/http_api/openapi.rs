@@ -1,4 +1,7 @@
 //! Generates the OpenAPI document from the routes and their fields.
+//!
+//! The document is for client generators, so it describes one way to send each thing: it has one
+//! media type per operation, and no unions. It uses OpenAPI 3.0, which more of them support.
 
 use std::collections::BTreeMap;
 
@@ -6,19 +9,24 @@ use kimberlite_wire::{DataClass, Operation};
 use serde_json::{Value, json};
 
 use super::cloud_events::{BATCH, STRUCTURED};
-use super::output::{EVENT_STREAM, JSON};
+use super::output::JSON;
 use super::problem;
 use super::routes::{ROUTES, Route, TENANTS};
-use super::schema::{Field, Kind, MAX_SAFE_INTEGER, PROBLEM, Shape, TYPED_VALUE, fields};
+use super::schema::{Field, Kind, PROBLEM, Shape, TYPED_VALUE, fields};
 
 const DESCRIPTION: &str = "Every field that holds a 64-bit integer is a decimal string. A request \
-    may instead use a JSON number up to 2^53 - 1. A SQL value that JSON cannot hold exactly is a \
-    TypedValue: an integer beyond that bound, an infinite real, or bytes. Times are RFC 3339 with \
-    nanoseconds. Unknown fields and parameters are rejected. A response that fails after it has \
-    begun is aborted, and its JSON is incomplete.";
-const MESSAGES: &str = "Server-sent events. The data of unnamed messages and of `removal` is an \
-    Event. `start` comes first, `end` follows the last event with until_now, and `problem` has the \
-    Problem that ends the subscription.";
+    may instead use a JSON number up to 2^53 - 1. A SQL value is null, a boolean, a number or a \
+    string. One that JSON cannot hold exactly is a TypedValue: an integer beyond that bound, an \
+    infinite real, or bytes. Times are RFC 3339 with nanoseconds. Unknown fields and parameters \
+    are rejected. So is null for an option: lists are nullable only to make generated clients omit \
+    them. A response that fails after it has begun is aborted, and its JSON is incomplete.";
+const MESSAGES: &str = "Server-sent events in UTF-8. The data of unnamed messages and of `removal` \
+    is a StoredEvent. `start` comes first, `end` follows the last event with until_now, and \
+    `problem` has the Problem that ends the subscription.";
+/// The format `date-time` would make Python drop the nanoseconds, and a query as of a commit time
+/// would then miss that commit.
+const TIME_PATTERN: &str = "^[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt ][0-9]{2}:[0-9]{2}:[0-9]{2}\
+    (\\.[0-9]+)?([Zz]|[+-][0-9]{2}:[0-9]{2})$";
 
 pub(super) fn document() -> Value {
     let mut schemas = Schemas::default();
@@ -35,13 +43,13 @@ pub(super) fn document() -> Value {
         "content": { problem::MEDIA_TYPE: { "schema": schemas.object(&PROBLEM, false) } },
     });
     json!({
-        "openapi": "3.1.0",
+        "openapi": "3.0.3",
         "info": { "title": "Kimberlite HTTP API", "version": "1", "description": DESCRIPTION },
         "security": [{ "token": [] }],
         "paths": paths,
         "components": {
             "securitySchemes": { "token": { "type": "http", "scheme": "bearer" } },
-            "responses": { "Problem": problem },
+            "responses": { "Failure": problem },
             "schemas": schemas.0,
         },
     })
@@ -57,16 +65,22 @@ impl Schemas {
         let stream = ("stream", Kind::Text, "The stream's name.");
         let mut parameters = vec![self.parameter("path", &tenant)];
         parameters.extend(route.path.contains('{').then(|| self.parameter("path", &stream)));
-        parameters.extend(fields(route.parameters).map(|field| self.parameter("query", field)));
-        parameters.extend(fields(route.headers).map(|field| self.parameter("header", field)));
+        // A body has fields for the URL's parameters and for the header that holds a list.
+        let in_url = fields(route.parameters).filter(|_| route.body.is_none());
+        parameters.extend(in_url.map(|field| self.parameter("query", field)));
+        let headers = fields(route.headers).filter(|field| !matches!(field.1, Kind::List(..)));
+        parameters.extend(headers.map(|field| self.parameter("header", field)));
         let schema = self.object(route.response, false);
         let success = match route.operation.is_endless() {
-            true => json!({ "description": MESSAGES, "content": { EVENT_STREAM: {} } }),
+            true => {
+                let content = json!({ "text/event-stream": { "schema": { "type": "string" } } });
+                json!({ "description": MESSAGES, "content": content })
+            }
             false => {
                 json!({ "description": "Success.", "content": { JSON: { "schema": schema } } })
             }
         };
-        let problem = json!({ "$ref": "#/components/responses/Problem" });
+        let problem = json!({ "$ref": "#/components/responses/Failure" });
         let mut operation = json!({
             "operationId": route.id,
             "summary": route.summary,
@@ -80,66 +94,76 @@ impl Schemas {
         if route.operation == Operation::CreateStream {
             operation["responses"]["201"] = success;
         } else if route.operation == Operation::Append {
-            let event =
-                json!({ "type": "object", "required": ["specversion", "id", "source", "type"] });
-            let body = &mut operation["requestBody"];
-            body["description"] = "With ce- headers, the body is a CloudEvent's data.".into();
-            body["content"][BATCH] = json!({ "schema": { "type": "array", "items": event } });
-            body["content"][STRUCTURED] = json!({ "schema": event });
+            operation["description"] = Value::from(format!(
+                "The route also accepts CloudEvents: as {STRUCTURED}, as {BATCH}, or with ce- \
+                 headers. The options are then URL parameters, and the conditions are JSON in the \
+                 header Kimberlite-Conditions."
+            ));
         }
         operation
     }
 
     fn parameter(&mut self, place: &str, &(name, kind, description): &Field) -> Value {
-        let schema = self.schema(kind, false);
-        let mut parameter = json!({ "name": name, "in": place, "description": description });
-        parameter["required"] = (place == "path").into();
-        match (place, kind) {
-            ("header", Kind::List(..)) => {
-                parameter["content"] = json!({ JSON: { "schema": self.schema(kind, true) } });
-            }
-            _ => parameter["schema"] = schema,
-        }
-        parameter
+        json!({
+            "name": name,
+            "in": place,
+            "description": description,
+            "required": place == "path",
+            "schema": self.schema(kind, true),
+        })
     }
 
     /// Responses may gain fields, so only requests forbid others.
     fn object(&mut self, shape: &Shape, is_request: bool) -> Value {
         let mut schema = json!({ "type": "object", "additionalProperties": !is_request });
-        schema["required"] = shape.required.split_whitespace().collect();
-        for &(name, kind, description) in fields(shape.groups) {
-            schema["properties"][name] = self.schema(kind, is_request);
-            schema["properties"][name]["description"] = description.into();
+        if !shape.required.is_empty() {
+            schema["required"] = shape.required.split_whitespace().collect();
         }
-        self.0.insert(shape.name, schema);
-        json!({ "$ref": format!("#/components/schemas/{}", shape.name) })
+        for &(name, kind, description) in fields(shape.groups) {
+            let mut property = self.schema(kind, is_request);
+            // OpenAPI 3.0 allows nothing next to a reference. This form also stops Java from
+            // sending null for a value that is not set.
+            if property.get("$ref").is_some() {
+                property = json!({ "allOf": [property] });
+            }
+            property["description"] = description.into();
+            // Otherwise Java would send an empty list, which is not the same as none.
+            if is_request && matches!(kind, Kind::List(..)) {
+                property["nullable"] = true.into();
+                property["x-omitempty"] = true.into();
+            }
+            schema["properties"][name] = property;
+        }
+        self.named(shape.name, schema)
+    }
+
+    fn named(&mut self, name: &'static str, schema: Value) -> Value {
+        self.0.insert(name, schema);
+        json!({ "$ref": format!("#/components/schemas/{name}") })
     }
 
     fn schema(&mut self, kind: Kind, is_request: bool) -> Value {
-        let decimal = json!({ "type": "string", "format": "uint64", "pattern": "^[0-9]+$" });
         match kind {
             Kind::Text => json!({ "type": "string" }),
-            Kind::Number if is_request => {
-                let number =
-                    json!({ "type": "integer", "minimum": 0, "maximum": MAX_SAFE_INTEGER });
-                json!({ "oneOf": [decimal, number] })
-            }
-            Kind::Number => decimal,
-            Kind::Time => json!({ "type": "string", "format": "date-time" }),
+            Kind::Number => json!({ "type": "string", "pattern": "^[0-9]+$" }),
+            Kind::Integer => json!({ "type": "integer", "format": "int32" }),
+            Kind::Time => json!({ "type": "string", "pattern": TIME_PATTERN }),
             Kind::Flag => json!({ "type": "boolean" }),
-            Kind::Class => json!({ "type": "string", "enum": DataClass::ALL.map(DataClass::name) }),
+            Kind::Class => {
+                let names = DataClass::ALL.map(DataClass::name);
+                self.named("DataClass", json!({ "type": "string", "enum": names }))
+            }
             Kind::Base64 => json!({ "type": "string", "format": "byte" }),
-            Kind::Json => json!({}),
-            Kind::JsonObject => json!({ "type": "object" }),
+            // Go's own types would round large integers.
+            Kind::Json => self.named("JsonValue", json!({ "x-go-type": "json.RawMessage" })),
+            Kind::JsonObject => {
+                self.named("Metadata", json!({ "type": "object", "x-go-type": "json.RawMessage" }))
+            }
             Kind::Value => {
-                let plain = json!({ "type": ["null", "boolean", "number", "string"] });
-                json!({ "oneOf": [plain, self.object(&TYPED_VALUE, true)] })
+                self.object(&TYPED_VALUE, true);
+                json!({ "nullable": true })
             }
-            Kind::Params => {
-                let value = self.schema(Kind::Value, true);
-                let named = json!({ "type": "object", "additionalProperties": value });
-                json!({ "oneOf": [{ "type": "array", "items": value }, named] })
-            }
+            Kind::Params => self.named("SqlParams", json!({})),
             Kind::List(item, max) => {
                 let mut list = json!({ "type": "array", "items": self.schema(*item, is_request) });
                 if is_request {

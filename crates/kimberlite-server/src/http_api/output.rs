@@ -20,12 +20,13 @@ use crate::budget::ConnectionBuffers;
 use crate::state::SharedState;
 
 pub(super) const JSON: &str = "application/json";
-pub(super) const EVENT_STREAM: &str = "text/event-stream";
+/// Without the charset, Python's `requests` decodes any text as ISO-8859-1.
+pub(super) const EVENT_STREAM: &str = "text/event-stream; charset=utf-8";
 /// A response is sent once it has this size. Until then, an error still gets its own status.
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// A running handler. It returns its output with the last bytes.
-pub(super) type Work = BoxFuture<'static, Result<Output, Error>>;
+pub(super) type Work = BoxFuture<'static, Result<Output, Problem>>;
 
 /// The chunk that a handler has flushed.
 #[derive(Clone, Default)]
@@ -89,7 +90,7 @@ pub(super) struct Producer {
 
 impl Producer {
     /// The next chunk, with the status if it is the last one.
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(Bytes, Option<StatusCode>), Error>> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(Bytes, Option<StatusCode>), Problem>> {
         match self.work.as_mut().poll(cx)? {
             Poll::Ready(output) => Poll::Ready(Ok((output.json.bytes.into(), Some(output.status)))),
             Poll::Pending => {
@@ -99,7 +100,7 @@ impl Producer {
     }
 
     /// Waits for the first chunk.
-    pub(super) async fn respond(mut self) -> Result<Response<ResponseBody>, Error> {
+    pub(super) async fn respond(mut self) -> Result<Response<ResponseBody>, Problem> {
         let (chunk, status) = poll_fn(|cx| self.poll(cx)).await?;
         let mut response = response(status.unwrap_or_default(), self.media_type, chunk);
         if status.is_none() {
@@ -174,13 +175,14 @@ impl Body for ResponseBody {
             match ready!(producer.poll(cx)) {
                 Ok((chunk, None)) => self.next = chunk,
                 Ok((chunk, Some(_))) => (self.next, self.rest) = (chunk, Rest::Nothing),
-                Err(error) => {
+                Err(problem) => {
                     // A JSON document stays unclosed, so it is invalid even through a proxy.
                     let mut json = JsonWriter::default();
                     json.raw(if is_sse { "event: problem\ndata: " } else { "\n" });
-                    Problem::from(error.clone()).write(&mut json);
+                    problem.write(&mut json);
                     json.raw(if is_sse { "\n\n" } else { "\n" });
-                    (self.next, self.rest) = (json.bytes.into(), Rest::Failure(error, false));
+                    (self.next, self.rest) =
+                        (json.bytes.into(), Rest::Failure(problem.error, false));
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Takes one request from its head to the start of its response.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use hyper::body::Incoming;
@@ -136,11 +136,8 @@ impl Peer {
             .inspect_err(|p: &Problem| self.shared.metrics.failed(route.operation, &p.error))?;
         let media_type = if route.operation.is_endless() { EVENT_STREAM } else { JSON };
         let producer = Producer { work: guarded(route, session, work), flushed, media_type };
-        producer.respond().await.map_err(if route.is_write() {
-            Problem::of_write
-        } else {
-            Problem::from
-        })
+        let response = producer.respond().await;
+        if route.is_write() { response.map_err(Problem::of_write) } else { response }
     }
 
     /// Verifies the token, unless the connection's previous request had the same one.
@@ -196,6 +193,7 @@ impl Peer {
             actor: actor(&mut fields, session)?,
             thread: self.thread.clone(),
             lone_requests: self.state().requests,
+            used_ids: OnceLock::new(),
         });
         // A client remembers the streams that it has read, so requests must not share one.
         let (tenant_id, log_id) = (session.caller.tenant_id(), self.shared.engine.log_id());
@@ -227,8 +225,8 @@ fn guarded(route: &'static Route, session: Arc<Session>, work: Work) -> Work {
             biased;
             error = session.interruption(route.operation.is_endless()) => match route.is_write() {
                 // The write may still commit, so the cause would be mistaken for its rejection.
-                true => Err(Error::new(ErrorCode::Closed, error.detail)),
-                false => Err(error),
+                true => Err(Error::new(ErrorCode::Closed, error.detail).into()),
+                false => Err(error.into()),
             },
             result = work => result,
         }

@@ -11,7 +11,7 @@ use kimberlite_client::{Chunks, Execution, Executor};
 use kimberlite_engine::{Caller, PayloadStream};
 use kimberlite_wire::{
     Actor, Error, ErrorCode, HelloRequest, Operation, PROTOCOL_VERSION, Request, Response, Tagged,
-    limit,
+    limit, tag,
 };
 use subtle::ConstantTimeEq;
 
@@ -118,6 +118,8 @@ pub(super) struct RequestExecutor {
     pub(super) thread: Arc<AssignedThread>,
     /// The number of the connection's requests, which never overlap in HTTP/1.1.
     pub(super) lone_requests: u32,
+    /// After EVENT_ID_CONFLICT, the indexes of the events whose ids are in use.
+    pub(super) used_ids: OnceLock<Vec<u32>>,
 }
 
 impl Executor for RequestExecutor {
@@ -149,6 +151,7 @@ impl RequestExecutor {
     ) -> Result<(Tagged<Response>, Chunks), Error> {
         let Session { shared, caller, budget, .. } = &*self.session;
         let operation = request.body.operation();
+        let request = request.with(tag::LISTS_USED_IDS, operation == Operation::AppendIf);
         let permit = execution::request_permit(shared, operation)?;
         // The HTTP body has its own reservation, which covers the payload.
         let _reservation =
@@ -164,6 +167,10 @@ impl RequestExecutor {
         });
         let response = tokio::time::timeout_at(deadline.into(), response).await;
         let (body, payload) = response.map_err(|_| timed_out(operation))??.split();
+        if let Some(rejection) = body.tags.get(tag::REJECTION) {
+            self.used_ids.get_or_init(|| body.tags.or_default(tag::USED_IDS));
+            return Err(Error::decode(&rejection)?);
+        }
         let Some(payload) = payload else { return Ok((body, Box::new(|_| Poll::Ready(None)))) };
         Ok((body, chunks(shared, operation, payload, permit, deadline)))
     }

@@ -89,7 +89,7 @@ pub(super) fn subscribe(mut call: Call, fields: &mut Fields) -> Result<Work, Err
         {
             let detail = "Last-Event-ID is from another stream, or the stream was recreated; \
                           subscribe without it";
-            return Err(Error::new(ErrorCode::OffsetOutOfRange, detail));
+            return Err(Error::new(ErrorCode::OffsetOutOfRange, detail).into());
         }
         // With this id, a client that reconnects before the first event misses nothing.
         let mut id = ResumeId { place: subscription.place(), timestamp_ns };
@@ -104,7 +104,7 @@ pub(super) fn subscribe(mut call: Call, fields: &mut Fields) -> Result<Work, Err
                     write_page(&mut call.out, &page, &mut id, is_one_stream).await
                 }
                 Ok(Ok(None)) => break,
-                Ok(Err(error)) => return Err(error),
+                Ok(Err(error)) => return Err(error.into()),
                 Err(_) if subscription.place() <= id.place => call.out.json.raw(":\n\n"),
                 Err(_) => {
                     pass_unmatched(&mut call, &mut id, subscription.place()).await?;
@@ -155,6 +155,8 @@ async fn write_page(out: &mut Output, page: &Page, id: &mut ResumeId, is_one_str
         json.raw(&format!("id: {id}\ndata: "));
         let start = json.bytes.len();
         write_event(json, &item, true);
+        // Python's `requests` would end a line at these.
+        json.escape_from(start, |c| matches!(c, '\u{85}' | '\u{2028}' | '\u{2029}'));
         if json.bytes[start..].contains(&b'\n') {
             let lines = json.bytes.split_off(start);
             json.raw(&String::from_utf8_lossy(&lines).replace('\n', "\ndata: "));

@@ -178,7 +178,7 @@ impl Http {
         http.send("GET", &format!("subscribe?{query}"), headers, b"");
         let head = http.head();
         assert!(head.status == 200, "{:?}", http.body(head));
-        assert_eq!(head.headers["content-type"], "text/event-stream");
+        assert_eq!(head.headers["content-type"], "text/event-stream; charset=utf-8");
         let start = http.message();
         assert_eq!(start.event, "start");
         (http, start.id)

@@ -5,6 +5,7 @@ use kimberlite_testbed::{reserve_address, wait_for, wait_until, wait_until_free}
 use serde_json::json;
 
 use super::client::Http;
+use super::cloud_events::send;
 use super::{ADMIN, EVENTS, NONE, column, native, settings};
 
 fn start_members(folder: &std::path::Path) -> Vec<Server> {
@@ -59,6 +60,15 @@ fn any_member_accepts_requests() {
             http.subscribe("stream=visits&from_offset=2", &[]).0.message().json()["data"],
             2
         );
+    }
+    for server in &servers {
+        let mut http = Http::new(server.local_addr(), ADMIN);
+        let mut send = |ids: &[&str]| {
+            wait_for("a batch", || Some(send(&mut http, ids)).filter(|reply| reply.status < 500))
+        };
+        send(&["old"]).ok();
+        let problem = send(&["new", "old"]).problem(409, "EVENT_ID_CONFLICT");
+        assert_eq!(problem["conflicts"], json!([{ "index": 1, "event_id": "old" }]));
     }
     let status = native(&servers[0]).cluster_status(&NONE).unwrap();
     let leader = status.members.iter().find(|member| member.member_id == status.leader_id).unwrap();

@@ -1,5 +1,7 @@
 //! Streams, appends and reads.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use kimberlite_client::{ReadOptions, from_cloud_event};
 use serde_json::{Value, json};
 
@@ -39,7 +41,8 @@ fn streams_are_created_and_listed() {
 #[test]
 fn data_survives_exactly() {
     let (server, mut http) = start("");
-    let data = "{\"z\": 123456789012345678901234567890.10,\r\n \"a\":\"\\ud800é\",\"z\":1e999}";
+    let data =
+        "{\"z\": 123456789012345678901234567890.10,\r\n \"a\":\"\\ud83d\\ude00é\",\"b\":1e99}";
     let attributes = concat!(
         r#""type":"t","subject":"p/7","event_id":"e","#,
         r#""time":"1969-07-20T21:17:40.000000001+01:00","metadata":{"b":1, "a":2}"#
@@ -63,6 +66,40 @@ fn data_survives_exactly() {
         "timestamp": appended["timestamp"], "written_by": "development", "data": null,
     });
     assert_eq!(rest[0], expected);
+}
+
+/// JSON that a parser could reject is returned in Base64, so that the page stays readable.
+#[test]
+fn no_event_makes_a_page_unreadable() {
+    let (_server, mut http) = start("");
+    let deep = format!("{}{}", "[".repeat(200), "]".repeat(200));
+    let values = [r#""\ud83d""#, "1e999", &deep].map(|value| format!(r#"{{"a":{value}}}"#));
+    for json in &values {
+        http.post(CREATING, format!(r#"{{"data":{json},"metadata":{json}}}"#)).ok();
+    }
+    let events = http.get(EVENTS).ok()["events"].take();
+    let (mut subscription, _) = http.subscribe("", &[]);
+    for (index, json) in values.iter().enumerate() {
+        assert_eq!(events[index]["data_base64"], STANDARD.encode(json));
+        assert_eq!(events[index]["metadata_base64"], STANDARD.encode(json));
+        assert_eq!(subscription.message().json(), events[index]);
+    }
+    let sql = "SELECT text, metadata, data ->> 'a' FROM visits";
+    let rows = http.post("query", json!({ "sql": sql })).ok()["rows"].take();
+    assert_eq!(rows[0], json!([values[0], values[0], { "base64": "7aC9" }]));
+}
+
+/// No client needs to guess the charset of a problem, or can split a message inside a string.
+#[test]
+fn text_survives_careless_decoding() {
+    let (_server, mut http) = start("");
+    let missing = http.post("read", r#"{"stream":"Müller😀"}"#);
+    let problem = missing.problem(404, "STREAM_NOT_FOUND");
+    assert!(missing.body.is_ascii() && problem["detail"].as_str().unwrap().contains("Müller😀"));
+    let text = "ü\u{85}\u{2028}\u{2029}";
+    http.post(CREATING, json!({ "metadata": { "a": text }, "data": text })).ok();
+    let message = http.subscribe("", &[]).0.message();
+    assert_eq!(message.data.matches(r"ü\u0085\u2028\u2029").count(), 2, "{message:?}");
 }
 
 /// Each condition rejects an append with a certain outcome, and a key makes a repeat harmless.

@@ -2,6 +2,7 @@
 
 mod access;
 pub mod client;
+mod cloud_events;
 mod cluster;
 mod events;
 mod limits;
@@ -65,6 +66,22 @@ fn the_openapi_document_is_current() {
     }
     let committed: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
     assert!(served.ok() == committed, "run this test with KIMBERLITE_WRITE_OPENAPI=1");
+}
+
+/// The document has nothing that client generators mishandle: unions, a choice of media types, or
+/// a schema with the name of a constructor or of an operation's response.
+#[test]
+fn the_openapi_document_is_plain() {
+    let document = start("").1.get("/v1/openapi.json").ok();
+    assert!(["oneOf", "anyOf"].iter().all(|word| !document.to_string().contains(word)));
+    let members = |object: &Value| object.as_object().cloned().unwrap_or_default();
+    for (name, _) in members(&document["components"]["schemas"]) {
+        assert!(!name.starts_with("New") && !name.ends_with("Response"), "{name}");
+    }
+    for (_, operation) in members(&document["paths"]).values().flat_map(members) {
+        assert!(members(&operation["requestBody"]["content"]).len() <= 1, "{operation}");
+        assert_eq!(members(&operation["responses"]["200"]["content"]).len(), 1, "{operation}");
+    }
 }
 
 /// The API is off unless it is enabled, and an origin must be written as browsers send it.
