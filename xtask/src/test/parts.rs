@@ -134,8 +134,8 @@ pub static PARTS: &[Part] = {
         ]),
         part(Check, "sql-postgres", "SQL results compared with PostgreSQL's", python::sql_postgres)
             .needing(&[PYTHON, POSTGRES]),
-        part(Check, "http", "the HTTP API with curl, Chromium and schemathesis", http::test)
-            .needing(&[PYTHON, CURL, CHROMIUM]),
+        part(Check, "http", "the HTTP API with curl, PHP, Chromium and schemathesis", http::test)
+            .needing(&[PYTHON, CURL, http::PHP, CHROMIUM]),
         part(Check, "typescript-lint", "style, types and reference", typescript::lint)
             .needing(&[NODE]),
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),
@@ -171,6 +171,8 @@ pub static PARTS: &[Part] = {
         .needing(&[PYTHON, NODE, JAVA]),
         part(Long, "prove", "real servers under faults", prove::test).needing(&[PYTHON, GO, NODE]),
         part(Long, "fuzz", "coverage-guided fuzzing on nightly Rust", fuzz::test).needing(&[CPP]),
+        part(Long, "http-clients", "clients generated from OpenAPI", http::test_clients)
+            .needing(&[PYTHON, GO, JAVA]),
         part(Long, "witnesses", "cosigning with local litewitnesses", proofs::witnesses)
             .needing(&[CARGO, GO]),
         part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
