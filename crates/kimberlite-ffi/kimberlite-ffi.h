@@ -1740,7 +1740,7 @@ typedef union {
    */
   const char *str;
   /**
-   * KMB_PARAM_BYTES, KMB_PARAM_TEXT and KMB_PARAM_NAME.
+   * KMB_PARAM_BYTES, KMB_PARAM_TEXT, KMB_PARAM_NAME and KMB_PARAM_LABEL.
    */
   KmbBytes bytes;
   /**
@@ -1758,6 +1758,10 @@ typedef union {
  *
  * For named parameters such as `:patient`, precede every value with a KMB_PARAM_NAME entry. The
  * pairs may be in any order. A missing, unknown or repeated name is INVALID_ARGUMENT.
+ *
+ * For an enum, follow its number with a KMB_PARAM_LABEL entry for each string that stands for it.
+ * The parameter then equals the number and exactly those strings. A server that does not support
+ * labels fails the query with VERSION_MISMATCH.
  */
 typedef struct {
   /**
@@ -2767,6 +2771,12 @@ typedef struct {
  * toward param_count.
  */
 #define KMB_PARAM_NAME 65
+
+/**
+ * Not a value, but a string that equals the parameter before it, such as an enum's name, as UTF-8
+ * in value.bytes. It counts toward param_count.
+ */
+#define KMB_PARAM_LABEL 66
 
 #ifdef __cplusplus
 extern "C" {

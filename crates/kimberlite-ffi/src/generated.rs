@@ -439,6 +439,10 @@ pub const KMB_PARAM_TEXT: KmbParamType = 64;
 /// toward param_count.
 pub const KMB_PARAM_NAME: KmbParamType = 65;
 
+/// Not a value, but a string that equals the parameter before it, such as an enum's name, as UTF-8
+/// in value.bytes. It counts toward param_count.
+pub const KMB_PARAM_LABEL: KmbParamType = 66;
+
 /// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the
 /// lower bits are its length.
 pub const KMB_CELL_OFFSET_SHIFT: u32 = 32;

@@ -57,6 +57,8 @@ pub mod constant {
     pub const PARAM_TEXT: u32 = 64;
     /// Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts toward param_count.
     pub const PARAM_NAME: u32 = 65;
+    /// Not a value, but a string that equals the parameter before it, such as an enum's name, as UTF-8 in value.bytes. It counts toward param_count.
+    pub const PARAM_LABEL: u32 = 66;
     /// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
     pub const CELL_OFFSET_SHIFT: u32 = 32;
     /// An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms. SDKs reject seconds at or above this value (the year 5138), which may be milliseconds.

@@ -113,6 +113,9 @@ export const PARAM_TEXT = 64;
 /** Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts toward param_count. */
 export const PARAM_NAME = 65;
 
+/** Not a value, but a string that equals the parameter before it, such as an enum's name, as UTF-8 in value.bytes. It counts toward param_count. */
+export const PARAM_LABEL = 66;
+
 /** A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length. */
 export const CELL_OFFSET_SHIFT = 32;
 

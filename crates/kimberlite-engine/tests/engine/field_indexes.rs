@@ -228,6 +228,12 @@ fn a_lookup_reads_only_candidates() {
     let (sql, params) = ("SELECT id FROM untyped WHERE k = ?", vec![Value::Int64(5)]);
     let request = QueryRequest { sql: sql.into(), params, ..Default::default() };
     (0..2).for_each(|_| assert_eq!(admin.ask(request.clone()).unwrap().rows.len(), 1));
+    for test in ["= ?", "IN (?, 99)"] {
+        let sql = format!("SELECT id FROM untyped WHERE k {test}; -- param_labels: 1=1");
+        let params = vec![Value::Int64(5), Value::String("five".into())];
+        let labeled = QueryRequest { sql, params, ..Default::default() };
+        assert_eq!(admin.ask(labeled).unwrap().rows.len(), 1);
+    }
     admin.set_index("visits", "k", true).unwrap();
     assert_eq!(code(admin.ask(request)), ErrorCode::Corruption);
 }

@@ -61,6 +61,7 @@ mod sql_groups;
 mod sql_index;
 mod sql_joins;
 mod sql_json;
+mod sql_labels;
 mod sql_local_times;
 mod sql_model;
 mod sql_numeric;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{CompletionKind, Error};
 
-use super::{KmbQueryParam, Statement, at_of};
+use super::{KmbQueryParam, Statement, at_of, labels};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
 use crate::calls::{Call, KmbCallOptions};
@@ -24,7 +24,8 @@ fn query_cursor(
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         let Statement { sql, params, at } = statement;
-        let rows = client.query_cursor(&sql, &params, at, &options).await?;
+        let rows = client.query_cursor(&sql, &params, at, &options).await;
+        let rows = rows.map_err(|error| labels::explain(error, &sql, &params))?;
         Ok(ResultPointer(CURSORS.insert(Arc::new(CursorState::new(client, rows)))?))
     })
 }

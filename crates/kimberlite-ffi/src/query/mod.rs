@@ -2,12 +2,13 @@
 //! exports are used from outside.
 
 mod cursor;
+mod labels;
 mod mask;
 mod times;
 
 use std::ffi::c_char;
 
-use kimberlite_client::{At, bind_params};
+use kimberlite_client::At;
 use kimberlite_wire::{CompletionKind, Error, Value, limit};
 
 pub use cursor::*;
@@ -20,8 +21,8 @@ use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::generated::{
     KMB_AT_NOW, KMB_AT_POSITION, KMB_AT_TIMESTAMP, KMB_PARAM_BOOL, KMB_PARAM_BYTES,
-    KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_NAME, KMB_PARAM_NULL, KMB_PARAM_STRING,
-    KMB_PARAM_TEXT,
+    KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_LABEL, KMB_PARAM_NAME, KMB_PARAM_NULL,
+    KMB_PARAM_STRING, KMB_PARAM_TEXT,
 };
 use crate::numbers::{KmbError, KmbParamType};
 use crate::objects::client::{self, KmbClient};
@@ -47,7 +48,7 @@ pub union KmbParamValue {
     pub i64: i64,
     /// KMB_PARAM_STRING: NUL-terminated UTF-8.
     pub str: *const c_char,
-    /// KMB_PARAM_BYTES, KMB_PARAM_TEXT and KMB_PARAM_NAME.
+    /// KMB_PARAM_BYTES, KMB_PARAM_TEXT, KMB_PARAM_NAME and KMB_PARAM_LABEL.
     pub bytes: KmbBytes,
     /// KMB_PARAM_BOOL: 0 is false, anything else true.
     pub boolean: bool,
@@ -59,6 +60,10 @@ pub union KmbParamValue {
 ///
 /// For named parameters such as `:patient`, precede every value with a KMB_PARAM_NAME entry. The
 /// pairs may be in any order. A missing, unknown or repeated name is INVALID_ARGUMENT.
+///
+/// For an enum, follow its number with a KMB_PARAM_LABEL entry for each string that stands for it.
+/// The parameter then equals the number and exactly those strings. A server that does not support
+/// labels fails the query with VERSION_MISMATCH.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct KmbQueryParam {
@@ -85,7 +90,7 @@ unsafe fn value(index: usize, param: &KmbQueryParam) -> Result<Value, Error> {
                 bounded(&what, bytes.len, limit::REQUEST_FRAME_BYTES)?;
                 Value::Bytes(slice(&name(), bytes.data, bytes.len)?.to_vec())
             }
-            KMB_PARAM_TEXT => {
+            KMB_PARAM_TEXT | KMB_PARAM_LABEL => {
                 let bytes = param.value.bytes;
                 Value::String(text(&name(), bytes.data.cast(), bytes.len)?.to_string())
             }
@@ -103,12 +108,13 @@ unsafe fn value(index: usize, param: &KmbQueryParam) -> Result<Value, Error> {
     }
 }
 
-/// Copies the values of `count` entries, in the order of the statement's placeholders.
+/// Copies the values of `count` entries, in the order of the statement's placeholders. If any
+/// have labels, `sql` gets the comment that lists them.
 ///
 /// # Safety
 /// As [`value`], for each of them.
 unsafe fn values(
-    sql: &str,
+    sql: &mut String,
     params: *const KmbQueryParam,
     count: usize,
 ) -> Result<Vec<Value>, Error> {
@@ -124,18 +130,24 @@ unsafe fn values(
     for (index, param) in params.iter().enumerate() {
         if param.r#type != KMB_PARAM_NAME {
             // SAFETY: the caller's promise.
-            values.push(unsafe { value(index, param)? });
+            let value = unsafe { value(index, param)? };
+            match values.last_mut() {
+                _ if param.r#type != KMB_PARAM_LABEL => values.push((value, Vec::new())),
+                Some((_, labels)) => labels.push(value),
+                None => return Err(Error::invalid("params[0] is a label, but follows no value")),
+            }
             continue;
         }
         let entry = format!("params[{index}]");
-        if params.get(index + 1).is_none_or(|next| next.r#type == KMB_PARAM_NAME) {
+        let next = params.get(index + 1).map(|next| next.r#type);
+        if matches!(next, None | Some(KMB_PARAM_NAME | KMB_PARAM_LABEL)) {
             return Err(Error::invalid(format!("{entry} is a name, but no value follows it")));
         }
         // SAFETY: the caller's promise.
         let name = unsafe { text(&entry, param.value.bytes.data.cast(), param.value.bytes.len)? };
         names.push(name.to_string());
     }
-    bind_params(sql, &names, values)
+    labels::bind(sql, &names, values)
 }
 
 /// The state that a statement sees.
@@ -165,9 +177,9 @@ impl Statement {
     ) -> Result<Statement, Error> {
         bounded("the length of sql in bytes", sql_len, limit::SQL_BYTES)?;
         // SAFETY: the caller's promise.
-        let sql = unsafe { text("sql", sql, sql_len)? }.to_string();
+        let mut sql = unsafe { text("sql", sql, sql_len)? }.to_string();
         // SAFETY: the caller's promise.
-        let params = unsafe { values(&sql, params, param_count)? };
+        let params = unsafe { values(&mut sql, params, param_count)? };
         Ok(Statement { sql, params, at })
     }
 }
@@ -179,7 +191,8 @@ fn query(
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         let Statement { sql, params, at } = statement;
-        result_pointer(&client.query(&sql, &params, at, &options).await?)
+        let rows = client.query(&sql, &params, at, &options).await;
+        result_pointer(&rows.map_err(|error| labels::explain(error, &sql, &params))?)
     })
 }
 

@@ -27,6 +27,25 @@ static void check_named_parameters(KmbClient *client) {
   LAST(KMB_ERR_NULL_POINTER, "params[0]", kmb_client_query(client, sql, unpaired + 4, 2, &r));
 }
 
+/* Labels stay with their value when names reorder it, and every label needs a value. */
+static void check_labels(KmbClient *client) {
+  const KmbQueryParam a = {KMB_PARAM_NAME, {.bytes = {(const uint8_t *)"a", 1}}};
+  const KmbQueryParam b = {KMB_PARAM_NAME, {.bytes = {(const uint8_t *)"b", 1}}};
+  const KmbQueryParam gold = {KMB_PARAM_LABEL, {.bytes = {(const uint8_t *)"gold", 4}}};
+  const KmbQueryParam two = {KMB_PARAM_INT64, {.i64 = 2}};
+  const KmbQueryParam params[] = {b, two, gold, a, two}, unpaired[] = {a, gold};
+  const char *sql = "SELECT ('gold' = :a) + 10 * ('gold' = :b) + 100 * @b -- a comment";
+  KmbQueryResult *r = NULL;
+  int64_t sum = 0;
+  CHECK(kmb_client_query(client, sql, params, 5, &r) == KMB_OK);
+  CHECK(kmb_query_result_get_i64(r, 0, 0, &sum) == KMB_OK && sum == 210);
+  kmb_query_result_free(r);
+  LAST(KMB_ERR_INVALID_ARGUMENT, "no value", kmb_client_query(client, sql, unpaired, 2, &r));
+  LAST(KMB_ERR_INVALID_ARGUMENT, "no value", kmb_client_query(client, sql, unpaired + 1, 1, &r));
+  sql = "SELECT 1";
+  LAST(KMB_ERR_INVALID_ARGUMENT, "holds 1", kmb_client_query(client, sql, params + 1, 2, &r));
+}
+
 static void check_parameters(KmbClient *client) {
   KmbQueryParam params[7];
   memset(params, 0xee, sizeof params);
@@ -115,6 +134,7 @@ void test_query(const Backend *backend) {
   append_some(client, stream_id, 3);
   check_parameters(client);
   check_named_parameters(client);
+  check_labels(client);
 
   KmbQueryResult *r = query(client, "SELECT id, data FROM query_test WHERE id >= 1 ORDER BY id");
   CHECK(r->row_count == 2 && r->column_count == 2);

@@ -47,7 +47,9 @@ pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()>
     let Some(target) = target else { return Ok(()) };
     for branch in branches.iter_mut().filter(|branch| branch.value_type != Type::Null) {
         match target.convert(branch, choice) {
-            Some(converted) => **branch = converted,
+            Some(converted) => {
+                **branch = Operand { labeled: std::mem::take(&mut branch.labeled), ..converted };
+            }
             None if choice == Choice::Ranked => {
                 let advice = "convert both to the same type; write a time as '2026-01-31'";
                 return Err(branch.rejected("has a different type from", &target.label, advice));

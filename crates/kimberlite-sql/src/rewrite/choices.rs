@@ -5,6 +5,7 @@ use kimberlite_value::Scalar;
 use super::branches::{Choice, is_untyped, unify};
 use super::call::Call;
 use super::decimals;
+use super::labels;
 use super::operand::{Operand, trees};
 use crate::errors::Result;
 use crate::tree::{Sql, call};
@@ -49,6 +50,10 @@ pub(super) fn unless(call: &mut Call<'_>) -> Result<Operand> {
     unify(&mut Vec::from_iter(&mut call.arguments), Choice::First)?;
     let mut list = trees(&call.arguments);
     if let [value, marker] = &call.arguments[..]
+        && let Some((tested, forms)) = labels::forms(value, marker)
+    {
+        list[0] = call!("iif", tested.infix("IN", Sql::row(forms)), "NULL", &value.sql);
+    } else if let [value, marker] = &call.arguments[..]
         && is_numeric_marker(value, marker)
     {
         list[0] = call!("kimberlite_unless", &value.sql, &marker.sql);

@@ -9,6 +9,7 @@ use super::branches::{Choice, sort_key, unify};
 use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day};
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
+use super::labels;
 use super::operand::{Operand, trees};
 use super::state::{Column, Relation, Rewriter, Usage};
 use super::types::Type;
@@ -30,6 +31,15 @@ fn condition(Pair { left, right, method }: &Pair, comparison: Comparison) -> Sql
     }
 }
 
+/// Adds items of IN to the list for a converted left operand, and whether SQLite compares them.
+fn add_to_list(lists: &mut Vec<((Sql, bool), Vec<Sql>)>, key: (Sql, bool), items: Vec<Sql>) {
+    // Unusual lists may convert it in many ways, and earlier ones need not be shared.
+    match lists.iter_mut().rev().take(MAX_ALTERNATIVES).find(|list| list.0 == key) {
+        Some((_, values)) => values.extend(items),
+        None => lists.push((key, items)),
+    }
+}
+
 impl<'a> Rewriter<'a> {
     fn pair(&mut self, left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
         self.charge(left.sql.size() + right.sql.size())?;
@@ -37,7 +47,13 @@ impl<'a> Rewriter<'a> {
             let has_fraction = || constant.time().is_some_and(|time| time.has_fraction());
             self.learned.needs_nanos |= column.is_exported && has_fraction();
         }
-        coerce(left, comparison, right)
+        let labeled = labels::of_any([left, right]);
+        if labeled.is_empty() {
+            return coerce(left, comparison, right);
+        }
+        let [left, right] = [left, right].map(|side| labels::resolved(side, comparison, &labeled));
+        self.charge(left.sql.size() + right.sql.size())?;
+        coerce(&left, comparison, &right)
     }
 
     /// A parameter that is compared with a string attribute has the same plan for every string.
@@ -57,6 +73,9 @@ impl<'a> Rewriter<'a> {
             return self.compare_rows(left, comparison, right);
         } else if let (Is | IsNot, Some("true" | "false")) = (comparison, right.sql.as_literal()) {
             return Ok(left.checked().infix(comparison.symbol(), &right.sql));
+        } else if let Some(sql) = self.equals_labeled(left, comparison, right) {
+            self.charge(sql.size())?;
+            return Ok(sql);
         }
         let pair = self.pair(left, comparison, right)?;
         if let Some(range) = self.day_range(left, comparison, right) {
@@ -212,13 +231,19 @@ impl<'a> Rewriter<'a> {
             return self.in_query(&left, rows);
         }
         // Items that convert the left operand in the same way share one list.
-        let (mut lists, mut terms) = (Vec::<(_, Vec<Sql>)>::new(), Vec::new());
+        let (mut lists, mut terms) = (Vec::new(), Vec::new());
         let (mut pairs, mut may_join) = (Vec::new(), false);
         let mut sought = left.field.as_ref().map(|_| Vec::new());
         for item in items {
             let item = self.expr(item)?;
             if items.len() == 1 && !item.is_constant {
                 return self.compare(&left, Equal, &item);
+            }
+            if let Some((tested, forms)) = labels::forms(&left, &item) {
+                self.charge(tested.size() + forms.iter().map(Sql::size).sum::<usize>())?;
+                sought.iter_mut().for_each(|values| values.extend_from_slice(&forms));
+                add_to_list(&mut lists, (tested, true), forms);
+                continue;
             }
             self.note_plain_string(&left, &item);
             self.note_sought_string(&left, &item);
@@ -236,11 +261,7 @@ impl<'a> Rewriter<'a> {
                         && (!item.value_type.is_numeric() || left.value_type.is_numeric()));
             if is_plain && !matches!(pair.method, Method::Range(_)) {
                 let key = (pair.left, pair.method == Method::Direct);
-                // Unusual lists may convert it in many ways, and earlier ones need not be shared.
-                match lists.iter_mut().rev().take(MAX_ALTERNATIVES).find(|list| list.0 == key) {
-                    Some((_, values)) => values.push(pair.right),
-                    None => lists.push((key, vec![pair.right])),
-                }
+                add_to_list(&mut lists, key, vec![pair.right]);
             } else {
                 terms.push(condition(&pair, Equal));
             }

@@ -12,6 +12,7 @@ use super::call::Call;
 use super::decimals;
 use super::digits::{self, Digits, Site};
 use super::field_indexes::path_column;
+use super::labels::{self, Labeled};
 use super::operand::{Operand, trees};
 use super::state::{Column, Rewriter, Usage};
 use super::types::{Constant, Role, Type};
@@ -95,7 +96,8 @@ impl<'a> Rewriter<'a> {
         let expr = unparenthesized(expr);
         let mut operand = self.nested(|rewriter| rewriter.node(expr))?;
         self.marks.visit(site(expr), &mut operand.digits);
-        self.charge(size_of::<Operand>() + operand.string.as_ref().map_or(0, String::len))?;
+        let held = operand.string.as_ref().map_or(0, String::len) + size_of_val(&*operand.labeled);
+        self.charge(size_of::<Operand>() + held)?;
         operand.at = self.first_at.or(earlier_at).unwrap_or(0);
         operand.explicit_collation = operand.explicit_collation.or(self.collation);
         self.first_at = earlier_at.or(self.first_at);
@@ -256,7 +258,12 @@ impl<'a> Rewriter<'a> {
         let digits = is_number.then(|| token.text.replace('_', ""));
         let exact = digits.and_then(|digits| Decimal::of(Scalar::Text(digits.as_bytes()), 0).ok());
         let utc_offset = self.statement.utc_offsets.get(&token.parameter).copied();
-        Operand { is_constant: true, string, exact, utc_offset, ..Operand::new(sql, value_type) }
+        let labels = self.statement.labels.get(&token.parameter).cloned();
+        let labels = labels.filter(|_| value_type != Type::Null);
+        let labeled =
+            Vec::from_iter(labels.map(|labels| Labeled { parameter: token.parameter, labels }));
+        let constant = Operand::new(sql, value_type);
+        Operand { is_constant: true, string, exact, utc_offset, labeled, ..constant }
     }
 
     fn unary(&mut self, operator: UnaryOperator, inner: &'a Expr<'a>) -> Result<Operand> {
@@ -290,7 +297,11 @@ impl<'a> Rewriter<'a> {
         // The type may depend on the values of parameters, as in `time / ? * ?`.
         let is_described = self.statement.is_describe && !self.params.is_empty();
         self.plan.interpreted_strings += usize::from(is_described && is_one_of(&name, "+ - * / %"));
-        let mut call = Call { name: &name, arguments: vec![left, right], syntax: None };
+        let mut arguments = vec![left, right];
+        if is_one_of(&name, "& | + - * / %") {
+            labels::require_numbers(&mut arguments);
+        }
+        let mut call = Call { name: &name, arguments, syntax: None };
         let mut result = self.apply(&mut call)?;
         if let (Operator::ArrowRightShift, [json, path]) = (operator, &call.arguments[..]) {
             result.field = self.indexed_field(json, path);
@@ -379,6 +390,7 @@ impl<'a> Rewriter<'a> {
             column_collation: inner.column_collation,
             field,
             digits,
+            labeled: inner.labeled,
             ..cast
         })
     }
@@ -393,6 +405,7 @@ impl<'a> Rewriter<'a> {
                 is_declared,
                 has_text,
                 digits: value.digits.clone(),
+                labeled: value.labeled.clone(),
                 ..result
             };
             result.open();

@@ -24,6 +24,7 @@ mod expressions;
 mod field_indexes;
 mod functions;
 mod joins;
+mod labels;
 mod names;
 mod operand;
 mod planning;
@@ -96,7 +97,8 @@ fn rewrite(
         rewriter = Rewriter::new(statement, params, rewriter.catalog, storage, learned);
         query = rewriter.select(select, Usage::Result)?;
     }
-    let (given, expected) = (params.len(), statement.parameters);
+    let labels: usize = statement.labels.values().map(ExactSizeIterator::len).sum();
+    let (given, expected) = (params.len().saturating_sub(labels), statement.parameters);
     if given != expected {
         let detail = format!("params holds {given} values; the statement takes {expected}");
         return Err(Error::invalid(detail));

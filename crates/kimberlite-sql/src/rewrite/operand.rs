@@ -6,6 +6,7 @@ use kimberlite_value::{ColumnType, Decimal, DecimalType, ParsedTime, TimeScale};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::digits::{self, Digits};
+use super::labels::{self, Labeled};
 use super::types::{Type, Unit};
 use crate::interface::SortType;
 use crate::tree::{IndexedField, Shape, Sql, Trait, call};
@@ -36,6 +37,8 @@ pub(super) struct Operand {
     pub(super) exact: Option<Decimal>,
     /// The seconds east of UTC that the statement gives a parameter, in case it is used as a time.
     pub(super) utc_offset: Option<i32>,
+    /// The parameters with labels whose value it has, at least in some rows.
+    pub(super) labeled: Vec<Labeled>,
     /// The collation from a COLLATE clause, and that of a column.
     pub(super) explicit_collation: Option<&'static str>,
     pub(super) column_collation: Option<&'static str>,
@@ -91,7 +94,9 @@ impl Operand {
         let inputs = all.clone().filter(|_| value_type.is_open()).map(|choice| &choice.digits);
         let digits = Digits::from(inputs, write);
         let has_text = all.clone().any(|choice| choice.has_text || choice.is_text());
-        Operand { is_declared, has_text, digits, ..Operand::new(sql, value_type).scaled_like(all) }
+        let labeled = labels::of_any(all.clone());
+        let chosen = Operand::new(sql, value_type).scaled_like(all);
+        Operand { is_declared, has_text, digits, labeled, ..chosen }
     }
 
     /// Its written form if it has one, and otherwise its value; see [`digits`].

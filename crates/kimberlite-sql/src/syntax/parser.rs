@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 use std::fmt::Write;
+use std::ops::RangeInclusive;
 
 use kimberlite_value::{ParsedTime, is_one_of};
 use kimberlite_wire::{Error, limit};
@@ -14,7 +15,9 @@ use sqlite3_parser::lexer::sql::TokenType::*;
 use sqlite3_parser::lexer::sql::{self, Parser, ParserError};
 use sqlite3_parser::{Bump, FallibleIterator};
 
-use super::tokens::{Token, number_parameters, parameter_offsets, tokenize, unquote};
+use super::tokens::{
+    Token, number_parameters, parameter_labels, parameter_offsets, tokenize, unquote,
+};
 use crate::errors::{Result, dialect_hint, not_allowed, syntax_error};
 
 /// The maximum nesting of parentheses, expressions and queries.
@@ -54,6 +57,8 @@ pub(crate) struct Statement<'a> {
     pub(crate) parameters: usize,
     /// The seconds east of UTC that the caller has stated for parameters, by their numbers.
     pub(crate) utc_offsets: HashMap<u16, i32>,
+    /// For each parameter that has labels, the numbers of the values that hold them.
+    pub(crate) labels: HashMap<u16, RangeInclusive<u16>>,
     /// Whether `DESCRIBE` precedes the tokens.
     pub(crate) is_describe: bool,
     /// The first position of each word, in lower case.
@@ -87,6 +92,7 @@ impl<'a> Statement<'a> {
         tokens.push(Token { kind: TK_SEMI, text: ";", at: end, parameter: 0, is_found: false });
         let mut statement = Statement { tokens, parameters, is_describe, ..Statement::default() };
         statement.utc_offsets = parameter_offsets(sql, end)?;
+        statement.labels = parameter_labels(sql, end, parameters)?;
         statement.reject_foreign_keywords()?;
         statement.write_outline(sql)?;
         Ok(statement)

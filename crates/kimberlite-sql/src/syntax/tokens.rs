@@ -1,6 +1,7 @@
 //! A statement's tokens, with their positions and constant values.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 
 use kimberlite_value::{is_one_of, parse_offset};
 use kimberlite_wire::{Error, Value, limit};
@@ -116,13 +117,38 @@ pub(super) fn number_parameters(tokens: &mut [Token<'_>]) -> Result<usize> {
 /// the statement's end. Unlike an offset in the value, this leaves the parameter's text unchanged,
 /// and earlier servers ignore it.
 pub(super) fn parameter_offsets(sql: &str, end: usize) -> Result<HashMap<u16, i32>> {
-    let list = sql[end..].split_once("-- utc_offsets:").and_then(|(_, rest)| rest.lines().next());
-    let entries = list.unwrap_or_default().split_ascii_whitespace().map(|entry| {
+    let entries = comment_entries(&sql[end..], "-- utc_offsets:").map(|entry| {
         let (number, offset) = entry.split_once('=')?;
         Some((number.parse().ok().filter(|number| *number > 0)?, parse_offset(offset.as_bytes())?))
     });
     let message = "utc_offsets lists parameter numbers with offsets, as in 1=-05:00 3=+09:00";
     entries.collect::<Option<_>>().ok_or_else(|| syntax_error(message, Some(end)))
+}
+
+/// Reads the comment `-- param_labels: 1=2 3=1` after the statement's end, which says that the two
+/// values after its own `parameters` are labels of the first, and the next is one of the third.
+pub(super) fn parameter_labels(
+    sql: &str,
+    end: usize,
+    parameters: usize,
+) -> Result<HashMap<u16, RangeInclusive<u16>>> {
+    let (mut previous, mut last) = (0, parameters as u16);
+    let entries = comment_entries(&sql[end..], "-- param_labels:").map(|entry| {
+        let (number, count) = entry.split_once('=')?;
+        previous = number.parse::<u16>().ok().filter(|number| *number > previous)?;
+        let first = last + 1;
+        last = last.checked_add(count.parse().ok()?)?;
+        (first <= last && u64::from(last) <= limit::QUERY_PARAMS)
+            .then_some((previous, first..=last))
+    });
+    let message = "param_labels lists ascending parameter numbers with counts, as in 1=2 3=1";
+    entries.collect::<Option<_>>().ok_or_else(|| syntax_error(message, Some(end)))
+}
+
+/// The words that follow `start` on its line.
+fn comment_entries<'a>(comments: &'a str, start: &str) -> impl Iterator<Item = &'a str> {
+    let list = comments.split_once(start).and_then(|(_, rest)| rest.lines().next());
+    list.unwrap_or_default().split_ascii_whitespace()
 }
 
 pub(crate) fn unquote(text: &str) -> String {

@@ -96,6 +96,10 @@ namespace Kimberlite.Client
         /// value.bytes. It counts toward param_count.</summary>
         internal const uint ParamName = 65;
 
+        /// <summary>Not a value, but a string that equals the parameter before it, such as an
+        /// enum's name, as UTF-8 in value.bytes. It counts toward param_count.</summary>
+        internal const uint ParamLabel = 66;
+
         /// <summary>A string or bytes cell of KmbCells starts at heap offset value &gt;&gt;
         /// KMB_CELL_OFFSET_SHIFT; the lower bits are its length.</summary>
         internal const uint CellOffsetShift = 32;

@@ -56,6 +56,8 @@ PARAM_TEXT: Final = 64
 """A string parameter with an explicit length, in value.bytes, which may contain NUL. Cells never have this type: string cells are KMB_PARAM_STRING."""
 PARAM_NAME: Final = 65
 """Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts toward param_count."""
+PARAM_LABEL: Final = 66
+"""Not a value, but a string that equals the parameter before it, such as an enum's name, as UTF-8 in value.bytes. It counts toward param_count."""
 CELL_OFFSET_SHIFT: Final = 32
 """A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length."""
 TIME_SECONDS_BELOW: Final = 100000000000

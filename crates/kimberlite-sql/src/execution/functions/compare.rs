@@ -10,13 +10,20 @@ use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use crate::execution::field_keys::wanted_keys;
 use crate::execution::running::extend_key;
 
-pub(super) const FUNCTIONS: [FunctionDefinition; 14] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 15] = [
     function(c"kimberlite_order", 2, |call| {
         integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| a.compare(b) as i64))
     }),
     function(c"kimberlite_rank", 2, |call| match scalar(call, 0).zip(scalar(call, 1)) {
         Some((a, b)) => a.try_compare(b).map_or_else(no_time, |order| integer(Some(order as i64))),
         None => FunctionResult::Null,
+    }),
+    function(c"kimberlite_ordinal", 1, |call| match scalar(call, 0) {
+        Some(text @ Scalar::Text(_)) if text.number().is_none() => FunctionResult::refused(
+            "an enum or duration parameter meets a string, such as a name, where a number is \
+             needed (test it with = or IN)",
+        ),
+        _ => call.return_argument(0),
     }),
     function(c"kimberlite_certain", 1, certain),
     function(c"kimberlite_midnight", 2, midnight),

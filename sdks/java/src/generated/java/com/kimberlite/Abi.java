@@ -138,6 +138,12 @@ final class Abi {
     static final int PARAM_NAME = 65;
 
     /**
+     * Not a value, but a string that equals the parameter before it, such as an enum's name, as
+     * UTF-8 in value.bytes. It counts toward param_count.
+     */
+    static final int PARAM_LABEL = 66;
+
+    /**
      * A string or bytes cell of KmbCells starts at heap offset value &gt;&gt;
      * KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
      */

@@ -1,0 +1,101 @@
+//! Parameters with labels: the strings that stand for the same value, such as an enum's names.
+//!
+//! Events hold an enum as a number or as a name, depending on who wrote them. A parameter has the
+//! number, and equals a string only if that is exactly one of its labels.
+
+use std::ops::RangeInclusive;
+
+use super::operand::Operand;
+use super::state::Rewriter;
+use super::types::Type;
+use crate::interface::Comparison;
+use crate::tree::{Shape, Sought, Sql, call, sql};
+
+/// A parameter, and the later parameters that are its labels.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Labeled {
+    pub(super) parameter: u16,
+    pub(super) labels: RangeInclusive<u16>,
+}
+
+fn parameter(number: u16) -> Sql {
+    Sql::leaf(Shape::Parameter(number))
+}
+
+impl Labeled {
+    fn labels(&self) -> impl Iterator<Item = Sql> {
+        self.labels.clone().map(parameter)
+    }
+}
+
+/// The labeled parameters whose value one of the operands may have, each once.
+pub(super) fn of_any<'a>(operands: impl IntoIterator<Item = &'a Operand>) -> Vec<Labeled> {
+    let mut all = Vec::from_iter(operands.into_iter().flat_map(|it| &it.labeled).cloned());
+    all.sort_by_key(|it| it.parameter);
+    all.dedup();
+    all
+}
+
+/// The SQL in which an operand's strings can be labels. Other types hold only numbers or times.
+fn strings(operand: &Operand) -> Option<Sql> {
+    match operand.value_type {
+        Type::Json => Some(operand.sql.infix("->>", "'$'")),
+        own => (own.is_open() || own == Type::Label).then(|| operand.sql.clone()),
+    }
+}
+
+/// If `item` is a labeled parameter itself, returns the operands of the IN that `value = item`
+/// stands for. Unlike [`resolved`], this keeps indexes usable.
+pub(super) fn forms(value: &Operand, item: &Operand) -> Option<(Sql, Vec<Sql>)> {
+    let own = item.labeled.first().filter(|_| item.is_constant && value.labeled.is_empty())?;
+    let left = strings(value).filter(|_| item.explicit_collation.is_none())?;
+    let number = if value.is_text() { item.sql.cast("TEXT") } else { item.sql.clone() };
+    Some((left, [number].into_iter().chain(own.labels()).collect()))
+}
+
+/// Prepares an operand for a comparison in which either side may be one of these parameters.
+pub(super) fn resolved(operand: &Operand, comparison: Comparison, all: &[Labeled]) -> Operand {
+    let Some(value) = strings(operand) else { return operand.clone() };
+    let sql = if comparison.is_equality() {
+        let branches = all.iter().flat_map(|it| {
+            it.labels().map(|label| sql!("WHEN {} THEN {}", label, parameter(it.parameter)))
+        });
+        sql!("(CASE {} {} ELSE {} END)", &value, Sql::list(" ", Vec::from_iter(branches)), &value)
+    } else {
+        call!("kimberlite_ordinal", value)
+    };
+    Operand { label: operand.label.clone(), at: operand.at, ..Operand::new(sql, Type::Untyped) }
+}
+
+/// Makes arithmetic with a labeled parameter, as in `flags & ?`, fail on a name, which would count
+/// as 0.
+pub(super) fn require_numbers(operands: &mut [Operand]) {
+    if operands.iter().any(|operand| !operand.labeled.is_empty()) {
+        for operand in operands.iter_mut().filter(|it| it.value_type == Type::Untyped) {
+            operand.sql = call!("kimberlite_ordinal", &operand.sql);
+        }
+    }
+}
+
+impl Rewriter<'_> {
+    /// A test for equality of which one side is a labeled parameter itself.
+    pub(super) fn equals_labeled(
+        &mut self,
+        left: &Operand,
+        comparison: Comparison,
+        right: &Operand,
+    ) -> Option<Sql> {
+        let sides = [(left, right), (right, left)].into_iter().filter(|_| comparison.is_equality());
+        let (value, (tested, forms)) =
+            sides.into_iter().find_map(|(value, item)| Some((value, forms(value, item)?)))?;
+        let mut sql = tested.infix("IN", Sql::row(forms.clone()));
+        Some(match comparison {
+            Comparison::Equal => {
+                self.note_seek(&mut sql, value, &tested, Sought::Values(forms));
+                sql
+            }
+            Comparison::NotEqual => sql!("(NOT {})", sql),
+            _ => sql.infix(comparison.symbol(), "1"),
+        })
+    }
+}
