@@ -1,6 +1,7 @@
 //! Typed events and aggregates.
 
 mod fields;
+mod shared_values;
 
 use kimberlite::blocking::Client;
 use kimberlite::typed::{Aggregate, EventCodec, StateSource};
