@@ -31,6 +31,10 @@ namespace Kimberlite.Client
     /// access.</summary>
     internal sealed unsafe class Cells
     {
+#if NET8_0_OR_GREATER
+        private static readonly string[] ClockFormats = { "HH:mm", "HH:mm:ss.FFFFFFF" };
+
+#endif
         private readonly byte[] types;
         private readonly long[] values;
         private readonly byte[] heap;
@@ -209,7 +213,7 @@ namespace Kimberlite.Client
             {
                 return values[cell];
             }
-            if (IsDecimal(cell))
+            if (types[cell] == Abi.ParamString)
             {
                 // The parser rounds a fraction that is too long.
                 string text = String(row, column)!;
@@ -217,7 +221,8 @@ namespace Kimberlite.Client
                     text, NumberStyles.Float, CultureInfo.InvariantCulture, out decimal exact)
                     && Shortest(exact.ToString(CultureInfo.InvariantCulture)) == Shortest(text)
                     ? exact
-                    : throw Unfit(cell, "one with 28 digits; round it in SQL, or read a string");
+                    : throw Unfit(
+                        cell, "a number of at most 28 digits; round it in SQL, or read a string");
             }
             double value = Double(row, column);
             string digits = value.ToString("R", CultureInfo.InvariantCulture);
@@ -283,14 +288,42 @@ namespace Kimberlite.Client
             where T : struct, Enum
         {
             int cell = CellOf(row, column);
-            string text = types[cell] == Abi.ParamString
-                ? String(row, column)!
-                : Int64(row, column).ToString(CultureInfo.InvariantCulture);
-            // The parser combines a list of names, even if they are not flags.
-            return Enum.TryParse(text, out T choice)
-                && (!text.Contains(',') || typeof(T).IsDefined(typeof(FlagsAttribute), false))
+            if (types[cell] == Abi.ParamString)
+            {
+                return (T?)EnumNames.Of(typeof(T)).Parse(String(row, column)!)
+                    ?? throw Unfit(cell, $"one of {typeof(T).Name}");
+            }
+            string digits = Int64(row, column).ToString(CultureInfo.InvariantCulture);
+            return Enum.TryParse(digits, out T choice)
                 ? choice
                 : throw Unfit(cell, $"one of {typeof(T).Name}");
+        }
+
+        internal TimeSpan Duration(int row, int column) =>
+            Parsed(row, column, Durations.Parse, "a TimeSpan such as 01:30:00 or PT1H30M");
+
+#if NET8_0_OR_GREATER
+        internal DateOnly Date(int row, int column) => Parsed<DateOnly>(
+            row, column,
+            text => DateOnly.TryParseExact(
+                text, "O", CultureInfo.InvariantCulture, default, out DateOnly day) ? day : null,
+            "a date such as 2026-01-31");
+
+        internal TimeOnly Clock(int row, int column) => Parsed<TimeOnly>(
+            row, column,
+            text => TimeOnly.TryParseExact(
+                text, ClockFormats, CultureInfo.InvariantCulture, default, out TimeOnly time)
+                ? time
+                : null,
+            "a time of day such as 08:30:00");
+#endif
+
+        private T Parsed<T>(int row, int column, Func<string, T?> parse, string wanted)
+            where T : struct
+        {
+            int cell = CellOf(row, column);
+            return (types[cell] == Abi.ParamString ? parse(String(row, column)!) : null)
+                ?? throw Unfit(cell, wanted);
         }
 
         internal bool Boolean(int row, int column)

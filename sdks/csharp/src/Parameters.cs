@@ -26,12 +26,14 @@ namespace Kimberlite.Client
                     if (value is KeyValuePair<string, object?> named)
                     {
                         (key, value) = (named.Key, named.Value);
-                        entry.Type = Abi.ParamName;
-                        entry.Value.Bytes = Pin(Text.Utf8(named.Key, "a parameter's name"));
-                        entries.Add(entry);
+                        entries.Add(Note(Abi.ParamName, named.Key, "a parameter's name"));
                     }
                     Set(ref entry, value, key);
                     entries.Add(entry);
+                    foreach (string label in Labels(value))
+                    {
+                        entries.Add(Note(Abi.ParamLabel, label, $"parameters[{key}]"));
+                    }
                 }
                 all = entries.ToArray();
             }
@@ -44,6 +46,23 @@ namespace Kimberlite.Client
 
         internal KmbQueryParam[] All => all;
 
+        /// <summary>The strings that a value equals in events, whoever wrote them.</summary>
+        private static IEnumerable<string> Labels(object? value) => value switch
+        {
+            Enum choice => EnumNames.Of(choice.GetType()).Labels(choice),
+            TimeSpan duration => Durations.Notations(duration),
+            _ => Array.Empty<string>(),
+        };
+
+        /// <summary>An entry that describes the value next to it.</summary>
+        private KmbQueryParam Note(uint type, string text, string what)
+        {
+            KmbQueryParam entry = default;
+            entry.Type = type;
+            entry.Value.Bytes = Pin(Text.Utf8(text, what));
+            return entry;
+        }
+
         private void Set(ref KmbQueryParam param, object? value, object key)
         {
             switch (value)
@@ -52,7 +71,6 @@ namespace Kimberlite.Client
                     param.Type = Abi.ParamNull;
                     break;
                 case Enum choice:
-                    // As a number, like the default in JSON.
                     Set(ref param, Convert.ChangeType(choice, choice.GetTypeCode()), key);
                     break;
                 case long _:
@@ -66,10 +84,9 @@ namespace Kimberlite.Client
                     param.Type = Abi.ParamInt64;
                     param.Value.I64 = Convert.ToInt64(value);
                     break;
-                case double _:
-                case float _:
+                case double real:
                     param.Type = Abi.ParamFloat64;
-                    param.Value.F64 = Convert.ToDouble(value);
+                    param.Value.F64 = real;
                     break;
                 case bool truth:
                     param.Type = Abi.ParamBool;
@@ -104,6 +121,17 @@ namespace Kimberlite.Client
                     return Times.Iso(time);
                 case decimal number:
                     return Number(number, key);
+                // JSON has a float's shortest digits: 0.1, not 0.10000000149011612.
+                case float real:
+                    return double.Parse(
+                        real.ToString("R", CultureInfo.InvariantCulture),
+                        CultureInfo.InvariantCulture);
+                case TimeSpan duration:
+                    return duration.ToString("c");
+#if NET8_0_OR_GREATER
+                case TimeOnly time:
+                    return time.ToTimeSpan().ToString("c");
+#endif
                 case Guid id:
                     return id.ToString();
                 case ReadOnlyMemory<byte> bytes:
@@ -128,7 +156,7 @@ namespace Kimberlite.Client
                     + "IN (SELECT value FROM json_each(?)) and pass "
                     + "JsonSerializer.Serialize(list)",
                 _ => "use null, a bool, an int, a long, a double, a decimal, a string, a byte[], "
-                    + "a DateTimeOffset, a Guid, an enum or a StreamId",
+                    + "a DateTimeOffset, a TimeSpan, a Guid, an enum or a StreamId",
             };
 
         /// <summary>Converts a decimal to the number that JSON and SQL write with the same

@@ -31,6 +31,11 @@ namespace Kimberlite.Client
             [typeof(decimal)] = nameof(Cells.Decimal),
             [typeof(DateTimeOffset)] = nameof(Cells.Time),
             [typeof(DateTime)] = nameof(Cells.UtcTime),
+            [typeof(TimeSpan)] = nameof(Cells.Duration),
+#if NET8_0_OR_GREATER
+            [typeof(DateOnly)] = nameof(Cells.Date),
+            [typeof(TimeOnly)] = nameof(Cells.Clock),
+#endif
             [typeof(Guid)] = nameof(Cells.Guid),
             [typeof(object)] = nameof(Cells.Value),
         };
@@ -225,8 +230,8 @@ namespace Kimberlite.Client
         {
             MethodInfo getter = Getter(type) ?? throw new InvalidArgumentException(
                 $"{name} of {typeof(T).Name} is a {type.Name}; use long, int, double, float, "
-                + "decimal, bool, DateTimeOffset, DateTime, Guid, an enum, a nullable type of "
-                + "these, string, byte[] or object");
+                + "decimal, bool, DateTimeOffset, DateTime, TimeSpan, Guid, an enum, a nullable "
+                + "type of these, string, byte[] or object");
             ConstantExpression index = Expression.Constant(column);
             Expression value = Expression.Call(CellsParameter, getter, RowParameter, index);
             if (type != typeof(T))

@@ -83,6 +83,7 @@ namespace Kimberlite.Client.Tests
             Keeps(Reflected, Of<object>(JsonDocument.Parse("[1, 2]").RootElement), List);
             Keeps(Reflected, Of<JsonNode>(JsonValue.Create(1)), "{\"value\":1}");
             Keeps(Reflected, Of(new byte[] { 0, 1 }.AsMemory(1)), "{\"value\":\"AQ==\"}");
+            Keeps(Reflected, new Consent(null), "{\"granted\":null}");
             Keeps(Reflected, Of(Tuple.Create(1)), "{\"value\":{\"item1\":1}}");
             Encode(Reflected, Of(new ConcurrentDictionary<int, int>(
                 Enumerable.Range(0, 99).ToDictionary(i => 37 * i))));
@@ -113,7 +114,6 @@ namespace Kimberlite.Client.Tests
             var renamed = new Renamed();
             ((Animal)renamed).Name = "SECRET";
             Rejects(Reflected, renamed, "Name");
-            Rejects(Reflected, new Consent(null), "granted");
             Rejects(Reflected, Of(new Stack<int>(new[] { 1, 2 })), "value[0]");
             Rejects(Reflected, Of(new[] { "", "SECRET\ud800" }), "value[1]");
             Rejects(Reflected, Of(new Dictionary<string, object> { ["SECRET"] = 1 }), "value[*]");

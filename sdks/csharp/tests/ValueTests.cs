@@ -194,7 +194,7 @@ namespace Kimberlite.Client.Tests
             await Refused(new DateTime(2026, 1, 2), "it has no time zone");
             await Refused(0.1234567890123456789m, "round it to 15 digits");
             await Refused(ulong.MaxValue, "2^63 - 1");
-            await Refused(TimeSpan.Zero, "a DateTimeOffset");
+            await Refused(new Version(1, 0), "a DateTimeOffset");
             object[] list = { JsonSerializer.Serialize(new[] { 1, 3 }) };
             Check.Same(new[] { 1L, 3L }, await client.QueryAsync<long>(
                 "WITH t AS (SELECT 1 AS id UNION SELECT 2 UNION SELECT 3) "

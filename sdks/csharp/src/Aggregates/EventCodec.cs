@@ -63,6 +63,9 @@ namespace Kimberlite.Client
             EventCodec<TEvent> copy = With(name, data => upcaster((T)format.Read(data, typeof(T)))
                 ?? throw new MismatchException("the format or upcaster returned null"));
             _ = copy.oldTypes.Add(name);
+#if NET8_0_OR_GREATER
+            (format as JsonEventFormat)?.NoteEnums(typeof(T));
+#endif
             return copy;
         }
 

@@ -14,11 +14,12 @@ namespace Kimberlite.Client
 {
     /// <summary>Stores events with System.Text.Json, and rejects missing or changed
     /// values.</summary>
-    /// <remarks>A property is required unless it is a nullable value type, or is ignored
-    /// <c>WhenWritingNull</c> or <c>WhenWritingDefault</c>. <see cref="FromReflection"/> also
-    /// recognizes nullable reference types. Unless the options have other converters, decimals and
-    /// enums are strings, and times need an offset. A property also reads a key that differs only
-    /// in ASCII case, underscores and hyphens.</remarks>
+    /// <remarks>A property is required unless it is nullable, has a default, or is ignored
+    /// <c>WhenWritingNull</c> or <c>WhenWritingDefault</c>. A default is that of a constructor
+    /// parameter, a <c>DefaultValue</c> attribute, or a constant initial value other than zero and
+    /// the empty string. Unless the options have other converters, decimals and enums are strings,
+    /// and times need an offset. A property also reads a key that differs only in ASCII case,
+    /// underscores and hyphens.</remarks>
     public sealed class JsonEventFormat : IEventFormat
     {
         private const string UseContext = "Use FromContext with trimming or native AOT.";
@@ -67,7 +68,7 @@ namespace Kimberlite.Client
             own.Converters.Add(
                 new JsonStringEnumConverter(own.PropertyNamingPolicy, allowIntegerValues: false));
             own.TypeInfoResolver = (own.TypeInfoResolver ?? new DefaultJsonTypeInfoResolver())
-                .WithAddedModifier(OmitNullReferences);
+                .WithAddedModifier(OmitNulls);
             return new JsonEventFormat(own, reflection: true);
         }
 
@@ -235,21 +236,48 @@ namespace Kimberlite.Client
             }
         }
 
-        private static void OmitNullReferences(JsonTypeInfo type)
+        /// <summary>A null is written only if a missing key would mean another value.</summary>
+        private static void OmitNulls(JsonTypeInfo type)
         {
-            var annotations = new NullabilityInfoContext();
             foreach (JsonPropertyInfo property in type.Properties)
             {
-                NullabilityInfo? declared = property.AttributeProvider switch
-                {
-                    PropertyInfo member => annotations.Create(member),
-                    FieldInfo member => annotations.Create(member),
-                    _ => null,
-                };
-                if (declared?.ReadState == NullabilityState.Nullable)
+                if (new Declaration(property, type) is { IsNullable: true, Default: null })
                 {
                     property.ShouldSerialize ??= (_, value) => value != null;
                 }
+            }
+        }
+
+        /// <summary>Tells queries the names with which this format stores the enums in a
+        /// class.</summary>
+        internal void NoteEnums(Type type) => NoteEnums(() => options.GetTypeInfo(type), new());
+
+        private static void NoteEnums(Func<JsonTypeInfo> describe, HashSet<Type> seen)
+        {
+            try
+            {
+                JsonTypeInfo type = describe();
+                Type plain = Nullable.GetUnderlyingType(type.Type) ?? type.Type;
+                if (plain.IsEnum)
+                {
+                    EnumNames.Of(plain).Add(type);
+                }
+                else if (seen.Add(type.Type))
+                {
+                    IEnumerable<Type> parts =
+                        type.Kind is JsonTypeInfoKind.Enumerable or JsonTypeInfoKind.Dictionary
+                        ? new[] { JsonShape.ItemType(type.Type) }
+                        : type.PolymorphismOptions?.DerivedTypes.Select(one => one.DerivedType)
+                            ?? new[] { plain };
+                    parts.ToList().ForEach(
+                        part => NoteEnums(() => type.Options.GetTypeInfo(part), seen));
+                    type.Properties.ToList().ForEach(
+                        property => NoteEnums(() => JsonShape.TypeOf(property, type), seen));
+                }
+            }
+            catch (Exception e) when (MismatchException.IsAboutValue(e))
+            {
+                // Encoding and decoding report a type that the serializer does not support.
             }
         }
 

@@ -14,8 +14,8 @@ using static Kimberlite.Client.MismatchException;
 namespace Kimberlite.Client
 {
     /// <summary>Rejects JSON that the serializer would complete with defaults, and translates the
-    /// names and durations of other languages. It uses only the serializer's metadata, which
-    /// survives trimming.</summary>
+    /// names and durations of other languages. Apart from a <see cref="Declaration"/>, it
+    /// uses only the serializer's metadata, which survives trimming.</summary>
     internal sealed class JsonShape
     {
         private readonly ConcurrentDictionary<JsonTypeInfo, Member[]> members = new();
@@ -122,7 +122,7 @@ namespace Kimberlite.Client
                 Require(node.ValueKind == JsonValueKind.String, "an enum must be a string");
             }
             else if (type.Type == typeof(TimeSpan) && IsBuiltIn(type)
-                && IsoDuration.Parse(node.GetString()!) is TimeSpan duration)
+                && Durations.ParseIso(node.GetString()!) is TimeSpan duration)
             {
                 writer?.WriteStringValue(duration.ToString("c"));
                 return true;
@@ -227,12 +227,20 @@ namespace Kimberlite.Client
         {
             JsonElement value = key == null ? default : node.GetProperty(key);
             bool present = key != null && value.ValueKind != JsonValueKind.Null;
-            Require(present || member.IsOptional, "a required value is missing or null");
+            Require(
+                present || member.IsNullable || (key == null && member.Default != null),
+                "a required value is missing or null");
+            JsonPropertyInfo info = member.Info;
             if (key == null)
             {
-                return false;
+                // The serializer knows no attribute for defaults, and generated code resets some.
+                if (member.Default != null && writer != null)
+                {
+                    writer.WritePropertyName(info.Name);
+                    JsonSerializer.Serialize(writer, member.Default, TypeOf(info, owner));
+                }
+                return member.Default != null;
             }
-            JsonPropertyInfo info = member.Info;
             bool differs = key != info.Name;
             writer?.WritePropertyName(info.Name);
             if (present && probe && !member.IsIgnored)
@@ -302,8 +310,18 @@ namespace Kimberlite.Client
 
         private static Member[] MembersOf(JsonTypeInfo type) => type.Properties
             .Where(one => !one.IsExtensionData)
-            .Select(one => new Member(one, one.Get == null && one.Set == null, IsOptional(one)))
-            .ToArray();
+            .Select(one => MemberOf(one, type)).ToArray();
+
+        private static Member MemberOf(JsonPropertyInfo property, JsonTypeInfo owner)
+        {
+            bool isIgnored = property.Get == null && property.Set == null;
+            if (IsOptional(property))
+            {
+                return new Member(property, isIgnored, IsNullable: true, Default: null);
+            }
+            var declared = new Declaration(property, owner);
+            return new Member(property, isIgnored, declared.IsNullable, declared.Default);
+        }
 
         /// <summary>A property is optional if the serializer omits its default value.</summary>
         [UnconditionalSuppressMessage(
@@ -336,7 +354,10 @@ namespace Kimberlite.Client
             }
         }
 
-        private sealed record Member(JsonPropertyInfo Info, bool IsIgnored, bool IsOptional);
+        /// <summary>A property. Its key may be missing if it is nullable or has a
+        /// default.</summary>
+        private sealed record Member(
+            JsonPropertyInfo Info, bool IsIgnored, bool IsNullable, object? Default);
     }
 }
 #endif
