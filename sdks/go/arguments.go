@@ -3,6 +3,7 @@ package kimberlite
 import (
 	"database/sql"
 	"database/sql/driver"
+	"encoding/json"
 	"fmt"
 	"math"
 	"math/big"
@@ -11,6 +12,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/kimberlitedb/kimberlite-go/internal/marshaled"
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
 
@@ -40,6 +42,9 @@ func pack(args []any) (*arguments, error) {
 			unfit := failed(ErrInvalidArgument, "args[%d] is a %T: %v", i, arg, err)
 			unfit.cause = err
 			return nil, unfit
+		}
+		for _, label := range labels(arg, value) {
+			packed.addBytes(packed.next(), native.ParamLabel, []byte(label))
 		}
 	}
 	packed.resolve()
@@ -79,7 +84,87 @@ func plain(arg any) (any, error) {
 		}
 		return plain(pointer.Elem().Interface())
 	}
+	switch own := reflect.ValueOf(arg); own.Kind() {
+	case reflect.Float32:
+		// JSON has the shortest digits: 0.1, not 0.10000000149011612.
+		return strconv.ParseFloat(strconv.FormatFloat(own.Float(), 'g', -1, 32), 64)
+	case reflect.Struct, reflect.Array:
+		return stored(own), nil
+	}
 	return arg, nil
+}
+
+// stored returns the scalar that a type without an SQL value writes in events, or else the value.
+func stored(value reflect.Value) any {
+	switch scalar := marshaled.Scalar(value).(type) {
+	case nil:
+		return value.Interface()
+	case json.Number:
+		// A string compares as the number that it spells, and keeps all digits.
+		if whole, err := scalar.Int64(); err == nil {
+			return whole
+		}
+		return scalar.String()
+	default:
+		return scalar
+	}
+}
+
+// labels returns the strings that equal an argument besides its SQL value. An enum that marshals
+// itself has a name in events, but a number wherever a program stored it as one.
+func labels(arg, bound any) []string {
+	own := reflect.ValueOf(arg)
+	for own.Kind() == reflect.Pointer || own.IsValid() && isNullable(own.Type()) {
+		if own.Kind() == reflect.Pointer {
+			own = own.Elem()
+		} else {
+			own = own.Field(0)
+		}
+	}
+	if bound == nil || !own.IsValid() || own.Kind() == reflect.Struct {
+		return nil
+	}
+	name, hasName := marshaled.Scalar(own).(string)
+	if class, isClass := own.Interface().(DataClass); isClass {
+		// The column data_class has this name.
+		name, hasName = class.String(), true
+	}
+	value := reflect.ValueOf(bound)
+	if !hasName || value.Kind() == reflect.String && value.String() == name {
+		return nil
+	}
+	// meaning reports whether the type reads a string as this value, and as any value.
+	meaning := func(text string) (isOwn, isValid bool) {
+		read, isValid := marshaled.Parse(own.Type(), text)
+		return isValid && reflect.DeepEqual(read.Interface(), own.Interface()), isValid
+	}
+	var digits string
+	switch {
+	case value.CanInt():
+		digits = strconv.FormatInt(value.Int(), 10)
+	case value.CanUint():
+		digits = strconv.FormatUint(value.Uint(), 10)
+	default:
+		// A masked string is not stored, and SQL compares times in any notation by itself.
+		if isOwn, _ := meaning(name); !isOwn || holdsTime(arg) {
+			return nil
+		}
+		return []string{name}
+	}
+	// In some notations, such as hexadecimal, the number's digits name another value.
+	if isOwn, isValid := meaning(digits); isValid && !isOwn {
+		return []string{name}
+	}
+	return []string{name, digits}
+}
+
+func holdsTime(arg any) bool {
+	valuer, isValuer := arg.(driver.Valuer)
+	if isValuer {
+		arg, _ = value(valuer)
+	}
+	_, isTime := arg.(time.Time)
+	return isTime
 }
 
 // decimal is the common interface of decimal number types, such as the popular one of shopspring.
@@ -180,7 +265,7 @@ func (a *arguments) resolve() {
 	start := uint64(uintptr(unsafe.Pointer(unsafe.SliceData(a.bytes))))
 	for i := range a.values {
 		switch a.values[i].Type {
-		case native.ParamText, native.ParamBytes, native.ParamName:
+		case native.ParamText, native.ParamBytes, native.ParamName, native.ParamLabel:
 			a.values[i].Value[0] += start
 		}
 	}

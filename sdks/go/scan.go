@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kimberlitedb/kimberlite-go/internal/marshaled"
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
+	"github.com/kimberlitedb/kimberlite-go/internal/strictjson"
 )
 
 // scanner is the Scanner of package database/sql, such as an sql.NullString.
@@ -20,6 +22,9 @@ type scanner interface{ Scan(src any) error }
 // Text and bytes can both be copied to string and []byte; a number can be copied to any type that
 // holds it exactly. A time is read from ISO 8601 text, or from an integer in the unit with which
 // the column's name ends (_ns, _us, _ms), or else in seconds, like timestamp.
+//
+// A type with an UnmarshalText or UnmarshalJSON method, such as an enum, is read from text as in an
+// event, and an integer type also from its number.
 //
 // A decimal is a string with its exact digits. It can also be copied to an
 // [encoding.TextUnmarshaler] such as big.Rat, to the nearest float64, or to an integer if it is
@@ -100,10 +105,26 @@ func (r *Rows) unfit(column int, err error) error {
 
 var timeType = reflect.TypeFor[time.Time]()
 
-// wantsTime recognises the types of package database/sql that hold an optional time.
-func wantsTime(to reflect.Type) bool {
-	return to.Kind() == reflect.Struct && to.PkgPath() == "database/sql" && to.NumField() > 0 &&
-		to.Field(0).Type == timeType
+// isNullable recognizes the types of package database/sql that hold an optional value.
+func isNullable(to reflect.Type) bool {
+	return to.Kind() == reflect.Struct && to.PkgPath() == "database/sql" &&
+		strings.HasPrefix(to.Name(), "Null")
+}
+
+// wantsTime recognizes those that hold a time.
+func wantsTime(to reflect.Type) bool { return isNullable(to) && to.Field(0).Type == timeType }
+
+// assignStored reads a type that has a form of its own in events, such as an enum's name.
+func assignStored(to reflect.Value, value any) bool {
+	if text, isText := value.(string); isText && to.Type() == reflect.TypeFor[time.Duration]() {
+		nanoseconds, ok := strictjson.ParseDuration(text)
+		return ok && assignInt(to, nanoseconds)
+	}
+	parsed, ok := marshaled.Parse(to.Type(), value)
+	if ok {
+		to.Set(parsed)
+	}
+	return ok
 }
 
 // assign converts a column's value if that is possible without loss.
@@ -141,6 +162,13 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 		}
 		value = decimalFor(to, digits)
 	}
+	if isNullable(to.Type()) && !wantsTime(to.Type()) && marshaled.Reads(to.Field(0).Type()) {
+		if to.SetZero(); value == nil {
+			return nil
+		}
+		to.FieldByName("Valid").SetBool(true)
+		return r.assign(to.Field(0), value, column)
+	}
 	if to.CanAddr() {
 		if scanner, ok := to.Addr().Interface().(scanner); ok {
 			if to.Kind() == reflect.Struct && to.Type().PkgPath() == "database/sql" {
@@ -156,16 +184,16 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 			to.SetZero()
 		}
 	case int64:
-		fits = assignInt(to, value)
+		fits = assignInt(to, value) || assignStored(to, value)
 	case float64:
-		fits = assignFloat(to, value)
+		fits = assignFloat(to, value) || assignStored(to, value)
 	case bool:
 		fits = to.Kind() == reflect.Bool
 		if fits {
 			to.SetBool(value)
 		}
 	case string:
-		fits = assignBytes(to, []byte(value))
+		fits = assignStored(to, value) || assignBytes(to, []byte(value))
 	case []byte:
 		fits = assignBytes(to, value)
 	}

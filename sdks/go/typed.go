@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kimberlitedb/kimberlite-go/internal/marshaled"
 	"github.com/kimberlitedb/kimberlite-go/internal/strictjson"
 )
 
@@ -121,6 +122,15 @@ func fieldsOf(row reflect.Type, columns []Column) ([]field, error) {
 		}
 		return []field{{}}, nil
 	}
+	fields, err := structFields(row, columns)
+	if err != nil && len(columns) == 1 && marshaled.Reads(row) {
+		// A struct such as a date is one value.
+		return []field{{}}, nil
+	}
+	return fields, err
+}
+
+func structFields(row reflect.Type, columns []Column) ([]field, error) {
 	var fields []field
 	visible, hidden := rowFields(row)
 	for _, wanted := range visible {

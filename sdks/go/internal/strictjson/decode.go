@@ -96,7 +96,7 @@ func (p *preparation) value(s *Shape, node any) (any, *fieldError) {
 		p.changed = s.respell(node) || p.changed
 	case s.goType == reflect.TypeFor[time.Duration]():
 		if text, isText := node.(string); isText {
-			if nanoseconds, ok := parseDuration(text); ok {
+			if nanoseconds, ok := ParseDuration(text); ok {
 				p.changed = true
 				return nanoseconds, nil
 			}

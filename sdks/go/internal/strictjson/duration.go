@@ -21,8 +21,8 @@ var durationFormats = sync.OnceValue(func() []*regexp.Regexp {
 	}
 })
 
-// parseDuration reads a duration that another SDK wrote, if a [time.Duration] holds it exactly.
-func parseDuration(text string) (nanoseconds int64, ok bool) {
+// ParseDuration reads a duration that another SDK wrote, if a [time.Duration] holds it exactly.
+func ParseDuration(text string) (nanoseconds int64, ok bool) {
 	const day = 24 * time.Hour
 	for _, format := range durationFormats() {
 		parts := format.FindStringSubmatch(text)
