@@ -11,20 +11,18 @@ using KimberliteLogLevel = Kimberlite.Client.LogLevel;
 using LogLevel = Microsoft.Extensions.Logging.LogLevel;
 // cut-end
 
-/// <summary>Configuration, dependency injection and logging, as in an ASP.NET Core
-/// application.</summary>
+/// <summary>Configuration, dependency injection and logging, as in any .NET host. The
+/// directory web has a complete ASP.NET Core application.</summary>
 internal static class Hosting
 {
     private static void Register(IServiceCollection services, IConfiguration configuration)
     {
-        // cut-begin services
         services.Configure<KimberliteOptions>(configuration.GetSection("Kimberlite"));
         services.AddSingleton(provider =>
         {
             var options = provider.GetRequiredService<IOptions<KimberliteOptions>>();
             return KimberliteClient.ConnectAsync(options.Value).GetAwaiter().GetResult();
         });
-        // cut-end
     }
 
     private static void ForwardLog(ILogger logger)

@@ -14,6 +14,8 @@ const OLDEST_SDK: u32 = 8;
 /// Has the reference assemblies of the package's older target frameworks. Nothing in it is run.
 const CONDA_REFERENCES: &str = "dotnet-sdk=3.1.426";
 const CONDA_OLDEST: &str = "dotnet-sdk=8.0.408";
+/// Microsoft's SDKs include ASP.NET Core, which conda-forge packages separately.
+const CONDA_ASPNET: &str = "dotnet-aspnetcore=8.0.15";
 const CONDA_NEWEST: &str = "dotnet-sdk=10.0.401";
 
 const TESTS: &str = "sdks/csharp/tests/Kimberlite.Client.Tests.csproj";
@@ -47,16 +49,16 @@ pub fn is_ready() -> bool {
     installed().is_some() || exists("micromamba")
 }
 
-/// The `dotnet` of a conda-forge package, or else the installed one.
-fn start(root: &Path, package: Option<&str>, arguments: impl Arguments) -> Result<Command, String> {
-    let mut dotnet = if let Some(package) = package {
+/// The `dotnet` of conda-forge packages, or without any, the installed one.
+fn start(root: &Path, packages: &[&str], arguments: impl Arguments) -> Result<Command, String> {
+    let mut dotnet = if packages.is_empty() {
+        command("dotnet", arguments)
+    } else {
         // The package loads OpenSSL without declaring the dependency.
-        let sdk = tools::from_conda(root, &[package, "openssl=3"])?.join("lib/dotnet");
+        let sdk = tools::from_conda(root, &[packages, &["openssl=3"]].concat())?.join("lib/dotnet");
         let mut dotnet = command(sdk.join("dotnet"), arguments);
         dotnet.env("DOTNET_ROOT", sdk);
         dotnet
-    } else {
-        command("dotnet", arguments)
     };
     if dotnet.get_args().next().is_some_and(|verb| verb == "build" || verb == "pack") {
         // The compiler exits before recompiling it or a heap for each core pays off.
@@ -75,7 +77,7 @@ fn start(root: &Path, package: Option<&str>, arguments: impl Arguments) -> Resul
 
 /// `dotnet` in sdks/csharp. It builds only for its own framework, which needs no download.
 pub fn dotnet(root: &Path, arguments: impl Arguments) -> Result<Command, String> {
-    start(root, installed().is_none().then_some(CONDA_OLDEST), arguments)
+    start(root, if installed().is_some() { &[] } else { &[CONDA_OLDEST] }, arguments)
 }
 
 /// `dotnet` that builds for all frameworks of the package. Their reference assemblies come from
@@ -139,12 +141,21 @@ pub fn test(root: &Path) -> Result<(), String> {
     run(dotnet(root, [tests])?)
 }
 
+/// Runs the ASP.NET Core example against a server.
+pub fn hosts(root: &Path) -> Result<(), String> {
+    let server = native::build_server(root)?;
+    let tests = program(root, TESTS)?;
+    let web = program(root, "examples/csharp/web/Web.csproj")?;
+    let packages: &[&str] = if installed().is_some() { &[] } else { &[CONDA_OLDEST, CONDA_ASPNET] };
+    run(start(root, packages, words!("{tests} web {web} {server}"))?)
+}
+
 /// Runs the tests at full size on the oldest and the newest .NET.
 pub fn versions(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     for package in [CONDA_NEWEST, CONDA_OLDEST] {
         println!("--- {package}");
-        let mut tests = start(root, Some(package), words!("run --project tests"))?;
+        let mut tests = start(root, &[package], words!("run --project tests"))?;
         run(tests.env("KIMBERLITE_LONG", "1"))?;
     }
     Ok(())

@@ -40,6 +40,9 @@ namespace Kimberlite.Client.Tests
                     return await Programs.DetachAsync();
                 case "connect":
                     return await Programs.ConnectAsync();
+                case "web":
+                    UseBuiltLibrary();
+                    return await WebHost.TestAsync(arguments[1], arguments[2]);
                 default:
                     UseBuiltLibrary();
                     return RunTests(arguments);
