@@ -1984,6 +1984,168 @@ scenarios:
       - resolve_erasure: {reference: r8, keep_new: true, expected_new_events: 0}
       - read: {stream: s, expected_events: ["", "", "", d]}
 
+  - name: stream_names_as_scopes
+    doc: A name limits a call to its stream. A name of digits is not an id.
+    setup:
+      - create_stream: {name: first, data_class: NonPHI}
+      - create_stream: {name: "2", data_class: NonPHI}
+      - create_stream: {name: "3", data_class: NonPHI}
+      - create_stream: {name: "1", data_class: NonPHI}
+      - append: {stream: first, events: [a, b, c], subjects: [p, q, r]}
+      - append: {stream: "1", events: [a, b, c, d], subjects: [p, q, r, p]}
+    steps:
+      - set_policy: {stream: {name: FIRST}, keep_for_ms: 1000, dry_run: true, expected_streams: 1}
+      - hold_events: {name: counted, stream: {name: "1"}, expected_events: 4}
+      - release_hold: {name: counted}
+      - place_hold: {name: case, stream: {name: first}, expected_created: true}
+      - erase: {reference: r1, stream: {name: first}, expected_erased: 0, expected_kept: 3}
+      - erase_subject: {reference: r2, subject: p, stream: {name: "1"}, expected_erased: 2, expected_kept: 0}
+      - erase_subjects: {reference: r3, subjects: [q], stream: {name: "1"}}
+      - erase: {reference: r4, stream: {name: "1"}, expected_erased: 1}
+      - query: {sql: 'SELECT count(data) FROM "first"', expected_values: [[3]]}
+
+  - name: unknown_stream_names_never_widen_a_call
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a], subjects: [p]}
+    steps:
+      - erase: {reference: r, subject: p, stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
+      - erase: {reference: r, subject: p, stream: {name: ""}, expected_error: INVALID_ARGUMENT}
+      - erase: {reference: r, subject: p, stream: {name: "0"}, expected_error: STREAM_NOT_FOUND}
+      - erase: {reference: r, subject: p, stream: {name: {repeat: x, times: 256}}, expected_error: LIMIT_EXCEEDED}
+      - erase_subject: {reference: r, subject: p, stream: {name: ""}, expected_error: INVALID_ARGUMENT}
+      - erase_subjects: {reference: r, subjects: [p], stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
+      - place_hold: {name: case, stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
+      - hold_events: {name: case, stream: {name: ""}, expected_error: INVALID_ARGUMENT}
+      - set_policy: {stream: {name: missing}, keep_for_ms: 100000, expected_error: STREAM_NOT_FOUND}
+      - erase_subject: {reference: r, subject: p, expected_erased: 1}
+
+  - name: stream_names_follow_a_recreated_stream
+    doc: A client that has cached the deleted stream's id acts on the new stream.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - hold_events: {name: early, stream: {name: s}, expected_events: 0}
+      - release_hold: {name: early}
+      - connect: {client: other}
+      - delete_stream: {client: other, stream: s}
+      - create_stream: {client: other, name: s, data_class: NonPHI}
+      - append: {client: other, stream: s, events: [a, b]}
+    steps:
+      - erase: {reference: r, stream: {name: s}, expected_erased: 2}
+
+  - name: stream_names_in_groups
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - create_stream: {name: t, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c]}
+      - consume: {name: g, partitions: 1, wanted: 3, fail_offsets: [0, 1], max_attempts: 1}
+    steps:
+      - discard_parked: {name: g, stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
+      - discard_parked: {name: g, stream: {name: t}, expected_events: 0}
+      - discard_parked: {name: g, stream: {name: s}, offsets: [0], expected_events: 1}
+      - replay_parked: {name: g, stream: {name: s}, expected_events: 1}
+
+  - name: stream_names_as_arguments
+    setup:
+      - create_stream: {name: other, data_class: NonPHI}
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c]}
+      - verify: {stream: s, save_head: head}
+      - signed_checkpoint: {}
+    steps:
+      - verify: {stream: {name: S}, expected_count: 3, expected_head: $head}
+      - verify_locally: {stream: {name: s}, expected_valid: true, expected_head: $head}
+      - verify_cluster: {stream: {name: s}, expected_count: 3}
+      - verify: {stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
+      - verify: {stream: {name: ""}, expected_error: INVALID_ARGUMENT}
+      - prove: {stream: {name: s}, offset: 2}
+      - issue_proof: {stream: {name: s}, offset: 2, expected_other_events: 2}
+      - erase_offsets: {reference: r1, stream: {name: s}, offsets: [0], expected_erased: 1}
+      - erase_stream: {reference: r2, stream: {name: s}, expected_erased: 2}
+      - delete_stream: {stream: {name: s}, expected_deleted: true}
+      - delete_stream: {stream: {name: s}, expected_error: STREAM_NOT_FOUND}
+
+  - name: stream_names_need_no_other_permission
+    doc: A name works for each caller for whom the id works.
+    backends: [server]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a]}
+      - connect: {client: reader, token: reader}
+      - connect: {client: auditor, token: auditor}
+      - connect: {client: service, token: service}
+      - acting_for: {client: service, user: ada, as: ada}
+      - signed_checkpoint: {}
+    steps:
+      - verify: {client: reader, stream: {name: s}, expected_count: 1}
+      - verify: {client: auditor, stream: {name: _audit}, expected_valid: true}
+      - verify: {client: auditor, stream: {name: s}, expected_count: 1}
+      - prove: {client: service, stream: {name: s}, offset: 0, expected_error: PERMISSION_DENIED}
+      - prove: {client: ada, stream: {name: s}, offset: 0}
+      - erase_stream: {client: reader, reference: r, stream: {name: s}, expected_error: PERMISSION_DENIED}
+
+  - name: skipping_by_stream_name
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], subjects: [p, q]}
+      - consume: {name: g, partitions: 1, wanted: 2, fail_offsets: [0], max_attempts: 1}
+    steps:
+      - skip_event: {name: g, stream: {name: s}, offset: 0, expected_events: 1}
+
+  - name: transactions_by_stream_name
+    doc: Names and ids mix. A transaction with an unknown or repeated stream appends nothing.
+    backends: [embedded, server, cluster]
+    setup:
+      - connect: {client: other}
+      - create_stream: {client: other, name: a, data_class: NonPHI}
+      - create_stream: {client: other, name: b, data_class: NonPHI, save_stream_id: b}
+      - create_stream: {client: other, name: c, data_class: NonPHI}
+    steps:
+      - transact: {streams: [{name: A}, c, {name: b}], counts: [1, 1, 2], events: [a, c, b, b], expected_first_offsets: [0, 0, 0]}
+      - transact: {streams: [{name: b}], counts: [1], offsets: [0], events: [x], expected_error: OFFSET_MISMATCH, expected_error_stream_id: $b}
+      - transact: {streams: [{name: a}, {name: missing}], counts: [1, 1], events: [x, x], expected_error: STREAM_NOT_FOUND}
+      - transact: {streams: [{name: a}, {name: ""}], counts: [1, 1], events: [x, x], expected_error: INVALID_ARGUMENT}
+      - transact: {streams: [{name: "a\n=b"}], counts: [1], events: [x], expected_error: INVALID_ARGUMENT}
+      - transact: {streams: [{name: a}, a], counts: [1, 1], events: [x, x], expected_error: INVALID_ARGUMENT}
+      - transact: {streams: [{name: a}], counts: [1], events: [d], unchanged_streams: [b], unchanged_offsets: [2], condition_subjects: [p], condition_offsets: [0], condition_streams: [c]}
+      - read: {stream: a, expected_events: [a, d]}
+      - read: {stream: b, expected_events: [b, b]}
+
+  - name: transactions_and_recreated_streams
+    doc: A name leads to the new stream, but offsets of the deleted one are rejected once.
+    setup:
+      - create_stream: {name: a, data_class: NonPHI}
+      - create_stream: {name: b, data_class: NonPHI}
+      - connect: {client: other}
+      - create_stream: {client: other, name: c, data_class: NonPHI}
+      - delete_stream: {client: other, stream: a}
+      - delete_stream: {client: other, stream: b}
+      - create_stream: {client: other, name: a, data_class: NonPHI}
+      - create_stream: {client: other, name: b, data_class: NonPHI}
+      - append: {client: other, stream: b, events: [new]}
+    steps:
+      - transact: {streams: [{name: c}, {name: a}], counts: [1, 1], events: [c, a]}
+      - transact: {streams: [{name: a}, {name: b}], counts: [1, 1], offsets: [null, 1], events: [x, x], expected_error: STREAM_NOT_FOUND}
+      - transact: {streams: [{name: b}], counts: [1], offsets: [1], events: [b]}
+      - read: {stream: a, expected_events: [a]}
+      - read: {stream: b, expected_events: [new, b]}
+
+  - name: conditions_by_stream_name
+    setup:
+      - connect: {client: other}
+      - create_stream: {client: other, name: a, data_class: NonPHI}
+      - create_stream: {client: other, name: b, data_class: NonPHI, save_stream_id: b}
+      - append: {client: other, stream: b, events: [b], subjects: [p]}
+    steps:
+      - transact: {streams: [a], counts: [1], events: [x], unchanged_streams: [{name: b}], unchanged_offsets: [0], expected_error: OFFSET_MISMATCH, expected_error_stream_id: $b}
+      - transact: {streams: [a], counts: [1], events: [x], condition_subjects: [p, p], condition_offsets: [0, 0], condition_streams: [a, {name: b}], expected_error: OFFSET_MISMATCH, expected_error_stream_id: $b}
+      - transact: {streams: [{name: a}], counts: [1], events: [a], unchanged_streams: [{name: b}], unchanged_offsets: [1], condition_subjects: [p], condition_offsets: [1], condition_streams: [{name: b}]}
+      - append: {stream: b, events: [x], condition_subjects: [p], condition_offsets: [0], condition_streams: [{name: b}], expected_error: OFFSET_MISMATCH}
+      - append: {stream: b, events: [x], condition_subjects: [p], condition_offsets: [1], condition_streams: [{name: missing}], expected_error: STREAM_NOT_FOUND}
+      - append: {stream: {name: b}, events: [c], condition_subjects: [p], condition_offsets: [1], condition_streams: [{name: b}], expected_first_offset: 1}
+      - read: {stream: a, expected_events: [a]}
+
   - name: deleting_a_stream
     doc: Only a stream without events or holds can be deleted. Its id then fails, and its name is free.
     backends: [embedded, server, cluster]

@@ -1480,6 +1480,17 @@ typedef struct {
    * The length of summary_type in bytes.
    */
   size_t summary_type_len;
+  /**
+   * Names streams whose id is 0. It has a line for each part of a transaction, then for each
+   * subject condition. Each line ends with a line feed, and is either empty or an equals sign
+   * and a name.
+   * UTF-8, or NULL.
+   */
+  const char *stream_names;
+  /**
+   * The length of stream_names in bytes.
+   */
+  size_t stream_names_len;
 } KmbAppendOptions;
 
 /**
@@ -2438,7 +2449,7 @@ typedef struct {
  */
 typedef struct {
   /**
-   * The stream.
+   * The stream, or 0 if the option stream_names has its name.
    */
   uint64_t stream_id;
   /**

@@ -115,7 +115,7 @@ def demonstrate(client: Client) -> None:
     # cut-end
     print(f"then: {then.state}, now: {account.load(client, 'accounts', subject='account/1').state}")
 
-    client.erase_offsets("ticket-1", client.stream_info("accounts").stream_id, [0])
+    client.erase_offsets("ticket-1", "accounts", [0])
     try:
         account.load(client, "accounts", subject="account/1")
     except RemovedError:

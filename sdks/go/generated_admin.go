@@ -31,6 +31,8 @@ type SetPolicyOptions struct {
 	Replace bool
 	// Deletes a stream once all of its events have expired. Requires an expiry period.
 	DeleteEmpty bool
+	// Selects the stream by its name instead of its id. Set it with [Ptr].
+	StreamName *string
 }
 
 // SetPolicy sets the retention policy of a stream, a name prefix or, if neither is given, the whole
@@ -70,6 +72,9 @@ func (c *Client) SetPolicy(
 	if options.DeleteEmpty {
 		args.putFlag("delete_empty", options.DeleteEmpty)
 	}
+	if options.StreamName != nil {
+		args.putText("stream_name", *options.StreamName)
+	}
 	traced := TracedCall{Operation: "set_policy"}
 	r, err := c.invoke(ctx, traced, 6, args, true)
 	if err != nil {
@@ -85,6 +90,8 @@ type PlaceHoldOptions struct {
 	Stream *StreamID
 	// Holds only events with this subject. Set it with [Ptr].
 	Subject *string
+	// Selects the stream by its name instead of its id. Set it with [Ptr].
+	StreamName *string
 }
 
 // PlaceHold places a legal hold on a stream, a subject or, if neither is given, the whole tenant.
@@ -104,6 +111,9 @@ func (c *Client) PlaceHold(
 	if options.Subject != nil {
 		args.putText("subject", *options.Subject)
 	}
+	if options.StreamName != nil {
+		args.putText("stream_name", *options.StreamName)
+	}
 	traced := TracedCall{Operation: "place_hold"}
 	r, err := c.invoke(ctx, traced, 7, args, true)
 	if err != nil {
@@ -120,6 +130,8 @@ type HoldEventsOptions struct {
 	Stream *StreamID
 	// Holds only events with this subject. Set it with [Ptr].
 	Subject *string
+	// Selects the stream by its name instead of its id. Set it with [Ptr].
+	StreamName *string
 }
 
 // HoldEvents places the same legal hold as place_hold, and counts the events that it protects. A
@@ -138,6 +150,9 @@ func (c *Client) HoldEvents(
 	}
 	if options.Subject != nil {
 		args.putText("subject", *options.Subject)
+	}
+	if options.StreamName != nil {
+		args.putText("stream_name", *options.StreamName)
 	}
 	traced := TracedCall{Operation: "hold_events"}
 	r, err := c.invoke(ctx, traced, 90, args, true)
@@ -347,6 +362,8 @@ type EraseOptions struct {
 	Offsets *[]Offset
 	// Reports the result without erasing anything.
 	DryRun bool
+	// Selects the stream by its name instead of its id. Set it with [Ptr].
+	StreamName *string
 }
 
 // Erase permanently erases the events that match all given options, unless a hold or retention
@@ -384,6 +401,9 @@ func (c *Client) Erase(
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
 	}
+	if options.StreamName != nil {
+		args.putText("stream_name", *options.StreamName)
+	}
 	traced := TracedCall{Operation: "erase"}
 	r, err := c.invoke(ctx, traced, 9, args, true)
 	if err != nil {
@@ -401,6 +421,8 @@ type EraseSubjectOptions struct {
 	Prefix *string
 	// Reports the result without erasing anything.
 	DryRun bool
+	// Selects the stream by its name instead of its id. Set it with [Ptr].
+	StreamName *string
 }
 
 // EraseSubject permanently erases a subject's events, unless a hold or retention period protects
@@ -428,6 +450,9 @@ func (c *Client) EraseSubject(
 	}
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
+	}
+	if options.StreamName != nil {
+		args.putText("stream_name", *options.StreamName)
 	}
 	traced := TracedCall{Operation: "erase_subject"}
 	r, err := c.invoke(ctx, traced, 16, args, true)
@@ -607,6 +632,8 @@ type EraseSubjectsOptions struct {
 	Offsets *[]Offset
 	// Reports the result without filing or erasing anything.
 	DryRun bool
+	// Selects the stream by its name instead of its id. Set it with [Ptr].
+	StreamName *string
 }
 
 // EraseSubjects files an erasure request with all subjects of a person, and permanently erases
@@ -647,6 +674,9 @@ func (c *Client) EraseSubjects(
 	}
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
+	}
+	if options.StreamName != nil {
+		args.putText("stream_name", *options.StreamName)
 	}
 	traced := TracedCall{Operation: "erase_subjects"}
 	r, err := c.invoke(ctx, traced, 82, args, true)
@@ -842,6 +872,8 @@ type ReplayParkedOptions struct {
 	Stream *StreamID
 	// Replays only the events at these offsets of the stream. Set it with [Ptr].
 	Offsets *[]Offset
+	// Selects the stream by its name instead of its id. Set it with [Ptr].
+	StreamName *string
 }
 
 // ReplayParked delivers a group's parked events again, each followed by the waiting events of its
@@ -865,6 +897,9 @@ func (c *Client) ReplayParked(
 		}
 		args.putText("offsets", string(offsetsList))
 	}
+	if options.StreamName != nil {
+		args.putText("stream_name", *options.StreamName)
+	}
 	traced := TracedCall{Operation: "replay_parked"}
 	r, err := c.invoke(ctx, traced, 33, args, true)
 	if err != nil {
@@ -880,6 +915,8 @@ type DiscardParkedOptions struct {
 	Stream *StreamID
 	// Discards only the events at these offsets of the stream. Set it with [Ptr].
 	Offsets *[]Offset
+	// Selects the stream by its name instead of its id. Set it with [Ptr].
+	StreamName *string
 }
 
 // DiscardParked removes events from a group's parked list without handling them, so that the
@@ -902,6 +939,9 @@ func (c *Client) DiscardParked(
 			offsetsList.putNumber("", uint64(element))
 		}
 		args.putText("offsets", string(offsetsList))
+	}
+	if options.StreamName != nil {
+		args.putText("stream_name", *options.StreamName)
 	}
 	traced := TracedCall{Operation: "discard_parked"}
 	r, err := c.invoke(ctx, traced, 34, args, true)

@@ -99,7 +99,7 @@ func HistoryPosition(value uint64) AppendOption {
 
 // appendStrings has the options that must be pinned for the library.
 type appendStrings struct {
-	traceparent, requestId, summaryType string
+	traceparent, requestId, summaryType, streamNames string
 }
 
 // set applies a generated option.
@@ -120,6 +120,8 @@ func (s *appendSettings) set(option AppendOption) {
 		s.native.HistoryPosition = option.number
 	case 7:
 		s.summaryType = option.text
+	case 8:
+		s.streamNames = option.text
 	}
 }
 
@@ -135,5 +137,9 @@ func (s *appendStrings) pin(pinner *runtime.Pinner, options *native.AppendOption
 	if s.summaryType != "" {
 		options.SummaryType = pinText(pinner, s.summaryType)
 		options.SummaryTypeLen = uintptr(len(s.summaryType))
+	}
+	if s.streamNames != "" {
+		options.StreamNames = pinText(pinner, s.streamNames)
+		options.StreamNamesLen = uintptr(len(s.streamNames))
 	}
 }

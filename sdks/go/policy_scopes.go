@@ -2,14 +2,15 @@ package kimberlite
 
 import "context"
 
-// SetStreamPolicy sets the retention policy of one stream, which replaces options.Stream. Unlike
-// [Client.SetPolicy], it cannot cover the whole tenant by accident: stream 0 is rejected.
+// SetStreamPolicy sets the retention policy of one stream, which replaces options.Stream and
+// options.StreamName. Unlike [Client.SetPolicy], it cannot cover the whole tenant by accident:
+// stream 0 is rejected.
 func (c *Client) SetStreamPolicy(
 	ctx context.Context,
 	stream StreamID,
 	options SetPolicyOptions,
 ) (SetPolicyResult, error) {
-	options.Stream = &stream
+	options.Stream, options.StreamName = &stream, nil
 	return c.SetPolicy(ctx, options)
 }
 

@@ -147,10 +147,35 @@ impl Call {
         if !is_known {
             return Err(format!("unknown result {:?}", self.returns));
         }
+        self.check_stream()?;
         if self.offline && !(self.options.is_empty() && self.operations.is_empty()) {
             return Err("an offline call has neither options nor operations".into());
         }
         self.positional.map_or(Ok(()), |count| self.check_released_options(count))
+    }
+
+    /// Makes sure that a call which takes a stream's id also takes its name.
+    fn check_stream(&self) -> Result<(), String> {
+        let fields = self.arguments.iter().chain(&self.options);
+        let streams = Vec::from_iter(fields.clone().filter(|field| field.kind == "stream"));
+        let is_number = |f: &&CallField| f.kind == "u64" && f.name.contains("stream");
+        if let Some(CallField { name, .. }) = fields.clone().find(is_number) {
+            return Err(format!("{name} must have the type stream, which also accepts a name"));
+        }
+        if streams.len() > usize::from(!self.offline) {
+            return Err("a call takes at most one stream, and needs a client for it".into());
+        }
+        let has_option = |name: &str, kind: &str| {
+            self.options.iter().any(|f| f.name == name && f.kind == kind && f.scope)
+        };
+        let is_option = self.options.iter().any(|field| field.kind == "stream");
+        let has_name = fields.clone().any(|field| field.name == "stream_name");
+        if (is_option || has_name)
+            && !(has_option("stream", "stream") && has_option("stream_name", "string"))
+        {
+            return Err("the scope options stream and stream_name require each other".into());
+        }
+        Ok(())
     }
 
     fn check_released_options(&self, count: usize) -> Result<(), String> {

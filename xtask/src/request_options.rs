@@ -16,8 +16,9 @@ pub struct RequestOption {
     pub single_stream: bool,
     #[serde(default)]
     pub worker: bool,
+    /// Whether only the SDKs set it, so that it is hidden from programs.
     #[serde(default)]
-    pub aggregate: bool,
+    pub internal: bool,
     pub doc: String,
 }
 

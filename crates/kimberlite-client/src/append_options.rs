@@ -41,6 +41,10 @@ pub struct AppendOptions {
     /// Only for an aggregate's step: loads from the newest event of this type.
     #[doc(hidden)]
     pub summary_type: Option<String>,
+    /// For the SDKs: names the streams whose id is 0. It has a line for each part of a transaction,
+    /// then for each condition. A line is empty, or `=` and a name.
+    #[doc(hidden)]
+    pub stream_names: Option<String>,
     /// Asks for one block per event in a PHI stream, as `kimberlite import` does. Only plain
     /// appends send it.
     #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! Sends appends and transactions, and decodes their results.
 
+use kimberlite_wire::session::NamedStream;
 use kimberlite_wire::{
     AppendIfResponse, AppendResponse, Error, EventBatch, Response, Tags, TransactResponse, tag,
 };
@@ -9,6 +10,7 @@ use crate::append_options::AppendOptions;
 use crate::backend::Backend;
 use crate::cancellation::Stop;
 use crate::config::CallOptions;
+use crate::part_names;
 use crate::trace_context::WriteTrace;
 use crate::transaction::{Transacted, Transaction};
 use crate::types::{AppendResult, Appended, StreamRef, unexpected_response};
@@ -21,17 +23,21 @@ pub(crate) async fn append(
     append: &AppendOptions,
     options: &CallOptions,
 ) -> Result<AppendResult, Error> {
-    let named;
-    let (backend, stream_id) = match stream {
+    let (stream_id, mut names) = match stream {
         StreamRef::Id(id) => {
             reject_creation(append)?;
-            (backend, id.0)
+            (id.0, None)
         }
         StreamRef::Name(name) => {
-            named = backend.creating_stream(name, append.create_stream);
-            (&named, 0)
+            let mut stream = NamedStream::new(name);
+            stream.create = append.create_stream;
+            (0, Some(stream))
         }
     };
+    let with_names = part_names::collect(&mut names, None, append)?;
+    let append = with_names.as_ref().unwrap_or(append);
+    let named = names.map(|names| backend.with_names(names));
+    let backend = named.as_ref().unwrap_or(backend);
     let trace = WriteTrace::new(backend, append)?;
     let events = trace.apply(append.identified(events)?);
     let request = append.append_request(stream_id, &events)?;
@@ -57,12 +63,17 @@ pub(crate) async fn append(
 pub(crate) async fn transact(
     backend: &Backend,
     stop: &Stop,
-    transaction: Transaction,
+    mut transaction: Transaction,
     append: &AppendOptions,
     options: &CallOptions,
 ) -> Result<Transacted, Error> {
     reject_creation(append)?;
     let trace = WriteTrace::new(backend, append)?;
+    let mut names = None;
+    let with_names = part_names::collect(&mut names, Some(&mut transaction.parts), append)?;
+    let append = with_names.as_ref().unwrap_or(append);
+    let named = names.map(|names| backend.with_names(names));
+    let backend = named.as_ref().unwrap_or(backend);
     let (request, payload) = transaction.into_request(&trace)?;
     let request = append.transact_request(request)?;
     let answer = backend

@@ -32,6 +32,7 @@ pub mod host;
 #[cfg(not(target_family = "wasm"))]
 #[doc(hidden)]
 pub mod import;
+mod part_names;
 mod portable_json;
 pub mod process;
 mod query;

@@ -11,8 +11,8 @@ use crate::types::StreamId;
 /// first error of what is added here.
 #[derive(Clone, Debug, Default)]
 pub struct Transaction {
-    appends: Vec<StreamAppend>,
-    unchanged: Vec<StreamOffset>,
+    /// Only its appends and unchanged streams are set.
+    pub(crate) parts: TransactRequest,
     batches: Vec<EventBatch>,
     error: Option<Error>,
 }
@@ -29,7 +29,8 @@ impl Transaction {
         unchanged: Vec<StreamOffset>,
         events: EventBatch,
     ) -> Transaction {
-        Transaction { appends, unchanged, batches: vec![events], error: None }
+        let parts = TransactRequest { appends, unchanged, ..TransactRequest::default() };
+        Transaction { parts, batches: vec![events], error: None }
     }
 
     /// Appends events to the end of a stream.
@@ -53,7 +54,7 @@ impl Transaction {
 
     /// Demands that a stream still has this next offset.
     pub fn unchanged(mut self, stream: StreamId, offset: impl Into<u64>) -> Transaction {
-        self.unchanged.push(StreamOffset { stream_id: stream.0, offset: offset.into() });
+        self.parts.unchanged.push(StreamOffset { stream_id: stream.0, offset: offset.into() });
         self
     }
 
@@ -66,11 +67,15 @@ impl Transaction {
         match expected.checked().and_then(|offset| Ok((offset, batch?))) {
             Ok((expected_offset, batch)) => {
                 let count = batch.count();
-                self.appends.push(StreamAppend { stream_id: stream.0, expected_offset, count });
+                self.parts.appends.push(StreamAppend {
+                    stream_id: stream.0,
+                    expected_offset,
+                    count,
+                });
                 self.batches.push(batch);
             }
             Err(error) => {
-                let detail = format!("append {}: {}", self.appends.len(), error.detail);
+                let detail = format!("append {}: {}", self.parts.appends.len(), error.detail);
                 self.error.get_or_insert(Error { detail, ..error });
             }
         }
@@ -82,8 +87,7 @@ impl Transaction {
         self,
         trace: &WriteTrace,
     ) -> Result<(TransactRequest, Bytes), Error> {
-        let Transaction { appends, unchanged, batches, error } = self;
-        let request = TransactRequest { appends, unchanged, ..TransactRequest::default() };
+        let Transaction { parts: request, batches, error } = self;
         error.map_or_else(|| request.check(), Err)?;
         let events = trace.apply(EventBatch::concat(&batches)?);
         let (count, payload_crc) = (events.count(), events.crc());

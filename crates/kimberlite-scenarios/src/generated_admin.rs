@@ -44,6 +44,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             if a.get("delete_empty").is_some() {
                 options = options.delete_empty(a["delete_empty"] == true);
             }
+            if a.get("stream_name").is_some() {
+                options = options.stream_name(a["stream_name"].text());
+            }
             let result = client.set_policy(&options, &call_options(a))?;
             Ok(result.to_json())
         }
@@ -55,6 +58,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             if a.get("subject").is_some() {
                 options = options.subject(a["subject"].text());
             }
+            if a.get("stream_name").is_some() {
+                options = options.stream_name(a["stream_name"].text());
+            }
             let result = client.place_hold(a["name"].text(), &options, &call_options(a))?;
             Ok(result.to_json())
         }
@@ -65,6 +71,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             }
             if a.get("subject").is_some() {
                 options = options.subject(a["subject"].text());
+            }
+            if a.get("stream_name").is_some() {
+                options = options.stream_name(a["stream_name"].text());
             }
             let result = client.hold_events(a["name"].text(), &options, &call_options(a))?;
             Ok(result.to_json())
@@ -146,6 +155,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             if a.get("dry_run").is_some() {
                 options = options.dry_run(a["dry_run"] == true);
             }
+            if a.get("stream_name").is_some() {
+                options = options.stream_name(a["stream_name"].text());
+            }
             let result = client.erase(a["reference"].text(), &options, &call_options(a))?;
             Ok(result.to_json())
         }
@@ -159,6 +171,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             }
             if a.get("dry_run").is_some() {
                 options = options.dry_run(a["dry_run"] == true);
+            }
+            if a.get("stream_name").is_some() {
+                options = options.stream_name(a["stream_name"].text());
             }
             let result = client.erase_subject(
                 a["reference"].text(),
@@ -241,6 +256,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             if a.get("dry_run").is_some() {
                 options = options.dry_run(a["dry_run"] == true);
             }
+            if a.get("stream_name").is_some() {
+                options = options.stream_name(a["stream_name"].text());
+            }
             let result = client.erase_subjects(
                 a["reference"].text(),
                 a["subjects"]
@@ -317,6 +335,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
                     a["offsets"].items().iter().map(Json::number).collect::<Vec<_>>().as_slice(),
                 );
             }
+            if a.get("stream_name").is_some() {
+                options = options.stream_name(a["stream_name"].text());
+            }
             let result = client.replay_parked(a["name"].text(), &options, &call_options(a))?;
             Ok(result.to_json())
         }
@@ -329,6 +350,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
                 options = options.offsets(
                     a["offsets"].items().iter().map(Json::number).collect::<Vec<_>>().as_slice(),
                 );
+            }
+            if a.get("stream_name").is_some() {
+                options = options.stream_name(a["stream_name"].text());
             }
             let result = client.discard_parked(a["name"].text(), &options, &call_options(a))?;
             Ok(result.to_json())

@@ -37,6 +37,22 @@ TEST_F(OptionsTest, AdministrativeCallsRunOnBothClients) {
   EXPECT_THROW(client.set_policy(policy), kimberlite::InvalidArgumentError);
 }
 
+// Names leave braced ids and structured bindings as they are, and cannot be combined with an id.
+TEST_F(OptionsTest, NamesDoNotMakeIdsAmbiguous) {
+  kimberlite::StreamAppend append{stream, {"a"}};
+  const auto &[id, events, expected] = append;
+  EXPECT_EQ(id, stream);
+  append.stream_name = "s";
+  EXPECT_THROW(client.transact({append}), kimberlite::InvalidArgumentError);
+  append.stream = {};
+  async.transact({append}).get();
+  EXPECT_EQ(client.verify({stream.value}).count, 1U);
+  EXPECT_EQ(async.verify(std::string("s")).get().count, 1U);
+  kimberlite::PlaceHoldOptions hold{stream};
+  hold.stream_name = "s";
+  EXPECT_THROW(client.place_hold("case", hold), kimberlite::InvalidArgumentError);
+}
+
 // Both clients read and append by name, with the same options as by id.
 TEST_F(OptionsTest, NamesSelectStreams) {
   kimberlite::WriteOptions first;

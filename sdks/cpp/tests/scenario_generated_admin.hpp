@@ -340,6 +340,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("pack_blocks")) options.pack_blocks = a["pack_blocks"].get<bool>();
     if (a.contains("replace")) options.replace = a["replace"].get<bool>();
     if (a.contains("delete_empty")) options.delete_empty = a["delete_empty"].get<bool>();
+    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
     const auto result = client.set_policy(options);
     return fields_of(result);
   }
@@ -348,6 +349,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     options.timeout = timeout(a);
     if (a.contains("stream")) options.stream = stream(a["stream"]);
     if (a.contains("subject")) options.subject = text(a["subject"]);
+    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
     const auto result = client.place_hold(text(a["name"]), options);
     return fields_of(result);
   }
@@ -356,6 +358,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     options.timeout = timeout(a);
     if (a.contains("stream")) options.stream = stream(a["stream"]);
     if (a.contains("subject")) options.subject = text(a["subject"]);
+    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
     const auto result = client.hold_events(text(a["name"]), options);
     return fields_of(result);
   }
@@ -375,14 +378,18 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   if (op == "prove") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.prove(stream(a["stream"]), number(a["offset"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.prove(text(a["stream_name"]), number(a["offset"]), options)
+        : client.prove(stream(a["stream"]), number(a["offset"]), options);
     return row(result);
   }
   if (op == "issue_proof") {
     kimberlite::IssueProofOptions options;
     options.timeout = timeout(a);
     if (a.contains("single_subject")) options.single_subject = a["single_subject"].get<bool>();
-    const auto result = client.issue_proof(stream(a["stream"]), number(a["offset"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.issue_proof(text(a["stream_name"]), number(a["offset"]), options)
+        : client.issue_proof(stream(a["stream"]), number(a["offset"]), options);
     return fields_of(result);
   }
   if (op == "verify_history") {
@@ -402,7 +409,9 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   if (op == "verify_cluster") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.verify_cluster(stream(a["stream"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.verify_cluster(text(a["stream_name"]), options)
+        : client.verify_cluster(stream(a["stream"]), options);
     return fields_of(result);
   }
   if (op == "erase") {
@@ -413,6 +422,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("prefix")) options.prefix = text(a["prefix"]);
     if (a.contains("offsets")) options.offsets = a["offsets"].get<std::vector<kimberlite::Offset>>();
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
+    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
     const auto result = client.erase(text(a["reference"]), options);
     return fields_of(result);
   }
@@ -422,6 +432,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("stream")) options.stream = stream(a["stream"]);
     if (a.contains("prefix")) options.prefix = text(a["prefix"]);
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
+    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
     const auto result = client.erase_subject(text(a["reference"]), text(a["subject"]), options);
     return fields_of(result);
   }
@@ -429,14 +440,18 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     kimberlite::EraseOffsetsOptions options;
     options.timeout = timeout(a);
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
-    const auto result = client.erase_offsets(text(a["reference"]), stream(a["stream"]), a["offsets"].get<std::vector<kimberlite::Offset>>(), options);
+    const auto result = a.contains("stream_name")
+        ? client.erase_offsets(text(a["reference"]), text(a["stream_name"]), a["offsets"].get<std::vector<kimberlite::Offset>>(), options)
+        : client.erase_offsets(text(a["reference"]), stream(a["stream"]), a["offsets"].get<std::vector<kimberlite::Offset>>(), options);
     return fields_of(result);
   }
   if (op == "erase_stream") {
     kimberlite::EraseStreamOptions options;
     options.timeout = timeout(a);
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
-    const auto result = client.erase_stream(text(a["reference"]), stream(a["stream"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.erase_stream(text(a["reference"]), text(a["stream_name"]), options)
+        : client.erase_stream(text(a["reference"]), stream(a["stream"]), options);
     return fields_of(result);
   }
   if (op == "expire") {
@@ -468,6 +483,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("prefix")) options.prefix = text(a["prefix"]);
     if (a.contains("offsets")) options.offsets = a["offsets"].get<std::vector<kimberlite::Offset>>();
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
+    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
     const auto result = client.erase_subjects(text(a["reference"]), a["subjects"].get<std::vector<std::string>>(), options);
     return fields_of(result);
   }
@@ -486,7 +502,9 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     kimberlite::DeleteStreamOptions options;
     options.timeout = timeout(a);
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
-    const auto result = client.delete_stream(stream(a["stream"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.delete_stream(text(a["stream_name"]), options)
+        : client.delete_stream(stream(a["stream"]), options);
     return fields_of(result);
   }
   if (op == "pending_readers") {
@@ -528,6 +546,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     options.timeout = timeout(a);
     if (a.contains("stream")) options.stream = stream(a["stream"]);
     if (a.contains("offsets")) options.offsets = a["offsets"].get<std::vector<kimberlite::Offset>>();
+    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
     const auto result = client.replay_parked(text(a["name"]), options);
     return fields_of(result);
   }
@@ -536,6 +555,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     options.timeout = timeout(a);
     if (a.contains("stream")) options.stream = stream(a["stream"]);
     if (a.contains("offsets")) options.offsets = a["offsets"].get<std::vector<kimberlite::Offset>>();
+    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
     const auto result = client.discard_parked(text(a["name"]), options);
     return fields_of(result);
   }
@@ -555,7 +575,9 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   if (op == "skip_event") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.skip_event(text(a["name"]), stream(a["stream"]), number(a["offset"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.skip_event(text(a["name"]), text(a["stream_name"]), number(a["offset"]), options)
+        : client.skip_event(text(a["name"]), stream(a["stream"]), number(a["offset"]), options);
     return fields_of(result);
   }
   if (op == "wait_for_reader") {
@@ -655,13 +677,17 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   if (op == "verify") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.verify(stream(a["stream"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.verify(text(a["stream_name"]), options)
+        : client.verify(stream(a["stream"]), options);
     return row(result.valid, result.count, hex(result.head.bytes));
   }
   if (op == "verify_locally") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.verify_locally(stream(a["stream"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.verify_locally(text(a["stream_name"]), options)
+        : client.verify_locally(stream(a["stream"]), options);
     return row(result.valid, result.count, hex(result.head.bytes));
   }
   if (op == "open_producer") {

@@ -35,6 +35,14 @@ inline std::string text(const Json &value) { return value.get<std::string>(); }
 
 inline kimberlite::StreamId stream(const Json &value) { return {number(value)}; }
 
+inline kimberlite::StreamId id_of(const Json &part) {
+  return stream(part.value("stream", Json(0)));
+}
+
+inline std::optional<std::string> name_of(const Json &part) {
+  return part.contains("stream_name") ? std::optional(text(part["stream_name"])) : std::nullopt;
+}
+
 inline kimberlite::DataClass data_class(const Json &value) {
   return kimberlite::DataClass{value.get<std::uint8_t>()};
 }

@@ -57,8 +57,7 @@ kimberlite::WriteOptions write_options(const Json &a) {
   if (a.contains("producer_id")) options.key = {number(a["producer_id"]), number(a["sequence"])};
   add_append_options(a, options);
   for (const Json &c : a["conditions"]) {
-    const kimberlite::StreamId id = stream(c.value("stream", Json(0)));
-    options.conditions.push_back({text(c["subject"]), number(c["offset"]), id});
+    options.conditions.push_back({text(c["subject"]), number(c["offset"]), id_of(c), name_of(c)});
   }
   return options;
 }
@@ -114,14 +113,14 @@ Json append(Client &client, const Json &a) {
 Json transact(Client &client, const Json &a) {
   std::vector<kimberlite::StreamAppend> appends;
   for (const Json &part : a["appends"]) {
-    kimberlite::StreamAppend one{stream(part["stream"]), {}};
+    kimberlite::StreamAppend one{id_of(part), {}, std::nullopt, name_of(part)};
     for (const kimberlite::NewEvent &event : new_events(part)) one.events.add(event);
     if (part.contains("expected_offset")) one.expected_offset = number(part["expected_offset"]);
     appends.push_back(std::move(one));
   }
   std::vector<kimberlite::Unchanged> unchanged;
   for (const Json &part : a["unchanged"]) {
-    unchanged.push_back({stream(part["stream"]), number(part["offset"])});
+    unchanged.push_back({id_of(part), number(part["offset"]), name_of(part)});
   }
   const kimberlite::TransactResult r = client.transact(appends, unchanged, write_options(a));
   return row(r.first_offsets, r.repeated == kimberlite::Repeat::Yes, nanoseconds(r.timestamp),

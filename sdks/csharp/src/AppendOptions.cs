@@ -35,9 +35,12 @@ namespace Kimberlite.Client
         }
 
         /// <summary>Calls a function of the library with options that are valid until it
-        /// returns.</summary>
-        internal unsafe uint Lend(uint attributes, Borrower borrower)
+        /// returns. <paramref name="partNames"/> has a name or null for each part of a
+        /// transaction.</summary>
+        internal unsafe uint Lend(
+            uint attributes, Borrower borrower, IReadOnlyList<string?>? partNames = null)
         {
+            SubjectCondition[]? conditions = Conditions?.ToArray();
             ulong expected = Times.Count(ExpectedOffset ?? 0, "expectedOffset");
             if (Key?.ProducerId == 0)
             {
@@ -55,9 +58,26 @@ namespace Kimberlite.Client
                 Attributes = attributes,
             };
             Pack(ref options);
-            return Conditions?.ToArray() is SubjectCondition[] conditions
-                ? Lend(options, conditions, borrower)
-                : LendStrings(options, borrower);
+            if (conditions == null && partNames == null)
+            {
+                return LendStrings(options, borrower);
+            }
+            conditions ??= Array.Empty<SubjectCondition>();
+            return Named(partNames, conditions).Lend(options, conditions, borrower);
+        }
+
+        /// <summary>Returns a copy with the names of the streams, if any has one.</summary>
+        private AppendOptions Named(IReadOnlyList<string?>? parts, SubjectCondition[] conditions)
+        {
+            var names = (parts ?? Array.Empty<string?>())
+                .Concat(conditions.Select(one => one.StreamName));
+            if (names.All(name => name == null))
+            {
+                return this;
+            }
+            var copy = (AppendOptions)MemberwiseClone();
+            copy.StreamNames = string.Concat(names.Select(n => n == null ? "\n" : $"={n}\n"));
+            return copy;
         }
 
         private unsafe uint Lend(
@@ -95,6 +115,7 @@ namespace Kimberlite.Client
             Subject = subject;
             SinceOffset = sinceOffset;
             Stream = stream;
+            StreamName = null;
         }
 
         /// <summary>The subject to check.</summary>
@@ -108,5 +129,8 @@ namespace Kimberlite.Client
         /// <summary>The stream to check. It defaults to an append's stream; transactions require
         /// it.</summary>
         public StreamId? Stream { get; init; }
+
+        /// <summary>Selects the stream by its name instead of its id.</summary>
+        public string? StreamName { get; init; }
     }
 }

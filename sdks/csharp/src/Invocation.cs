@@ -22,6 +22,18 @@ namespace Kimberlite.Client
 
         internal void Add(string name, StreamId value) => Add(name, value.Value);
 
+        internal void Add(string name, StreamArgument value)
+        {
+            if (value.Named is string streamName)
+            {
+                Add("stream_name", streamName);
+            }
+            else
+            {
+                Add(name, (long)value.Number);
+            }
+        }
+
         internal void Add(string name, TimeSpan value) =>
             Add(name, value < TimeSpan.Zero ? -1 : (long)Times.Ms(value));
 

@@ -43,9 +43,12 @@ namespace Kimberlite.Client
                 (client, queue, call, tag, operation, detail) =>
                 {
                     var events = new List<NewEvent>();
-                    List<KmbStreamPart> parts = Parts(appends, events);
+                    var names = new List<string?>();
+                    List<KmbStreamPart> parts = Parts(appends, events, names);
                     int appendCount = parts.Count;
-                    parts.AddRange((unchanged ?? Array.Empty<StreamOffset>()).Select(Condition));
+                    StreamOffset[] conditions = unchanged?.ToArray() ?? Array.Empty<StreamOffset>();
+                    parts.AddRange(conditions.Select(Condition));
+                    names.AddRange(conditions.Select(one => one.StreamName));
                     using Packed packed = AttributePacker.Pack(events.ToArray());
                     return span.Sending(packed, options).Lend(packed.Attributes, lent =>
                     {
@@ -59,21 +62,22 @@ namespace Kimberlite.Client
                                 data, (UIntPtr)packed.Data.Length, lengths, lent,
                                 call, tag, operation, detail);
                         }
-                    });
+                    }, names);
                 },
                 completion => new TransactResult(completion),
                 cancellationToken);
         }
 
-        /// <summary>Returns the parts of appends, and collects their events.</summary>
+        /// <summary>Returns the parts of appends, and collects their events and names.</summary>
         private static List<KmbStreamPart> Parts(
-            IEnumerable<StreamAppend> appends, List<NewEvent> events)
+            IEnumerable<StreamAppend> appends, List<NewEvent> events, List<string?> names)
         {
             var parts = new List<KmbStreamPart>();
             foreach (var one in appends ?? throw new InvalidArgumentException("appends is null"))
             {
                 NewEvent[] own = one.Events.ToNewEvents();
                 events.AddRange(own);
+                names.Add(one.StreamName);
                 ulong expected = one.ExpectedOffset is long offset
                     ? Times.Count(offset, $"appends[{parts.Count}].ExpectedOffset")
                     : Abi.AnyOffset;

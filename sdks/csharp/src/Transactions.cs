@@ -16,10 +16,23 @@ namespace Kimberlite.Client
             Stream = stream;
             Events = events;
             ExpectedOffset = expectedOffset;
+            StreamName = null;
         }
 
-        /// <summary>The stream to append to.</summary>
+        /// <summary>Creates an append to a stream that is given by its name or its id.</summary>
+        /// <param name="stream">The stream to append to.</param>
+        /// <param name="events">The events.</param>
+        /// <param name="expectedOffset">The offset that the first event must get; null for
+        /// any.</param>
+        public StreamAppend(StreamArgument stream, Events events, long? expectedOffset = null)
+            : this(stream.Id.GetValueOrDefault(), events, expectedOffset) =>
+            StreamName = stream.Named;
+
+        /// <summary>The stream to append to; 0 if it is given by its name.</summary>
         public StreamId Stream { get; }
+
+        /// <summary>The stream's name; null if it is given by its id.</summary>
+        public string? StreamName { get; }
 
         /// <summary>The offset that the first event must get; null for any.</summary>
         public long? ExpectedOffset { get; }
@@ -37,10 +50,20 @@ namespace Kimberlite.Client
         {
             Stream = stream;
             Offset = offset;
+            StreamName = null;
         }
 
-        /// <summary>The stream.</summary>
+        /// <summary>Creates a condition on a stream that is given by its name or its id.</summary>
+        /// <param name="stream">The stream.</param>
+        /// <param name="offset">The next offset that it must have.</param>
+        public StreamOffset(StreamArgument stream, long offset)
+            : this(stream.Id.GetValueOrDefault(), offset) => StreamName = stream.Named;
+
+        /// <summary>The stream; 0 if it is given by its name.</summary>
         public StreamId Stream { get; init; }
+
+        /// <summary>The stream's name; null if it is given by its id.</summary>
+        public string? StreamName { get; init; }
 
         /// <summary>The next offset that it must have.</summary>
         public long Offset { get; init; }

@@ -34,5 +34,30 @@ namespace Kimberlite.Client.Tests
             await Check.ThrowsAsync<RetainedException>(
                 () => client.SetPolicyAsync(new SetPolicyOptions { Replace = true }));
         }
+
+        /// <summary>The overloads for names leave expressions without a type to
+        /// <see cref="StreamId"/>. A null name, or a name in addition to an id, is
+        /// rejected.</summary>
+        [Test]
+        public async Task NamesDoNotMakeIdsAmbiguous()
+        {
+            await using var database = await Testing.TestDatabase.OpenAsync();
+            KimberliteClient client = database.Client;
+            StreamId stream = await client.CreateStreamAsync("visits", DataClass.Phi);
+            await client.TransactAsync(new[] { new StreamAppend(new(stream.Value), "a") });
+            await client.TransactAsync(new[] { new StreamAppend("visits", "b") });
+            Check.Equal(2L, (await client.VerifyAsync(new(stream.Value))).Count);
+            Check.Equal(0L, new StreamOffset(default, 0).Stream.Value);
+            foreach (Func<Task> mistake in new Func<Task>[]
+            {
+                () => client.VerifyClusterAsync(default),
+                () => client.VerifyAsync((string)null!),
+                () => client.PlaceHoldAsync("a", new() { StreamName = null! }),
+                () => client.PlaceHoldAsync("a", new() { Stream = stream, StreamName = "visits" }),
+            })
+            {
+                await Check.ThrowsAsync<InvalidArgumentException>(mistake);
+            }
+        }
     }
 }

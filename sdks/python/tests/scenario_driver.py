@@ -57,9 +57,13 @@ def keywords(a: Args, request: str, *more: str) -> Args:
     return given
 
 
+def name_or_id(a: Args) -> Any:
+    return a.get("stream_name", a.get("stream"))
+
+
 def write_options(a: Args) -> Args:
     conditions = [
-        kimberlite.SubjectCondition(one["subject"], one["offset"], one.get("stream"))
+        kimberlite.SubjectCondition(one["subject"], one["offset"], name_or_id(one))
         for one in a["conditions"]
     ]
     key = AppendKey(a["producer_id"], a["sequence"]) if "producer_id" in a else None
@@ -128,10 +132,10 @@ class Driver:
 
     async def transact(self, client: Any, a: Args) -> Any:
         appends = [
-            kimberlite.Append(one["stream"], new_events(one), one.get("expected_offset"))
+            kimberlite.Append(name_or_id(one), new_events(one), one.get("expected_offset"))
             for one in a["appends"]
         ]
-        unchanged = ((one["stream"], one["offset"]) for one in a["unchanged"])
+        unchanged = ((name_or_id(one), one["offset"]) for one in a["unchanged"])
         r = await of(client.transact(appends, unchanged=unchanged, **write_options(a)))
         return [r.first_offsets, r.repeated, r.timestamp_ns, r.position]
 

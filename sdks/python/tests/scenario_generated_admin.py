@@ -12,17 +12,17 @@ import kimberlite
 CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     "set_policy": (
         "set_policy",
-        {"stream": "stream", "prefix": "prefix", "keep_for_ms": "keep_for", "locked": "locked", "dry_run": "dry_run", "expire_after_ms": "expire_after", "whole_stream": "whole_stream", "pack_blocks": "pack_blocks", "replace": "replace", "delete_empty": "delete_empty", "timeout_ms": "timeout_ms"},
+        {"stream": "stream", "stream_name": "stream", "prefix": "prefix", "keep_for_ms": "keep_for", "locked": "locked", "dry_run": "dry_run", "expire_after_ms": "expire_after", "whole_stream": "whole_stream", "pack_blocks": "pack_blocks", "replace": "replace", "delete_empty": "delete_empty", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "place_hold": (
         "place_hold",
-        {"name": "name", "stream": "stream", "subject": "subject", "timeout_ms": "timeout_ms"},
+        {"name": "name", "stream": "stream", "stream_name": "stream", "subject": "subject", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "hold_events": (
         "hold_events",
-        {"name": "name", "stream": "stream", "subject": "subject", "timeout_ms": "timeout_ms"},
+        {"name": "name", "stream": "stream", "stream_name": "stream", "subject": "subject", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "release_hold": (
@@ -37,12 +37,12 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "prove": (
         "prove",
-        {"stream": "stream", "offset": "offset", "timeout_ms": "timeout_ms"},
+        {"stream": "stream", "stream_name": "stream", "offset": "offset", "timeout_ms": "timeout_ms"},
         lambda result: [result],
     ),
     "issue_proof": (
         "issue_proof",
-        {"stream": "stream", "offset": "offset", "single_subject": "single_subject", "timeout_ms": "timeout_ms"},
+        {"stream": "stream", "stream_name": "stream", "offset": "offset", "single_subject": "single_subject", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "verify_history": (
@@ -62,27 +62,27 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "verify_cluster": (
         "verify_cluster",
-        {"stream": "stream", "timeout_ms": "timeout_ms"},
+        {"stream": "stream", "stream_name": "stream", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "erase": (
         "erase",
-        {"reference": "reference", "subject": "subject", "stream": "stream", "prefix": "prefix", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        {"reference": "reference", "subject": "subject", "stream": "stream", "stream_name": "stream", "prefix": "prefix", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "erase_subject": (
         "erase_subject",
-        {"reference": "reference", "subject": "subject", "stream": "stream", "prefix": "prefix", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        {"reference": "reference", "subject": "subject", "stream": "stream", "stream_name": "stream", "prefix": "prefix", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "erase_offsets": (
         "erase_offsets",
-        {"reference": "reference", "stream": "stream", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        {"reference": "reference", "stream": "stream", "stream_name": "stream", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "erase_stream": (
         "erase_stream",
-        {"reference": "reference", "stream": "stream", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        {"reference": "reference", "stream": "stream", "stream_name": "stream", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "expire": (
@@ -102,7 +102,7 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "erase_subjects": (
         "erase_subjects",
-        {"reference": "reference", "subjects": "subjects", "stream": "stream", "prefix": "prefix", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        {"reference": "reference", "subjects": "subjects", "stream": "stream", "stream_name": "stream", "prefix": "prefix", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "resolve_erasure": (
@@ -112,7 +112,7 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "delete_stream": (
         "delete_stream",
-        {"stream": "stream", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        {"stream": "stream", "stream_name": "stream", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "pending_readers": (
@@ -147,12 +147,12 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "replay_parked": (
         "replay_parked",
-        {"name": "name", "stream": "stream", "offsets": "offsets", "timeout_ms": "timeout_ms"},
+        {"name": "name", "stream": "stream", "stream_name": "stream", "offsets": "offsets", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "discard_parked": (
         "discard_parked",
-        {"name": "name", "stream": "stream", "offsets": "offsets", "timeout_ms": "timeout_ms"},
+        {"name": "name", "stream": "stream", "stream_name": "stream", "offsets": "offsets", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "rewind_reader": (
@@ -167,7 +167,7 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "skip_event": (
         "skip_event",
-        {"name": "name", "stream": "stream", "offset": "offset", "timeout_ms": "timeout_ms"},
+        {"name": "name", "stream": "stream", "stream_name": "stream", "offset": "offset", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "wait_for_reader": (
@@ -247,12 +247,12 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "verify": (
         "verify",
-        {"stream": "stream_id", "timeout_ms": "timeout_ms"},
+        {"stream": "stream_id", "stream_name": "stream_id", "timeout_ms": "timeout_ms"},
         lambda result: [result.valid, result.count, result.head],
     ),
     "verify_locally": (
         "verify_locally",
-        {"stream": "stream_id", "timeout_ms": "timeout_ms"},
+        {"stream": "stream_id", "stream_name": "stream_id", "timeout_ms": "timeout_ms"},
         lambda result: [result.valid, result.count, result.head],
     ),
     "open_producer": (

@@ -28,6 +28,7 @@ from kimberlite import (
     ClusterUnavailableError,
     DataClass,
     PermissionDeniedError,
+    StreamNotFoundError,
     SubscriptionState,
     TimedOutError,
     append_key_of,
@@ -303,6 +304,11 @@ def test_a_token_with_grants_notices_erasures_after_a_snapshot(server: Server) -
         for name in "present", "missing":
             with pytest.raises(PermissionDeniedError, match=f'stream "{name}" needs a read grant'):
                 creating.load(writer, name, subject="a")
+            with pytest.raises(StreamNotFoundError, match=f'"{name}"'):
+                writer.verify(name)
+            with pytest.raises(StreamNotFoundError, match=f'"{name}"'):
+                writer.transact([("visits", [b"a"]), (name, [b"a"])])
+        assert writer.verify("visits").count == 2
 
 
 def test_a_worker_stops_while_joining_an_unreachable_server(server: Server) -> None:

@@ -1,7 +1,8 @@
-"""Reads and appends take a stream's name in place of its id."""
+"""Calls take a stream's name in place of its id."""
 
 from __future__ import annotations
 
+import inspect
 from io import BytesIO
 
 import pytest
@@ -60,6 +61,27 @@ def test_other_names_are_rejected(client: Client, name: str, error: type[Excepti
         client.read(name)
     with pytest.raises(error):
         next(client.events(name))
+
+
+@pytest.mark.parametrize("owner", [Client, AsyncClient])
+def test_no_method_takes_only_an_id(owner: type) -> None:
+    """This also covers the methods that are not generated."""
+    annotations = {
+        f"{method}({name})": str(parameter.annotation)
+        for method, function in inspect.getmembers(owner, inspect.isfunction)
+        for name, parameter in inspect.signature(function).parameters.items()
+        if not method.startswith("_") and "StreamId" in str(parameter.annotation)
+    }
+    assert "erase(stream)" in annotations
+    assert [where for where, text in annotations.items() if "StreamId | str" not in text] == []
+
+
+def test_a_transaction_by_name_can_be_retried(client: Client, stream: StreamId) -> None:
+    """A retry by name or by id finds the first result."""
+    key = AppendKey(client.open_producer(), 1)
+    first = client.transact([("events", [b"a"])], key=key)
+    assert client.transact([("events", [b"a"])], key=key) == first
+    assert client.transact([(stream, [b"a"])], key=key) == first
 
 
 def test_asyncio_takes_a_name() -> None:

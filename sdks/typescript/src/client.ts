@@ -289,7 +289,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   async append(
     stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
-    options: AppendOptions = {},
+    options: AppendOptions<StreamId | string> = {},
   ): Promise<Offset> {
     return await this.#append(stream, events, options, (answer) => answer.number(0));
   }
@@ -298,7 +298,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   override async appendResult(
     stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
-    options: AppendOptions = {},
+    options: AppendOptions<StreamId | string> = {},
   ): Promise<AppendResult> {
     checkKnown(options, 'options', OPTIONS.append);
     const list = events instanceof Batch ? events : listOf(events);
@@ -349,7 +349,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   #append<T>(
     stream: StreamId | string,
     events: Iterable<Data | NewEvent>,
-    options: AppendOptions,
+    options: AppendOptions<StreamId | string>,
     decode: (answer: Answer) => T,
     aggregate?: NativeAggregate,
   ): Promise<T> {
@@ -398,16 +398,16 @@ export class Client extends WorkerMethods implements AsyncDisposable {
    * through. If the outcome is unknown, the error has an `appendKey`: retry with it as `key`.
    */
   override async transact(
-    appends: readonly StreamAppend[],
-    options: TransactOptions = {},
+    appends: readonly StreamAppend<StreamId | string>[],
+    options: TransactOptions<StreamId | string> = {},
   ): Promise<TransactResult> {
     checkKnown(options, 'options', OPTIONS.transact);
     return await this.#caller.run(
       'transact',
       undefined,
       (client, timeoutMs, tag, span) => {
-        const more = writeOptionsOf(span?.options(options) ?? options);
-        const { parts, appendCount, ...packed } = packTransaction(appends, options);
+        const traced = span?.options(options) ?? options;
+        const { more, parts, appendCount, ...packed } = packTransaction(appends, traced);
         span?.sending(packed);
         const batch = [packed.data, packed.lengths, packed.attributes] as const;
         return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);

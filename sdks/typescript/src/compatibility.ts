@@ -13,7 +13,10 @@ import type {
   WriteOptions,
 } from './types.js';
 
-function withKey<Options extends WriteOptions>(options: Options, key: AppendKey): Options {
+function withKey<Options extends WriteOptions<StreamId | string>>(
+  options: Options,
+  key: AppendKey,
+): Options {
   // A missing key would turn the retry into a new append.
   keyOf(key);
   checkObject(options, 'options', ['timeoutMs', 'signal']);
@@ -30,13 +33,13 @@ export abstract class CompatibilityMethods {
   abstract appendResult(
     stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
-    options?: AppendOptions,
+    options?: AppendOptions<StreamId | string>,
   ): Promise<AppendResult>;
 
   /** See {@link Client.transact}. */
   abstract transact(
-    appends: readonly StreamAppend[],
-    options?: TransactOptions,
+    appends: readonly StreamAppend<StreamId | string>[],
+    options?: TransactOptions<StreamId | string>,
   ): Promise<TransactResult>;
 
   /** The same as {@link Client.appendResult} with the `key` option. */
@@ -44,7 +47,7 @@ export abstract class CompatibilityMethods {
     key: AppendKey,
     stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
-    options: AppendOptions = {},
+    options: AppendOptions<StreamId | string> = {},
   ): Promise<AppendResult> {
     return await this.appendResult(stream, events, withKey(options, key));
   }
@@ -52,8 +55,8 @@ export abstract class CompatibilityMethods {
   /** The same as {@link Client.transact} with the `key` option. */
   async transactWithKey(
     key: AppendKey,
-    appends: readonly StreamAppend[],
-    options: TransactOptions = {},
+    appends: readonly StreamAppend<StreamId | string>[],
+    options: TransactOptions<StreamId | string> = {},
   ): Promise<TransactResult> {
     return await this.transact(appends, withKey(options, key));
   }

@@ -10,12 +10,16 @@ import { INVOKE, Invocation, type RecordReader } from './records.js';
 import { readReaderInfo, readStreamInfo, readVerification } from './results.js';
 import type { CallOptions, ReaderInfo, StreamInfo, Verification } from './types.js';
 
-/** The options of {@link Client.setPolicy}. */
-export interface SetPolicyOptions extends CallOptions {
+/**
+ * The options of {@link Client.setPolicy}.
+ *
+ * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
+ */
+export interface SetPolicyOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * Applies the policy to this stream. It may be omitted, but not `undefined`.
    */
-  stream?: StreamId;
+  stream?: Stream;
   /**
    * Applies the policy to all streams whose names start with this prefix. It may be omitted, but
    * not `undefined`.
@@ -56,24 +60,32 @@ export interface SetPolicyOptions extends CallOptions {
   deleteEmpty?: boolean | undefined;
 }
 
-/** The options of {@link Client.placeHold}. */
-export interface PlaceHoldOptions extends CallOptions {
+/**
+ * The options of {@link Client.placeHold}.
+ *
+ * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
+ */
+export interface PlaceHoldOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * Holds only events of this stream. It may be omitted, but not `undefined`.
    */
-  stream?: StreamId;
+  stream?: Stream;
   /**
    * Holds only events with this subject. It may be omitted, but not `undefined`.
    */
   subject?: string;
 }
 
-/** The options of {@link Client.holdEvents}. */
-export interface HoldEventsOptions extends CallOptions {
+/**
+ * The options of {@link Client.holdEvents}.
+ *
+ * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
+ */
+export interface HoldEventsOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * Holds only events of this stream. It may be omitted, but not `undefined`.
    */
-  stream?: StreamId;
+  stream?: Stream;
   /**
    * Holds only events with this subject. It may be omitted, but not `undefined`.
    */
@@ -96,8 +108,12 @@ export interface IssueProofOptions extends CallOptions {
   singleSubject?: boolean | undefined;
 }
 
-/** The options of {@link Client.erase}. */
-export interface EraseOptions extends CallOptions {
+/**
+ * The options of {@link Client.erase}.
+ *
+ * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
+ */
+export interface EraseOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * Erases only events with exactly this subject. It may be omitted, but not `undefined`.
    */
@@ -105,7 +121,7 @@ export interface EraseOptions extends CallOptions {
   /**
    * Erases only events of this stream. It may be omitted, but not `undefined`.
    */
-  stream?: StreamId;
+  stream?: Stream;
   /**
    * Searches only streams whose names start with this prefix. It may be omitted, but not
    * `undefined`.
@@ -121,12 +137,16 @@ export interface EraseOptions extends CallOptions {
   dryRun?: boolean | undefined;
 }
 
-/** The options of {@link Client.eraseSubject}. */
-export interface EraseSubjectOptions extends CallOptions {
+/**
+ * The options of {@link Client.eraseSubject}.
+ *
+ * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
+ */
+export interface EraseSubjectOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * Searches only this stream. It may be omitted, but not `undefined`.
    */
-  stream?: StreamId;
+  stream?: Stream;
   /**
    * Searches only streams whose names start with this prefix. It may be omitted, but not
    * `undefined`.
@@ -179,12 +199,16 @@ export interface RemovalStatusOptions extends CallOptions {
   compact?: boolean | undefined;
 }
 
-/** The options of {@link Client.eraseSubjects}. */
-export interface EraseSubjectsOptions extends CallOptions {
+/**
+ * The options of {@link Client.eraseSubjects}.
+ *
+ * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
+ */
+export interface EraseSubjectsOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * Searches only this stream. It may be omitted, but not `undefined`.
    */
-  stream?: StreamId;
+  stream?: Stream;
   /**
    * Searches only streams whose names start with this prefix. It may be omitted, but not
    * `undefined`.
@@ -233,24 +257,32 @@ export interface DeleteStreamOptions extends CallOptions {
   dryRun?: boolean | undefined;
 }
 
-/** The options of {@link Client.replayParked}. */
-export interface ReplayParkedOptions extends CallOptions {
+/**
+ * The options of {@link Client.replayParked}.
+ *
+ * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
+ */
+export interface ReplayParkedOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * Replays only events of this stream. It may be omitted, but not `undefined`.
    */
-  stream?: StreamId;
+  stream?: Stream;
   /**
    * Replays only the events at these offsets of the stream. It may be omitted, but not `undefined`.
    */
   offsets?: readonly (number | bigint)[];
 }
 
-/** The options of {@link Client.discardParked}. */
-export interface DiscardParkedOptions extends CallOptions {
+/**
+ * The options of {@link Client.discardParked}.
+ *
+ * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
+ */
+export interface DiscardParkedOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * Discards only events of this stream. It may be omitted, but not `undefined`.
    */
-  stream?: StreamId;
+  stream?: Stream;
   /**
    * Discards only the events at these offsets of the stream. It may be omitted, but not
    * `undefined`.
@@ -1604,12 +1636,12 @@ export abstract class AdminMethods extends CompatibilityMethods {
    * Settings that are omitted or false stay unchanged.
    */
   async setPolicy(
-    options: SetPolicyOptions = {},
+    options: SetPolicyOptions<StreamId | string> = {},
   ): Promise<SetPolicyResult> {
     checkKnown(options, 'options', ['stream', 'prefix', 'keepForMs', 'locked', 'dryRun', 'expireAfterMs', 'wholeStream', 'packBlocks', 'replace', 'deleteEmpty', ...OPTIONS.call]);
     const call = new Invocation(6);
     if ('stream' in options) {
-      call.number('stream', options.stream);
+      call.stream('stream', options.stream);
     }
     if ('prefix' in options) {
       call.text('prefix', options.prefix);
@@ -1649,13 +1681,13 @@ export abstract class AdminMethods extends CompatibilityMethods {
    */
   async placeHold(
     name: string,
-    options: PlaceHoldOptions = {},
+    options: PlaceHoldOptions<StreamId | string> = {},
   ): Promise<PlaceHoldResult> {
     checkKnown(options, 'options', ['stream', 'subject', ...OPTIONS.call]);
     const call = new Invocation(7);
     call.text('name', name);
     if ('stream' in options) {
-      call.number('stream', options.stream);
+      call.stream('stream', options.stream);
     }
     if ('subject' in options) {
       call.text('subject', options.subject);
@@ -1671,13 +1703,13 @@ export abstract class AdminMethods extends CompatibilityMethods {
    */
   async holdEvents(
     name: string,
-    options: HoldEventsOptions = {},
+    options: HoldEventsOptions<StreamId | string> = {},
   ): Promise<HoldEventsResult> {
     checkKnown(options, 'options', ['stream', 'subject', ...OPTIONS.call]);
     const call = new Invocation(90);
     call.text('name', name);
     if ('stream' in options) {
-      call.number('stream', options.stream);
+      call.stream('stream', options.stream);
     }
     if ('subject' in options) {
       call.text('subject', options.subject);
@@ -1723,13 +1755,13 @@ export abstract class AdminMethods extends CompatibilityMethods {
    * @param offset The event's offset.
    */
   async prove(
-    stream: StreamId,
+    stream: StreamId | string,
     offset: number | bigint,
     options: CallOptions = {},
   ): Promise<string> {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(2);
-    call.number('stream', stream);
+    call.stream('stream', stream);
     call.number('offset', offset);
     const r = await this[INVOKE]('prove', call, options);
     return r.text();
@@ -1741,13 +1773,13 @@ export abstract class AdminMethods extends CompatibilityMethods {
    * @param offset The event's offset.
    */
   async issueProof(
-    stream: StreamId,
+    stream: StreamId | string,
     offset: number | bigint,
     options: IssueProofOptions = {},
   ): Promise<IssuedProof> {
     checkKnown(options, 'options', ['singleSubject', ...OPTIONS.call]);
     const call = new Invocation(15);
-    call.number('stream', stream);
+    call.stream('stream', stream);
     call.number('offset', offset);
     if (options.singleSubject !== undefined) {
       call.flag('single_subject', options.singleSubject, 'singleSubject');
@@ -1783,12 +1815,12 @@ export abstract class AdminMethods extends CompatibilityMethods {
    * @param stream The stream.
    */
   async verifyCluster(
-    stream: StreamId,
+    stream: StreamId | string,
     options: CallOptions = {},
   ): Promise<VerifiedStream> {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(81);
-    call.number('stream', stream);
+    call.stream('stream', stream);
     const r = await this[INVOKE]('verify_cluster', call, options);
     return readVerifiedStream(r);
   }
@@ -1802,7 +1834,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
    */
   async erase(
     reference: string,
-    options: EraseOptions = {},
+    options: EraseOptions<StreamId | string> = {},
   ): Promise<ErasureReceipt> {
     checkKnown(options, 'options', ['subject', 'stream', 'prefix', 'offsets', 'dryRun', ...OPTIONS.call]);
     const call = new Invocation(9);
@@ -1811,7 +1843,7 @@ export abstract class AdminMethods extends CompatibilityMethods {
       call.text('subject', options.subject);
     }
     if ('stream' in options) {
-      call.number('stream', options.stream);
+      call.stream('stream', options.stream);
     }
     if ('prefix' in options) {
       call.text('prefix', options.prefix);
@@ -1836,14 +1868,14 @@ export abstract class AdminMethods extends CompatibilityMethods {
   async eraseSubject(
     reference: string,
     subject: string,
-    options: EraseSubjectOptions = {},
+    options: EraseSubjectOptions<StreamId | string> = {},
   ): Promise<ErasureReceipt> {
     checkKnown(options, 'options', ['stream', 'prefix', 'dryRun', ...OPTIONS.call]);
     const call = new Invocation(16);
     call.text('reference', reference);
     call.text('subject', subject);
     if ('stream' in options) {
-      call.number('stream', options.stream);
+      call.stream('stream', options.stream);
     }
     if ('prefix' in options) {
       call.text('prefix', options.prefix);
@@ -1865,14 +1897,14 @@ export abstract class AdminMethods extends CompatibilityMethods {
    */
   async eraseOffsets(
     reference: string,
-    stream: StreamId,
+    stream: StreamId | string,
     offsets: readonly (number | bigint)[],
     options: EraseOffsetsOptions = {},
   ): Promise<ErasureReceipt> {
     checkKnown(options, 'options', ['dryRun', ...OPTIONS.call]);
     const call = new Invocation(17);
     call.text('reference', reference);
-    call.number('stream', stream);
+    call.stream('stream', stream);
     call.numbers('offsets', offsets);
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
@@ -1890,13 +1922,13 @@ export abstract class AdminMethods extends CompatibilityMethods {
    */
   async eraseStream(
     reference: string,
-    stream: StreamId,
+    stream: StreamId | string,
     options: EraseStreamOptions = {},
   ): Promise<ErasureReceipt> {
     checkKnown(options, 'options', ['dryRun', ...OPTIONS.call]);
     const call = new Invocation(18);
     call.text('reference', reference);
-    call.number('stream', stream);
+    call.stream('stream', stream);
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
@@ -1974,14 +2006,14 @@ export abstract class AdminMethods extends CompatibilityMethods {
   async eraseSubjects(
     reference: string,
     subjects: readonly string[],
-    options: EraseSubjectsOptions = {},
+    options: EraseSubjectsOptions<StreamId | string> = {},
   ): Promise<ErasureOutcome> {
     checkKnown(options, 'options', ['stream', 'prefix', 'offsets', 'dryRun', ...OPTIONS.call]);
     const call = new Invocation(82);
     call.text('reference', reference);
     call.texts('subjects', subjects);
     if ('stream' in options) {
-      call.number('stream', options.stream);
+      call.stream('stream', options.stream);
     }
     if ('prefix' in options) {
       call.text('prefix', options.prefix);
@@ -2033,12 +2065,12 @@ export abstract class AdminMethods extends CompatibilityMethods {
    * @param stream The stream.
    */
   async deleteStream(
-    stream: StreamId,
+    stream: StreamId | string,
     options: DeleteStreamOptions = {},
   ): Promise<DeleteStreamResult> {
     checkKnown(options, 'options', ['dryRun', ...OPTIONS.call]);
     const call = new Invocation(80);
-    call.number('stream', stream);
+    call.stream('stream', stream);
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
     }
@@ -2128,13 +2160,13 @@ export abstract class AdminMethods extends CompatibilityMethods {
    */
   async replayParked(
     name: string,
-    options: ReplayParkedOptions = {},
+    options: ReplayParkedOptions<StreamId | string> = {},
   ): Promise<ParkedResult> {
     checkKnown(options, 'options', ['stream', 'offsets', ...OPTIONS.call]);
     const call = new Invocation(33);
     call.text('name', name);
     if ('stream' in options) {
-      call.number('stream', options.stream);
+      call.stream('stream', options.stream);
     }
     if ('offsets' in options) {
       call.numbers('offsets', options.offsets);
@@ -2150,13 +2182,13 @@ export abstract class AdminMethods extends CompatibilityMethods {
    */
   async discardParked(
     name: string,
-    options: DiscardParkedOptions = {},
+    options: DiscardParkedOptions<StreamId | string> = {},
   ): Promise<ParkedResult> {
     checkKnown(options, 'options', ['stream', 'offsets', ...OPTIONS.call]);
     const call = new Invocation(34);
     call.text('name', name);
     if ('stream' in options) {
-      call.number('stream', options.stream);
+      call.stream('stream', options.stream);
     }
     if ('offsets' in options) {
       call.numbers('offsets', options.offsets);
@@ -2208,14 +2240,14 @@ export abstract class AdminMethods extends CompatibilityMethods {
    */
   async skipEvent(
     name: string,
-    stream: StreamId,
+    stream: StreamId | string,
     offset: number | bigint,
     options: CallOptions = {},
   ): Promise<ParkedResult> {
     checkKnown(options, 'options', [...OPTIONS.call]);
     const call = new Invocation(37);
     call.text('name', name);
-    call.number('stream', stream);
+    call.stream('stream', stream);
     call.number('offset', offset);
     const r = await this[INVOKE]('skip_event', call, options);
     return readParkedResult(r);
@@ -2473,12 +2505,12 @@ export abstract class AdminMethods extends CompatibilityMethods {
    * @param streamId The stream.
    */
   async verify(
-    streamId: StreamId,
+    streamId: StreamId | string,
     options: CallOptions = {},
   ): Promise<Verification> {
     checkOptions(options, OPTIONS.call);
     const call = new Invocation(56, streamId);
-    call.number('stream_id', streamId, 'streamId');
+    call.stream('stream_id', streamId, 'streamId');
     const r = await this[INVOKE]('verify', call, options);
     return readVerification(r);
   }
@@ -2490,12 +2522,12 @@ export abstract class AdminMethods extends CompatibilityMethods {
    * @param streamId The stream.
    */
   async verifyLocally(
-    streamId: StreamId,
+    streamId: StreamId | string,
     options: CallOptions = {},
   ): Promise<Verification> {
     checkOptions(options, OPTIONS.call);
     const call = new Invocation(57, streamId);
-    call.number('stream_id', streamId, 'streamId');
+    call.stream('stream_id', streamId, 'streamId');
     const r = await this[INVOKE]('verify_locally', call, options);
     return readVerification(r);
   }

@@ -15,14 +15,15 @@ import {
 } from './generated-abi.js';
 import { dataClassOf, flag, text, u64 } from './arguments.js';
 import type { PackedAppend, PackedOptions } from './native.js';
+import type { StreamId } from './ids.js';
 import type { AppendOptions, RangeOptions, StateOptions } from './types.js';
 
 /** @internal */
-export const APPEND_OPTIONS = ['idempotent', 'createStream', 'traceparent', 'readPosition', 'requestId', 'historyPosition', 'summaryType'] as const;
+export const APPEND_OPTIONS = ['idempotent', 'createStream', 'traceparent', 'readPosition', 'requestId', 'historyPosition', 'summaryType', 'streamNames'] as const;
 
 /** Checks the options and packs them for the library. @internal */
-export function packAppend(options: AppendOptions): PackedAppend {
-  const { idempotent, createStream, traceparent, readPosition, requestId, historyPosition, summaryType } = options;
+export function packAppend(options: AppendOptions<StreamId | string>): PackedAppend {
+  const { idempotent, createStream, traceparent, readPosition, requestId, historyPosition, summaryType, streamNames } = options;
   let flags = 0;
   flags |= flag(idempotent, 'idempotent') ? APPEND_IDEMPOTENT : 0;
   flags |= createStream !== undefined ? APPEND_CREATE_STREAM : 0;
@@ -35,6 +36,7 @@ export function packAppend(options: AppendOptions): PackedAppend {
     traceparent === undefined ? '' : text(traceparent, 'traceparent'),
     requestId === undefined ? '' : text(requestId, 'requestId'),
     summaryType === undefined ? '' : text(summaryType, 'summaryType'),
+    streamNames === undefined ? '' : text(streamNames, 'streamNames'),
   ];
   return { flags, numbers, strings };
 }
@@ -85,9 +87,9 @@ export function packSubscribe(options: StateOptions): PackedOptions {
 }
 
 /** @internal */
-export const TRANSACT_OPTIONS = ['idempotent', 'traceparent', 'historyPosition'] as const;
+export const TRANSACT_OPTIONS = ['idempotent', 'traceparent', 'historyPosition', 'streamNames'] as const;
 
 /** Lets a plain append skip the packing. @internal */
-export function hasAppendOptions(options: AppendOptions): boolean {
-  return options.idempotent !== undefined || options.createStream !== undefined || options.traceparent !== undefined || options.readPosition !== undefined || options.requestId !== undefined || options.historyPosition !== undefined || options.summaryType !== undefined;
+export function hasAppendOptions(options: AppendOptions<StreamId | string>): boolean {
+  return options.idempotent !== undefined || options.createStream !== undefined || options.traceparent !== undefined || options.readPosition !== undefined || options.requestId !== undefined || options.historyPosition !== undefined || options.summaryType !== undefined || options.streamNames !== undefined;
 }

@@ -95,10 +95,10 @@ export class RecordReader {
 export class Invocation {
   readonly #fields: Field[] = [];
 
-  /** `stream` is for the call's span. */
+  /** `target` is the stream for the call's span. */
   constructor(
     private readonly call: number,
-    private readonly stream?: U64,
+    private readonly target?: U64 | string,
   ) {}
 
   number(key: string, value: U64, name = key): void {
@@ -115,6 +115,14 @@ export class Invocation {
 
   text(key: string, value: string, name = key): void {
     this.#fields.push([key, new TextEncoder().encode(text(value, name))]);
+  }
+
+  stream(key: string, value: U64 | string, name = key): void {
+    if (typeof value === 'string') {
+      this.text('stream_name', value, name);
+    } else {
+      this.number(key, value, name);
+    }
   }
 
   /** Adds fields without names. */
@@ -137,7 +145,7 @@ export class Invocation {
     const record = encode(this.#fields);
     return caller.run(
       name,
-      this.stream,
+      this.target,
       (client, timeoutMs, tag) => queue.invoke(client, this.call, record, timeoutMs, tag),
       (answer) => new RecordReader(answer.payload as Buffer),
       options,

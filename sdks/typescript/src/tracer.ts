@@ -1,6 +1,7 @@
 /** The client's hook for tracing, which the entry point `opentelemetry` implements. @internal */
 
 import type { Packed } from './append.js';
+import type { StreamId } from './ids.js';
 import type { WriteOptions } from './types.js';
 
 /** The key of the client's {@link Traceable}, the same in every bundle. @internal */
@@ -9,7 +10,7 @@ export const TRACEABLE = Symbol.for('kimberlite.traceable');
 /** The span of a write. @internal */
 export interface WriteSpan {
   /** Returns the options with the span's context. */
-  options(given: WriteOptions): WriteOptions;
+  options<Given extends WriteOptions<StreamId | string>>(given: Given): Given;
   /** Records the size of the batch. */
   sending(events: Packed): void;
 }

@@ -2,9 +2,10 @@
 
 import { REPEAT_UNKNOWN, REPEAT_YES } from './generated-abi.js';
 import { type Packed, listOf, pack } from './append.js';
-import { expectedOffsetOf, flag, keyOf, list, text, u64 } from './arguments.js';
+import { expectedOffsetOf, flag, keyOf, list, targetStream, text, u64 } from './arguments.js';
 import { hasAppendOptions, packAppend } from './generated-options.js';
 import { InvalidArgumentError } from './generated.js';
+import type { StreamId } from './ids.js';
 import { withJson, withJsonOf } from './json.js';
 import type { NativeCondition, NativePart, NativeWrite, U64 } from './native.js';
 import { checkKnown } from './options.js';
@@ -26,11 +27,28 @@ export interface PackedTransaction extends Packed {
   /** The appends, then the conditions. */
   readonly parts: readonly NativePart[];
   readonly appendCount: number;
+  readonly more: NativeWrite | undefined;
 }
 
-/** Converts the options that appends and transactions share, if any is given. @internal */
-export function writeOptionsOf(options: AppendOptions): NativeWrite | undefined {
-  if (options.key === undefined && options.conditions === undefined && !hasAppendOptions(options)) {
+/** Returns the id of a part's stream, or 0 for a name, and adds its line of `streamNames`. */
+function idOf(stream: U64 | string, name: string, lines: string[]): U64 {
+  const isName = typeof stream === 'string';
+  lines.push(isName ? `=${String(targetStream(stream))}\n` : '\n');
+  return isName ? 0 : u64(stream, name);
+}
+
+const hasName = (lines: readonly string[]): boolean => lines.some((line) => line !== '\n');
+
+/**
+ * Converts the options that appends and transactions share, if any is given. `parts` has the lines
+ * of a transaction's parts. @internal
+ */
+export function writeOptionsOf(
+  options: AppendOptions<StreamId | string>,
+  parts?: readonly string[],
+): NativeWrite | undefined {
+  const isPlain = options.key === undefined && options.conditions === undefined;
+  if (isPlain && !hasAppendOptions(options) && (parts === undefined || !hasName(parts))) {
     return undefined;
   }
   const { key, conditions = [], requestId } = options;
@@ -38,41 +56,44 @@ export function writeOptionsOf(options: AppendOptions): NativeWrite | undefined 
     // The library would take it as absent, and a repeat would be stored again.
     throw new InvalidArgumentError('requestId is empty; give each request its own id, or omit it');
   }
-  const { flags, numbers, strings } = packAppend(options);
-  return {
-    key: key === undefined ? undefined : keyOf(key),
-    flags,
-    numbers,
-    strings,
-    conditions: list(conditions, 'conditions', (condition, name): NativeCondition => {
-      checkKnown(condition, name, ['subject', 'sinceOffset', 'streamId']);
-      return [
-        u64(condition.streamId ?? 0, `${name}.streamId`),
-        u64(condition.sinceOffset, `${name}.sinceOffset`),
-        text(condition.subject, `${name}.subject`),
-      ];
-    }),
-  };
+  const lines = [...(parts ?? [])];
+  const packed = list(conditions, 'conditions', (condition, name): NativeCondition => {
+    checkKnown(condition, name, ['subject', 'sinceOffset', 'streamId']);
+    return [
+      idOf(condition.streamId ?? 0, `${name}.streamId`, lines),
+      u64(condition.sinceOffset, `${name}.sinceOffset`),
+      text(condition.subject, `${name}.subject`),
+    ];
+  });
+  // Unlike a copy, a derived object keeps the options that are getters or inherited.
+  const named = hasName(lines)
+    ? (Object.create(options, { streamNames: { value: lines.join('') } }) as typeof options)
+    : options;
+  const { flags, numbers, strings } = packAppend(named);
+  const native = key === undefined ? undefined : keyOf(key);
+  return { key: native, flags, numbers, strings, conditions: packed };
 }
 
 function streamOf(
-  part: StreamAppend | StreamCondition,
+  part: StreamAppend<StreamId | string> | StreamCondition<StreamId | string>,
   name: string,
   known: readonly string[],
+  lines: string[],
 ): U64 {
   checkKnown(part, name, known);
-  return u64(part.streamId, `${name}.streamId`);
+  return idOf(part.streamId, `${name}.streamId`, lines);
 }
 
 /** Packs a transaction; the result is valid until anything else is packed. @internal */
 export function packTransaction(
-  appends: readonly StreamAppend[],
-  options: TransactOptions,
+  appends: readonly StreamAppend<StreamId | string>[],
+  options: TransactOptions<StreamId | string>,
 ): PackedTransaction {
   const { unchanged = [] } = options;
   const events: (Data | NewEvent)[] = [];
+  const lines: string[] = [];
   const written = list(appends, 'appends', (append, name): NativePart => {
-    const stream = streamOf(append, name, ['streamId', 'events', 'expectedOffset']);
+    const stream = streamOf(append, name, ['streamId', 'events', 'expectedOffset'], lines);
     const expected = expectedOffsetOf(append.expectedOffset, `${name}.expectedOffset`);
     const before = events.length;
     for (const event of listOf(append.events)) {
@@ -81,16 +102,17 @@ export function packTransaction(
     return [stream, expected, events.length - before];
   });
   const conditions = list(unchanged, 'unchanged', (condition, name): NativePart => {
-    const stream = streamOf(condition, name, ['streamId', 'expectedOffset']);
+    const stream = streamOf(condition, name, ['streamId', 'expectedOffset'], lines);
     return [stream, u64(condition.expectedOffset, `${name}.expectedOffset`), 0];
   });
-  return { ...pack(events), parts: [...written, ...conditions], appendCount: written.length };
+  const more = writeOptionsOf(options, lines);
+  return { ...pack(events), parts: [...written, ...conditions], appendCount: written.length, more };
 }
 
 /** Where `repeated` appears, in addition to the property itself. */
 type RepeatReport = 'enumerable' | 'json' | 'nowhere';
 
-function reportOf(options: AppendOptions): RepeatReport {
+function reportOf(options: AppendOptions<StreamId | string>): RepeatReport {
   if (flag(options.reportRepeat, 'reportRepeat')) {
     return 'enumerable';
   }
@@ -116,7 +138,10 @@ function writeResult<T extends Record<string, unknown>>(
 }
 
 /** Returns the decoder for an append of this many events. @internal */
-export function appendedOf(count: number, options: WriteOptions): (answer: Answer) => AppendResult {
+export function appendedOf(
+  count: number,
+  options: WriteOptions<StreamId | string>,
+): (answer: Answer) => AppendResult {
   const report = reportOf(options);
   return (answer) =>
     writeResult(answer, report, {
@@ -128,7 +153,9 @@ export function appendedOf(count: number, options: WriteOptions): (answer: Answe
 }
 
 /** Returns the decoder for a transaction. @internal */
-export function transactedOf(options: WriteOptions): (answer: Answer) => TransactResult {
+export function transactedOf(
+  options: WriteOptions<StreamId | string>,
+): (answer: Answer) => TransactResult {
   const report = reportOf(options);
   return (answer) =>
     writeResult(answer, report, {

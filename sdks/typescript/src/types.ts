@@ -93,7 +93,7 @@ export interface CreateStreamOptions extends CallOptions {
 }
 
 /** Requires that a stream has no event of a subject at or after an offset. */
-export interface SubjectCondition {
+export interface SubjectCondition<Stream extends StreamId | string = StreamId> {
   /** The subject, such as `account/7`. */
   readonly subject: string;
   /**
@@ -101,12 +101,12 @@ export interface SubjectCondition {
    * of a backwards read of the newest events; 0 requires that there is no such event at all.
    */
   readonly sinceOffset: Offset | bigint;
-  /** The stream: required in a transaction, and by default an append's own. */
-  readonly streamId?: StreamId | undefined;
+  /** The stream's id or name: required in a transaction, and by default an append's own. */
+  readonly streamId?: Stream | undefined;
 }
 
 /** The options of appends and transactions. */
-export interface WriteOptions extends CallOptions {
+export interface WriteOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
    * The `appendKey` of an error, or a key with a producer from {@link Client.openProducer}. A retry
    * with the same key and events returns the first result, or appends them now, but never twice.
@@ -129,9 +129,15 @@ export interface WriteOptions extends CallOptions {
    * condition must start directly after the last event that was read, or at 0 without any.
    */
   historyPosition?: number | bigint | undefined;
+  /**
+   * Names streams whose id is 0. It has a line for each part of a transaction, then for each
+   * subject condition. Each line ends with a line feed, and is either empty or an equals sign and a
+   * name. @internal
+   */
+  streamNames?: string | undefined;
   // /generated
   /** Throws {@link OffsetMismatchError} unless all of these hold. */
-  conditions?: readonly SubjectCondition[] | undefined;
+  conditions?: readonly SubjectCondition<Stream>[] | undefined;
   /**
    * Makes the result's `repeated` an enumerable property, which spreading, `structuredClone` and
    * `postMessage` keep. A repeat then no longer deeply equals the original.
@@ -140,7 +146,9 @@ export interface WriteOptions extends CallOptions {
 }
 
 /** The options of {@link Client.append}. */
-export interface AppendOptions extends WriteOptions {
+export interface AppendOptions<
+  Stream extends StreamId | string = StreamId,
+> extends WriteOptions<Stream> {
   // generated: typescript_fields(append_options, single_stream=true)
   /**
    * Creates the stream with this data class if it does not exist, and fails with {@link
@@ -170,10 +178,14 @@ export interface AppendOptions extends WriteOptions {
   expectedOffset?: Offset | bigint | undefined;
 }
 
-/** One append of {@link Client.transact}. */
-export interface StreamAppend {
-  /** The stream; each has at most one append. */
-  readonly streamId: StreamId;
+/**
+ * One append of {@link Client.transact}.
+ *
+ * @typeParam Stream An id by default, or `string` for a name, as in the other types of writes.
+ */
+export interface StreamAppend<Stream extends StreamId | string = StreamId> {
+  /** The stream's id or name; each stream has at most one append. */
+  readonly streamId: Stream;
   /** At least one event. */
   readonly events: Iterable<Data | NewEvent> & object;
   /** The next offset that the stream must have; by default any. */
@@ -181,17 +193,19 @@ export interface StreamAppend {
 }
 
 /** A stream that must not have changed for {@link Client.transact} to append. */
-export interface StreamCondition {
-  /** The stream. */
-  readonly streamId: StreamId;
+export interface StreamCondition<Stream extends StreamId | string = StreamId> {
+  /** The stream's id or name. */
+  readonly streamId: Stream;
   /** The next offset that it must have. */
   readonly expectedOffset: Offset | bigint;
 }
 
 /** The options of {@link Client.transact}. */
-export interface TransactOptions extends WriteOptions {
+export interface TransactOptions<
+  Stream extends StreamId | string = StreamId,
+> extends WriteOptions<Stream> {
   /** Conditions on streams to which the transaction does not append. */
-  unchanged?: readonly StreamCondition[] | undefined;
+  unchanged?: readonly StreamCondition<Stream>[] | undefined;
 }
 
 /** The options of {@link Client.actingFor}. */

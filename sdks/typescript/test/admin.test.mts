@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import './addon.mjs';
-import { CancelledError } from '@kimberlite/client';
+import { CancelledError, DataClass, type EraseOptions, type StreamId } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
 import { test } from '../test/harness.mjs';
 
@@ -31,5 +31,19 @@ test('a mistaken option or an aborted signal changes nothing', async () => {
   await assert.rejects(client.setPolicy({ keepForMs: 1, signal }), CancelledError);
   const rules = await client.query('SELECT 1 FROM _policies UNION SELECT 1 FROM _holds');
   assert.deepEqual([...rules], []);
+  await client.disconnect();
+});
+
+test('options hold an id by default, and a name on request', async () => {
+  const client = await testClient();
+  const stream = await client.createStream('visits', DataClass.NonPHI);
+  const byId: EraseOptions = { stream, dryRun: true };
+  const byName: EraseOptions<string> = { stream: 'visits', dryRun: true };
+  const readBack: StreamId | undefined = byId.stream;
+  assert.equal(readBack, stream);
+  await client.transact([{ streamId: 'visits', events: ['a'] }]);
+  for (const options of [byId, byName]) {
+    assert.equal((await client.erase('request-1', options)).erased, 1);
+  }
   await client.disconnect();
 });

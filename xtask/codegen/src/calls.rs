@@ -152,11 +152,24 @@ fields = [
     #[test]
     fn a_released_call_gains_an_option() {
         let expected = [
-            "Timeout timeout = std::nullopt; bool zebra = false; };",
+            "std::nullopt; std::optional<std::string> stream_name = std::nullopt; bool zebra =",
             "KIMBERLITE_BINDINGS(PlaceHoldOptions, 3, value.stream, value.subject, value.timeout);",
         ];
         let spec = with_field("place_hold", "name = 'zebra', type = 'bool'");
         assert_generates(&spec, &expected.map(|code| ("kimberlite/admin.hpp", code)));
+    }
+
+    /// A new call cannot take a stream's id without its name.
+    #[test]
+    fn calls_that_take_only_ids_are_rejected() {
+        let herd = r#"name = "herd", type = "string""#;
+        for (option, reason) in [
+            ("name = 'stream', type = 'stream', scope = true", "stream_name"),
+            ("name = 'stream_id', type = 'u64'", "accepts a name"),
+        ] {
+            let error = Contract::parse(&(spec() + &NEW_CALL.replace(herd, option))).err().unwrap();
+            assert!(error.contains("count_zebras") && error.contains(reason), "{error}");
+        }
     }
 
     /// An addition that would break released programs is rejected with an alternative.

@@ -41,6 +41,13 @@ pub fn check(root: &Path, contract: &Contract) -> Result<(), String> {
         } else {
             missing.push(format!("call {}: it succeeds in no scenario", call.name));
         }
+        for field in call.arguments.iter().chain(&call.options).filter(|f| f.kind == "stream") {
+            let steps = scenarios.iter().flat_map(|scenario| &scenario.steps);
+            let mut steps = steps.filter(|step| step.shape.name == call.name && succeeds(step));
+            if !steps.any(|step| step.names_stream(&field.step_key)) {
+                missing.push(format!("call {}: no scenario passes a stream's name", call.name));
+            }
+        }
     }
     // Current clients send no twins; the wire crate tests their adapters.
     let current = contract.operations.iter().filter(|o| o.twin_of.is_none());

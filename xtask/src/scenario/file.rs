@@ -39,6 +39,13 @@ impl Step {
         self.keys.iter().find(|(name, _)| name == key).map(|(_, value)| value)
     }
 
+    /// Whether it passes a stream's name under this key, as `{name: NAME}`.
+    pub fn names_stream(&self, key: &str) -> bool {
+        let is_name = |value: &Value| value.get("name").is_some();
+        let has_name = |list: &Value| list.as_sequence().is_some_and(|all| all.iter().any(is_name));
+        self.get(key).is_some_and(|value| is_name(value) || has_name(value))
+    }
+
     /// What a step `cluster` does; `None` for all others.
     pub fn action(&self) -> Result<Option<Action>, String> {
         match (self.shape.name, &self.keys[..]) {

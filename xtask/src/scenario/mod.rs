@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use check::Names;
 use file::{Backend, Scenario};
-use runners::Sdk;
+use runners::{NameSupport, Sdk};
 
 use crate::contract::Contract;
 
@@ -67,16 +67,35 @@ impl Case<'_> {
         self.scenario.steps.iter().any(|step| step.shape.name == operation)
     }
 
+    /// The support for stream names that it needs.
+    fn name_support(&self) -> NameSupport {
+        let of = |step: &file::Step| {
+            let required = &step.shape.arguments[..step.shape.required];
+            let is_argument = required.iter().any(|(key, _)| step.names_stream(key));
+            if step.names_stream("unchanged_streams") || step.names_stream("condition_streams") {
+                NameSupport::Conditions
+            } else if is_argument || step.names_stream("streams") {
+                NameSupport::Arguments
+            } else {
+                NameSupport::Options
+            }
+        };
+        self.scenario.steps.iter().map(of).max().unwrap_or(NameSupport::Options)
+    }
+
     fn runs_in(&self, sdk: Sdk) -> bool {
         let is_native = self.backend == Backend::Embedded || self.uses("consume");
-        (sdk.embeds() || !is_native) && (sdk.has_aggregates() || !self.uses("aggregate"))
+        (sdk.embeds() || !is_native)
+            && (sdk.has_aggregates() || !self.uses("aggregate"))
+            && sdk.name_support() >= self.name_support()
     }
 
     /// The backend's name in reports. Scenarios that some SDKs skip are counted separately.
     fn label(&self) -> String {
         let group = [("consume", "/workers"), ("aggregate", "/aggregates")];
         let group = group.iter().filter(|(operation, _)| self.uses(operation));
-        [self.backend.name()].into_iter().chain(group.map(|(_, name)| *name)).collect()
+        let names = (self.name_support() > NameSupport::Options).then_some("/names");
+        [self.backend.name()].into_iter().chain(group.map(|(_, name)| *name)).chain(names).collect()
     }
 }
 

@@ -85,7 +85,25 @@ pub fn normalize<'a>(operation: &'a str, args: &mut Json) -> Result<&'a str, Str
         }
     }
     remove_nulls(args);
+    rename_stream(args);
+    for list in ["appends", "unchanged", "conditions"] {
+        args.get_mut(list)
+            .and_then(Json::as_array_mut)
+            .into_iter()
+            .flatten()
+            .for_each(rename_stream);
+    }
     Ok(call)
+}
+
+/// Replaces `stream: {name: NAME}` with `stream_name: NAME`.
+fn rename_stream(record: &mut Json) {
+    if let Some(name) = record["stream"].get("name").cloned()
+        && let Some(fields) = record.as_object_mut()
+    {
+        fields.remove("stream");
+        fields.insert("stream_name".into(), name);
+    }
 }
 
 /// An argument without a value is absent, at any depth.

@@ -22,6 +22,16 @@ pub enum Sdk {
     Wasm,
 }
 
+/// Where an SDK accepts stream names. Each includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NameSupport {
+    /// In options. A parameter of Go or Rust cannot gain a type without breaking programs.
+    Options,
+    /// In arguments and in a transaction's appends. Java's conditions are released records.
+    Arguments,
+    Conditions,
+}
+
 impl Sdk {
     pub fn name(self) -> String {
         name_of(&self)
@@ -34,6 +44,14 @@ impl Sdk {
 
     pub fn has_aggregates(self) -> bool {
         !matches!(self, Sdk::C | Sdk::Cpp)
+    }
+
+    pub fn name_support(self) -> NameSupport {
+        match self {
+            Sdk::Go | Sdk::Rust => NameSupport::Options,
+            Sdk::Java | Sdk::JavaAsync => NameSupport::Arguments,
+            _ => NameSupport::Conditions,
+        }
     }
 
     /// Whether its JSON library reads every number as a float.

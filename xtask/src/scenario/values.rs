@@ -57,6 +57,11 @@ impl Scope<'_> {
                 let id = self.streams.get(name).cloned();
                 id.ok_or_else(|| format!("no earlier step created the stream {name:?}"))
             }
+            (Kind::Stream, Yaml::Mapping(map)) => {
+                only(map, &["name"])?;
+                let name = text(map.get("name").ok_or("a stream needs `name`")?)?;
+                Ok(Json::from_iter([("name", name)]))
+            }
             (Kind::DataClass, Yaml::String(name)) => {
                 let number = self.names.data_classes.iter().position(|class| class == name);
                 number.map(Json::from).ok_or_else(|| format!("unknown data class {name:?}"))

@@ -17,7 +17,7 @@ pub(super) async fn erase_subject(
     options: &EraseSubjectOptions,
     call: &CallOptions,
 ) -> Result<ErasureReceipt, Error> {
-    let EraseSubjectOptions { stream, prefix, dry_run } = options.clone();
+    let EraseSubjectOptions { stream, prefix, dry_run, .. } = options.clone();
     let options = EraseOptions { stream, prefix, dry_run, ..EraseOptions::default() };
     erase(client, reference, &options.subject(subject), call).await
 }

@@ -30,8 +30,8 @@ pub(super) async fn erase_subjects(
     options: &EraseSubjectsOptions,
     call: &CallOptions,
 ) -> Result<ErasureOutcome, Error> {
-    let EraseSubjectsOptions { stream, prefix, offsets, dry_run } = options.clone();
-    let options = EraseOptions { subject: None, stream, prefix, offsets, dry_run };
+    let EraseSubjectsOptions { stream, prefix, offsets, dry_run, .. } = options.clone();
+    let options = EraseOptions { stream, prefix, offsets, dry_run, ..EraseOptions::default() };
     let request = request(reference, &options).with(tag::SUBJECTS, subjects.to_vec());
     send(client, request, dry_run, call).await
 }

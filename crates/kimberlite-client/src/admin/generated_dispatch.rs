@@ -6,6 +6,7 @@ use kimberlite_wire::{Error, ErrorCode, VerifyResponse as Verification};
 use kimberlite_wire::{Place, ReaderInfo, StreamInfo};
 
 use super::generated_types::*;
+use super::stream_names::Target;
 use super::values::{Arguments, ToRecord, record_of};
 use crate::client::Client;
 use crate::config::CallOptions;
@@ -112,6 +113,7 @@ async fn set_policy(client: &Client, record: &[u8], call: &CallOptions) -> Resul
             "pack_blocks",
             "replace",
             "delete_empty",
+            "stream_name",
         ],
     )?;
     let options = SetPolicyOptions {
@@ -125,26 +127,31 @@ async fn set_policy(client: &Client, record: &[u8], call: &CallOptions) -> Resul
         pack_blocks: given.optional("pack_blocks")?.unwrap_or(false),
         replace: given.optional("replace")?.unwrap_or(false),
         delete_empty: given.optional("delete_empty")?.unwrap_or(false),
+        stream_name: given.optional("stream_name")?,
     };
     let result = client.set_policy(&options, call).await?;
     result.to_record()
 }
 
 async fn place_hold(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["name", "stream", "subject"])?;
+    let given = Arguments::parse(record, &["name", "stream", "subject", "stream_name"])?;
     let name: String = given.required("name")?;
-    let options =
-        PlaceHoldOptions { stream: given.optional("stream")?, subject: given.optional("subject")? };
+    let options = PlaceHoldOptions {
+        stream: given.optional("stream")?,
+        subject: given.optional("subject")?,
+        stream_name: given.optional("stream_name")?,
+    };
     let result = client.place_hold(&name, &options, call).await?;
     result.to_record()
 }
 
 async fn hold_events(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["name", "stream", "subject"])?;
+    let given = Arguments::parse(record, &["name", "stream", "subject", "stream_name"])?;
     let name: String = given.required("name")?;
     let options = HoldEventsOptions {
         stream: given.optional("stream")?,
         subject: given.optional("subject")?,
+        stream_name: given.optional("stream_name")?,
     };
     let result = client.hold_events(&name, &options, call).await?;
     result.to_record()
@@ -173,19 +180,23 @@ async fn signed_checkpoint(
 }
 
 async fn prove(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["stream", "offset"])?;
-    let stream: crate::types::StreamId = given.required("stream")?;
+    let given = Arguments::parse(record, &["stream", "offset", "stream_name"])?;
+    let (id, stream_name) = given.stream("stream", Arguments::required)?;
     let offset: u64 = given.required("offset")?;
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.prove(stream, offset, call).await?;
     record_of(&[("value", &result)])
 }
 
 async fn issue_proof(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["stream", "offset", "single_subject"])?;
-    let stream: crate::types::StreamId = given.required("stream")?;
+    let given = Arguments::parse(record, &["stream", "offset", "single_subject", "stream_name"])?;
+    let (id, stream_name) = given.stream("stream", Arguments::required)?;
     let offset: u64 = given.required("offset")?;
     let options =
         IssueProofOptions { single_subject: given.optional("single_subject")?.unwrap_or(false) };
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.issue_proof(stream, offset, &options, call).await?;
     result.to_record()
 }
@@ -225,8 +236,10 @@ async fn verify_cluster(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["stream"])?;
-    let stream: crate::types::StreamId = given.required("stream")?;
+    let given = Arguments::parse(record, &["stream", "stream_name"])?;
+    let (id, stream_name) = given.stream("stream", Arguments::required)?;
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.verify_cluster(stream, call).await?;
     result.to_record()
 }
@@ -234,7 +247,7 @@ async fn verify_cluster(
 async fn erase(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
     let given = Arguments::parse(
         record,
-        &["reference", "subject", "stream", "prefix", "offsets", "dry_run"],
+        &["reference", "subject", "stream", "prefix", "offsets", "dry_run", "stream_name"],
     )?;
     let reference: String = given.required("reference")?;
     let options = EraseOptions {
@@ -243,6 +256,7 @@ async fn erase(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec
         prefix: given.optional("prefix")?,
         offsets: given.optional("offsets")?,
         dry_run: given.optional("dry_run")?.unwrap_or(false),
+        stream_name: given.optional("stream_name")?,
     };
     let result = client.erase(&reference, &options, call).await?;
     result.to_record()
@@ -253,13 +267,17 @@ async fn erase_subject(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["reference", "subject", "stream", "prefix", "dry_run"])?;
+    let given = Arguments::parse(
+        record,
+        &["reference", "subject", "stream", "prefix", "dry_run", "stream_name"],
+    )?;
     let reference: String = given.required("reference")?;
     let subject: String = given.required("subject")?;
     let options = EraseSubjectOptions {
         stream: given.optional("stream")?,
         prefix: given.optional("prefix")?,
         dry_run: given.optional("dry_run")?.unwrap_or(false),
+        stream_name: given.optional("stream_name")?,
     };
     let result = client.erase_subject(&reference, &subject, &options, call).await?;
     result.to_record()
@@ -270,11 +288,14 @@ async fn erase_offsets(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["reference", "stream", "offsets", "dry_run"])?;
+    let given =
+        Arguments::parse(record, &["reference", "stream", "offsets", "dry_run", "stream_name"])?;
     let reference: String = given.required("reference")?;
-    let stream: crate::types::StreamId = given.required("stream")?;
+    let (id, stream_name) = given.stream("stream", Arguments::required)?;
     let offsets: Vec<u64> = given.required("offsets")?;
     let options = EraseOffsetsOptions { dry_run: given.optional("dry_run")?.unwrap_or(false) };
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.erase_offsets(&reference, stream, &offsets, &options, call).await?;
     result.to_record()
 }
@@ -284,10 +305,12 @@ async fn erase_stream(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["reference", "stream", "dry_run"])?;
+    let given = Arguments::parse(record, &["reference", "stream", "dry_run", "stream_name"])?;
     let reference: String = given.required("reference")?;
-    let stream: crate::types::StreamId = given.required("stream")?;
+    let (id, stream_name) = given.stream("stream", Arguments::required)?;
     let options = EraseStreamOptions { dry_run: given.optional("dry_run")?.unwrap_or(false) };
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.erase_stream(&reference, stream, &options, call).await?;
     result.to_record()
 }
@@ -335,7 +358,7 @@ async fn erase_subjects(
 ) -> Result<Vec<u8>, Error> {
     let given = Arguments::parse(
         record,
-        &["reference", "subjects", "stream", "prefix", "offsets", "dry_run"],
+        &["reference", "subjects", "stream", "prefix", "offsets", "dry_run", "stream_name"],
     )?;
     let reference: String = given.required("reference")?;
     let subjects: Vec<String> = given.required("subjects")?;
@@ -344,6 +367,7 @@ async fn erase_subjects(
         prefix: given.optional("prefix")?,
         offsets: given.optional("offsets")?,
         dry_run: given.optional("dry_run")?.unwrap_or(false),
+        stream_name: given.optional("stream_name")?,
     };
     let result = client.erase_subjects(&reference, &subjects, &options, call).await?;
     result.to_record()
@@ -375,9 +399,11 @@ async fn delete_stream(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["stream", "dry_run"])?;
-    let stream: crate::types::StreamId = given.required("stream")?;
+    let given = Arguments::parse(record, &["stream", "dry_run", "stream_name"])?;
+    let (id, stream_name) = given.stream("stream", Arguments::required)?;
     let options = DeleteStreamOptions { dry_run: given.optional("dry_run")?.unwrap_or(false) };
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.delete_stream(stream, &options, call).await?;
     result.to_record()
 }
@@ -444,11 +470,12 @@ async fn replay_parked(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["name", "stream", "offsets"])?;
+    let given = Arguments::parse(record, &["name", "stream", "offsets", "stream_name"])?;
     let name: String = given.required("name")?;
     let options = ReplayParkedOptions {
         stream: given.optional("stream")?,
         offsets: given.optional("offsets")?,
+        stream_name: given.optional("stream_name")?,
     };
     let result = client.replay_parked(&name, &options, call).await?;
     result.to_record()
@@ -459,11 +486,12 @@ async fn discard_parked(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["name", "stream", "offsets"])?;
+    let given = Arguments::parse(record, &["name", "stream", "offsets", "stream_name"])?;
     let name: String = given.required("name")?;
     let options = DiscardParkedOptions {
         stream: given.optional("stream")?,
         offsets: given.optional("offsets")?,
+        stream_name: given.optional("stream_name")?,
     };
     let result = client.discard_parked(&name, &options, call).await?;
     result.to_record()
@@ -493,10 +521,12 @@ async fn blocking_events(
 }
 
 async fn skip_event(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["name", "stream", "offset"])?;
+    let given = Arguments::parse(record, &["name", "stream", "offset", "stream_name"])?;
     let name: String = given.required("name")?;
-    let stream: crate::types::StreamId = given.required("stream")?;
+    let (id, stream_name) = given.stream("stream", Arguments::required)?;
     let offset: u64 = given.required("offset")?;
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.skip_event(&name, stream, offset, call).await?;
     result.to_record()
 }
@@ -656,8 +686,11 @@ async fn delete_reader(
 }
 
 async fn verify(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["stream_id"])?;
-    let stream_id = given.id("stream_id")?.into();
+    let given = Arguments::parse(record, &["stream_id", "stream_name"])?;
+    let (id, stream_name) = given.stream("stream_id", Arguments::id)?;
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream_id, call) =
+        (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.verify(stream_id, call).await?;
     result.to_record()
 }
@@ -667,8 +700,11 @@ async fn verify_locally(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["stream_id"])?;
-    let stream_id = given.id("stream_id")?.into();
+    let given = Arguments::parse(record, &["stream_id", "stream_name"])?;
+    let (id, stream_name) = given.stream("stream_id", Arguments::id)?;
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream_id, call) =
+        (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.verify_locally(stream_id, call).await?;
     result.to_record()
 }

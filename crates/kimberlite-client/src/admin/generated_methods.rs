@@ -5,6 +5,7 @@
 use kimberlite_wire::Error;
 
 use super::generated_types::*;
+use super::stream_names::Target;
 use super::values::Check;
 use crate::client::Client;
 use crate::config::CallOptions;
@@ -65,7 +66,13 @@ impl Client {
         if let Some(value) = &options.prefix {
             value.check("prefix")?;
         }
-        super::retention::set_policy(self, options, call).await
+        if let Some(value) = &options.stream_name {
+            value.check("stream_name")?;
+        }
+        let Target { client, stream, call } =
+            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
+        let options = &SetPolicyOptions { stream, stream_name: None, ..options.clone() };
+        super::retention::set_policy(&client, options, &call).await
     }
 
     /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
@@ -85,7 +92,13 @@ impl Client {
         if let Some(value) = &options.subject {
             value.check("subject")?;
         }
-        super::retention::place_hold(self, name, options, call).await
+        if let Some(value) = &options.stream_name {
+            value.check("stream_name")?;
+        }
+        let Target { client, stream, call } =
+            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
+        let options = &PlaceHoldOptions { stream, stream_name: None, ..options.clone() };
+        super::retention::place_hold(&client, name, options, &call).await
     }
 
     /// Places the same legal hold as place_hold, and counts the events that it protects. A count of
@@ -105,7 +118,13 @@ impl Client {
         if let Some(value) = &options.subject {
             value.check("subject")?;
         }
-        super::retention::hold_events(self, name, options, call).await
+        if let Some(value) = &options.stream_name {
+            value.check("stream_name")?;
+        }
+        let Target { client, stream, call } =
+            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
+        let options = &HoldEventsOptions { stream, stream_name: None, ..options.clone() };
+        super::retention::hold_events(&client, name, options, &call).await
     }
 
     /// Releases a legal hold, if it exists.
@@ -221,7 +240,13 @@ impl Client {
         if let Some(value) = &options.offsets {
             value.check("offsets")?;
         }
-        super::erasure::erase(self, reference, options, call).await
+        if let Some(value) = &options.stream_name {
+            value.check("stream_name")?;
+        }
+        let Target { client, stream, call } =
+            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
+        let options = &EraseOptions { stream, stream_name: None, ..options.clone() };
+        super::erasure::erase(&client, reference, options, &call).await
     }
 
     /// Permanently erases a subject's events, unless a hold or retention period protects them.
@@ -247,7 +272,13 @@ impl Client {
         if let Some(value) = &options.prefix {
             value.check("prefix")?;
         }
-        super::erase_scopes::erase_subject(self, reference, subject, options, call).await
+        if let Some(value) = &options.stream_name {
+            value.check("stream_name")?;
+        }
+        let Target { client, stream, call } =
+            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
+        let options = &EraseSubjectOptions { stream, stream_name: None, ..options.clone() };
+        super::erase_scopes::erase_subject(&client, reference, subject, options, &call).await
     }
 
     /// Permanently erases the events at the given offsets, unless a hold or retention period
@@ -361,7 +392,13 @@ impl Client {
         if let Some(value) = &options.offsets {
             value.check("offsets")?;
         }
-        super::erasure::erase_subjects(self, reference, subjects, options, call).await
+        if let Some(value) = &options.stream_name {
+            value.check("stream_name")?;
+        }
+        let Target { client, stream, call } =
+            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
+        let options = &EraseSubjectsOptions { stream, stream_name: None, ..options.clone() };
+        super::erasure::erase_subjects(&client, reference, subjects, options, &call).await
     }
 
     /// Makes the decisions that an open erasure request waits for. At least one decision is
@@ -458,7 +495,13 @@ impl Client {
         if let Some(value) = &options.offsets {
             value.check("offsets")?;
         }
-        super::groups::replay_parked(self, name, options, call).await
+        if let Some(value) = &options.stream_name {
+            value.check("stream_name")?;
+        }
+        let Target { client, stream, call } =
+            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
+        let options = &ReplayParkedOptions { stream, stream_name: None, ..options.clone() };
+        super::groups::replay_parked(&client, name, options, &call).await
     }
 
     /// Removes events from a group's parked list without handling them, so that the waiting events
@@ -478,7 +521,13 @@ impl Client {
         if let Some(value) = &options.offsets {
             value.check("offsets")?;
         }
-        super::groups::discard_parked(self, name, options, call).await
+        if let Some(value) = &options.stream_name {
+            value.check("stream_name")?;
+        }
+        let Target { client, stream, call } =
+            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
+        let options = &DiscardParkedOptions { stream, stream_name: None, ..options.clone() };
+        super::groups::discard_parked(&client, name, options, &call).await
     }
 
     /// Moves a named reader or worker group back, never forward. An open reader fails with

@@ -27,6 +27,8 @@ pub struct SetPolicyOptions {
     pub replace: bool,
     /// Deletes a stream once all of its events have expired. Requires an expiry period.
     pub delete_empty: bool,
+    /// Selects the stream by its name instead of its id.
+    pub stream_name: Option<String>,
 }
 
 impl SetPolicyOptions {
@@ -100,6 +102,13 @@ impl SetPolicyOptions {
         self.delete_empty = delete_empty;
         self
     }
+
+    /// Selects the stream by its name instead of its id.
+    #[must_use]
+    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
+        self.stream_name = Some(stream_name.into());
+        self
+    }
 }
 
 /// The options of [`Client::place_hold`](crate::Client::place_hold).
@@ -110,6 +119,8 @@ pub struct PlaceHoldOptions {
     pub stream: Option<crate::types::StreamId>,
     /// Holds only events with this subject.
     pub subject: Option<String>,
+    /// Selects the stream by its name instead of its id.
+    pub stream_name: Option<String>,
 }
 
 impl PlaceHoldOptions {
@@ -126,6 +137,13 @@ impl PlaceHoldOptions {
         self.subject = Some(subject.into());
         self
     }
+
+    /// Selects the stream by its name instead of its id.
+    #[must_use]
+    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
+        self.stream_name = Some(stream_name.into());
+        self
+    }
 }
 
 /// The options of [`Client::hold_events`](crate::Client::hold_events).
@@ -136,6 +154,8 @@ pub struct HoldEventsOptions {
     pub stream: Option<crate::types::StreamId>,
     /// Holds only events with this subject.
     pub subject: Option<String>,
+    /// Selects the stream by its name instead of its id.
+    pub stream_name: Option<String>,
 }
 
 impl HoldEventsOptions {
@@ -150,6 +170,13 @@ impl HoldEventsOptions {
     #[must_use]
     pub fn subject(mut self, subject: impl Into<String>) -> Self {
         self.subject = Some(subject.into());
+        self
+    }
+
+    /// Selects the stream by its name instead of its id.
+    #[must_use]
+    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
+        self.stream_name = Some(stream_name.into());
         self
     }
 }
@@ -202,6 +229,8 @@ pub struct EraseOptions {
     pub offsets: Option<Vec<u64>>,
     /// Reports the result without erasing anything.
     pub dry_run: bool,
+    /// Selects the stream by its name instead of its id.
+    pub stream_name: Option<String>,
 }
 
 impl EraseOptions {
@@ -239,6 +268,13 @@ impl EraseOptions {
         self.dry_run = dry_run;
         self
     }
+
+    /// Selects the stream by its name instead of its id.
+    #[must_use]
+    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
+        self.stream_name = Some(stream_name.into());
+        self
+    }
 }
 
 /// The options of [`Client::erase_subject`](crate::Client::erase_subject).
@@ -251,6 +287,8 @@ pub struct EraseSubjectOptions {
     pub prefix: Option<String>,
     /// Reports the result without erasing anything.
     pub dry_run: bool,
+    /// Selects the stream by its name instead of its id.
+    pub stream_name: Option<String>,
 }
 
 impl EraseSubjectOptions {
@@ -272,6 +310,13 @@ impl EraseSubjectOptions {
     #[must_use]
     pub fn dry_run(mut self, dry_run: bool) -> Self {
         self.dry_run = dry_run;
+        self
+    }
+
+    /// Selects the stream by its name instead of its id.
+    #[must_use]
+    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
+        self.stream_name = Some(stream_name.into());
         self
     }
 }
@@ -374,6 +419,8 @@ pub struct EraseSubjectsOptions {
     pub offsets: Option<Vec<u64>>,
     /// Reports the result without filing or erasing anything.
     pub dry_run: bool,
+    /// Selects the stream by its name instead of its id.
+    pub stream_name: Option<String>,
 }
 
 impl EraseSubjectsOptions {
@@ -402,6 +449,13 @@ impl EraseSubjectsOptions {
     #[must_use]
     pub fn dry_run(mut self, dry_run: bool) -> Self {
         self.dry_run = dry_run;
+        self
+    }
+
+    /// Selects the stream by its name instead of its id.
+    #[must_use]
+    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
+        self.stream_name = Some(stream_name.into());
         self
     }
 }
@@ -484,6 +538,8 @@ pub struct ReplayParkedOptions {
     pub stream: Option<crate::types::StreamId>,
     /// Replays only the events at these offsets of the stream.
     pub offsets: Option<Vec<u64>>,
+    /// Selects the stream by its name instead of its id.
+    pub stream_name: Option<String>,
 }
 
 impl ReplayParkedOptions {
@@ -500,6 +556,13 @@ impl ReplayParkedOptions {
         self.offsets = Some(offsets.into());
         self
     }
+
+    /// Selects the stream by its name instead of its id.
+    #[must_use]
+    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
+        self.stream_name = Some(stream_name.into());
+        self
+    }
 }
 
 /// The options of [`Client::discard_parked`](crate::Client::discard_parked).
@@ -510,6 +573,8 @@ pub struct DiscardParkedOptions {
     pub stream: Option<crate::types::StreamId>,
     /// Discards only the events at these offsets of the stream.
     pub offsets: Option<Vec<u64>>,
+    /// Selects the stream by its name instead of its id.
+    pub stream_name: Option<String>,
 }
 
 impl DiscardParkedOptions {
@@ -524,6 +589,13 @@ impl DiscardParkedOptions {
     #[must_use]
     pub fn offsets(mut self, offsets: impl Into<Vec<u64>>) -> Self {
         self.offsets = Some(offsets.into());
+        self
+    }
+
+    /// Selects the stream by its name instead of its id.
+    #[must_use]
+    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
+        self.stream_name = Some(stream_name.into());
         self
     }
 }

@@ -17,6 +17,7 @@ mod proofs;
 mod quotas;
 mod removal;
 mod retention;
+mod stream_names;
 mod token;
 mod values;
 mod verification;

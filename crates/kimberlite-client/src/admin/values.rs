@@ -97,6 +97,17 @@ impl<'a> Arguments<'a> {
         }
     }
 
+    /// A required stream: its id, which `decode` reads, or its name.
+    pub(super) fn stream(
+        &self,
+        key: &str,
+        decode: fn(&Self, &str) -> Result<u64, Error>,
+    ) -> Result<(Option<StreamId>, Option<String>), Error> {
+        let name = self.optional("stream_name")?;
+        let has_id = name.is_none() || self.find(key).is_some();
+        Ok((has_id.then(|| decode(self, key)).transpose()?.map(StreamId), name))
+    }
+
     pub(super) fn required<T: Decode>(&self, name: &str) -> Result<T, Error> {
         self.optional(name)?.ok_or_else(|| invalid(name, "is missing"))
     }

@@ -48,8 +48,10 @@ impl DirectBackend {
         timeout: Duration,
     ) -> Result<Answer, Error> {
         let started = Instant::now();
-        if let Some(stream) = stream {
+        let names = Vec::from_iter(stream.into_iter().flat_map(NamedStream::all));
+        for stream in names {
             // The request itself is not sent if this fails.
+            let timeout = timeout.saturating_sub(started.elapsed());
             let stream_id = self.resolve(stream, timeout).await.map_err(Error::without_effect)?;
             stream.address(&mut request.body, stream_id)?;
             stream.reached(stream_id);

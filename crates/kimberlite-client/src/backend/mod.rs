@@ -18,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kimberlite_wire::constant::MAX_TIMEOUT_MS;
 use kimberlite_wire::session::NamedStream;
-use kimberlite_wire::{Actor, ClientOptions, DataClass, Error, Request, Response, Role, Tagged};
+use kimberlite_wire::{Actor, ClientOptions, Error, Request, Response, Role, Tagged};
 
 #[cfg(feature = "local")]
 use self::embedded::EmbeddedBackend;
@@ -130,14 +130,12 @@ impl Backend {
 
     /// The same database for reads or appends of the stream with this name.
     pub(crate) fn for_stream(&self, name: &str) -> Backend {
-        self.creating_stream(name, None)
+        self.with_names(NamedStream::new(name))
     }
 
-    /// [`Backend::for_stream`], which creates a missing stream if it has a data class.
-    pub(crate) fn creating_stream(&self, name: &str, class: Option<DataClass>) -> Backend {
-        let mut stream = NamedStream::new(name);
-        stream.create = class;
-        let stream = Some(Arc::new(stream));
+    /// The same database for a call that depends on these stream names.
+    pub(crate) fn with_names(&self, names: NamedStream) -> Backend {
+        let stream = Some(Arc::new(names));
         Backend { shared: Arc::clone(&self.shared), actor: self.actor.clone(), stream }
     }
 
@@ -292,18 +290,18 @@ impl Backend {
     ) -> Result<Answer, Error> {
         self.process().check()?;
         let timeout = Duration::from_millis(self.timeout_ms(options)?);
+        let stream = self.stream.as_ref().filter(|stream| stream.applies_to(&request.body));
         match &self.shared.kind {
             BackendKind::Server(server) => {
-                server
-                    .call(self.actor.clone(), self.stream.clone(), request, payload, timeout, stop)
-                    .await
+                let (actor, stream) = (self.actor.clone(), stream.cloned());
+                server.call(actor, stream, request, payload, timeout, stop).await
             }
             #[cfg(feature = "local")]
             BackendKind::Embedded(embedded) => {
                 embedded
                     .call(
                         self.actor.clone(),
-                        self.stream.as_deref(),
+                        stream.map(Arc::as_ref),
                         &mut { request },
                         payload,
                         timeout,
@@ -313,7 +311,7 @@ impl Backend {
             }
             #[cfg(not(target_family = "wasm"))]
             BackendKind::Direct(direct) => {
-                Box::pin(direct.call(self.stream.as_deref(), request, payload, timeout)).await
+                Box::pin(direct.call(stream.map(Arc::as_ref), request, payload, timeout)).await
             }
         }
     }

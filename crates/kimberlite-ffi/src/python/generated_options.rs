@@ -51,6 +51,7 @@ pub(super) fn append_options(options: &Object, strings: &mut Strings) -> Outcome
         request_id,
         history_position,
         summary_type,
+        stream_names,
     ] = options.unpack()?;
     let mut raw = KmbAppendOptions::from_packed(0, []);
     if idempotent.to_bool()? {
@@ -70,6 +71,9 @@ pub(super) fn append_options(options: &Object, strings: &mut Strings) -> Outcome
     raw.history_position = history_position.to_u64()?;
     if let Some(text) = summary_type.optional() {
         (raw.summary_type, raw.summary_type_len) = strings.add(text)?;
+    }
+    if let Some(text) = stream_names.optional() {
+        (raw.stream_names, raw.stream_names_len) = strings.add(text)?;
     }
     Ok(raw)
 }

@@ -336,7 +336,7 @@ pub unsafe extern "C" fn kmb_transact(
             call,
             client,
             transaction_options(key),
-            transaction_of(parts, data, data_len, lens, attributes)?,
+            transaction_of(parts, data, data_len, lens, attributes, false)?,
         )
     })
 }
@@ -369,7 +369,7 @@ pub unsafe extern "C" fn kmb_submit_transact(
             call,
             client,
             transaction_options(key),
-            transaction_of(parts, data, data_len, lens, attributes)?,
+            transaction_of(parts, data, data_len, lens, attributes, false)?,
         )
     })
 }

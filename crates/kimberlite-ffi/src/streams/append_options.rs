@@ -41,7 +41,7 @@ pub(super) unsafe fn read_transact_options(
     // SAFETY: the caller guarantees it.
     let (StreamArgument::Id(_), options, packing) = (unsafe { read_append_options(0, options)? })
     else {
-        return Err(Error::invalid("options.stream_name is set; a transaction takes stream ids"));
+        return Err(Error::invalid("options.stream_name is set; a transaction takes stream_names"));
     };
     if packing.in_send_buffer {
         return Err(Error::invalid("a transaction does not accept KMB_APPEND_FROM_BUFFER"));

@@ -81,6 +81,13 @@ pub struct KmbAppendOptions {
     pub summary_type: *const c_char,
     /// The length of summary_type in bytes.
     pub summary_type_len: usize,
+    /// Names streams whose id is 0. It has a line for each part of a transaction, then for each
+    /// subject condition. Each line ends with a line feed, and is either empty or an equals sign
+    /// and a name.
+    /// UTF-8, or NULL.
+    pub stream_names: *const c_char,
+    /// The length of stream_names in bytes.
+    pub stream_names_len: usize,
 }
 
 pub(super) const APPEND_FLAGS: u32 = KMB_APPEND_IDEMPOTENT | KMB_APPEND_CREATE_STREAM;
@@ -115,6 +122,9 @@ impl KmbAppendOptions {
         if let Some(text) = strings.next() {
             (self.summary_type, self.summary_type_len) = (text.as_ptr().cast(), text.len());
         }
+        if let Some(text) = strings.next() {
+            (self.stream_names, self.stream_names_len) = (text.as_ptr().cast(), text.len());
+        }
         self
     }
 
@@ -144,6 +154,10 @@ impl KmbAppendOptions {
         let summary_type =
             unsafe { text("options.summary_type", self.summary_type, self.summary_type_len)? };
         options.summary_type = (!summary_type.is_empty()).then(|| summary_type.to_owned());
+        // SAFETY: the caller guarantees it.
+        let stream_names =
+            unsafe { text("options.stream_names", self.stream_names, self.stream_names_len)? };
+        options.stream_names = (!stream_names.is_empty()).then(|| stream_names.to_owned());
         Ok(options)
     }
 }

@@ -20,7 +20,7 @@ use crate::results::{KmbTransacted, transacted_pointer};
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct KmbStreamPart {
-    /// The stream.
+    /// The stream, or 0 if the option stream_names has its name.
     pub stream_id: u64,
     /// The next offset that it must have; for an append also KMB_ANY_OFFSET.
     pub offset: u64,
@@ -36,6 +36,7 @@ pub(super) unsafe fn transaction_of(
     data_len: usize,
     lens: *const u32,
     attributes: u32,
+    has_names: bool,
 ) -> Result<Transaction, Error> {
     let (what, count) = (
         "the number of the transaction's appends and conditions",
@@ -62,7 +63,10 @@ pub(super) unsafe fn transaction_of(
     let (appends, unchanged) =
         (appends.iter().map(append).collect(), unchanged.iter().map(condition).collect());
     let request = TransactRequest { appends, unchanged, ..TransactRequest::default() };
-    request.check()?;
+    // Parts with names all have the id 0, so the core checks them later.
+    if !has_names {
+        request.check()?;
+    }
     // SAFETY: the caller's promise.
     let events = unsafe { packed_batch(data, data_len, lens, events, attributes)? };
     Ok(Transaction::from_parts(request.appends, request.unchanged, events))
@@ -107,7 +111,9 @@ pub unsafe extern "C" fn kmb_transact_with(
         let call = Call::blocking(transacted_out).with_options(call)?;
         let (options, attributes) = read_transact_options(options)?;
         let parts = (parts, append_count, unchanged_count);
-        transact(call, client, options, transaction_of(parts, data, data_len, lens, attributes)?)
+        let has_names = options.stream_names.is_some();
+        let transaction = transaction_of(parts, data, data_len, lens, attributes, has_names)?;
+        transact(call, client, options, transaction)
     })
 }
 
@@ -133,6 +139,8 @@ pub unsafe extern "C" fn kmb_submit_transact_with(
         let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
         let (options, attributes) = read_transact_options(options)?;
         let parts = (parts, append_count, unchanged_count);
-        transact(call, client, options, transaction_of(parts, data, data_len, lens, attributes)?)
+        let has_names = options.stream_names.is_some();
+        let transaction = transaction_of(parts, data, data_len, lens, attributes, has_names)?;
+        transact(call, client, options, transaction)
     })
 }

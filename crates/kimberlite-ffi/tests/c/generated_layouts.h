@@ -12,7 +12,7 @@ _Static_assert(offsetof(KmbAggregate, event_count) == 40, "KmbAggregate.event_co
 _Static_assert(offsetof(KmbAggregate, last_offset) == 48, "KmbAggregate.last_offset");
 _Static_assert(offsetof(KmbAggregate, last_timestamp_ns) == 56, "KmbAggregate.last_timestamp_ns");
 _Static_assert(offsetof(KmbAggregate, commit_position) == 64, "KmbAggregate.commit_position");
-_Static_assert(sizeof(KmbAppendOptions) == 144, "KmbAppendOptions");
+_Static_assert(sizeof(KmbAppendOptions) == 160, "KmbAppendOptions");
 _Static_assert(offsetof(KmbAppendOptions, size) == 0, "KmbAppendOptions.size");
 _Static_assert(offsetof(KmbAppendOptions, flags) == 4, "KmbAppendOptions.flags");
 _Static_assert(offsetof(KmbAppendOptions, expected_offset) == 8, "KmbAppendOptions.expected_offset");
@@ -33,6 +33,8 @@ _Static_assert(offsetof(KmbAppendOptions, request_id_len) == 112, "KmbAppendOpti
 _Static_assert(offsetof(KmbAppendOptions, history_position) == 120, "KmbAppendOptions.history_position");
 _Static_assert(offsetof(KmbAppendOptions, summary_type) == 128, "KmbAppendOptions.summary_type");
 _Static_assert(offsetof(KmbAppendOptions, summary_type_len) == 136, "KmbAppendOptions.summary_type_len");
+_Static_assert(offsetof(KmbAppendOptions, stream_names) == 144, "KmbAppendOptions.stream_names");
+_Static_assert(offsetof(KmbAppendOptions, stream_names_len) == 152, "KmbAppendOptions.stream_names_len");
 _Static_assert(sizeof(KmbAppended) == 32, "KmbAppended");
 _Static_assert(offsetof(KmbAppended, first_offset) == 0, "KmbAppended.first_offset");
 _Static_assert(offsetof(KmbAppended, position) == 8, "KmbAppended.position");

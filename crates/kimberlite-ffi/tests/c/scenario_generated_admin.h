@@ -361,19 +361,19 @@ __attribute__((unused)) static void convert_TenantUsage(cJSON *list, KmbField re
 static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
   KmbField out;
   if (strcmp(op, "set_policy") == 0) {
-    const char *const names[] = { "stream", "stream", "prefix", "prefix", "keep_for_ms", "keep_for_ms", "locked", "locked", "dry_run", "dry_run", "expire_after_ms", "expire_after_ms", "whole_stream", "whole_stream", "pack_blocks", "pack_blocks", "replace", "replace", "delete_empty", "delete_empty", NULL };
+    const char *const names[] = { "stream", "stream", "prefix", "prefix", "keep_for_ms", "keep_for_ms", "locked", "locked", "dry_run", "dry_run", "expire_after_ms", "expire_after_ms", "whole_stream", "whole_stream", "pack_blocks", "pack_blocks", "replace", "replace", "delete_empty", "delete_empty", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_SET_POLICY, false, names, a, &out));
     put_SetPolicyResult_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "place_hold") == 0) {
-    const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", NULL };
+    const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_PLACE_HOLD, false, names, a, &out));
     put_PlaceHoldResult_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "hold_events") == 0) {
-    const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", NULL };
+    const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_HOLD_EVENTS, false, names, a, &out));
     put_HoldEventsResult_fields(result, out);
     return KMB_OK;
@@ -391,13 +391,13 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "prove") == 0) {
-    const char *const names[] = { "stream", "stream", "offset", "offset", NULL };
+    const char *const names[] = { "stream", "stream", "offset", "offset", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_PROVE, false, names, a, &out));
     convert_string(result, field_of(out, "value", NULL));
     return KMB_OK;
   }
   if (strcmp(op, "issue_proof") == 0) {
-    const char *const names[] = { "stream", "stream", "offset", "offset", "single_subject", "single_subject", NULL };
+    const char *const names[] = { "stream", "stream", "offset", "offset", "single_subject", "single_subject", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_ISSUE_PROOF, false, names, a, &out));
     put_IssuedProof_fields(result, out);
     return KMB_OK;
@@ -421,31 +421,31 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "verify_cluster") == 0) {
-    const char *const names[] = { "stream", "stream", NULL };
+    const char *const names[] = { "stream", "stream", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_VERIFY_CLUSTER, false, names, a, &out));
     put_VerifiedStream_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "erase") == 0) {
-    const char *const names[] = { "reference", "reference", "subject", "subject", "stream", "stream", "prefix", "prefix", "offsets", "offsets", "dry_run", "dry_run", NULL };
+    const char *const names[] = { "reference", "reference", "subject", "subject", "stream", "stream", "prefix", "prefix", "offsets", "offsets", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_ERASE, false, names, a, &out));
     put_ErasureReceipt_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "erase_subject") == 0) {
-    const char *const names[] = { "reference", "reference", "subject", "subject", "stream", "stream", "prefix", "prefix", "dry_run", "dry_run", NULL };
+    const char *const names[] = { "reference", "reference", "subject", "subject", "stream", "stream", "prefix", "prefix", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_ERASE_SUBJECT, false, names, a, &out));
     put_ErasureReceipt_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "erase_offsets") == 0) {
-    const char *const names[] = { "reference", "reference", "stream", "stream", "offsets", "offsets", "dry_run", "dry_run", NULL };
+    const char *const names[] = { "reference", "reference", "stream", "stream", "offsets", "offsets", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_ERASE_OFFSETS, false, names, a, &out));
     put_ErasureReceipt_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "erase_stream") == 0) {
-    const char *const names[] = { "reference", "reference", "stream", "stream", "dry_run", "dry_run", NULL };
+    const char *const names[] = { "reference", "reference", "stream", "stream", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_ERASE_STREAM, false, names, a, &out));
     put_ErasureReceipt_fields(result, out);
     return KMB_OK;
@@ -469,7 +469,7 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "erase_subjects") == 0) {
-    const char *const names[] = { "reference", "reference", "subjects", "subjects", "stream", "stream", "prefix", "prefix", "offsets", "offsets", "dry_run", "dry_run", NULL };
+    const char *const names[] = { "reference", "reference", "subjects", "subjects", "stream", "stream", "prefix", "prefix", "offsets", "offsets", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_ERASE_SUBJECTS, false, names, a, &out));
     put_ErasureOutcome_fields(result, out);
     return KMB_OK;
@@ -481,7 +481,7 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "delete_stream") == 0) {
-    const char *const names[] = { "stream", "stream", "dry_run", "dry_run", NULL };
+    const char *const names[] = { "stream", "stream", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_DELETE_STREAM, false, names, a, &out));
     put_DeleteStreamResult_fields(result, out);
     return KMB_OK;
@@ -523,13 +523,13 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "replay_parked") == 0) {
-    const char *const names[] = { "name", "name", "stream", "stream", "offsets", "offsets", NULL };
+    const char *const names[] = { "name", "name", "stream", "stream", "offsets", "offsets", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_REPLAY_PARKED, false, names, a, &out));
     put_ParkedResult_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "discard_parked") == 0) {
-    const char *const names[] = { "name", "name", "stream", "stream", "offsets", "offsets", NULL };
+    const char *const names[] = { "name", "name", "stream", "stream", "offsets", "offsets", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_DISCARD_PARKED, false, names, a, &out));
     put_ParkedResult_fields(result, out);
     return KMB_OK;
@@ -547,7 +547,7 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "skip_event") == 0) {
-    const char *const names[] = { "name", "name", "stream", "stream", "offset", "offset", NULL };
+    const char *const names[] = { "name", "name", "stream", "stream", "offset", "offset", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_SKIP_EVENT, false, names, a, &out));
     put_ParkedResult_fields(result, out);
     return KMB_OK;
@@ -604,6 +604,22 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "tenant_id", "tenant", NULL };
     TRY(invoke(KMB_INVOKE_TENANT_USAGE, false, names, a, &out));
     put_TenantUsage_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "verify") == 0) {
+    const char *const names[] = { "stream_id", "stream", "stream_name", "stream_name", NULL };
+    TRY(invoke(KMB_INVOKE_VERIFY, false, names, a, &out));
+    convert_bool(result, field_of(out, "valid", NULL));
+    convert_number(result, field_of(out, "count", NULL));
+    convert_bytes(result, field_of(out, "head", NULL));
+    return KMB_OK;
+  }
+  if (strcmp(op, "verify_locally") == 0) {
+    const char *const names[] = { "stream_id", "stream", "stream_name", "stream_name", NULL };
+    TRY(invoke(KMB_INVOKE_VERIFY_LOCALLY, false, names, a, &out));
+    convert_bool(result, field_of(out, "valid", NULL));
+    convert_number(result, field_of(out, "count", NULL));
+    convert_bytes(result, field_of(out, "head", NULL));
     return KMB_OK;
   }
   fprintf(stderr, "unknown call %s\n", op);

@@ -53,6 +53,26 @@ static KmbError op_create_stream(const cJSON *a, cJSON *result) {
   return KMB_OK;
 }
 
+/* Sets the option stream_names if a part of the write has a name. */
+static void add_stream_names(const cJSON *a, KmbAppendOptions *options) {
+  const char *const lists[] = {"appends", "unchanged", "conditions"};
+  const size_t count = length(a, lists[0]) + length(a, lists[1]) + length(a, lists[2]);
+  const size_t size = count * (KMB_LIMIT_STREAM_NAME_BYTES + 2) + 1;
+  char *lines = scratch(size, 1);
+  size_t used = 0;
+  for (size_t i = 0; i < 3; i++) {
+    const cJSON *part;
+    cJSON_ArrayForEach(part, argument(a, lists[i])) {
+      const char *mark = argument(part, "stream_name") == NULL ? "" : "=";
+      const char *name = text(part, "stream_name");
+      used += (size_t)snprintf(lines + used, size - used, "%s%s\n", mark, name);
+      REQUIRE(used < size);
+    }
+  }
+  options->stream_names = lines;
+  options->stream_names_len = used == count ? 0 : used;
+}
+
 static KmbAppendOptions append_options(const cJSON *a, const Packed *events) {
   KmbSubjectCondition *conditions = scratch(length(a, "conditions"), sizeof *conditions);
   size_t count = 0;
@@ -74,6 +94,7 @@ static KmbAppendOptions append_options(const cJSON *a, const Packed *events) {
   if (argument(a, "stream_name") != NULL) options.stream_name = text(a, "stream_name");
   options.stream_name_len = strlen(text(a, "stream_name"));
   add_append_options(a, &options);
+  add_stream_names(a, &options);
   return options;
 }
 
@@ -243,6 +264,9 @@ static KmbError op_query(const cJSON *a, cJSON *result) {
 }
 
 static KmbError verify(bool locally, const cJSON *a, cJSON *result) {
+  if (argument(a, "stream_name") != NULL) {
+    return call_admin(locally ? "verify_locally" : "verify", a, result);
+  }
   KmbVerification found;
   uint64_t stream = number(a, "stream");
   TRY((locally ? kmb_verify_locally : kmb_verify)(client, stream, &call, &found, &detail));

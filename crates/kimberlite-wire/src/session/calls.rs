@@ -64,8 +64,8 @@ pub(super) struct CallState {
     pub(super) stream: Option<Arc<NamedStream>>,
     /// The generation of the name cache in which it was last sent.
     pub(super) generation: u64,
-    /// Whether a lookup has followed its start, so that its stream id is not an outdated one.
-    pub(super) is_looked_up: bool,
+    /// The lookups since its start. With one for each name, no stream id is an outdated one.
+    pub(super) lookups: usize,
     pub(super) bytes: Bytes,
     pub(super) deadline_ms: u64,
     /// The time that it had at its start.
@@ -112,7 +112,7 @@ impl CallState {
             actor: None,
             stream: None,
             generation: 0,
-            is_looked_up: false,
+            lookups: 0,
             bytes: call.payload,
             deadline_ms: call.deadline_ms,
             timeout_ms: call.deadline_ms.saturating_sub(now_ms),
@@ -157,12 +157,13 @@ impl CallState {
         self.copy_lost || matches!(self.stage, CallStage::Sent { .. })
     }
 
-    /// Whether it has a cached id for its stream name, and cannot have reached that stream.
+    /// Whether it has a cached id for a stream name, and cannot have reached that stream.
     pub(super) fn may_change_stream(&self) -> bool {
         let may_have_appended = self.copy_lost && self.key.is_some();
-        !self.is_looked_up
-            && !may_have_appended
-            && self.stream.as_ref().is_some_and(|stream| stream.stream_id() == 0)
+        let may_be_outdated = |names: &NamedStream| {
+            self.lookups < names.all().count() && names.all().any(|name| name.stream_id() == 0)
+        };
+        !may_have_appended && self.stream.as_deref().is_some_and(may_be_outdated)
     }
 
     /// Discards the response so far, because the request is sent again.
@@ -288,7 +289,7 @@ impl Session {
             CallStage::Moving => {}
             stage @ (CallStage::Resolving(_) | CallStage::AwaitingCreation) => {
                 self.unresolved_appends.remove(&id);
-                if let Some(stream) = &call.stream {
+                for stream in call.stream.iter().flat_map(|names| names.all()) {
                     self.creations.leave(stream, id);
                 }
                 if let CallStage::Resolving(lookup) = stage {
@@ -425,7 +426,7 @@ impl Session {
             return;
         };
         if let (Some(stream), ErrorCode::StreamNotFound) = (&call.stream, error.code) {
-            self.names.remove(stream);
+            stream.all().for_each(|name| self.names.remove(name));
             if call.may_change_stream() {
                 return self.resolve_replaced(id);
             }

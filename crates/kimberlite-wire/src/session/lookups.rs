@@ -16,7 +16,7 @@ impl Session {
         self.names.get(name, None)
     }
 
-    /// Returns whether a call has its stream id. Otherwise, it has failed or waits for a lookup.
+    /// Returns whether a call has its stream ids. Otherwise, it has failed or waits for a lookup.
     pub(super) fn resolve(&mut self, id: CallId) -> bool {
         self.try_resolve(id).unwrap_or_else(|error| {
             self.fail(id, error);
@@ -26,18 +26,24 @@ impl Session {
 
     fn try_resolve(&mut self, id: CallId) -> Result<bool, Error> {
         let Some(call) = self.calls.get_mut(&id.0) else { return Ok(false) };
-        let Some(stream) = &call.stream else { return Ok(true) };
+        let Some(names) = &call.stream else { return Ok(true) };
         // With a `read_position`, the database detects a recreated stream.
-        if stream.stream_id() == 0
-            && !call.is_looked_up
+        if call.lookups == 0
             && call.tags.get(tag::READ_POSITION).or(call.tags.get(tag::HISTORY_POSITION)).is_none()
         {
-            self.names.pin(stream, &call.request);
+            for stream in names.all().filter(|stream| stream.stream_id() == 0) {
+                self.names.pin(stream, &call.request);
+            }
         }
-        if let Some(stream_id) = self.names.get(&stream.name, stream.create) {
-            return stream.address(&mut call.request, stream_id).map(|()| true);
+        let mut missing = None;
+        for stream in names.all() {
+            match self.names.get(&stream.name, stream.create) {
+                Some(stream_id) => stream.address(&mut call.request, stream_id)?,
+                None => missing = missing.or(Some(stream)),
+            }
         }
-        call.is_looked_up = true;
+        let Some(stream) = missing else { return Ok(true) };
+        call.lookups += 1;
         let lookup = stream.lookup()?;
         let Tagged { body: request, tags } = stream.tagged_creation().unwrap_or(lookup.into());
         if call.append_stream().is_some() {
@@ -72,9 +78,18 @@ impl Session {
     /// will fail too, and move now so that newer ones cannot overtake them.
     pub(super) fn resolve_replaced(&mut self, id: CallId) {
         let stream_id = self.calls.get(&id.0).and_then(CallState::append_stream);
+        let has_single_name = |c: &CallState| c.stream.as_ref().is_some_and(|s| s.is_single());
+        let had_single_name = self.calls.get(&id.0).is_some_and(has_single_name);
         self.resolve_again(id);
         if stream_id.is_some() {
-            let ids = self.calls_where(|c| c.append_stream() == stream_id && c.may_change_stream());
+            // A write with several names may have failed for another stream than a later one has,
+            // so that the later one can succeed if it was sent.
+            let will_fail = |c: &CallState| {
+                c.stage == CallStage::Waiting || (had_single_name && has_single_name(c))
+            };
+            let ids = self.calls_where(|c| {
+                c.append_stream() == stream_id && c.may_change_stream() && will_fail(c)
+            });
             for later in ids.into_iter().filter(|other| *other > id) {
                 self.resolve_again(later);
             }

@@ -8,7 +8,6 @@
 use std::collections::HashMap;
 
 use super::named_stream::NamedStream;
-use crate::generated_contract::constant::ANY_OFFSET;
 use crate::generated_contract::{DataClass, limit};
 use crate::generated_messages::{Request, Response};
 
@@ -39,10 +38,10 @@ impl NameCache {
         (has_class && entry.generation >= self.valid_from).then_some(entry.stream_id)
     }
 
-    /// Binds an append that depends on offsets to the stream that last had its name, in any
+    /// Binds a write that depends on offsets to the stream that last had its name, in any
     /// generation. The caller's offsets are from that stream, and may match another by chance.
     pub fn pin(&self, stream: &NamedStream, request: &Request) {
-        if depends_on_offsets(request)
+        if stream.has_offset_in(request)
             && let Some(entry) = self.entries.get(stream.name.to_ascii_lowercase().as_str())
         {
             stream.reached(entry.stream_id);
@@ -101,18 +100,5 @@ impl NameCache {
         }
         self.entries
             .insert(name.to_ascii_lowercase().into(), Entry { stream_id, data_class, generation });
-    }
-}
-
-/// Offset 0 is right for any new stream.
-fn depends_on_offsets(request: &Request) -> bool {
-    let is_later = |offset| (1..ANY_OFFSET).contains(&offset);
-    match request {
-        Request::Append(append) => is_later(append.expected_offset),
-        Request::AppendIf(write) if write.unchanged.is_empty() => {
-            write.appends.iter().any(|append| is_later(append.expected_offset))
-                || write.conditions.iter().any(|c| c.stream_id == 0 && c.since_offset > 0)
-        }
-        _ => false,
     }
 }

@@ -209,10 +209,8 @@ impl Session {
             if let Some(conn) = self.connections.get(&connection) {
                 self.names.learn(&call.request, &body, conn.generation, call.generation);
             }
-            if let Some(stream) = &call.stream
-                && let Some(stream_id) = call.request.stream_id_mut()
-            {
-                stream.reached(*stream_id);
+            if let Some(stream) = &call.stream {
+                stream.reached_by(&mut call.request);
             }
             if call.kind == CallKind::Collect {
                 call.body = Some(Tagged { body, tags });

@@ -57,7 +57,7 @@ impl Script {
             let request = Request::decode(operation, &frame.body).unwrap();
             self.requests.push((connection, frame.header, request));
             if operation == Operation::Hello {
-                let hello = HelloResponse { protocol_version: 1, ..Default::default() };
+                let hello = HelloResponse { protocol_version: 2, ..Default::default() };
                 self.respond(self.requests.len() - 1, Response::Hello(hello));
             }
         }
@@ -87,11 +87,25 @@ impl Script {
     }
 
     fn call(&mut self, name: Option<&str>, request: Request) -> CallId {
+        self.call_with(name.map(NamedStream::new), request)
+    }
+
+    fn call_with(&mut self, names: Option<NamedStream>, request: Request) -> CallId {
         let call =
             Call { request, payload: Bytes::new(), deadline_ms: 1000, kind: CallKind::Collect };
-        let id = self.session.call_named(None, name.map(NamedStream::new).map(Arc::new), call, 0);
+        let id = self.session.call_named(None, names.map(Arc::new), call, 0);
         self.run();
         id
+    }
+
+    fn transact(&mut self, streams: &[&str], sequence: u64) {
+        let mut names = None;
+        for (index, name) in streams.iter().enumerate() {
+            NamedStream::add_part(&mut names, index, name);
+        }
+        let appends = vec![StreamAppend::default(); streams.len()];
+        let request = TransactRequest { appends, producer_id: 1, sequence, ..Default::default() };
+        self.call_with(names, Request::Transact(request));
     }
 
     fn read(&mut self, name: &str) {
@@ -127,6 +141,10 @@ impl Script {
             Request::StreamInfo(lookup) => format!("find {}", lookup.name),
             Request::Read(read) => format!("read {}", read.stream_id),
             Request::Append(append) => format!("#{} to {}", append.sequence, append.stream_id),
+            Request::Transact(write) => {
+                let ids = Vec::from_iter(write.appends.iter().map(|append| append.stream_id));
+                format!("#{} to {ids:?}", write.sequence)
+            }
             other => other.operation().name().into(),
         };
         self.requests.iter().map(describe).collect()
@@ -226,6 +244,39 @@ fn appends_keep_their_order() {
     script.run();
     assert_eq!(script.sent()[4..], ["#5 to 7"]);
     assert_eq!(script.session.pending_calls(), 4);
+}
+
+/// A transaction waits for all of its names, and a later one does not overtake it.
+#[test]
+fn transactions_keep_their_order() {
+    let mut script = Script::new(1);
+    script.list(vec![info("b", 2)]);
+    script.transact(&["a", "b", "c"], 1);
+    script.transact(&["b"], 2);
+    assert_eq!(script.sent(), ["find a"]);
+    script.found(0, "a", 1);
+    assert_eq!(script.sent(), ["find c"]);
+    script.found(0, "c", 3);
+    assert_eq!(script.sent(), ["#1 to [1, 2, 3]", "#2 to [2]"]);
+}
+
+/// A request that is resent after a reconnection needs its name to still have the same id.
+#[test]
+fn a_guard_stops_a_request_for_a_reassigned_id() {
+    for (stream_id, resent) in [(1, vec!["verify"]), (2, vec![])] {
+        let mut script = Script::new(1);
+        script.list(vec![info("a", 1)]);
+        let verify = Request::Verify(VerifyRequest { stream_id: 1 });
+        script.call_with(Some(NamedStream::guard("a", 1)), verify);
+        let (connection, ..) = script.requests.remove(0);
+        script.session.disconnected(connection, Error::new(ErrorCode::ConnectionFailed, "lost"), 0);
+        script.session.tick(500);
+        script.run();
+        assert_eq!(script.sent(), ["find a"]);
+        script.found(0, "a", stream_id);
+        assert_eq!(script.sent(), resent);
+        assert_eq!(script.errors.len(), 1 - resent.len());
+    }
 }
 
 /// A call ends at its deadline, during the lookup or after it, and leaves nothing behind.

@@ -43,6 +43,8 @@ struct SetPolicyOptions {
   internal::FlagOrTimeout delete_empty = false;
   /// The call's deadline.
   Timeout timeout = delete_empty.timeout();
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// The options of `place_hold`. Set them by name, because later versions may add more.
@@ -53,6 +55,8 @@ struct PlaceHoldOptions {
   std::optional<std::string> subject = std::nullopt;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// The options of `hold_events`. Set them by name, because later versions may add more.
@@ -61,6 +65,8 @@ struct HoldEventsOptions : private internal::Extensible {
   std::optional<StreamId> stream = std::nullopt;
   /// Holds only events with this subject.
   std::optional<std::string> subject = std::nullopt;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
 };
@@ -95,6 +101,8 @@ struct EraseOptions {
   bool dry_run = false;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// The options of `erase_subject`. Set them by name, because later versions may add more.
@@ -107,6 +115,8 @@ struct EraseSubjectOptions {
   bool dry_run = false;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// The options of `erase_offsets`. Set them by name, because later versions may add more.
@@ -155,6 +165,8 @@ struct EraseSubjectsOptions : private internal::Extensible {
   std::optional<std::vector<Offset>> offsets = std::nullopt;
   /// Reports the result without filing or erasing anything.
   bool dry_run = false;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
 };
@@ -191,6 +203,8 @@ struct ReplayParkedOptions {
   std::optional<std::vector<Offset>> offsets = std::nullopt;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// The options of `discard_parked`. Set them by name, because later versions may add more.
@@ -201,6 +215,8 @@ struct DiscardParkedOptions {
   std::optional<std::vector<Offset>> offsets = std::nullopt;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// The options of `rewind_reader`. Set them by name, because later versions may add more.
@@ -1148,6 +1164,7 @@ class AdminCalls {
     if (options.pack_blocks) arguments.add("pack_blocks", 1U);
     if (options.replace) arguments.add("replace", 1U);
     if (options.delete_empty) arguments.add("delete_empty", 1U);
+    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_SET_POLICY, arguments, options.timeout, internal::read_set_policy_result);
   }
@@ -1162,6 +1179,7 @@ class AdminCalls {
     arguments.add("name", name);
     if (options.stream) arguments.add("stream", *options.stream);
     if (options.subject) arguments.add("subject", *options.subject);
+    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_PLACE_HOLD, arguments, options.timeout, internal::read_place_hold_result);
   }
@@ -1176,6 +1194,7 @@ class AdminCalls {
     arguments.add("name", name);
     if (options.stream) arguments.add("stream", *options.stream);
     if (options.subject) arguments.add("subject", *options.subject);
+    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_HOLD_EVENTS, arguments, options.timeout, internal::read_hold_events_result);
   }
@@ -1215,6 +1234,22 @@ class AdminCalls {
         KMB_INVOKE_PROVE, arguments, options.timeout, internal::read_string);
   }
 
+  /// Returns a proof that an event is part of the signed history. The proof contains the event's
+  /// whole block.
+  /// @param stream The event's stream.
+  /// @param offset The event's offset.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `std::string`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto prove(const Name &stream, Offset offset, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream_name", std::string_view(stream));
+    arguments.add("offset", offset);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_PROVE, arguments, options.timeout, internal::read_string);
+  }
+
   /// Returns the same proof as prove, and counts the other events and subjects that it discloses.
   /// @param stream The event's stream.
   /// @param offset The event's offset.
@@ -1223,6 +1258,22 @@ class AdminCalls {
   auto issue_proof(StreamId stream, Offset offset, const IssueProofOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream", stream);
+    arguments.add("offset", offset);
+    if (options.single_subject) arguments.add("single_subject", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_ISSUE_PROOF, arguments, options.timeout, internal::read_issued_proof);
+  }
+
+  /// Returns the same proof as prove, and counts the other events and subjects that it discloses.
+  /// @param stream The event's stream.
+  /// @param offset The event's offset.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `IssuedProof`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto issue_proof(const Name &stream, Offset offset, const IssueProofOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream_name", std::string_view(stream));
     arguments.add("offset", offset);
     if (options.single_subject) arguments.add("single_subject", 1U);
     return static_cast<Derived &>(*this).invoke(
@@ -1257,6 +1308,21 @@ class AdminCalls {
         KMB_INVOKE_VERIFY_CLUSTER, arguments, options.timeout, internal::read_verified_stream);
   }
 
+  /// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`,
+  /// it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
+  /// `CORRUPTION` if any copy is damaged.
+  /// @param stream The stream.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `VerifiedStream`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto verify_cluster(const Name &stream, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream_name", std::string_view(stream));
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_VERIFY_CLUSTER, arguments, options.timeout, internal::read_verified_stream);
+  }
+
   /// Permanently erases the events that match all given options, unless a hold or retention period
   /// protects them. Requires a subject or a stream; a stream alone selects all of its events.
   /// Repeating a call finishes its work.
@@ -1272,6 +1338,7 @@ class AdminCalls {
     if (options.prefix) arguments.add("prefix", *options.prefix);
     if (options.offsets) arguments.add("offsets", *options.offsets);
     if (options.dry_run) arguments.add("dry_run", 1U);
+    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_ERASE, arguments, options.timeout, internal::read_erasure_receipt);
   }
@@ -1290,6 +1357,7 @@ class AdminCalls {
     if (options.stream) arguments.add("stream", *options.stream);
     if (options.prefix) arguments.add("prefix", *options.prefix);
     if (options.dry_run) arguments.add("dry_run", 1U);
+    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_ERASE_SUBJECT, arguments, options.timeout, internal::read_erasure_receipt);
   }
@@ -1312,6 +1380,26 @@ class AdminCalls {
         KMB_INVOKE_ERASE_OFFSETS, arguments, options.timeout, internal::read_erasure_receipt);
   }
 
+  /// Permanently erases the events at the given offsets, unless a hold or retention period protects
+  /// them. Repeating a call finishes its work.
+  /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+  /// it must not name a person.
+  /// @param stream The stream.
+  /// @param offsets The offsets of the events; at least one.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `ErasureReceipt`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto erase_offsets(std::string_view reference, const Name &stream, const std::vector<Offset> &offsets, const EraseOffsetsOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("reference", reference);
+    arguments.add("stream_name", std::string_view(stream));
+    arguments.add("offsets", offsets);
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_ERASE_OFFSETS, arguments, options.timeout, internal::read_erasure_receipt);
+  }
+
   /// Permanently erases all events of a stream, unless a hold or retention period protects them.
   /// Repeating a call finishes its work.
   /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
@@ -1323,6 +1411,24 @@ class AdminCalls {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
     arguments.add("stream", stream);
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_ERASE_STREAM, arguments, options.timeout, internal::read_erasure_receipt);
+  }
+
+  /// Permanently erases all events of a stream, unless a hold or retention period protects them.
+  /// Repeating a call finishes its work.
+  /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+  /// it must not name a person.
+  /// @param stream The stream.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `ErasureReceipt`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto erase_stream(std::string_view reference, const Name &stream, const EraseStreamOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("reference", reference);
+    arguments.add("stream_name", std::string_view(stream));
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_ERASE_STREAM, arguments, options.timeout, internal::read_erasure_receipt);
@@ -1384,6 +1490,7 @@ class AdminCalls {
     if (options.prefix) arguments.add("prefix", *options.prefix);
     if (options.offsets) arguments.add("offsets", *options.offsets);
     if (options.dry_run) arguments.add("dry_run", 1U);
+    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_ERASE_SUBJECTS, arguments, options.timeout, internal::read_erasure_outcome);
   }
@@ -1413,6 +1520,21 @@ class AdminCalls {
   auto delete_stream(StreamId stream, const DeleteStreamOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream", stream);
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_DELETE_STREAM, arguments, options.timeout, internal::read_delete_stream_result);
+  }
+
+  /// Deletes a stream whose events have all expired or been erased. Its name becomes available, and
+  /// its id is never reused.
+  /// @param stream The stream.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `DeleteStreamResult`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto delete_stream(const Name &stream, const DeleteStreamOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream_name", std::string_view(stream));
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_DELETE_STREAM, arguments, options.timeout, internal::read_delete_stream_result);
@@ -1485,6 +1607,7 @@ class AdminCalls {
     arguments.add("name", name);
     if (options.stream) arguments.add("stream", *options.stream);
     if (options.offsets) arguments.add("offsets", *options.offsets);
+    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_REPLAY_PARKED, arguments, options.timeout, internal::read_parked_result);
   }
@@ -1499,6 +1622,7 @@ class AdminCalls {
     arguments.add("name", name);
     if (options.stream) arguments.add("stream", *options.stream);
     if (options.offsets) arguments.add("offsets", *options.offsets);
+    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_DISCARD_PARKED, arguments, options.timeout, internal::read_parked_result);
   }
@@ -1538,6 +1662,24 @@ class AdminCalls {
     internal::RecordWriter arguments;
     arguments.add("name", name);
     arguments.add("stream", stream);
+    arguments.add("offset", offset);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_SKIP_EVENT, arguments, options.timeout, internal::read_parked_result);
+  }
+
+  /// Makes a worker group continue without one of its blocking events. The event stays in its
+  /// stream, and the audit trail records the decision.
+  /// @param name The group.
+  /// @param stream The event's stream.
+  /// @param offset The event's offset.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `ParkedResult`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto skip_event(std::string_view name, const Name &stream, Offset offset, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("name", name);
+    arguments.add("stream_name", std::string_view(stream));
     arguments.add("offset", offset);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_SKIP_EVENT, arguments, options.timeout, internal::read_parked_result);
@@ -1734,6 +1876,20 @@ class AdminCalls {
         KMB_INVOKE_VERIFY, arguments, options.timeout, internal::read_verification);
   }
 
+  /// Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
+  /// cluster members are skipped with a logged warning; `verify_cluster` fails instead.
+  /// @param stream The stream.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `Verification`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto verify(const Name &stream, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream_name", std::string_view(stream));
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_VERIFY, arguments, options.timeout, internal::read_verification);
+  }
+
   /// Reads a stream up to its current end and verifies its hash chain in this process. It trusts
   /// the server only for the stream's name, class and head: the result is invalid if events are
   /// withheld or if the chain ends with another head. The timeout applies to each read.
@@ -1743,6 +1899,21 @@ class AdminCalls {
   auto verify_locally(StreamId stream, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream_id", stream);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_VERIFY_LOCALLY, arguments, options.timeout, internal::read_verification);
+  }
+
+  /// Reads a stream up to its current end and verifies its hash chain in this process. It trusts
+  /// the server only for the stream's name, class and head: the result is invalid if events are
+  /// withheld or if the chain ends with another head. The timeout applies to each read.
+  /// @param stream The stream.
+  /// @tparam Name A string with the stream's name.
+  /// @param options The options.
+  /// @return `Verification`
+  template <typename Name, internal::IfName<Name> = 0>
+  auto verify_locally(const Name &stream, const CallOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add("stream_name", std::string_view(stream));
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_LOCALLY, arguments, options.timeout, internal::read_verification);
   }
@@ -1761,3 +1932,27 @@ class AdminCalls {
 
 }  // namespace KIMBERLITE_MODE
 }  // namespace kimberlite
+
+/// @cond
+KIMBERLITE_BINDINGS(SetPolicyOptions, 11, value.stream, value.prefix, value.keep_for, value.locked, value.dry_run, value.expire_after, value.whole_stream, value.pack_blocks, value.replace, value.delete_empty, value.timeout);
+/// @endcond
+
+/// @cond
+KIMBERLITE_BINDINGS(PlaceHoldOptions, 3, value.stream, value.subject, value.timeout);
+/// @endcond
+
+/// @cond
+KIMBERLITE_BINDINGS(EraseOptions, 6, value.subject, value.stream, value.prefix, value.offsets, value.dry_run, value.timeout);
+/// @endcond
+
+/// @cond
+KIMBERLITE_BINDINGS(EraseSubjectOptions, 4, value.stream, value.prefix, value.dry_run, value.timeout);
+/// @endcond
+
+/// @cond
+KIMBERLITE_BINDINGS(ReplayParkedOptions, 3, value.stream, value.offsets, value.timeout);
+/// @endcond
+
+/// @cond
+KIMBERLITE_BINDINGS(DiscardParkedOptions, 3, value.stream, value.offsets, value.timeout);
+/// @endcond

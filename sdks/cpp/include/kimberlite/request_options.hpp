@@ -31,6 +31,8 @@ struct SubjectCondition {
   Offset since_offset = 0;
   /// The stream, which a transaction requires; by default the stream of the append.
   std::optional<StreamId> stream = std::nullopt;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// The options of `append` and `transact`.
@@ -181,6 +183,7 @@ struct WorkerOptions {
 
 /// @cond
 // Structured bindings omit the options of later versions.
+KIMBERLITE_BINDINGS(SubjectCondition, 3, value.subject, value.since_offset, value.stream);
 KIMBERLITE_BINDINGS(WriteOptions, 8, value.expected_offset, value.key, value.idempotent,
                     value.conditions, value.timeout, value.create_stream, value.traceparent,
                     value.read_position);

@@ -36,8 +36,22 @@ inline KmbPlace raw_place(const Place &place) noexcept {
   return {place.position, place.stream_id.value, place.offset};
 }
 
-/// The result points to `options` and to `conditions`, which this fills.
+/// Returns the library's option `stream_names` for lists of parts; empty if none has a name.
+template <typename... Parts>
+std::string stream_names(const std::vector<Parts> &...lists) {
+  std::string lines;
+  const auto add = [&lines](const auto &list) {
+    for (const auto &part : list) {
+      lines += part.stream_name ? "=" + *part.stream_name + "\n" : "\n";
+    }
+  };
+  (add(lists), ...);
+  return lines.size() == (lists.size() + ...) ? std::string() : lines;
+}
+
+/// The result points to `options`, to `names` and to `conditions`, which this fills.
 inline KmbAppendOptions raw_write(const WriteOptions &options, const PackedBatch &events,
+                                  const std::string &names,
                                   std::vector<KmbSubjectCondition> &conditions) {
   for (const SubjectCondition &condition : options.conditions) {
     conditions.push_back({condition.stream.value_or(StreamId{}).value, condition.since_offset,
@@ -54,6 +68,8 @@ inline KmbAppendOptions raw_write(const WriteOptions &options, const PackedBatch
   raw.conditions = conditions.data();
   raw.condition_count = conditions.size();
   raw.attributes = events.attributes();
+  raw.stream_names = names.data();
+  raw.stream_names_len = names.size();
   return raw;
 }
 
@@ -65,7 +81,8 @@ Result<T> pass_append(StreamArgument stream, const Batch &events, const WriteOpt
     return packed.error();
   }
   std::vector<KmbSubjectCondition> conditions;
-  KmbAppendOptions raw = raw_write(options, *packed, conditions);
+  const std::string names = stream_names(options.conditions);
+  KmbAppendOptions raw = raw_write(options, *packed, names, conditions);
   raw.stream_name = stream.name.data();
   raw.stream_name_len = stream.name.size();
   const KmbCallOptions call = call_options(options.timeout);
@@ -83,7 +100,8 @@ Result<T> pass_transaction(const std::vector<StreamAppend> &appends,
   }
   const PackedBatch &packed = transaction->packed;
   std::vector<KmbSubjectCondition> conditions;
-  const KmbAppendOptions raw = raw_write(options, packed, conditions);
+  const std::string names = stream_names(appends, unchanged, options.conditions);
+  const KmbAppendOptions raw = raw_write(options, packed, names, conditions);
   const KmbCallOptions call = call_options(options.timeout);
   return send(transaction->parts.data(), appends.size(), unchanged.size(), packed.data().data(),
               packed.data().size(), packed.lengths(), &raw, &call);

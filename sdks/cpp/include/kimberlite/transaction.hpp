@@ -6,12 +6,14 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "batch.hpp"
 #include "error.hpp"
 #include "page.hpp"
+#include "shapes.hpp"
 #include "types.hpp"
 #include "write_results.hpp"
 
@@ -21,19 +23,23 @@ inline namespace KIMBERLITE_MODE {
 /// An append of a transaction.
 struct StreamAppend {
   /// The stream, which no other append of the transaction may have.
-  StreamId stream;
+  StreamId stream{};
   /// At least one event.
   Batch events;
   /// The transaction happens only if this is the stream's next offset.
   std::optional<Offset> expected_offset = std::nullopt;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// A condition of a transaction: a stream still ends at an offset.
 struct Unchanged {
   /// The stream.
-  StreamId stream;
+  StreamId stream{};
   /// The next offset that it must have.
   Offset offset = 0;
+  /// Selects the stream by its name instead of its id.
+  std::optional<std::string> stream_name = std::nullopt;
 };
 
 namespace internal {
@@ -82,3 +88,8 @@ class PackedTransaction {
 
 }  // namespace KIMBERLITE_MODE
 }  // namespace kimberlite
+
+/// @cond
+KIMBERLITE_BINDINGS(StreamAppend, 3, value.stream, value.events, value.expected_offset);
+KIMBERLITE_BINDINGS(Unchanged, 2, value.stream, value.offset);
+/// @endcond

@@ -126,6 +126,27 @@ namespace Kimberlite.Client
                 r => r.Text(),
                 cancellationToken);
 
+        /// <summary>Returns a proof that an event is part of the signed history. The proof contains
+        /// the event's whole block.</summary>
+        /// <param name="stream">The event's stream. It is given by its name or its id.</param>
+        /// <param name="offset">The event's offset.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<string> ProveAsync(
+            StreamArgument stream,
+            long offset,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("prove"),
+                2,
+                call =>
+                {
+                    call.Add("stream", stream);
+                    call.Add("offset", offset);
+                },
+                r => r.Text(),
+                cancellationToken);
+
         /// <summary>Returns the same proof as prove, and counts the other events and subjects that
         /// it discloses.</summary>
         /// <param name="stream">The event's stream.</param>
@@ -135,6 +156,30 @@ namespace Kimberlite.Client
         /// <returns>The result.</returns>
         public Task<IssuedProof> IssueProofAsync(
             StreamId stream,
+            long offset,
+            IssueProofOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("issue_proof"),
+                15,
+                call =>
+                {
+                    call.Add("stream", stream);
+                    call.Add("offset", offset);
+                    options?.AddTo(call);
+                },
+                r => IssuedProof.Read(r),
+                cancellationToken);
+
+        /// <summary>Returns the same proof as prove, and counts the other events and subjects that
+        /// it discloses.</summary>
+        /// <param name="stream">The event's stream. It is given by its name or its id.</param>
+        /// <param name="offset">The event's offset.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<IssuedProof> IssueProofAsync(
+            StreamArgument stream,
             long offset,
             IssueProofOptions? options = null,
             CancellationToken cancellationToken = default) =>
@@ -183,6 +228,26 @@ namespace Kimberlite.Client
         /// <returns>The result.</returns>
         public Task<VerifiedStream> VerifyClusterAsync(
             StreamId stream,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("verify_cluster"),
+                81,
+                call =>
+                {
+                    call.Add("stream", stream);
+                },
+                r => VerifiedStream.Read(r),
+                cancellationToken);
+
+        /// <summary>Verifies a stream's hash chain on every cluster member, or on a single node.
+        /// Unlike <c>verify</c>, it fails with <c>CLUSTER_UNAVAILABLE</c> if a member is
+        /// unreachable or still catching up, and with <c>CORRUPTION</c> if any copy is
+        /// damaged.</summary>
+        /// <param name="stream">The stream. It is given by its name or its id.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<VerifiedStream> VerifyClusterAsync(
+            StreamArgument stream,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
                 connection.Trace("verify_cluster"),
@@ -271,6 +336,34 @@ namespace Kimberlite.Client
                 r => ErasureReceipt.Read(r),
                 cancellationToken);
 
+        /// <summary>Permanently erases the events at the given offsets, unless a hold or retention
+        /// period protects them. Repeating a call finishes its work.</summary>
+        /// <param name="reference">Identifies the request, such as a ticket number. It is kept
+        /// permanently, so it must not name a person.</param>
+        /// <param name="stream">The stream. It is given by its name or its id.</param>
+        /// <param name="offsets">The offsets of the events; at least one.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ErasureReceipt> EraseOffsetsAsync(
+            string reference,
+            StreamArgument stream,
+            IReadOnlyList<long> offsets,
+            EraseOffsetsOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("erase_offsets"),
+                17,
+                call =>
+                {
+                    call.Add("reference", reference);
+                    call.Add("stream", stream);
+                    call.Add("offsets", offsets);
+                    options?.AddTo(call);
+                },
+                r => ErasureReceipt.Read(r),
+                cancellationToken);
+
         /// <summary>Permanently erases all events of a stream, unless a hold or retention period
         /// protects them. Repeating a call finishes its work.</summary>
         /// <param name="reference">Identifies the request, such as a ticket number. It is kept
@@ -282,6 +375,31 @@ namespace Kimberlite.Client
         public Task<ErasureReceipt> EraseStreamAsync(
             string reference,
             StreamId stream,
+            EraseStreamOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("erase_stream"),
+                18,
+                call =>
+                {
+                    call.Add("reference", reference);
+                    call.Add("stream", stream);
+                    options?.AddTo(call);
+                },
+                r => ErasureReceipt.Read(r),
+                cancellationToken);
+
+        /// <summary>Permanently erases all events of a stream, unless a hold or retention period
+        /// protects them. Repeating a call finishes its work.</summary>
+        /// <param name="reference">Identifies the request, such as a ticket number. It is kept
+        /// permanently, so it must not name a person.</param>
+        /// <param name="stream">The stream. It is given by its name or its id.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ErasureReceipt> EraseStreamAsync(
+            string reference,
+            StreamArgument stream,
             EraseStreamOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
@@ -411,6 +529,27 @@ namespace Kimberlite.Client
         /// <returns>The result.</returns>
         public Task<DeleteStreamResult> DeleteStreamAsync(
             StreamId stream,
+            DeleteStreamOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("delete_stream"),
+                80,
+                call =>
+                {
+                    call.Add("stream", stream);
+                    options?.AddTo(call);
+                },
+                r => DeleteStreamResult.Read(r),
+                cancellationToken);
+
+        /// <summary>Deletes a stream whose events have all expired or been erased. Its name becomes
+        /// available, and its id is never reused.</summary>
+        /// <param name="stream">The stream. It is given by its name or its id.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<DeleteStreamResult> DeleteStreamAsync(
+            StreamArgument stream,
             DeleteStreamOptions? options = null,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
@@ -605,6 +744,30 @@ namespace Kimberlite.Client
         public Task<ParkedResult> SkipEventAsync(
             string name,
             StreamId stream,
+            long offset,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("skip_event"),
+                37,
+                call =>
+                {
+                    call.Add("name", name);
+                    call.Add("stream", stream);
+                    call.Add("offset", offset);
+                },
+                r => ParkedResult.Read(r),
+                cancellationToken);
+
+        /// <summary>Makes a worker group continue without one of its blocking events. The event
+        /// stays in its stream, and the audit trail records the decision.</summary>
+        /// <param name="name">The group.</param>
+        /// <param name="stream">The event's stream. It is given by its name or its id.</param>
+        /// <param name="offset">The event's offset.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ParkedResult> SkipEventAsync(
+            string name,
+            StreamArgument stream,
             long offset,
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
@@ -915,6 +1078,25 @@ namespace Kimberlite.Client
                 r => Verification.Read(r),
                 cancellationToken);
 
+        /// <summary>Verifies a stream's hash chain on the server. Damage is reported in the result.
+        /// Unavailable cluster members are skipped with a logged warning; <c>verify_cluster</c>
+        /// fails instead.</summary>
+        /// <param name="stream">The stream. It is given by its name or its id.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<Verification> VerifyAsync(
+            StreamArgument stream,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("verify", stream.Id),
+                56,
+                call =>
+                {
+                    call.Add("stream_id", stream);
+                },
+                r => Verification.Read(r),
+                cancellationToken);
+
         /// <summary>Reads a stream up to its current end and verifies its hash chain in this
         /// process. It trusts the server only for the stream's name, class and head: the result is
         /// invalid if events are withheld or if the chain ends with another head. The timeout
@@ -927,6 +1109,26 @@ namespace Kimberlite.Client
             CancellationToken cancellationToken = default) =>
             InvokeAsync(
                 connection.Trace("verify_locally", stream),
+                57,
+                call =>
+                {
+                    call.Add("stream_id", stream);
+                },
+                r => Verification.Read(r),
+                cancellationToken);
+
+        /// <summary>Reads a stream up to its current end and verifies its hash chain in this
+        /// process. It trusts the server only for the stream's name, class and head: the result is
+        /// invalid if events are withheld or if the chain ends with another head. The timeout
+        /// applies to each read.</summary>
+        /// <param name="stream">The stream. It is given by its name or its id.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<Verification> VerifyLocallyAsync(
+            StreamArgument stream,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("verify_locally", stream.Id),
                 57,
                 call =>
                 {
@@ -1062,6 +1264,17 @@ namespace Kimberlite.Client
         /// period.</summary>
         public bool DeleteEmpty { get; set; }
 
+        private string? streamName;
+
+        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
+        /// set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? StreamName
+        {
+            get => streamName;
+            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
+        }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -1104,6 +1317,10 @@ namespace Kimberlite.Client
             {
                 call.Add("delete_empty", true);
             }
+            if (StreamName is { } givenStreamName)
+            {
+                call.Add("stream_name", givenStreamName);
+            }
         }
     }
 
@@ -1132,6 +1349,17 @@ namespace Kimberlite.Client
             set => subject = value ?? throw new InvalidArgumentException("Subject is null");
         }
 
+        private string? streamName;
+
+        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
+        /// set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? StreamName
+        {
+            get => streamName;
+            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
+        }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -1141,6 +1369,10 @@ namespace Kimberlite.Client
             if (Subject is { } givenSubject)
             {
                 call.Add("subject", givenSubject);
+            }
+            if (StreamName is { } givenStreamName)
+            {
+                call.Add("stream_name", givenStreamName);
             }
         }
     }
@@ -1170,6 +1402,17 @@ namespace Kimberlite.Client
             set => subject = value ?? throw new InvalidArgumentException("Subject is null");
         }
 
+        private string? streamName;
+
+        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
+        /// set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? StreamName
+        {
+            get => streamName;
+            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
+        }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -1179,6 +1422,10 @@ namespace Kimberlite.Client
             if (Subject is { } givenSubject)
             {
                 call.Add("subject", givenSubject);
+            }
+            if (StreamName is { } givenStreamName)
+            {
+                call.Add("stream_name", givenStreamName);
             }
         }
     }
@@ -1198,7 +1445,7 @@ namespace Kimberlite.Client
         }
     }
 
-    /// <summary>The options of <see cref="KimberliteClient.IssueProofAsync"/>.</summary>
+    /// <summary>The options of <c>KimberliteClient.IssueProofAsync</c>.</summary>
     public sealed class IssueProofOptions
     {
         /// <summary>Fails with INVALID_ARGUMENT if the proof would disclose other
@@ -1264,6 +1511,17 @@ namespace Kimberlite.Client
         /// <summary>Reports the result without erasing anything.</summary>
         public bool DryRun { get; set; }
 
+        private string? streamName;
+
+        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
+        /// set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? StreamName
+        {
+            get => streamName;
+            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
+        }
+
         internal void AddTo(Invocation call)
         {
             if (Subject is { } givenSubject)
@@ -1285,6 +1543,10 @@ namespace Kimberlite.Client
             if (DryRun)
             {
                 call.Add("dry_run", true);
+            }
+            if (StreamName is { } givenStreamName)
+            {
+                call.Add("stream_name", givenStreamName);
             }
         }
     }
@@ -1316,6 +1578,17 @@ namespace Kimberlite.Client
         /// <summary>Reports the result without erasing anything.</summary>
         public bool DryRun { get; set; }
 
+        private string? streamName;
+
+        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
+        /// set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? StreamName
+        {
+            get => streamName;
+            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
+        }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -1330,10 +1603,14 @@ namespace Kimberlite.Client
             {
                 call.Add("dry_run", true);
             }
+            if (StreamName is { } givenStreamName)
+            {
+                call.Add("stream_name", givenStreamName);
+            }
         }
     }
 
-    /// <summary>The options of <see cref="KimberliteClient.EraseOffsetsAsync"/>.</summary>
+    /// <summary>The options of <c>KimberliteClient.EraseOffsetsAsync</c>.</summary>
     public sealed class EraseOffsetsOptions
     {
         /// <summary>Reports the result without erasing anything.</summary>
@@ -1348,7 +1625,7 @@ namespace Kimberlite.Client
         }
     }
 
-    /// <summary>The options of <see cref="KimberliteClient.EraseStreamAsync"/>.</summary>
+    /// <summary>The options of <c>KimberliteClient.EraseStreamAsync</c>.</summary>
     public sealed class EraseStreamOptions
     {
         /// <summary>Reports the result without erasing anything.</summary>
@@ -1453,6 +1730,17 @@ namespace Kimberlite.Client
         /// <summary>Reports the result without filing or erasing anything.</summary>
         public bool DryRun { get; set; }
 
+        private string? streamName;
+
+        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
+        /// set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? StreamName
+        {
+            get => streamName;
+            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
+        }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -1470,6 +1758,10 @@ namespace Kimberlite.Client
             if (DryRun)
             {
                 call.Add("dry_run", true);
+            }
+            if (StreamName is { } givenStreamName)
+            {
+                call.Add("stream_name", givenStreamName);
             }
         }
     }
@@ -1519,7 +1811,7 @@ namespace Kimberlite.Client
         }
     }
 
-    /// <summary>The options of <see cref="KimberliteClient.DeleteStreamAsync"/>.</summary>
+    /// <summary>The options of <c>KimberliteClient.DeleteStreamAsync</c>.</summary>
     public sealed class DeleteStreamOptions
     {
         /// <summary>Reports the result without deleting anything.</summary>
@@ -1559,6 +1851,17 @@ namespace Kimberlite.Client
             set => offsets = value ?? throw new InvalidArgumentException("Offsets is null");
         }
 
+        private string? streamName;
+
+        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
+        /// set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? StreamName
+        {
+            get => streamName;
+            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
+        }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -1568,6 +1871,10 @@ namespace Kimberlite.Client
             if (Offsets is { } givenOffsets)
             {
                 call.Add("offsets", givenOffsets);
+            }
+            if (StreamName is { } givenStreamName)
+            {
+                call.Add("stream_name", givenStreamName);
             }
         }
     }
@@ -1597,6 +1904,17 @@ namespace Kimberlite.Client
             set => offsets = value ?? throw new InvalidArgumentException("Offsets is null");
         }
 
+        private string? streamName;
+
+        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
+        /// set to null.</summary>
+        [System.Diagnostics.CodeAnalysis.DisallowNull]
+        public string? StreamName
+        {
+            get => streamName;
+            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
+        }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -1606,6 +1924,10 @@ namespace Kimberlite.Client
             if (Offsets is { } givenOffsets)
             {
                 call.Add("offsets", givenOffsets);
+            }
+            if (StreamName is { } givenStreamName)
+            {
+                call.Add("stream_name", givenStreamName);
             }
         }
     }

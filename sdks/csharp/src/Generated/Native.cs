@@ -532,7 +532,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbAppendOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 144;
+        internal const int LayoutBytes = 160;
 
         internal uint Size;
         internal uint Flags;
@@ -554,6 +554,8 @@ namespace Kimberlite.Client
         internal ulong HistoryPosition;
         internal byte* SummaryType;
         internal UIntPtr SummaryTypeLen;
+        internal byte* StreamNames;
+        internal UIntPtr StreamNamesLen;
     }
 
     /// <summary>The result of an append.</summary>

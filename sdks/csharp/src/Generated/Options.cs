@@ -39,6 +39,11 @@ namespace Kimberlite.Client
         /// type.</summary>
         internal string? SummaryType { get; set; }
 
+        /// <summary>Names streams whose id is 0. It has a line for each part of a transaction, then
+        /// for each subject condition. Each line ends with a line feed, and is either empty or an
+        /// equals sign and a name.</summary>
+        internal string? StreamNames { get; set; }
+
         private void Pack(ref KmbAppendOptions options)
         {
             options.Flags |= Idempotent ? Abi.AppendIdempotent : 0;
@@ -53,9 +58,11 @@ namespace Kimberlite.Client
             byte[]? traceparent = Traceparent == null ? null : Text.Utf8(Traceparent, "traceparent");
             byte[]? requestId = RequestId == null ? null : Text.Utf8(RequestId, "requestId");
             byte[]? summaryType = SummaryType == null ? null : Text.Utf8(SummaryType, "summaryType");
+            byte[]? streamNames = StreamNames == null ? null : Text.Utf8(StreamNames, "streamNames");
             fixed (byte* traceparentStart = traceparent)
             fixed (byte* requestIdStart = requestId)
             fixed (byte* summaryTypeStart = summaryType)
+            fixed (byte* streamNamesStart = streamNames)
             {
                 options.Traceparent = traceparentStart;
                 options.TraceparentLen = (System.UIntPtr)(traceparent?.Length ?? 0);
@@ -63,6 +70,8 @@ namespace Kimberlite.Client
                 options.RequestIdLen = (System.UIntPtr)(requestId?.Length ?? 0);
                 options.SummaryType = summaryTypeStart;
                 options.SummaryTypeLen = (System.UIntPtr)(summaryType?.Length ?? 0);
+                options.StreamNames = streamNamesStart;
+                options.StreamNamesLen = (System.UIntPtr)(streamNames?.Length ?? 0);
                 return borrower(&options);
             }
         }

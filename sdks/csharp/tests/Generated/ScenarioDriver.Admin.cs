@@ -67,6 +67,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("pack_blocks")) options.PackBlocks = a.Flag("pack_blocks");
                 if (a.Has("replace")) options.Replace = a.Flag("replace");
                 if (a.Has("delete_empty")) options.DeleteEmpty = a.Flag("delete_empty");
+                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
                 var result = await client.SetPolicyAsync(options);
                 return result;
             }
@@ -75,6 +76,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var options = new PlaceHoldOptions();
                 if (a.Has("stream")) options.Stream = a.Stream("stream");
                 if (a.Has("subject")) options.Subject = a.Text("subject");
+                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
                 var result = await client.PlaceHoldAsync(a.Text("name"), options);
                 return result;
             }
@@ -83,6 +85,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var options = new HoldEventsOptions();
                 if (a.Has("stream")) options.Stream = a.Stream("stream");
                 if (a.Has("subject")) options.Subject = a.Text("subject");
+                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
                 var result = await client.HoldEventsAsync(a.Text("name"), options);
                 return result;
             }
@@ -100,14 +103,18 @@ namespace Kimberlite.Client.Tests.Scenarios
             }
             if (op == "prove")
             {
-                var result = await client.ProveAsync(a.Stream("stream"), a.Number("offset"));
+                var result = a.Has("stream_name")
+                    ? await client.ProveAsync(a.Text("stream_name"), a.Number("offset"))
+                    : await client.ProveAsync(a.Stream("stream"), a.Number("offset"));
                 return new object[] { result };
             }
             if (op == "issue_proof")
             {
                 var options = new IssueProofOptions();
                 if (a.Has("single_subject")) options.SingleSubject = a.Flag("single_subject");
-                var result = await client.IssueProofAsync(a.Stream("stream"), a.Number("offset"), options);
+                var result = a.Has("stream_name")
+                    ? await client.IssueProofAsync(a.Text("stream_name"), a.Number("offset"), options)
+                    : await client.IssueProofAsync(a.Stream("stream"), a.Number("offset"), options);
                 return result;
             }
             if (op == "verify_history")
@@ -127,7 +134,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             }
             if (op == "verify_cluster")
             {
-                var result = await client.VerifyClusterAsync(a.Stream("stream"));
+                var result = a.Has("stream_name")
+                    ? await client.VerifyClusterAsync(a.Text("stream_name"))
+                    : await client.VerifyClusterAsync(a.Stream("stream"));
                 return result;
             }
             if (op == "erase")
@@ -138,6 +147,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("prefix")) options.Prefix = a.Text("prefix");
                 if (a.Has("offsets")) options.Offsets = a.Numbers("offsets");
                 if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
+                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
                 var result = await client.EraseAsync(a.Text("reference"), options);
                 return result;
             }
@@ -147,6 +157,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("stream")) options.Stream = a.Stream("stream");
                 if (a.Has("prefix")) options.Prefix = a.Text("prefix");
                 if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
+                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
                 var result = await client.EraseSubjectAsync(a.Text("reference"), a.Text("subject"), options);
                 return result;
             }
@@ -154,14 +165,18 @@ namespace Kimberlite.Client.Tests.Scenarios
             {
                 var options = new EraseOffsetsOptions();
                 if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
-                var result = await client.EraseOffsetsAsync(a.Text("reference"), a.Stream("stream"), a.Numbers("offsets"), options);
+                var result = a.Has("stream_name")
+                    ? await client.EraseOffsetsAsync(a.Text("reference"), a.Text("stream_name"), a.Numbers("offsets"), options)
+                    : await client.EraseOffsetsAsync(a.Text("reference"), a.Stream("stream"), a.Numbers("offsets"), options);
                 return result;
             }
             if (op == "erase_stream")
             {
                 var options = new EraseStreamOptions();
                 if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
-                var result = await client.EraseStreamAsync(a.Text("reference"), a.Stream("stream"), options);
+                var result = a.Has("stream_name")
+                    ? await client.EraseStreamAsync(a.Text("reference"), a.Text("stream_name"), options)
+                    : await client.EraseStreamAsync(a.Text("reference"), a.Stream("stream"), options);
                 return result;
             }
             if (op == "expire")
@@ -192,6 +207,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("prefix")) options.Prefix = a.Text("prefix");
                 if (a.Has("offsets")) options.Offsets = a.Numbers("offsets");
                 if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
+                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
                 var result = await client.EraseSubjectsAsync(a.Text("reference"), a.Texts("subjects"), options);
                 return result;
             }
@@ -210,7 +226,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             {
                 var options = new DeleteStreamOptions();
                 if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
-                var result = await client.DeleteStreamAsync(a.Stream("stream"), options);
+                var result = a.Has("stream_name")
+                    ? await client.DeleteStreamAsync(a.Text("stream_name"), options)
+                    : await client.DeleteStreamAsync(a.Stream("stream"), options);
                 return result;
             }
             if (op == "pending_readers")
@@ -248,6 +266,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var options = new ReplayParkedOptions();
                 if (a.Has("stream")) options.Stream = a.Stream("stream");
                 if (a.Has("offsets")) options.Offsets = a.Numbers("offsets");
+                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
                 var result = await client.ReplayParkedAsync(a.Text("name"), options);
                 return result;
             }
@@ -256,6 +275,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var options = new DiscardParkedOptions();
                 if (a.Has("stream")) options.Stream = a.Stream("stream");
                 if (a.Has("offsets")) options.Offsets = a.Numbers("offsets");
+                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
                 var result = await client.DiscardParkedAsync(a.Text("name"), options);
                 return result;
             }
@@ -273,7 +293,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             }
             if (op == "skip_event")
             {
-                var result = await client.SkipEventAsync(a.Text("name"), a.Stream("stream"), a.Number("offset"));
+                var result = a.Has("stream_name")
+                    ? await client.SkipEventAsync(a.Text("name"), a.Text("stream_name"), a.Number("offset"))
+                    : await client.SkipEventAsync(a.Text("name"), a.Stream("stream"), a.Number("offset"));
                 return result;
             }
             if (op == "wait_for_reader")
@@ -359,12 +381,16 @@ namespace Kimberlite.Client.Tests.Scenarios
             }
             if (op == "verify")
             {
-                var result = await client.VerifyAsync(a.Stream("stream"));
+                var result = a.Has("stream_name")
+                    ? await client.VerifyAsync(a.Text("stream_name"))
+                    : await client.VerifyAsync(a.Stream("stream"));
                 return new object[] { result.Valid, result.Count, result.Head.ToArray() };
             }
             if (op == "verify_locally")
             {
-                var result = await client.VerifyLocallyAsync(a.Stream("stream"));
+                var result = a.Has("stream_name")
+                    ? await client.VerifyLocallyAsync(a.Text("stream_name"))
+                    : await client.VerifyLocallyAsync(a.Stream("stream"));
                 return new object[] { result.Valid, result.Count, result.Head.ToArray() };
             }
             if (op == "open_producer")

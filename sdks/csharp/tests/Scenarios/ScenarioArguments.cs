@@ -26,6 +26,9 @@ namespace Kimberlite.Client.Tests.Scenarios
 
         internal StreamId Stream(string key) => new(Number(key));
 
+        internal StreamArgument NameOrId() =>
+            Has("stream_name") ? (StreamArgument)Text("stream_name") : Stream("stream");
+
         internal TimeSpan Duration(string key) => TimeSpan.FromMilliseconds(Number(key));
 
         internal List<T> List<T>(string key, Func<ScenarioArguments, T> convert) =>

@@ -203,7 +203,10 @@ namespace Kimberlite.Client.Tests.Scenarios
                 : null,
             Conditions = a.List("conditions", one => new SubjectCondition(
                 one.Text("subject"), one.Number("offset"),
-                one.Has("stream") ? one.Stream("stream") : null)),
+                one.Has("stream") ? one.Stream("stream") : null)
+            {
+                StreamName = one.Has("stream_name") ? one.Text("stream_name") : null,
+            }),
         });
 
         private static async Task<object> AppendAsync(KimberliteClient c, ScenarioArguments a)
@@ -217,9 +220,9 @@ namespace Kimberlite.Client.Tests.Scenarios
         private static async Task<object> TransactAsync(KimberliteClient c, ScenarioArguments a)
         {
             var appends = a.List("appends", one => new StreamAppend(
-                one.Stream("stream"), one.NewEvents(), one.OptionalNumber("expected_offset")));
+                one.NameOrId(), one.NewEvents(), one.OptionalNumber("expected_offset")));
             var unchanged = a.List(
-                "unchanged", one => new StreamOffset(one.Stream("stream"), one.Number("offset")));
+                "unchanged", one => new StreamOffset(one.NameOrId(), one.Number("offset")));
             TransactResult r = await c.TransactWithAsync(appends, Write(a), unchanged);
             return Row(r.FirstOffsets, r.Repeated, r.TimestampNs, r.Position);
         }

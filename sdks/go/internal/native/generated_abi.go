@@ -361,6 +361,8 @@ type AppendOptions struct {
 	HistoryPosition uint64
 	SummaryType     uintptr
 	SummaryTypeLen  uintptr
+	StreamNames     uintptr
+	StreamNamesLen  uintptr
 }
 
 // Attributes is KmbAttributes: The attributes of a page's events. With n events in the page, the value of event i in column c ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be unaligned. The pointers are valid as long as the page.

@@ -42,6 +42,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		if a.has("delete_empty") {
 			options.DeleteEmpty = a["delete_empty"] == true
 		}
+		if a.has("stream_name") {
+			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
+		}
 		result, err := client.SetPolicy(ctx, options)
 		return result, err
 	case "place_hold":
@@ -52,6 +55,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		if a.has("subject") {
 			options.Subject = kimberlite.Ptr(a.text("subject"))
 		}
+		if a.has("stream_name") {
+			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
+		}
 		result, err := client.PlaceHold(ctx, a.text("name"), options)
 		return result, err
 	case "hold_events":
@@ -61,6 +67,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		if a.has("subject") {
 			options.Subject = kimberlite.Ptr(a.text("subject"))
+		}
+		if a.has("stream_name") {
+			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
 		}
 		result, err := client.HoldEvents(ctx, a.text("name"), options)
 		return result, err
@@ -113,6 +122,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		if a.has("dry_run") {
 			options.DryRun = a["dry_run"] == true
 		}
+		if a.has("stream_name") {
+			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
+		}
 		//lint:ignore SA1019 Deprecated calls must keep working.
 		result, err := client.Erase(ctx, a.text("reference"), options)
 		return result, err
@@ -126,6 +138,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		if a.has("dry_run") {
 			options.DryRun = a["dry_run"] == true
+		}
+		if a.has("stream_name") {
+			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
 		}
 		result, err := client.EraseSubject(ctx, a.text("reference"), a.text("subject"), options)
 		return result, err
@@ -179,6 +194,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		if a.has("dry_run") {
 			options.DryRun = a["dry_run"] == true
+		}
+		if a.has("stream_name") {
+			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
 		}
 		result, err := client.EraseSubjects(ctx, a.text("reference"), listOf(a, "subjects", text), options)
 		return result, err
@@ -234,6 +252,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		if a.has("offsets") {
 			options.Offsets = kimberlite.Ptr(listOf(a, "offsets", number[kimberlite.Offset]))
 		}
+		if a.has("stream_name") {
+			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
+		}
 		result, err := client.ReplayParked(ctx, a.text("name"), options)
 		return result, err
 	case "discard_parked":
@@ -243,6 +264,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		if a.has("offsets") {
 			options.Offsets = kimberlite.Ptr(listOf(a, "offsets", number[kimberlite.Offset]))
+		}
+		if a.has("stream_name") {
+			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
 		}
 		result, err := client.DiscardParked(ctx, a.text("name"), options)
 		return result, err

@@ -35,12 +35,15 @@ T = TypeVar("T")
 # Above this size, other threads may run while the library copies or hashes a batch.
 _LARGE_BYTES: Final = 65536
 
+# The index of ``stream_names`` among the generated options.
+_STREAM_NAMES: Final = 7
+
 
 class Append(NamedTuple):
     """One append of a transaction."""
 
-    stream_id: StreamId
-    """The stream."""
+    stream_id: Union[StreamId, str]
+    """The stream's id or name."""
     events: Iterable[Appendable]
     """Its events, as for ``append``."""
     expected_offset: Optional[int] = None
@@ -56,20 +59,21 @@ class SubjectCondition(NamedTuple):
     """The subject must have no event at or after this offset. Pass the ``resume_offset`` of the
     forward read that the write is based on (``stream_end_offset`` after a backwards read of the
     newest events), or 0 if the subject must be new."""
-    stream_id: Optional[StreamId] = None
-    """The stream to check. It is required in a transaction; an append checks its own stream."""
+    stream_id: Union[StreamId, str, None] = None
+    """The id or name of the stream to check. It is required in a transaction; an append checks its
+    own stream."""
 
 
 Appends = Iterable[
     Union[
         Append,
-        tuple[StreamId, Iterable[Appendable]],
-        tuple[StreamId, Iterable[Appendable], Union[int, None]],
+        tuple[Union[StreamId, str], Iterable[Appendable]],
+        tuple[Union[StreamId, str], Iterable[Appendable], Union[int, None]],
     ]
 ]
 """The appends of a transaction: each an ``Append``, or a tuple of its fields."""
 
-Unchanged = Iterable[tuple[StreamId, int]]
+Unchanged = Iterable[tuple[Union[StreamId, str], int]]
 """Streams, each with the next offset that it must have."""
 
 
@@ -82,13 +86,30 @@ def _expected(offset: Optional[int], name: str) -> int:
     return offset
 
 
-def _packed_conditions(conditions: Iterable[SubjectCondition], keep: list[bytes]) -> bytes:
+def _stream_id(stream: Union[int, str], name: str, lines: list[str]) -> int:
+    """Returns the id of a part's stream, or 0 for a name, and adds its line of ``stream_names``."""
+    if isinstance(stream, str):
+        lines.append(f"={utf8(stream, name).decode()}\n")
+        return 0
+    lines.append("\n")
+    return u64(stream, name)
+
+
+def _with_names(generated: Options, lines: Optional[str]) -> Options:
+    options: Any = (*generated[:_STREAM_NAMES], lines, *generated[_STREAM_NAMES + 1 :])
+    changed: Options = options
+    return changed
+
+
+def _packed_conditions(
+    conditions: Iterable[SubjectCondition], keep: list[bytes], lines: list[str]
+) -> bytes:
     parts: list[bytes] = []
     form = "SubjectCondition(subject, since_offset)"
     for name, fields in _tuples(conditions, "conditions", (2, 3), form):
         subject, since_offset, stream_id = SubjectCondition(*fields)
         text = utf8(subject, f"{name}.subject")
-        stream = 0 if stream_id is None else u64(stream_id, f"{name}.stream_id")
+        stream = _stream_id(0 if stream_id is None else stream_id, f"{name}.stream_id", lines)
         since = u64(since_offset, f"{name}.since_offset")
         parts.append(SUBJECT_CONDITION.pack(stream, since, address_of(text, keep), len(text)))
     return b"".join(parts)
@@ -103,6 +124,11 @@ def _packed_options(
 ) -> bytes:
     """Returns a KmbAppendOptions, and adds the memory that it points to to ``keep``."""
     expected_offset, key, conditions, generated = options
+    # A transaction has set the lines of its parts.
+    lines = [generated[_STREAM_NAMES] or ""]
+    array = b"" if conditions == () else _packed_conditions(conditions, keep, lines)
+    if names := "".join(lines):
+        generated = _with_names(generated, names if "=" in names else None)
     flags, *numbers = pack_append(generated, keep)
     flags |= APPEND_REPORT_REPEAT
     offset = producer = sequence = address = count = 0
@@ -112,7 +138,7 @@ def _packed_options(
     if key is not None:
         flags |= APPEND_WITH_KEY
         producer, sequence = key
-    if conditions != () and (array := _packed_conditions(conditions, keep)):
+    if array:
         address, count = address_of(array, keep), len(array) // SUBJECT_CONDITION.size
     size = APPEND_OPTIONS.size
     fields = size, flags, offset, producer, sequence, address, count, attributes, 0
@@ -247,7 +273,9 @@ class Transaction(Write[T]):
         convert: Callable[[Fields], T],
     ) -> None:
         self.function, self.target, self._convert = transact_with, client, convert
-        *parts, batch = _packed_parts(appends, unchanged)
+        lines: list[str] = []
+        *parts, batch = _packed_parts(appends, unchanged, lines)
+        options = *options[:3], _with_names(options[3], "".join(lines))
         _, _, self.count, _ = batch
         self.arguments = *parts, batch, options, call_options(timeout_ms)
         self.known = self.key = self._result = None
@@ -263,12 +291,17 @@ class Transaction(Write[T]):
         return tuple(offsets), timestamp_ns, position, repeat
 
     def _content(self) -> tuple[object, ...]:
-        *streams, batch, _, _ = self.arguments
+        arguments: tuple[Any, ...] = self.arguments
+        *streams, batch, options, _ = arguments
         data, lens, _, _ = to_packed(batch)
+        if "=" in (names := options[3][_STREAM_NAMES]):
+            streams.append(names)
         return *streams, data, len(data), lens
 
 
-def _packed_parts(appends: Appends, unchanged: Unchanged) -> tuple[bytes, int, int, Packed]:
+def _packed_parts(
+    appends: Appends, unchanged: Unchanged, lines: list[str]
+) -> tuple[bytes, int, int, Packed]:
     """Returns the KmbStreamPart array, the number of parts of each kind, and all events."""
     parts: list[bytes] = []
     batches: list[tuple[Appendable, ...]] = []
@@ -276,11 +309,11 @@ def _packed_parts(appends: Appends, unchanged: Unchanged) -> tuple[bytes, int, i
         stream_id, events, expected_offset = Append(*fields)
         batches.append(tuple(listed(events, f"{name}.events")))
         expected = _expected(expected_offset, f"{name}.expected_offset")
-        parts.append(
-            STREAM_PART.pack(u64(stream_id, f"{name}.stream_id"), expected, len(batches[-1]))
-        )
+        stream = _stream_id(stream_id, f"{name}.stream_id", lines)
+        parts.append(STREAM_PART.pack(stream, expected, len(batches[-1])))
     for name, (stream_id, offset) in _tuples(unchanged, "unchanged", (2,), "(stream_id, offset)"):
-        parts.append(STREAM_PART.pack(u64(stream_id, f"{name}[0]"), u64(offset, f"{name}[1]"), 0))
+        stream = _stream_id(stream_id, f"{name}[0]", lines)
+        parts.append(STREAM_PART.pack(stream, u64(offset, f"{name}[1]"), 0))
     return b"".join(parts), len(batches), len(parts) - len(batches), _packed(batches)
 
 

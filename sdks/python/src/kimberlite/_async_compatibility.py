@@ -21,7 +21,7 @@ class AsyncDeprecatedMethods:
     async def append_with_key(
         self: Any,
         key: AppendKey,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,

@@ -132,8 +132,8 @@ APPEND_CREATE_STREAM: Final = 16
 """KmbAppendOptions flag: create_stream is set."""
 AGGREGATE: Final = Struct("=IIQQQQQQQQ")
 """KmbAggregate: size, flags, max_attempts, conflicts, resume_offset, position, event_count, last_offset, last_timestamp_ns, commit_position."""
-APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQQQQQQQ")
-"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len, read_position, request_id, request_id_len, history_position, summary_type, summary_type_len."""
+APPEND_OPTIONS: Final = Struct("=IIQQQQQIIQQQQQQQQQQQQQ")
+"""KmbAppendOptions: size, flags, expected_offset, key_producer_id, key_sequence, conditions, condition_count, attributes, reserved, stream_name, stream_name_len, create_stream, traceparent, traceparent_len, read_position, request_id, request_id_len, history_position, summary_type, summary_type_len, stream_names, stream_names_len."""
 APPENDED: Final = Struct("=QQQII")
 """KmbAppended: first_offset, position, timestamp_ns, count, reserved."""
 ATTRIBUTES: Final = Struct("=IIQQQ")

@@ -52,7 +52,7 @@ class AdminMethods:
     def set_policy(
         self: Any,
         *,
-        stream: StreamId = _OMITTED,
+        stream: StreamId | str = _OMITTED,
         prefix: str = _OMITTED,
         keep_for: datetime.timedelta | None = None,
         locked: bool = False,
@@ -94,7 +94,7 @@ class AdminMethods:
 
         call = Invocation(6)
         if stream is not _OMITTED:
-            call.number("stream", stream)
+            call.stream("stream", stream)
         if prefix is not _OMITTED:
             call.text("prefix", prefix)
         if keep_for is not None:
@@ -120,7 +120,7 @@ class AdminMethods:
         self: Any,
         name: str,
         *,
-        stream: StreamId = _OMITTED,
+        stream: StreamId | str = _OMITTED,
         subject: str = _OMITTED,
         timeout_ms: int | None = None,
     ) -> PlaceHoldResult:
@@ -140,7 +140,7 @@ class AdminMethods:
         call = Invocation(7)
         call.text("name", name)
         if stream is not _OMITTED:
-            call.number("stream", stream)
+            call.stream("stream", stream)
         if subject is not _OMITTED:
             call.text("subject", subject)
         operation = call.operation("place_hold", self._handle, timeout_ms)
@@ -150,7 +150,7 @@ class AdminMethods:
         self: Any,
         name: str,
         *,
-        stream: StreamId = _OMITTED,
+        stream: StreamId | str = _OMITTED,
         subject: str = _OMITTED,
         timeout_ms: int | None = None,
     ) -> HoldEventsResult:
@@ -170,7 +170,7 @@ class AdminMethods:
         call = Invocation(90)
         call.text("name", name)
         if stream is not _OMITTED:
-            call.number("stream", stream)
+            call.stream("stream", stream)
         if subject is not _OMITTED:
             call.text("subject", subject)
         operation = call.operation("hold_events", self._handle, timeout_ms)
@@ -216,7 +216,7 @@ class AdminMethods:
 
     def prove(
         self: Any,
-        stream: StreamId,
+        stream: StreamId | str,
         offset: int,
         *,
         timeout_ms: int | None = None,
@@ -232,14 +232,14 @@ class AdminMethods:
         from kimberlite._records import Invocation, Reader
 
         call = Invocation(2)
-        call.number("stream", stream)
+        call.stream("stream", stream)
         call.number("offset", offset)
         operation = call.operation("prove", self._handle, timeout_ms)
         return Reader.text(self._queue.run(operation))
 
     def issue_proof(
         self: Any,
-        stream: StreamId,
+        stream: StreamId | str,
         offset: int,
         *,
         single_subject: bool = False,
@@ -259,7 +259,7 @@ class AdminMethods:
         from kimberlite.admin import read_issued_proof
 
         call = Invocation(15)
-        call.number("stream", stream)
+        call.stream("stream", stream)
         call.number("offset", offset)
         if single_subject is not False:
             call.flag("single_subject", single_subject)
@@ -293,7 +293,7 @@ class AdminMethods:
 
     def verify_cluster(
         self: Any,
-        stream: StreamId,
+        stream: StreamId | str,
         *,
         timeout_ms: int | None = None,
     ) -> VerifiedStream:
@@ -308,7 +308,7 @@ class AdminMethods:
         from kimberlite.admin import read_verified_stream
 
         call = Invocation(81)
-        call.number("stream", stream)
+        call.stream("stream", stream)
         operation = call.operation("verify_cluster", self._handle, timeout_ms)
         return read_verified_stream(self._queue.run(operation))
 
@@ -317,7 +317,7 @@ class AdminMethods:
         reference: str,
         *,
         subject: str = _OMITTED,
-        stream: StreamId = _OMITTED,
+        stream: StreamId | str = _OMITTED,
         prefix: str = _OMITTED,
         offsets: Iterable[int] = _OMITTED,
         dry_run: bool = False,
@@ -349,7 +349,7 @@ class AdminMethods:
         if subject is not _OMITTED:
             call.text("subject", subject)
         if stream is not _OMITTED:
-            call.number("stream", stream)
+            call.stream("stream", stream)
         if prefix is not _OMITTED:
             call.text("prefix", prefix)
         if offsets is not _OMITTED:
@@ -364,7 +364,7 @@ class AdminMethods:
         reference: str,
         subject: str,
         *,
-        stream: StreamId = _OMITTED,
+        stream: StreamId | str = _OMITTED,
         prefix: str = _OMITTED,
         dry_run: bool = False,
         timeout_ms: int | None = None,
@@ -392,7 +392,7 @@ class AdminMethods:
         call.text("reference", reference)
         call.text("subject", subject)
         if stream is not _OMITTED:
-            call.number("stream", stream)
+            call.stream("stream", stream)
         if prefix is not _OMITTED:
             call.text("prefix", prefix)
         if dry_run is not False:
@@ -403,7 +403,7 @@ class AdminMethods:
     def erase_offsets(
         self: Any,
         reference: str,
-        stream: StreamId,
+        stream: StreamId | str,
         offsets: Iterable[int],
         *,
         dry_run: bool = False,
@@ -427,7 +427,7 @@ class AdminMethods:
 
         call = Invocation(17)
         call.text("reference", reference)
-        call.number("stream", stream)
+        call.stream("stream", stream)
         call.numbers("offsets", offsets)
         if dry_run is not False:
             call.flag("dry_run", dry_run)
@@ -437,7 +437,7 @@ class AdminMethods:
     def erase_stream(
         self: Any,
         reference: str,
-        stream: StreamId,
+        stream: StreamId | str,
         *,
         dry_run: bool = False,
         timeout_ms: int | None = None,
@@ -458,7 +458,7 @@ class AdminMethods:
 
         call = Invocation(18)
         call.text("reference", reference)
-        call.number("stream", stream)
+        call.stream("stream", stream)
         if dry_run is not False:
             call.flag("dry_run", dry_run)
         operation = call.operation("erase_stream", self._handle, timeout_ms)
@@ -545,7 +545,7 @@ class AdminMethods:
         reference: str,
         subjects: Iterable[str],
         *,
-        stream: StreamId = _OMITTED,
+        stream: StreamId | str = _OMITTED,
         prefix: str = _OMITTED,
         offsets: Iterable[int] = _OMITTED,
         dry_run: bool = False,
@@ -578,7 +578,7 @@ class AdminMethods:
         call.text("reference", reference)
         call.texts("subjects", subjects)
         if stream is not _OMITTED:
-            call.number("stream", stream)
+            call.stream("stream", stream)
         if prefix is not _OMITTED:
             call.text("prefix", prefix)
         if offsets is not _OMITTED:
@@ -635,7 +635,7 @@ class AdminMethods:
 
     def delete_stream(
         self: Any,
-        stream: StreamId,
+        stream: StreamId | str,
         *,
         dry_run: bool = False,
         timeout_ms: int | None = None,
@@ -652,7 +652,7 @@ class AdminMethods:
         from kimberlite.admin import read_delete_stream_result
 
         call = Invocation(80)
-        call.number("stream", stream)
+        call.stream("stream", stream)
         if dry_run is not False:
             call.flag("dry_run", dry_run)
         operation = call.operation("delete_stream", self._handle, timeout_ms)
@@ -755,7 +755,7 @@ class AdminMethods:
         self: Any,
         name: str,
         *,
-        stream: StreamId = _OMITTED,
+        stream: StreamId | str = _OMITTED,
         offsets: Iterable[int] = _OMITTED,
         timeout_ms: int | None = None,
     ) -> ParkedResult:
@@ -775,7 +775,7 @@ class AdminMethods:
         call = Invocation(33)
         call.text("name", name)
         if stream is not _OMITTED:
-            call.number("stream", stream)
+            call.stream("stream", stream)
         if offsets is not _OMITTED:
             call.numbers("offsets", offsets)
         operation = call.operation("replay_parked", self._handle, timeout_ms)
@@ -785,7 +785,7 @@ class AdminMethods:
         self: Any,
         name: str,
         *,
-        stream: StreamId = _OMITTED,
+        stream: StreamId | str = _OMITTED,
         offsets: Iterable[int] = _OMITTED,
         timeout_ms: int | None = None,
     ) -> ParkedResult:
@@ -805,7 +805,7 @@ class AdminMethods:
         call = Invocation(34)
         call.text("name", name)
         if stream is not _OMITTED:
-            call.number("stream", stream)
+            call.stream("stream", stream)
         if offsets is not _OMITTED:
             call.numbers("offsets", offsets)
         operation = call.operation("discard_parked", self._handle, timeout_ms)
@@ -858,7 +858,7 @@ class AdminMethods:
     def skip_event(
         self: Any,
         name: str,
-        stream: StreamId,
+        stream: StreamId | str,
         offset: int,
         *,
         timeout_ms: int | None = None,
@@ -878,7 +878,7 @@ class AdminMethods:
 
         call = Invocation(37)
         call.text("name", name)
-        call.number("stream", stream)
+        call.stream("stream", stream)
         call.number("offset", offset)
         operation = call.operation("skip_event", self._handle, timeout_ms)
         return read_parked_result(self._queue.run(operation))
@@ -1193,7 +1193,7 @@ class AdminMethods:
 
     def verify(
         self: Any,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         *,
         timeout_ms: int | None = None,
     ) -> Verification:
@@ -1208,13 +1208,13 @@ class AdminMethods:
         from kimberlite._results import read_verification
 
         call = Invocation(56)
-        call.number("stream_id", stream_id)
+        call.stream("stream_id", stream_id)
         operation = call.operation("verify", self._handle, timeout_ms, stream_id)
         return read_verification(self._queue.run(operation))
 
     def verify_locally(
         self: Any,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         *,
         timeout_ms: int | None = None,
     ) -> Verification:
@@ -1230,7 +1230,7 @@ class AdminMethods:
         from kimberlite._results import read_verification
 
         call = Invocation(57)
-        call.number("stream_id", stream_id)
+        call.stream("stream_id", stream_id)
         operation = call.operation("verify_locally", self._handle, timeout_ms, stream_id)
         return read_verification(self._queue.run(operation))
 

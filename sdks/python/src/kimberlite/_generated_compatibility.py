@@ -23,7 +23,7 @@ class DeprecatedMethods:
     def append_with_key(
         self: Any,
         key: AppendKey,
-        stream_id: StreamId,
+        stream_id: StreamId | str,
         events: Iterable[Appendable],
         *,
         expected_offset: int | None = None,

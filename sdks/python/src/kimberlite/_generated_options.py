@@ -19,6 +19,7 @@ APPEND_DEFAULTS: Final[Options] = (
     None,
     0,
     None,
+    None,
 )
 READ_DEFAULTS: Final[Options] = (
     False,
@@ -45,6 +46,7 @@ def pack_append(options: Options, keep: list[bytes]) -> tuple[int, ...]:
     request_id = string_fields(options[4], "request_id", keep)
     history_position = u64(options[5], "history_position")
     summary_type = string_fields(options[6], "summary_type", keep)
+    stream_names = string_fields(options[7], "stream_names", keep)
     return (
         flags,
         create_stream,
@@ -53,6 +55,7 @@ def pack_append(options: Options, keep: list[bytes]) -> tuple[int, ...]:
         *request_id,
         history_position,
         *summary_type,
+        *stream_names,
     )
 
 

@@ -75,7 +75,7 @@ class AdminOperation(Operation[Reader]):
     """An administrative call, with its name and stream for tracing."""
 
     name = ""
-    stream: int | None = None
+    stream: int | str | None = None
 
 
 class Invocation:
@@ -93,6 +93,14 @@ class Invocation:
 
     def text(self, name: str, value: str) -> None:
         self._record += _field(name, utf8(value, name))
+
+    def stream(self, name: str, value: int | str) -> None:
+        if isinstance(value, str):
+            self._record += _field("stream_name", utf8(value, name))
+        elif isinstance(value, int):
+            self.number(name, value)
+        else:
+            raise TypeError(f"{name} must be an int or a str, not {type(value).__name__}")
 
     def extend(self, values: Iterable[int | bytes]) -> None:
         """Adds fields without names."""
@@ -120,7 +128,7 @@ class Invocation:
         self._record += _field(name, b"".join(_field("", value) for value in encoded))
 
     def operation(
-        self, name: str, client: int, timeout_ms: int | None, stream: int | None = None
+        self, name: str, client: int, timeout_ms: int | None, stream: int | str | None = None
     ) -> Operation[Reader]:
         arguments = self._number, self._record, len(self._record), call_options(timeout_ms)
         operation = AdminOperation(

@@ -181,6 +181,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         """
         # generated: python_tuple(append_options)
         summary_type = None
+        stream_names = None
         options = (
             idempotent,
             create_stream,
@@ -189,6 +190,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
             request_id,
             history_position,
             summary_type,
+            stream_names,
         )
         # /generated
         given = expected_offset, key, conditions, options
@@ -218,6 +220,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
 
         # generated: python_tuple(append_options)
         summary_type = None
+        stream_names = None
         options = (
             idempotent,
             create_stream,
@@ -226,6 +229,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
             request_id,
             history_position,
             summary_type,
+            stream_names,
         )
         # /generated
         given = expected_offset, key, conditions, options
@@ -267,6 +271,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
         read_position = 0
         request_id = None
         summary_type = None
+        stream_names = None
         options = (
             idempotent,
             create_stream,
@@ -275,6 +280,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncD
             request_id,
             history_position,
             summary_type,
+            stream_names,
         )
         # /generated
         given = None, key, conditions, options

@@ -11,6 +11,7 @@ import {
   type RangeOptions,
   type RemovalNotice,
   type StreamEvent,
+  type StreamId,
   type Subscription,
   type WriteOptions,
   fromCloudEvents,
@@ -112,13 +113,13 @@ async function callClient(client: Client, op: string, a: Arguments): Promise<unk
     }
     case 'transact': {
       const appends = a.records('appends').map((one) => ({
-        streamId: one.stream('stream'),
+        streamId: one.nameOrId(),
         events: newEvents(one),
         expectedOffset: one.number('expected_offset'),
       }));
       const unchanged = a
         .records('unchanged')
-        .map((one) => ({ streamId: one.stream('stream'), expectedOffset: one.number('offset') }));
+        .map((one) => ({ streamId: one.nameOrId(), expectedOffset: one.number('offset') }));
       const r = await client.transact(appends, { ...writeOptions(a), unchanged });
       return [r.firstOffsets, r.repeated, r.timestampNs, r.position];
     }
@@ -158,12 +159,12 @@ function range(a: Arguments): RangeOptions {
   return { ...readOptions(a), ...a.options('filter'), fromOffset: a.number('from_offset') };
 }
 
-function writeOptions(a: Arguments): WriteOptions {
+function writeOptions(a: Arguments): WriteOptions<StreamId | string> {
   const key = { producerId: a.number('producer_id'), sequence: a.number('sequence') };
   const conditions = a.records('conditions').map((one) => ({
     subject: one.text('subject'),
     sinceOffset: one.number('offset'),
-    streamId: one.stream('stream'),
+    streamId: one.nameOrId(),
   }));
   return { ...appendOptions(a), key: a.has('producer_id') ? key : undefined, conditions };
 }

@@ -10,7 +10,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       const result = await client.setPolicy(
         {
           ...a.call,
-          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('prefix') && { prefix: a.text('prefix') }),
           ...(a.has('keep_for_ms') && { keepForMs: a.number('keep_for_ms') }),
           ...(a.has('locked') && { locked: a.flag('locked') }),
@@ -20,6 +20,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
           ...(a.has('pack_blocks') && { packBlocks: a.flag('pack_blocks') }),
           ...(a.has('replace') && { replace: a.flag('replace') }),
           ...(a.has('delete_empty') && { deleteEmpty: a.flag('delete_empty') }),
+          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -29,8 +30,9 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.text('name'),
         {
           ...a.call,
-          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('subject') && { subject: a.text('subject') }),
+          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -40,8 +42,9 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.text('name'),
         {
           ...a.call,
-          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('subject') && { subject: a.text('subject') }),
+          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -66,7 +69,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     }
     case 'prove': {
       const result = await client.prove(
-        a.stream('stream'),
+        a.nameOrId(),
         a.number('offset'),
         {
           ...a.call,
@@ -76,7 +79,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     }
     case 'issue_proof': {
       const result = await client.issueProof(
-        a.stream('stream'),
+        a.nameOrId(),
         a.number('offset'),
         {
           ...a.call,
@@ -113,7 +116,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     }
     case 'verify_cluster': {
       const result = await client.verifyCluster(
-        a.stream('stream'),
+        a.nameOrId(),
         {
           ...a.call,
         },
@@ -126,10 +129,11 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         {
           ...a.call,
           ...(a.has('subject') && { subject: a.text('subject') }),
-          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('prefix') && { prefix: a.text('prefix') }),
           ...(a.has('offsets') && { offsets: a.numbers('offsets') }),
           ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
+          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -140,9 +144,10 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.text('subject'),
         {
           ...a.call,
-          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('prefix') && { prefix: a.text('prefix') }),
           ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
+          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -150,7 +155,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     case 'erase_offsets': {
       const result = await client.eraseOffsets(
         a.text('reference'),
-        a.stream('stream'),
+        a.nameOrId(),
         a.numbers('offsets'),
         {
           ...a.call,
@@ -162,7 +167,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     case 'erase_stream': {
       const result = await client.eraseStream(
         a.text('reference'),
-        a.stream('stream'),
+        a.nameOrId(),
         {
           ...a.call,
           ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
@@ -206,10 +211,11 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.texts('subjects'),
         {
           ...a.call,
-          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('prefix') && { prefix: a.text('prefix') }),
           ...(a.has('offsets') && { offsets: a.numbers('offsets') }),
           ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
+          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -230,7 +236,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     }
     case 'delete_stream': {
       const result = await client.deleteStream(
-        a.stream('stream'),
+        a.nameOrId(),
         {
           ...a.call,
           ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
@@ -293,8 +299,9 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.text('name'),
         {
           ...a.call,
-          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('offsets') && { offsets: a.numbers('offsets') }),
+          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -304,8 +311,9 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.text('name'),
         {
           ...a.call,
-          ...(a.has('stream') && { stream: a.stream('stream') }),
+          ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('offsets') && { offsets: a.numbers('offsets') }),
+          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -332,7 +340,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     case 'skip_event': {
       const result = await client.skipEvent(
         a.text('name'),
-        a.stream('stream'),
+        a.nameOrId(),
         a.number('offset'),
         {
           ...a.call,
@@ -482,7 +490,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     }
     case 'verify': {
       const result = await client.verify(
-        a.stream('stream'),
+        a.nameOrId(),
         {
           ...a.call,
         },
@@ -491,7 +499,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
     }
     case 'verify_locally': {
       const result = await client.verifyLocally(
-        a.stream('stream'),
+        a.nameOrId(),
         {
           ...a.call,
         },

@@ -31,6 +31,10 @@ export class Arguments {
     return this.all[key] as StreamId;
   }
 
+  nameOrId(): StreamId | string {
+    return (this.all['stream_name'] ?? this.all['stream']) as StreamId | string;
+  }
+
   dataClass(key: string): DataClass {
     return this.all[key] as DataClass;
   }

@@ -158,7 +158,8 @@ async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) ->
     let options = options(&mut a);
     let mut checks = write_options(&mut a)?;
     if operation == CompletionKind::Transact {
-        let done = client.transact_with(&stop, transaction(&mut a)?, &checks, &options).await?;
+        let transaction = transaction(&mut a, checks.stream_names.is_some())?;
+        let done = client.transact_with(&stop, transaction, &checks, &options).await?;
         let numbers = [done.position, done.timestamp_ns, 0, repeat(done.repeated)];
         return Ok(CallResponse::of(&numbers, write(&done.first_offsets, &[])));
     }

@@ -17,6 +17,7 @@ pub fn append(a: &mut Arguments, mut options: AppendOptions) -> Result<AppendOpt
     options.request_id = Some(a.text()?).filter(|text| !text.is_empty());
     options.history_position = a.number();
     options.summary_type = Some(a.text()?).filter(|text| !text.is_empty());
+    options.stream_names = Some(a.text()?).filter(|text| !text.is_empty());
     Ok(options)
 }
 

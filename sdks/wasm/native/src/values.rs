@@ -109,7 +109,7 @@ pub fn filter(a: &mut Arguments) -> Result<Option<EventFilter>, Error> {
 
 /// The numbers of all parts and of appends; for each part a stream, an offset and a number of
 /// events; then the events.
-pub fn transaction(a: &mut Arguments) -> Result<Transaction, Error> {
+pub fn transaction(a: &mut Arguments, has_names: bool) -> Result<Transaction, Error> {
     let (parts, appends) = (a.number(), a.number());
     let mut request = TransactRequest::default();
     for index in 0..parts {
@@ -120,7 +120,10 @@ pub fn transaction(a: &mut Arguments) -> Result<Transaction, Error> {
             request.unchanged.push(StreamOffset { stream_id, offset });
         }
     }
-    // Its errors say more than those about the events as a whole.
-    request.check()?;
+    // Its errors say more than those about the events as a whole. Parts with names all have the id
+    // 0, so the core checks them later.
+    if !has_names {
+        request.check()?;
+    }
     Ok(Transaction::from_parts(request.appends, request.unchanged, batch(a)?))
 }

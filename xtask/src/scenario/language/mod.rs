@@ -160,6 +160,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("expected_offset", Number),
             ("condition_subjects", TEXTS),
             ("condition_offsets", NUMBERS),
+            ("condition_streams", List(&Stream)),
         ],
         results: APPENDED,
     },

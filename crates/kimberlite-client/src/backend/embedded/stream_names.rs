@@ -27,7 +27,7 @@ pub(super) struct CreationQueue {
 pub(super) type CreationTurn<'a> = (MutexGuard<'a, ()>, InProgress<'a>);
 
 impl EmbeddedBackend {
-    /// Sets the request's stream id, if it uses a name.
+    /// Sets the ids of the streams that the request has names for.
     pub(super) async fn resolve(
         &self,
         actor: Option<&Arc<Actor>>,
@@ -39,27 +39,31 @@ impl EmbeddedBackend {
         if request.operation().has_events() && self.creations.len.load(Ordering::Relaxed) > 0 {
             turn = Some(self.take_turn(deadline).await?);
         }
-        let Some(stream) = stream else { return Ok(turn) };
+        let Some(names) = stream else { return Ok(turn) };
         // With a `read_position`, the database detects a recreated stream.
         if tags.get(tag::READ_POSITION).or(tags.get(tag::HISTORY_POSITION)).is_none() {
-            lock(&self.names).pin(stream, request);
+            let cache = lock(&self.names);
+            names.all().for_each(|stream| cache.pin(stream, request));
         }
-        let stream_id = match self.find(actor, stream, deadline).await? {
-            Some(stream_id) => stream_id,
-            None => {
-                if turn.is_none() {
-                    turn = Some(self.take_turn(deadline).await?);
+        for stream in names.all() {
+            let stream_id = match self.find(actor, stream, deadline).await? {
+                Some(stream_id) => stream_id,
+                None => {
+                    if turn.is_none() {
+                        turn = Some(self.take_turn(deadline).await?);
+                    }
+                    let creation = stream.tagged_creation().unwrap_or(stream.lookup()?.into());
+                    // Boxed, because it is large and rarely needed.
+                    let sent = Box::pin(self.send(actor, &creation, Bytes::new(), deadline));
+                    match sent.await?.body {
+                        Response::CreateStream(created) => created.stream_id,
+                        other => return Err(unexpected_response(&other)),
+                    }
                 }
-                let creation = stream.tagged_creation().unwrap_or(stream.lookup()?.into());
-                // Boxed, because it is large and rarely needed.
-                match Box::pin(self.send(actor, &creation, Bytes::new(), deadline)).await?.body {
-                    Response::CreateStream(created) => created.stream_id,
-                    other => return Err(unexpected_response(&other)),
-                }
-            }
-        };
-        stream.address(request, stream_id)?;
-        stream.reached(stream_id);
+            };
+            stream.address(request, stream_id)?;
+            stream.reached(stream_id);
+        }
         Ok(turn)
     }
 

@@ -41,6 +41,18 @@ pub fn of_friendly(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::set_policy",
+        "stream_name",
+        block_on(client.set_policy(&SetPolicyOptions::default().stream_name(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::set_policy",
+        "stream_name",
+        blocking.set_policy(&SetPolicyOptions::default().stream_name("")),
+    );
+    rejects(
+        t,
         "Client::place_hold",
         "name",
         block_on(client.place_hold("", &PlaceHoldOptions::default())),
@@ -77,6 +89,18 @@ pub fn of_friendly(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::place_hold",
+        "stream_name",
+        block_on(client.place_hold("x", &PlaceHoldOptions::default().stream_name(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::place_hold",
+        "stream_name",
+        blocking.place_hold("x", &PlaceHoldOptions::default().stream_name("")),
+    );
+    rejects(
+        t,
         "Client::hold_events",
         "name",
         block_on(client.hold_events("", &HoldEventsOptions::default())),
@@ -110,6 +134,18 @@ pub fn of_friendly(t: &mut Table) {
         "blocking::Client::hold_events",
         "subject",
         blocking.hold_events("x", &HoldEventsOptions::default().subject("")),
+    );
+    rejects(
+        t,
+        "Client::hold_events",
+        "stream_name",
+        block_on(client.hold_events("x", &HoldEventsOptions::default().stream_name(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::hold_events",
+        "stream_name",
+        blocking.hold_events("x", &HoldEventsOptions::default().stream_name("")),
     );
     rejects(t, "Client::release_hold", "name", block_on(client.release_hold("")));
     rejects(t, "blocking::Client::release_hold", "name", blocking.release_hold(""));
@@ -202,6 +238,18 @@ pub fn of_friendly(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::erase",
+        "stream_name",
+        block_on(client.erase("x", &EraseOptions::default().stream_name(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "stream_name",
+        blocking.erase("x", &EraseOptions::default().stream_name("")),
+    );
+    rejects(
+        t,
         "Client::erase_subject",
         "reference",
         block_on(client.erase_subject("", "x", &EraseSubjectOptions::default())),
@@ -251,6 +299,18 @@ pub fn of_friendly(t: &mut Table) {
         "blocking::Client::erase_subject",
         "prefix",
         blocking.erase_subject("x", "x", &EraseSubjectOptions::default().prefix("")),
+    );
+    rejects(
+        t,
+        "Client::erase_subject",
+        "stream_name",
+        block_on(client.erase_subject("x", "x", &EraseSubjectOptions::default().stream_name(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subject",
+        "stream_name",
+        blocking.erase_subject("x", "x", &EraseSubjectOptions::default().stream_name("")),
     );
     rejects(
         t,
@@ -450,6 +510,26 @@ pub fn of_friendly(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::erase_subjects",
+        "stream_name",
+        block_on(client.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().stream_name(""),
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "stream_name",
+        blocking.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().stream_name(""),
+        ),
+    );
+    rejects(
+        t,
         "Client::resolve_erasure",
         "reference",
         block_on(client.resolve_erasure("", &ResolveErasureOptions::default())),
@@ -520,6 +600,18 @@ pub fn of_friendly(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::replay_parked",
+        "stream_name",
+        block_on(client.replay_parked("x", &ReplayParkedOptions::default().stream_name(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::replay_parked",
+        "stream_name",
+        blocking.replay_parked("x", &ReplayParkedOptions::default().stream_name("")),
+    );
+    rejects(
+        t,
         "Client::discard_parked",
         "name",
         block_on(client.discard_parked("", &DiscardParkedOptions::default())),
@@ -555,6 +647,18 @@ pub fn of_friendly(t: &mut Table) {
         "blocking::Client::discard_parked",
         "offsets",
         blocking.discard_parked("x", &DiscardParkedOptions::default().offsets([0; 0].as_slice())),
+    );
+    rejects(
+        t,
+        "Client::discard_parked",
+        "stream_name",
+        block_on(client.discard_parked("x", &DiscardParkedOptions::default().stream_name(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::discard_parked",
+        "stream_name",
+        blocking.discard_parked("x", &DiscardParkedOptions::default().stream_name("")),
     );
     rejects(
         t,
@@ -665,6 +769,18 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::set_policy",
+        "stream_name",
+        block_on(client.set_policy(&SetPolicyOptions::default().stream_name(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::set_policy",
+        "stream_name",
+        blocking.set_policy(&SetPolicyOptions::default().stream_name(""), &call),
+    );
+    rejects(
+        t,
         "Client::place_hold",
         "name",
         block_on(client.place_hold("", &PlaceHoldOptions::default(), &call)),
@@ -701,6 +817,18 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::place_hold",
+        "stream_name",
+        block_on(client.place_hold("x", &PlaceHoldOptions::default().stream_name(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::place_hold",
+        "stream_name",
+        blocking.place_hold("x", &PlaceHoldOptions::default().stream_name(""), &call),
+    );
+    rejects(
+        t,
         "Client::hold_events",
         "name",
         block_on(client.hold_events("", &HoldEventsOptions::default(), &call)),
@@ -734,6 +862,18 @@ pub fn of_client(t: &mut Table) {
         "blocking::Client::hold_events",
         "subject",
         blocking.hold_events("x", &HoldEventsOptions::default().subject(""), &call),
+    );
+    rejects(
+        t,
+        "Client::hold_events",
+        "stream_name",
+        block_on(client.hold_events("x", &HoldEventsOptions::default().stream_name(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::hold_events",
+        "stream_name",
+        blocking.hold_events("x", &HoldEventsOptions::default().stream_name(""), &call),
     );
     rejects(t, "Client::release_hold", "name", block_on(client.release_hold("", &call)));
     rejects(t, "blocking::Client::release_hold", "name", blocking.release_hold("", &call));
@@ -861,6 +1001,18 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::erase",
+        "stream_name",
+        block_on(client.erase("x", &EraseOptions::default().stream_name(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase",
+        "stream_name",
+        blocking.erase("x", &EraseOptions::default().stream_name(""), &call),
+    );
+    rejects(
+        t,
         "Client::erase_subject",
         "reference",
         block_on(client.erase_subject("", "x", &EraseSubjectOptions::default(), &call)),
@@ -916,6 +1068,23 @@ pub fn of_client(t: &mut Table) {
         "blocking::Client::erase_subject",
         "prefix",
         blocking.erase_subject("x", "x", &EraseSubjectOptions::default().prefix(""), &call),
+    );
+    rejects(
+        t,
+        "Client::erase_subject",
+        "stream_name",
+        block_on(client.erase_subject(
+            "x",
+            "x",
+            &EraseSubjectOptions::default().stream_name(""),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subject",
+        "stream_name",
+        blocking.erase_subject("x", "x", &EraseSubjectOptions::default().stream_name(""), &call),
     );
     rejects(
         t,
@@ -1156,6 +1325,28 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::erase_subjects",
+        "stream_name",
+        block_on(client.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().stream_name(""),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::erase_subjects",
+        "stream_name",
+        blocking.erase_subjects(
+            "x",
+            [String::from("y")].as_slice(),
+            &EraseSubjectsOptions::default().stream_name(""),
+            &call,
+        ),
+    );
+    rejects(
+        t,
         "Client::resolve_erasure",
         "reference",
         block_on(client.resolve_erasure("", &ResolveErasureOptions::default(), &call)),
@@ -1241,6 +1432,18 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::replay_parked",
+        "stream_name",
+        block_on(client.replay_parked("x", &ReplayParkedOptions::default().stream_name(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::replay_parked",
+        "stream_name",
+        blocking.replay_parked("x", &ReplayParkedOptions::default().stream_name(""), &call),
+    );
+    rejects(
+        t,
         "Client::discard_parked",
         "name",
         block_on(client.discard_parked("", &DiscardParkedOptions::default(), &call)),
@@ -1286,6 +1489,22 @@ pub fn of_client(t: &mut Table) {
             &DiscardParkedOptions::default().offsets([0; 0].as_slice()),
             &call,
         ),
+    );
+    rejects(
+        t,
+        "Client::discard_parked",
+        "stream_name",
+        block_on(client.discard_parked(
+            "x",
+            &DiscardParkedOptions::default().stream_name(""),
+            &call,
+        )),
+    );
+    rejects(
+        t,
+        "blocking::Client::discard_parked",
+        "stream_name",
+        blocking.discard_parked("x", &DiscardParkedOptions::default().stream_name(""), &call),
     );
     rejects(
         t,
@@ -1429,17 +1648,26 @@ fn builders(t: &mut Table) {
     t.holds("SetPolicyOptions::delete_empty", "any value", || {
         SetPolicyOptions::default().delete_empty(true).delete_empty
     });
+    t.holds("SetPolicyOptions::stream_name", "any value", || {
+        SetPolicyOptions::default().stream_name("").stream_name.is_some()
+    });
     t.holds("PlaceHoldOptions::stream", "any value", || {
         PlaceHoldOptions::default().stream(StreamId(0)).stream.is_some()
     });
     t.holds("PlaceHoldOptions::subject", "any value", || {
         PlaceHoldOptions::default().subject("").subject.is_some()
     });
+    t.holds("PlaceHoldOptions::stream_name", "any value", || {
+        PlaceHoldOptions::default().stream_name("").stream_name.is_some()
+    });
     t.holds("HoldEventsOptions::stream", "any value", || {
         HoldEventsOptions::default().stream(StreamId(0)).stream.is_some()
     });
     t.holds("HoldEventsOptions::subject", "any value", || {
         HoldEventsOptions::default().subject("").subject.is_some()
+    });
+    t.holds("HoldEventsOptions::stream_name", "any value", || {
+        HoldEventsOptions::default().stream_name("").stream_name.is_some()
     });
     t.holds("SignedCheckpointOptions::since", "any value", || {
         SignedCheckpointOptions::default().since("").since.is_some()
@@ -1460,6 +1688,9 @@ fn builders(t: &mut Table) {
         EraseOptions::default().offsets([0; 0].as_slice()).offsets.is_some()
     });
     t.holds("EraseOptions::dry_run", "any value", || EraseOptions::default().dry_run(true).dry_run);
+    t.holds("EraseOptions::stream_name", "any value", || {
+        EraseOptions::default().stream_name("").stream_name.is_some()
+    });
     t.holds("EraseSubjectOptions::stream", "any value", || {
         EraseSubjectOptions::default().stream(StreamId(0)).stream.is_some()
     });
@@ -1468,6 +1699,9 @@ fn builders(t: &mut Table) {
     });
     t.holds("EraseSubjectOptions::dry_run", "any value", || {
         EraseSubjectOptions::default().dry_run(true).dry_run
+    });
+    t.holds("EraseSubjectOptions::stream_name", "any value", || {
+        EraseSubjectOptions::default().stream_name("").stream_name.is_some()
     });
     t.holds("EraseOffsetsOptions::dry_run", "any value", || {
         EraseOffsetsOptions::default().dry_run(true).dry_run
@@ -1499,6 +1733,9 @@ fn builders(t: &mut Table) {
     t.holds("EraseSubjectsOptions::dry_run", "any value", || {
         EraseSubjectsOptions::default().dry_run(true).dry_run
     });
+    t.holds("EraseSubjectsOptions::stream_name", "any value", || {
+        EraseSubjectsOptions::default().stream_name("").stream_name.is_some()
+    });
     t.holds("ResolveErasureOptions::erase_kept", "any value", || {
         ResolveErasureOptions::default().erase_kept(true).erase_kept
     });
@@ -1523,11 +1760,17 @@ fn builders(t: &mut Table) {
     t.holds("ReplayParkedOptions::offsets", "any value", || {
         ReplayParkedOptions::default().offsets([0; 0].as_slice()).offsets.is_some()
     });
+    t.holds("ReplayParkedOptions::stream_name", "any value", || {
+        ReplayParkedOptions::default().stream_name("").stream_name.is_some()
+    });
     t.holds("DiscardParkedOptions::stream", "any value", || {
         DiscardParkedOptions::default().stream(StreamId(0)).stream.is_some()
     });
     t.holds("DiscardParkedOptions::offsets", "any value", || {
         DiscardParkedOptions::default().offsets([0; 0].as_slice()).offsets.is_some()
+    });
+    t.holds("DiscardParkedOptions::stream_name", "any value", || {
+        DiscardParkedOptions::default().stream_name("").stream_name.is_some()
     });
     t.holds("RewindReaderOptions::to_position", "any value", || {
         RewindReaderOptions::default().to_position(1).to_position.is_some()

@@ -140,6 +140,28 @@ abstract class AdminMethods extends LegacyClient {
     }
 
     /**
+     * Returns a proof that an event is part of the signed history. The proof contains the event's
+     * whole block.
+     *
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @return the result
+     */
+    public String prove(String stream, long offset) {
+        Invocation call = new Invocation(2);
+        call.add("stream_name", stream);
+        call.add("offset", offset);
+        var read = new java.util.function.Function<Invocation.Reader, String>() {
+            @Override
+            public String apply(Invocation.Reader r) {
+                return r.text();
+            }
+        };
+        return Waiting.run(
+                call.operation("prove", 0, operations(), read));
+    }
+
+    /**
      * Returns the same proof as prove, and counts the other events and subjects that it discloses.
      *
      * @param stream The event's stream.
@@ -161,6 +183,40 @@ abstract class AdminMethods extends LegacyClient {
     public IssuedProof issueProof(StreamId stream, long offset, IssueProofOptions options) {
         Invocation call = new Invocation(15);
         call.add("stream", stream);
+        call.add("offset", offset);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
+            @Override
+            public IssuedProof apply(Invocation.Reader r) {
+                return IssuedProof.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("issue_proof", 0, operations(), read));
+    }
+
+    /**
+     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
+     *
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @return the result
+     */
+    public IssuedProof issueProof(String stream, long offset) {
+        return issueProof(stream, offset, IssueProofOptions.DEFAULT);
+    }
+
+    /**
+     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
+     *
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @param options the options
+     * @return the result
+     */
+    public IssuedProof issueProof(String stream, long offset, IssueProofOptions options) {
+        Invocation call = new Invocation(15);
+        call.add("stream_name", stream);
         call.add("offset", offset);
         options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
@@ -207,6 +263,27 @@ abstract class AdminMethods extends LegacyClient {
     public VerifiedStream verifyCluster(StreamId stream) {
         Invocation call = new Invocation(81);
         call.add("stream", stream);
+        var read = new java.util.function.Function<Invocation.Reader, VerifiedStream>() {
+            @Override
+            public VerifiedStream apply(Invocation.Reader r) {
+                return VerifiedStream.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("verify_cluster", 0, operations(), read));
+    }
+
+    /**
+     * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike {@code
+     * verify}, it fails with {@code CLUSTER_UNAVAILABLE} if a member is unreachable or still
+     * catching up, and with {@code CORRUPTION} if any copy is damaged.
+     *
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public VerifiedStream verifyCluster(String stream) {
+        Invocation call = new Invocation(81);
+        call.add("stream_name", stream);
         var read = new java.util.function.Function<Invocation.Reader, VerifiedStream>() {
             @Override
             public VerifiedStream apply(Invocation.Reader r) {
@@ -309,6 +386,47 @@ abstract class AdminMethods extends LegacyClient {
     }
 
     /**
+     * Permanently erases the events at the given offsets, unless a hold or retention period
+     * protects them. Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param stream The stream. It is given by its name.
+     * @param offsets The offsets of the events; at least one.
+     * @return the result
+     */
+    public ErasureReceipt eraseOffsets(String reference, String stream, java.util.List<Long> offsets) {
+        return eraseOffsets(reference, stream, offsets, EraseOffsetsOptions.DEFAULT);
+    }
+
+    /**
+     * Permanently erases the events at the given offsets, unless a hold or retention period
+     * protects them. Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param stream The stream. It is given by its name.
+     * @param offsets The offsets of the events; at least one.
+     * @param options the options
+     * @return the result
+     */
+    public ErasureReceipt eraseOffsets(String reference, String stream, java.util.List<Long> offsets, EraseOffsetsOptions options) {
+        Invocation call = new Invocation(17);
+        call.add("reference", reference);
+        call.add("stream_name", stream);
+        call.add("offsets", offsets);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("erase_offsets", 0, operations(), read));
+    }
+
+    /**
      * Permanently erases all events of a stream, unless a hold or retention period protects them.
      * Repeating a call finishes its work.
      *
@@ -335,6 +453,44 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(18);
         call.add("reference", reference);
         call.add("stream", stream);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("erase_stream", 0, operations(), read));
+    }
+
+    /**
+     * Permanently erases all events of a stream, unless a hold or retention period protects them.
+     * Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public ErasureReceipt eraseStream(String reference, String stream) {
+        return eraseStream(reference, stream, EraseStreamOptions.DEFAULT);
+    }
+
+    /**
+     * Permanently erases all events of a stream, unless a hold or retention period protects them.
+     * Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param stream The stream. It is given by its name.
+     * @param options the options
+     * @return the result
+     */
+    public ErasureReceipt eraseStream(String reference, String stream, EraseStreamOptions options) {
+        Invocation call = new Invocation(18);
+        call.add("reference", reference);
+        call.add("stream_name", stream);
         options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
             @Override
@@ -500,6 +656,39 @@ abstract class AdminMethods extends LegacyClient {
     public DeleteStreamResult deleteStream(StreamId stream, DeleteStreamOptions options) {
         Invocation call = new Invocation(80);
         call.add("stream", stream);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, DeleteStreamResult>() {
+            @Override
+            public DeleteStreamResult apply(Invocation.Reader r) {
+                return DeleteStreamResult.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("delete_stream", 0, operations(), read));
+    }
+
+    /**
+     * Deletes a stream whose events have all expired or been erased. Its name becomes available,
+     * and its id is never reused.
+     *
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public DeleteStreamResult deleteStream(String stream) {
+        return deleteStream(stream, DeleteStreamOptions.DEFAULT);
+    }
+
+    /**
+     * Deletes a stream whose events have all expired or been erased. Its name becomes available,
+     * and its id is never reused.
+     *
+     * @param stream The stream. It is given by its name.
+     * @param options the options
+     * @return the result
+     */
+    public DeleteStreamResult deleteStream(String stream, DeleteStreamOptions options) {
+        Invocation call = new Invocation(80);
+        call.add("stream_name", stream);
         options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, DeleteStreamResult>() {
             @Override
@@ -706,6 +895,30 @@ abstract class AdminMethods extends LegacyClient {
         Invocation call = new Invocation(37);
         call.add("name", name);
         call.add("stream", stream);
+        call.add("offset", offset);
+        var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
+            @Override
+            public ParkedResult apply(Invocation.Reader r) {
+                return ParkedResult.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("skip_event", 0, operations(), read));
+    }
+
+    /**
+     * Makes a worker group continue without one of its blocking events. The event stays in its
+     * stream, and the audit trail records the decision.
+     *
+     * @param name The group.
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @return the result
+     */
+    public ParkedResult skipEvent(String name, String stream, long offset) {
+        Invocation call = new Invocation(37);
+        call.add("name", name);
+        call.add("stream_name", stream);
         call.add("offset", offset);
         var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
             @Override
@@ -1059,6 +1272,26 @@ abstract class AdminMethods extends LegacyClient {
     }
 
     /**
+     * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
+     * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
+     *
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public Verification verify(String stream) {
+        Invocation call = new Invocation(56);
+        call.add("stream_name", stream);
+        var read = new java.util.function.Function<Invocation.Reader, Verification>() {
+            @Override
+            public Verification apply(Invocation.Reader r) {
+                return Verification.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("verify", 0, operations(), read));
+    }
+
+    /**
      * Reads a stream up to its current end and verifies its hash chain in this process. It trusts
      * the server only for the stream's name, class and head: the result is invalid if events are
      * withheld or if the chain ends with another head. The timeout applies to each read.
@@ -1077,6 +1310,27 @@ abstract class AdminMethods extends LegacyClient {
         };
         return Waiting.run(
                 call.operation("verify_locally", stream.value(), operations(), read));
+    }
+
+    /**
+     * Reads a stream up to its current end and verifies its hash chain in this process. It trusts
+     * the server only for the stream's name, class and head: the result is invalid if events are
+     * withheld or if the chain ends with another head. The timeout applies to each read.
+     *
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public Verification verifyLocally(String stream) {
+        Invocation call = new Invocation(57);
+        call.add("stream_name", stream);
+        var read = new java.util.function.Function<Invocation.Reader, Verification>() {
+            @Override
+            public Verification apply(Invocation.Reader r) {
+                return Verification.read(r);
+            }
+        };
+        return Waiting.run(
+                call.operation("verify_locally", 0, operations(), read));
     }
 
     /**

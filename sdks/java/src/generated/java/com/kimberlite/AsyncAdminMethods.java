@@ -142,6 +142,28 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
+     * Returns a proof that an event is part of the signed history. The proof contains the event's
+     * whole block.
+     *
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @return the result
+     */
+    public CompletableFuture<String> prove(String stream, long offset) {
+        Invocation call = new Invocation(2);
+        call.add("stream_name", stream);
+        call.add("offset", offset);
+        var read = new java.util.function.Function<Invocation.Reader, String>() {
+            @Override
+            public String apply(Invocation.Reader r) {
+                return r.text();
+            }
+        };
+        return start(
+                call.operation("prove", 0, operations(), read));
+    }
+
+    /**
      * Returns the same proof as prove, and counts the other events and subjects that it discloses.
      *
      * @param stream The event's stream.
@@ -163,6 +185,40 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<IssuedProof> issueProof(StreamId stream, long offset, IssueProofOptions options) {
         Invocation call = new Invocation(15);
         call.add("stream", stream);
+        call.add("offset", offset);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
+            @Override
+            public IssuedProof apply(Invocation.Reader r) {
+                return IssuedProof.read(r);
+            }
+        };
+        return start(
+                call.operation("issue_proof", 0, operations(), read));
+    }
+
+    /**
+     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
+     *
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @return the result
+     */
+    public CompletableFuture<IssuedProof> issueProof(String stream, long offset) {
+        return issueProof(stream, offset, IssueProofOptions.DEFAULT);
+    }
+
+    /**
+     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
+     *
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<IssuedProof> issueProof(String stream, long offset, IssueProofOptions options) {
+        Invocation call = new Invocation(15);
+        call.add("stream_name", stream);
         call.add("offset", offset);
         options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
@@ -209,6 +265,27 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<VerifiedStream> verifyCluster(StreamId stream) {
         Invocation call = new Invocation(81);
         call.add("stream", stream);
+        var read = new java.util.function.Function<Invocation.Reader, VerifiedStream>() {
+            @Override
+            public VerifiedStream apply(Invocation.Reader r) {
+                return VerifiedStream.read(r);
+            }
+        };
+        return start(
+                call.operation("verify_cluster", 0, operations(), read));
+    }
+
+    /**
+     * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike {@code
+     * verify}, it fails with {@code CLUSTER_UNAVAILABLE} if a member is unreachable or still
+     * catching up, and with {@code CORRUPTION} if any copy is damaged.
+     *
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public CompletableFuture<VerifiedStream> verifyCluster(String stream) {
+        Invocation call = new Invocation(81);
+        call.add("stream_name", stream);
         var read = new java.util.function.Function<Invocation.Reader, VerifiedStream>() {
             @Override
             public VerifiedStream apply(Invocation.Reader r) {
@@ -311,6 +388,47 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
+     * Permanently erases the events at the given offsets, unless a hold or retention period
+     * protects them. Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param stream The stream. It is given by its name.
+     * @param offsets The offsets of the events; at least one.
+     * @return the result
+     */
+    public CompletableFuture<ErasureReceipt> eraseOffsets(String reference, String stream, java.util.List<Long> offsets) {
+        return eraseOffsets(reference, stream, offsets, EraseOffsetsOptions.DEFAULT);
+    }
+
+    /**
+     * Permanently erases the events at the given offsets, unless a hold or retention period
+     * protects them. Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param stream The stream. It is given by its name.
+     * @param offsets The offsets of the events; at least one.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<ErasureReceipt> eraseOffsets(String reference, String stream, java.util.List<Long> offsets, EraseOffsetsOptions options) {
+        Invocation call = new Invocation(17);
+        call.add("reference", reference);
+        call.add("stream_name", stream);
+        call.add("offsets", offsets);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
+        return start(
+                call.operation("erase_offsets", 0, operations(), read));
+    }
+
+    /**
      * Permanently erases all events of a stream, unless a hold or retention period protects them.
      * Repeating a call finishes its work.
      *
@@ -337,6 +455,44 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(18);
         call.add("reference", reference);
         call.add("stream", stream);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
+            @Override
+            public ErasureReceipt apply(Invocation.Reader r) {
+                return ErasureReceipt.read(r);
+            }
+        };
+        return start(
+                call.operation("erase_stream", 0, operations(), read));
+    }
+
+    /**
+     * Permanently erases all events of a stream, unless a hold or retention period protects them.
+     * Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public CompletableFuture<ErasureReceipt> eraseStream(String reference, String stream) {
+        return eraseStream(reference, stream, EraseStreamOptions.DEFAULT);
+    }
+
+    /**
+     * Permanently erases all events of a stream, unless a hold or retention period protects them.
+     * Repeating a call finishes its work.
+     *
+     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
+     * it must not name a person.
+     * @param stream The stream. It is given by its name.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<ErasureReceipt> eraseStream(String reference, String stream, EraseStreamOptions options) {
+        Invocation call = new Invocation(18);
+        call.add("reference", reference);
+        call.add("stream_name", stream);
         options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
             @Override
@@ -502,6 +658,39 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     public CompletableFuture<DeleteStreamResult> deleteStream(StreamId stream, DeleteStreamOptions options) {
         Invocation call = new Invocation(80);
         call.add("stream", stream);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, DeleteStreamResult>() {
+            @Override
+            public DeleteStreamResult apply(Invocation.Reader r) {
+                return DeleteStreamResult.read(r);
+            }
+        };
+        return start(
+                call.operation("delete_stream", 0, operations(), read));
+    }
+
+    /**
+     * Deletes a stream whose events have all expired or been erased. Its name becomes available,
+     * and its id is never reused.
+     *
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public CompletableFuture<DeleteStreamResult> deleteStream(String stream) {
+        return deleteStream(stream, DeleteStreamOptions.DEFAULT);
+    }
+
+    /**
+     * Deletes a stream whose events have all expired or been erased. Its name becomes available,
+     * and its id is never reused.
+     *
+     * @param stream The stream. It is given by its name.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<DeleteStreamResult> deleteStream(String stream, DeleteStreamOptions options) {
+        Invocation call = new Invocation(80);
+        call.add("stream_name", stream);
         options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, DeleteStreamResult>() {
             @Override
@@ -708,6 +897,30 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         Invocation call = new Invocation(37);
         call.add("name", name);
         call.add("stream", stream);
+        call.add("offset", offset);
+        var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
+            @Override
+            public ParkedResult apply(Invocation.Reader r) {
+                return ParkedResult.read(r);
+            }
+        };
+        return start(
+                call.operation("skip_event", 0, operations(), read));
+    }
+
+    /**
+     * Makes a worker group continue without one of its blocking events. The event stays in its
+     * stream, and the audit trail records the decision.
+     *
+     * @param name The group.
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @return the result
+     */
+    public CompletableFuture<ParkedResult> skipEvent(String name, String stream, long offset) {
+        Invocation call = new Invocation(37);
+        call.add("name", name);
+        call.add("stream_name", stream);
         call.add("offset", offset);
         var read = new java.util.function.Function<Invocation.Reader, ParkedResult>() {
             @Override
@@ -1063,6 +1276,26 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     }
 
     /**
+     * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
+     * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
+     *
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public CompletableFuture<Verification> verify(String stream) {
+        Invocation call = new Invocation(56);
+        call.add("stream_name", stream);
+        var read = new java.util.function.Function<Invocation.Reader, Verification>() {
+            @Override
+            public Verification apply(Invocation.Reader r) {
+                return Verification.read(r);
+            }
+        };
+        return start(
+                call.operation("verify", 0, operations(), read));
+    }
+
+    /**
      * Reads a stream up to its current end and verifies its hash chain in this process. It trusts
      * the server only for the stream's name, class and head: the result is invalid if events are
      * withheld or if the chain ends with another head. The timeout applies to each read.
@@ -1081,6 +1314,27 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
         };
         return start(
                 call.operation("verify_locally", stream.value(), operations(), read));
+    }
+
+    /**
+     * Reads a stream up to its current end and verifies its hash chain in this process. It trusts
+     * the server only for the stream's name, class and head: the result is invalid if events are
+     * withheld or if the chain ends with another head. The timeout applies to each read.
+     *
+     * @param stream The stream. It is given by its name.
+     * @return the result
+     */
+    public CompletableFuture<Verification> verifyLocally(String stream) {
+        Invocation call = new Invocation(57);
+        call.add("stream_name", stream);
+        var read = new java.util.function.Function<Invocation.Reader, Verification>() {
+            @Override
+            public Verification apply(Invocation.Reader r) {
+                return Verification.read(r);
+            }
+        };
+        return start(
+                call.operation("verify_locally", 0, operations(), read));
     }
 
     /**

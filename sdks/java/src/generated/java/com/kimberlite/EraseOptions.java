@@ -6,25 +6,28 @@ package com.kimberlite;
 public final class EraseOptions {
     /** Sets no option. */
     public static final EraseOptions DEFAULT =
-            new EraseOptions(null, null, null, null, null);
+            new EraseOptions(null, null, null, null, null, null);
 
     private final String subject;
     private final StreamId stream;
     private final String prefix;
     private final java.util.List<Long> offsets;
     private final Boolean dryRun;
+    private final String streamName;
 
     private EraseOptions(
             String subject,
             StreamId stream,
             String prefix,
             java.util.List<Long> offsets,
-            Boolean dryRun) {
+            Boolean dryRun,
+            String streamName) {
         this.subject = subject;
         this.stream = stream;
         this.prefix = prefix;
         this.offsets = offsets;
         this.dryRun = dryRun;
+        this.streamName = streamName;
     }
 
     /**
@@ -35,7 +38,7 @@ public final class EraseOptions {
      */
     public EraseOptions withSubject(String subject) {
         java.util.Objects.requireNonNull(subject, "subject");
-        return new EraseOptions(subject, stream, prefix, offsets, dryRun);
+        return new EraseOptions(subject, stream, prefix, offsets, dryRun, streamName);
     }
 
     /**
@@ -46,7 +49,7 @@ public final class EraseOptions {
      */
     public EraseOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new EraseOptions(subject, stream, prefix, offsets, dryRun);
+        return new EraseOptions(subject, stream, prefix, offsets, dryRun, null);
     }
 
     /**
@@ -57,7 +60,7 @@ public final class EraseOptions {
      */
     public EraseOptions withPrefix(String prefix) {
         java.util.Objects.requireNonNull(prefix, "prefix");
-        return new EraseOptions(subject, stream, prefix, offsets, dryRun);
+        return new EraseOptions(subject, stream, prefix, offsets, dryRun, streamName);
     }
 
     /**
@@ -68,7 +71,7 @@ public final class EraseOptions {
      */
     public EraseOptions withOffsets(java.util.List<Long> offsets) {
         offsets = java.util.List.copyOf(offsets);
-        return new EraseOptions(subject, stream, prefix, offsets, dryRun);
+        return new EraseOptions(subject, stream, prefix, offsets, dryRun, streamName);
     }
 
     /**
@@ -78,7 +81,19 @@ public final class EraseOptions {
      * @return a copy with this option
      */
     public EraseOptions withDryRun(boolean dryRun) {
-        return new EraseOptions(subject, stream, prefix, offsets, dryRun);
+        return new EraseOptions(subject, stream, prefix, offsets, dryRun, streamName);
+    }
+
+    /**
+     * Selects the stream by its name instead of its id.
+     *
+     * @param streamName the option's value
+     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
+     * @return a copy with this option
+     */
+    public EraseOptions withStream(String streamName, Void... none) {
+        java.util.Objects.requireNonNull(streamName, "streamName");
+        return new EraseOptions(subject, null, prefix, offsets, dryRun, streamName);
     }
 
     void addTo(Invocation call) {
@@ -96,6 +111,9 @@ public final class EraseOptions {
         }
         if (dryRun != null) {
             call.add("dry_run", dryRun);
+        }
+        if (streamName != null) {
+            call.add("stream_name", streamName);
         }
     }
 }

@@ -6,19 +6,22 @@ package com.kimberlite;
 public final class EraseSubjectOptions {
     /** Sets no option. */
     public static final EraseSubjectOptions DEFAULT =
-            new EraseSubjectOptions(null, null, null);
+            new EraseSubjectOptions(null, null, null, null);
 
     private final StreamId stream;
     private final String prefix;
     private final Boolean dryRun;
+    private final String streamName;
 
     private EraseSubjectOptions(
             StreamId stream,
             String prefix,
-            Boolean dryRun) {
+            Boolean dryRun,
+            String streamName) {
         this.stream = stream;
         this.prefix = prefix;
         this.dryRun = dryRun;
+        this.streamName = streamName;
     }
 
     /**
@@ -29,7 +32,7 @@ public final class EraseSubjectOptions {
      */
     public EraseSubjectOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new EraseSubjectOptions(stream, prefix, dryRun);
+        return new EraseSubjectOptions(stream, prefix, dryRun, null);
     }
 
     /**
@@ -40,7 +43,7 @@ public final class EraseSubjectOptions {
      */
     public EraseSubjectOptions withPrefix(String prefix) {
         java.util.Objects.requireNonNull(prefix, "prefix");
-        return new EraseSubjectOptions(stream, prefix, dryRun);
+        return new EraseSubjectOptions(stream, prefix, dryRun, streamName);
     }
 
     /**
@@ -50,7 +53,19 @@ public final class EraseSubjectOptions {
      * @return a copy with this option
      */
     public EraseSubjectOptions withDryRun(boolean dryRun) {
-        return new EraseSubjectOptions(stream, prefix, dryRun);
+        return new EraseSubjectOptions(stream, prefix, dryRun, streamName);
+    }
+
+    /**
+     * Selects the stream by its name instead of its id.
+     *
+     * @param streamName the option's value
+     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
+     * @return a copy with this option
+     */
+    public EraseSubjectOptions withStream(String streamName, Void... none) {
+        java.util.Objects.requireNonNull(streamName, "streamName");
+        return new EraseSubjectOptions(null, prefix, dryRun, streamName);
     }
 
     void addTo(Invocation call) {
@@ -62,6 +77,9 @@ public final class EraseSubjectOptions {
         }
         if (dryRun != null) {
             call.add("dry_run", dryRun);
+        }
+        if (streamName != null) {
+            call.add("stream_name", streamName);
         }
     }
 }

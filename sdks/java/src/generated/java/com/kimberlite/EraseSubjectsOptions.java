@@ -6,22 +6,25 @@ package com.kimberlite;
 public final class EraseSubjectsOptions {
     /** Sets no option. */
     public static final EraseSubjectsOptions DEFAULT =
-            new EraseSubjectsOptions(null, null, null, null);
+            new EraseSubjectsOptions(null, null, null, null, null);
 
     private final StreamId stream;
     private final String prefix;
     private final java.util.List<Long> offsets;
     private final Boolean dryRun;
+    private final String streamName;
 
     private EraseSubjectsOptions(
             StreamId stream,
             String prefix,
             java.util.List<Long> offsets,
-            Boolean dryRun) {
+            Boolean dryRun,
+            String streamName) {
         this.stream = stream;
         this.prefix = prefix;
         this.offsets = offsets;
         this.dryRun = dryRun;
+        this.streamName = streamName;
     }
 
     /**
@@ -32,7 +35,7 @@ public final class EraseSubjectsOptions {
      */
     public EraseSubjectsOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new EraseSubjectsOptions(stream, prefix, offsets, dryRun);
+        return new EraseSubjectsOptions(stream, prefix, offsets, dryRun, null);
     }
 
     /**
@@ -43,7 +46,7 @@ public final class EraseSubjectsOptions {
      */
     public EraseSubjectsOptions withPrefix(String prefix) {
         java.util.Objects.requireNonNull(prefix, "prefix");
-        return new EraseSubjectsOptions(stream, prefix, offsets, dryRun);
+        return new EraseSubjectsOptions(stream, prefix, offsets, dryRun, streamName);
     }
 
     /**
@@ -54,7 +57,7 @@ public final class EraseSubjectsOptions {
      */
     public EraseSubjectsOptions withOffsets(java.util.List<Long> offsets) {
         offsets = java.util.List.copyOf(offsets);
-        return new EraseSubjectsOptions(stream, prefix, offsets, dryRun);
+        return new EraseSubjectsOptions(stream, prefix, offsets, dryRun, streamName);
     }
 
     /**
@@ -64,7 +67,19 @@ public final class EraseSubjectsOptions {
      * @return a copy with this option
      */
     public EraseSubjectsOptions withDryRun(boolean dryRun) {
-        return new EraseSubjectsOptions(stream, prefix, offsets, dryRun);
+        return new EraseSubjectsOptions(stream, prefix, offsets, dryRun, streamName);
+    }
+
+    /**
+     * Selects the stream by its name instead of its id.
+     *
+     * @param streamName the option's value
+     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
+     * @return a copy with this option
+     */
+    public EraseSubjectsOptions withStream(String streamName, Void... none) {
+        java.util.Objects.requireNonNull(streamName, "streamName");
+        return new EraseSubjectsOptions(null, prefix, offsets, dryRun, streamName);
     }
 
     void addTo(Invocation call) {
@@ -79,6 +94,9 @@ public final class EraseSubjectsOptions {
         }
         if (dryRun != null) {
             call.add("dry_run", dryRun);
+        }
+        if (streamName != null) {
+            call.add("stream_name", streamName);
         }
     }
 }

@@ -11,7 +11,7 @@ abstract class GeneratedAppendOptions {
     /** The flags, then the numbers. Copies share the array, so it is never changed. */
     final long[] packed;
 
-    static final byte[][] NO_STRINGS = new byte[3][0];
+    static final byte[][] NO_STRINGS = new byte[4][0];
 
     /** The strings in UTF-8, which are shared in the same way. */
     final byte[][] strings;
@@ -121,6 +121,20 @@ abstract class GeneratedAppendOptions {
     AppendOptions withSummaryType(String summaryType) {
         byte[][] changed = strings.clone();
         changed[2] = Text.utf8(summaryType, "summaryType");
+        return withStrings(changed);
+    }
+
+    /**
+     * Names streams whose id is 0. It has a line for each part of a transaction, then for each
+     * subject condition. Each line ends with a line feed, and is either empty or an equals sign and
+     * a name.
+     *
+     * @param streamNames the value; empty for none
+     * @return a copy with this option
+     */
+    AppendOptions withStreamNames(String streamNames) {
+        byte[][] changed = strings.clone();
+        changed[3] = Text.utf8(streamNames, "streamNames");
         return withStrings(changed);
     }
 }

@@ -6,16 +6,19 @@ package com.kimberlite;
 public final class HoldEventsOptions {
     /** Sets no option. */
     public static final HoldEventsOptions DEFAULT =
-            new HoldEventsOptions(null, null);
+            new HoldEventsOptions(null, null, null);
 
     private final StreamId stream;
     private final String subject;
+    private final String streamName;
 
     private HoldEventsOptions(
             StreamId stream,
-            String subject) {
+            String subject,
+            String streamName) {
         this.stream = stream;
         this.subject = subject;
+        this.streamName = streamName;
     }
 
     /**
@@ -26,7 +29,7 @@ public final class HoldEventsOptions {
      */
     public HoldEventsOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new HoldEventsOptions(stream, subject);
+        return new HoldEventsOptions(stream, subject, null);
     }
 
     /**
@@ -37,7 +40,19 @@ public final class HoldEventsOptions {
      */
     public HoldEventsOptions withSubject(String subject) {
         java.util.Objects.requireNonNull(subject, "subject");
-        return new HoldEventsOptions(stream, subject);
+        return new HoldEventsOptions(stream, subject, streamName);
+    }
+
+    /**
+     * Selects the stream by its name instead of its id.
+     *
+     * @param streamName the option's value
+     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
+     * @return a copy with this option
+     */
+    public HoldEventsOptions withStream(String streamName, Void... none) {
+        java.util.Objects.requireNonNull(streamName, "streamName");
+        return new HoldEventsOptions(null, subject, streamName);
     }
 
     void addTo(Invocation call) {
@@ -46,6 +61,9 @@ public final class HoldEventsOptions {
         }
         if (subject != null) {
             call.add("subject", subject);
+        }
+        if (streamName != null) {
+            call.add("stream_name", streamName);
         }
     }
 }

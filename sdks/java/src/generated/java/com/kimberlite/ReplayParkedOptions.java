@@ -6,16 +6,19 @@ package com.kimberlite;
 public final class ReplayParkedOptions {
     /** Sets no option. */
     public static final ReplayParkedOptions DEFAULT =
-            new ReplayParkedOptions(null, null);
+            new ReplayParkedOptions(null, null, null);
 
     private final StreamId stream;
     private final java.util.List<Long> offsets;
+    private final String streamName;
 
     private ReplayParkedOptions(
             StreamId stream,
-            java.util.List<Long> offsets) {
+            java.util.List<Long> offsets,
+            String streamName) {
         this.stream = stream;
         this.offsets = offsets;
+        this.streamName = streamName;
     }
 
     /**
@@ -26,7 +29,7 @@ public final class ReplayParkedOptions {
      */
     public ReplayParkedOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new ReplayParkedOptions(stream, offsets);
+        return new ReplayParkedOptions(stream, offsets, null);
     }
 
     /**
@@ -37,7 +40,19 @@ public final class ReplayParkedOptions {
      */
     public ReplayParkedOptions withOffsets(java.util.List<Long> offsets) {
         offsets = java.util.List.copyOf(offsets);
-        return new ReplayParkedOptions(stream, offsets);
+        return new ReplayParkedOptions(stream, offsets, streamName);
+    }
+
+    /**
+     * Selects the stream by its name instead of its id.
+     *
+     * @param streamName the option's value
+     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
+     * @return a copy with this option
+     */
+    public ReplayParkedOptions withStream(String streamName, Void... none) {
+        java.util.Objects.requireNonNull(streamName, "streamName");
+        return new ReplayParkedOptions(null, offsets, streamName);
     }
 
     void addTo(Invocation call) {
@@ -46,6 +61,9 @@ public final class ReplayParkedOptions {
         }
         if (offsets != null) {
             call.add("offsets", offsets);
+        }
+        if (streamName != null) {
+            call.add("stream_name", streamName);
         }
     }
 }

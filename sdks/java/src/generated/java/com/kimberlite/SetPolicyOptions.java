@@ -6,7 +6,7 @@ package com.kimberlite;
 public final class SetPolicyOptions {
     /** Sets no option. */
     public static final SetPolicyOptions DEFAULT =
-            new SetPolicyOptions(null, null, null, null, null, null, null, null, null, null);
+            new SetPolicyOptions(null, null, null, null, null, null, null, null, null, null, null);
 
     private final StreamId stream;
     private final String prefix;
@@ -18,6 +18,7 @@ public final class SetPolicyOptions {
     private final Boolean packBlocks;
     private final Boolean replace;
     private final Boolean deleteEmpty;
+    private final String streamName;
 
     private SetPolicyOptions(
             StreamId stream,
@@ -29,7 +30,8 @@ public final class SetPolicyOptions {
             Boolean wholeStream,
             Boolean packBlocks,
             Boolean replace,
-            Boolean deleteEmpty) {
+            Boolean deleteEmpty,
+            String streamName) {
         this.stream = stream;
         this.prefix = prefix;
         this.keepFor = keepFor;
@@ -40,6 +42,7 @@ public final class SetPolicyOptions {
         this.packBlocks = packBlocks;
         this.replace = replace;
         this.deleteEmpty = deleteEmpty;
+        this.streamName = streamName;
     }
 
     /**
@@ -50,7 +53,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, null);
     }
 
     /**
@@ -61,7 +64,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withPrefix(String prefix) {
         java.util.Objects.requireNonNull(prefix, "prefix");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     /**
@@ -72,7 +75,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withKeepFor(java.time.Duration keepFor) {
         java.util.Objects.requireNonNull(keepFor, "keepFor");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     /**
@@ -82,7 +85,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withLocked(boolean locked) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     /**
@@ -92,7 +95,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withDryRun(boolean dryRun) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     /**
@@ -103,7 +106,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withExpireAfter(java.time.Duration expireAfter) {
         java.util.Objects.requireNonNull(expireAfter, "expireAfter");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     /**
@@ -113,7 +116,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withWholeStream(boolean wholeStream) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     /**
@@ -124,7 +127,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withPackBlocks(boolean packBlocks) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     /**
@@ -134,7 +137,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withReplace(boolean replace) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     /**
@@ -144,7 +147,19 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withDeleteEmpty(boolean deleteEmpty) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+    }
+
+    /**
+     * Selects the stream by its name instead of its id.
+     *
+     * @param streamName the option's value
+     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
+     * @return a copy with this option
+     */
+    public SetPolicyOptions withStream(String streamName, Void... none) {
+        java.util.Objects.requireNonNull(streamName, "streamName");
+        return new SetPolicyOptions(null, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }
 
     void addTo(Invocation call) {
@@ -177,6 +192,9 @@ public final class SetPolicyOptions {
         }
         if (deleteEmpty != null) {
             call.add("delete_empty", deleteEmpty);
+        }
+        if (streamName != null) {
+            call.add("stream_name", streamName);
         }
     }
 }

@@ -21,7 +21,7 @@ public final class AppendOptions extends GeneratedAppendOptions {
 
     private final long expectedOffset;
     private final AppendKey key;
-    private final List<SubjectCondition> conditions;
+    final List<SubjectCondition> conditions;
     private final RepeatReport report;
 
     private AppendOptions(

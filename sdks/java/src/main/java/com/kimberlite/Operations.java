@@ -163,7 +163,7 @@ final class Operations {
             List<StreamAppend> appends, List<StreamOffset> unchanged, AppendOptions options) {
         PackedTransaction packed = new PackedTransaction(appends, unchanged);
         Batch batch = packed.batch;
-        return new Request<>(connection, "transact", 0, batch, options) {
+        return new Request<>(connection, "transact", 0, batch, packed.named(options)) {
             @Override
             public long start(long queue, long tag) {
                 long submitted =

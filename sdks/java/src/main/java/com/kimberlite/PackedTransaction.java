@@ -19,6 +19,9 @@ final class PackedTransaction {
     /** The events of all appends in turn. */
     final Batch batch;
 
+    /** The lines of the parts in the option {@code streamNames}. */
+    private final StringBuilder lines = new StringBuilder();
+
     PackedTransaction(List<StreamAppend> appends, List<StreamOffset> unchanged) {
         // The library reads as many events as the parts count, so the lists must not change.
         List<StreamAppend> all = List.copyOf(appends);
@@ -30,12 +33,22 @@ final class PackedTransaction {
         for (StreamAppend append : all) {
             numbers.put(append.stream.value()).put(append.expectedOffset).put(append.events.size());
             events.addAll(append.events);
+            lines.append(append.streamName == null ? "" : "=" + append.streamName).append('\n');
         }
         for (StreamOffset condition : conditions) {
             numbers.put(condition.stream().value()).put(condition.offset()).put(0);
         }
         parts = numbers.array();
         batch = Batch.ofEvents(events);
+    }
+
+    /** Adds the stream names to the options. Conditions are records, and have only ids. */
+    AppendOptions named(AppendOptions options) {
+        if (lines.length() == appendCount) {
+            return options;
+        }
+        return options.withStreamNames(
+                lines + "\n".repeat(unchangedCount + options.conditions.size()));
     }
 
     TransactResult result(Completion completion, AppendOptions options) {

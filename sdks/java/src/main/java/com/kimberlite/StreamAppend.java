@@ -11,14 +11,31 @@ import java.util.Objects;
  * stream. It is immutable.
  */
 public final class StreamAppend {
+    /** 0 for a name. */
     final StreamId stream;
+
+    /** Null for an id. */
+    final String streamName;
+
     final long expectedOffset;
     final List<NewEvent> events;
 
-    private StreamAppend(StreamId stream, long expectedOffset, List<NewEvent> events) {
-        this.stream = Objects.requireNonNull(stream, "stream");
+    private StreamAppend(StreamId stream, String streamName, Collection<NewEvent> events) {
+        this.stream = stream;
+        this.streamName = streamName;
+        this.expectedOffset = Abi.ANY_OFFSET;
+        this.events = new ArrayList<>(events);
+        int missing = this.events.indexOf(null);
+        if (missing >= 0) {
+            throw new InvalidArgumentException("events[" + missing + "] is null");
+        }
+    }
+
+    private StreamAppend(StreamAppend append, long expectedOffset) {
+        this.stream = append.stream;
+        this.streamName = append.streamName;
         this.expectedOffset = expectedOffset;
-        this.events = events;
+        this.events = append.events;
     }
 
     /**
@@ -65,11 +82,54 @@ public final class StreamAppend {
      * @return the append
      */
     public static StreamAppend ofEvents(StreamId stream, Collection<NewEvent> events) {
-        List<NewEvent> list = new ArrayList<>(events);
-        if (list.contains(null)) {
-            throw new InvalidArgumentException("events[" + list.indexOf(null) + "] is null");
-        }
-        return new StreamAppend(stream, Abi.ANY_OFFSET, list);
+        return new StreamAppend(Objects.requireNonNull(stream, "stream"), null, events);
+    }
+
+    /**
+     * Appends events of bytes wherever the stream ends.
+     *
+     * @param stream the name of the stream to append to
+     * @param events the events, which are copied
+     * @return the append
+     */
+    public static StreamAppend of(String stream, byte[]... events) {
+        return of(stream, Arrays.asList(events));
+    }
+
+    /**
+     * Appends events of bytes wherever the stream ends.
+     *
+     * @param stream the name of the stream to append to
+     * @param events the events, which are copied
+     * @return the append
+     */
+    public static StreamAppend of(String stream, Collection<byte[]> events) {
+        return ofEvents(
+                stream,
+                events.stream().map(data -> data == null ? null : NewEvent.of(data)).toList());
+    }
+
+    /**
+     * Appends events with attributes wherever the stream ends.
+     *
+     * @param stream the name of the stream to append to
+     * @param first the first event
+     * @param more the events after it
+     * @return the append
+     */
+    public static StreamAppend of(String stream, NewEvent first, NewEvent... more) {
+        return ofEvents(stream, Batch.list(first, more));
+    }
+
+    /**
+     * Appends events with attributes wherever the stream ends.
+     *
+     * @param stream the name of the stream to append to
+     * @param events the events
+     * @return the append
+     */
+    public static StreamAppend ofEvents(String stream, Collection<NewEvent> events) {
+        return new StreamAppend(new StreamId(0), Objects.requireNonNull(stream, "stream"), events);
     }
 
     /**
@@ -79,13 +139,13 @@ public final class StreamAppend {
      * @return a new append
      */
     public StreamAppend at(long expectedOffset) {
-        return new StreamAppend(
-                stream, AppendOptions.checkOffset(expectedOffset, "expectedOffset"), events);
+        return new StreamAppend(this, AppendOptions.checkOffset(expectedOffset, "expectedOffset"));
     }
 
     /** Leaves out the data, because the text may end up in a log. */
     @Override
     public String toString() {
-        return String.format("StreamAppend[stream=%s, %d events]", stream, events.size());
+        Object shown = streamName == null ? stream : streamName;
+        return String.format("StreamAppend[stream=%s, %d events]", shown, events.size());
     }
 }

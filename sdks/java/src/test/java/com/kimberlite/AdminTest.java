@@ -1,5 +1,6 @@
 package com.kimberlite;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import com.kimberlite.testing.KimberliteExtension;
@@ -8,6 +9,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 import java.time.Duration;
+import java.util.Optional;
 
 /** The options of administrative calls. The shared scenarios test what the calls do. */
 @ExtendWith(KimberliteExtension.class)
@@ -24,5 +26,18 @@ class AdminTest {
         assertThrows(InvalidArgumentException.class, () -> client.setPolicy(stream));
         client.setPolicy(none.withKeepFor(Duration.ofNanos(1)).withLocked(true));
         assertThrows(RetainedException.class, () -> client.setPolicy(none.withReplace(true)));
+    }
+
+    /** The last of a stream's id and name applies, and method references select an overload. */
+    @Test
+    void namesAndIdsReplaceEachOther(KimberliteClient client) {
+        StreamId empty = client.createStream("empty", DataClass.PHI);
+        client.append(client.createStream("visits", DataClass.PHI), new byte[] {1});
+        HoldEventsOptions byName = HoldEventsOptions.DEFAULT.withStream(empty).withStream("visits");
+        assertEquals(1, client.holdEvents("a", byName).events());
+        assertEquals(0, client.holdEvents("b", byName.withStream(empty)).events());
+        assertEquals(0, Optional.of(empty).map(client::verify).orElseThrow().count());
+        assertEquals(1, Optional.of("visits").map(client::verify).orElseThrow().count());
+        assertThrows(NullPointerException.class, () -> byName.withStream((String) null));
     }
 }

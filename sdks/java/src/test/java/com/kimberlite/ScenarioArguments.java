@@ -151,7 +151,10 @@ record ScenarioArguments(JsonObject json) {
     }
 
     StreamAppend streamAppend() {
-        StreamAppend append = StreamAppend.ofEvents(stream("stream"), events());
+        StreamAppend append =
+                has("stream_name")
+                        ? StreamAppend.ofEvents(text("stream_name"), events())
+                        : StreamAppend.ofEvents(stream("stream"), events());
         return has("expected_offset") ? append.at(number("expected_offset")) : append;
     }
 }

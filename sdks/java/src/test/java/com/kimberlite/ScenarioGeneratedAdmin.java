@@ -42,6 +42,9 @@ final class ScenarioGeneratedAdmin {
                 if (a.has("delete_empty")) {
                     chosen = chosen.withDeleteEmpty(a.flag("delete_empty"));
                 }
+                if (a.has("stream_name")) {
+                    chosen = chosen.withStream(a.text("stream_name"));
+                }
                 var options = chosen;
                 var result = scenario.of(c -> c.setPolicy(options), c -> c.setPolicy(options));
                 return result;
@@ -55,6 +58,9 @@ final class ScenarioGeneratedAdmin {
                 if (a.has("subject")) {
                     chosen = chosen.withSubject(a.text("subject"));
                 }
+                if (a.has("stream_name")) {
+                    chosen = chosen.withStream(a.text("stream_name"));
+                }
                 var options = chosen;
                 var result = scenario.of(c -> c.placeHold(name, options), c -> c.placeHold(name, options));
                 return result;
@@ -67,6 +73,9 @@ final class ScenarioGeneratedAdmin {
                 }
                 if (a.has("subject")) {
                     chosen = chosen.withSubject(a.text("subject"));
+                }
+                if (a.has("stream_name")) {
+                    chosen = chosen.withStream(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.holdEvents(name, options), c -> c.holdEvents(name, options));
@@ -89,7 +98,9 @@ final class ScenarioGeneratedAdmin {
             case "prove" -> {
                 var stream = a.stream("stream");
                 var offset = a.number("offset");
-                var result = scenario.of(c -> c.prove(stream, offset), c -> c.prove(stream, offset));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.prove(a.text("stream_name"), offset), c -> c.prove(a.text("stream_name"), offset))
+                        : scenario.of(c -> c.prove(stream, offset), c -> c.prove(stream, offset));
                 return List.of(result);
             }
             case "issue_proof" -> {
@@ -100,7 +111,9 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withSingleSubject(a.flag("single_subject"));
                 }
                 var options = chosen;
-                var result = scenario.of(c -> c.issueProof(stream, offset, options), c -> c.issueProof(stream, offset, options));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.issueProof(a.text("stream_name"), offset, options), c -> c.issueProof(a.text("stream_name"), offset, options))
+                        : scenario.of(c -> c.issueProof(stream, offset, options), c -> c.issueProof(stream, offset, options));
                 return result;
             }
             case "verify_history" -> {
@@ -125,7 +138,9 @@ final class ScenarioGeneratedAdmin {
             }
             case "verify_cluster" -> {
                 var stream = a.stream("stream");
-                var result = scenario.of(c -> c.verifyCluster(stream), c -> c.verifyCluster(stream));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.verifyCluster(a.text("stream_name")), c -> c.verifyCluster(a.text("stream_name")))
+                        : scenario.of(c -> c.verifyCluster(stream), c -> c.verifyCluster(stream));
                 return result;
             }
             case "erase" -> {
@@ -146,6 +161,9 @@ final class ScenarioGeneratedAdmin {
                 if (a.has("dry_run")) {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
+                if (a.has("stream_name")) {
+                    chosen = chosen.withStream(a.text("stream_name"));
+                }
                 var options = chosen;
                 var result = scenario.of(c -> c.erase(reference, options), c -> c.erase(reference, options));
                 return result;
@@ -163,6 +181,9 @@ final class ScenarioGeneratedAdmin {
                 if (a.has("dry_run")) {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
+                if (a.has("stream_name")) {
+                    chosen = chosen.withStream(a.text("stream_name"));
+                }
                 var options = chosen;
                 var result = scenario.of(c -> c.eraseSubject(reference, subject, options), c -> c.eraseSubject(reference, subject, options));
                 return result;
@@ -176,7 +197,9 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                var result = scenario.of(c -> c.eraseOffsets(reference, stream, offsets, options), c -> c.eraseOffsets(reference, stream, offsets, options));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.eraseOffsets(reference, a.text("stream_name"), offsets, options), c -> c.eraseOffsets(reference, a.text("stream_name"), offsets, options))
+                        : scenario.of(c -> c.eraseOffsets(reference, stream, offsets, options), c -> c.eraseOffsets(reference, stream, offsets, options));
                 return result;
             }
             case "erase_stream" -> {
@@ -187,7 +210,9 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                var result = scenario.of(c -> c.eraseStream(reference, stream, options), c -> c.eraseStream(reference, stream, options));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.eraseStream(reference, a.text("stream_name"), options), c -> c.eraseStream(reference, a.text("stream_name"), options))
+                        : scenario.of(c -> c.eraseStream(reference, stream, options), c -> c.eraseStream(reference, stream, options));
                 return result;
             }
             case "expire" -> {
@@ -236,6 +261,9 @@ final class ScenarioGeneratedAdmin {
                 if (a.has("dry_run")) {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
+                if (a.has("stream_name")) {
+                    chosen = chosen.withStream(a.text("stream_name"));
+                }
                 var options = chosen;
                 var result = scenario.of(c -> c.eraseSubjects(reference, subjects, options), c -> c.eraseSubjects(reference, subjects, options));
                 return result;
@@ -269,7 +297,9 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 var options = chosen;
-                var result = scenario.of(c -> c.deleteStream(stream, options), c -> c.deleteStream(stream, options));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.deleteStream(a.text("stream_name"), options), c -> c.deleteStream(a.text("stream_name"), options))
+                        : scenario.of(c -> c.deleteStream(stream, options), c -> c.deleteStream(stream, options));
                 return result;
             }
             case "pending_readers" -> {
@@ -310,6 +340,9 @@ final class ScenarioGeneratedAdmin {
                 if (a.has("offsets")) {
                     chosen = chosen.withOffsets(a.numbers("offsets"));
                 }
+                if (a.has("stream_name")) {
+                    chosen = chosen.withStream(a.text("stream_name"));
+                }
                 var options = chosen;
                 var result = scenario.of(c -> c.replayParked(name, options), c -> c.replayParked(name, options));
                 return result;
@@ -322,6 +355,9 @@ final class ScenarioGeneratedAdmin {
                 }
                 if (a.has("offsets")) {
                     chosen = chosen.withOffsets(a.numbers("offsets"));
+                }
+                if (a.has("stream_name")) {
+                    chosen = chosen.withStream(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.discardParked(name, options), c -> c.discardParked(name, options));
@@ -346,7 +382,9 @@ final class ScenarioGeneratedAdmin {
                 var name = a.text("name");
                 var stream = a.stream("stream");
                 var offset = a.number("offset");
-                var result = scenario.of(c -> c.skipEvent(name, stream, offset), c -> c.skipEvent(name, stream, offset));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.skipEvent(name, a.text("stream_name"), offset), c -> c.skipEvent(name, a.text("stream_name"), offset))
+                        : scenario.of(c -> c.skipEvent(name, stream, offset), c -> c.skipEvent(name, stream, offset));
                 return result;
             }
             case "wait_for_reader" -> {
@@ -443,12 +481,16 @@ final class ScenarioGeneratedAdmin {
             }
             case "verify" -> {
                 var streamId = a.stream("stream");
-                var result = scenario.of(c -> c.verify(streamId), c -> c.verify(streamId));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.verify(a.text("stream_name")), c -> c.verify(a.text("stream_name")))
+                        : scenario.of(c -> c.verify(streamId), c -> c.verify(streamId));
                 return List.of(result.valid(), result.count(), result.head());
             }
             case "verify_locally" -> {
                 var streamId = a.stream("stream");
-                var result = scenario.of(c -> c.verifyLocally(streamId), c -> c.verifyLocally(streamId));
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.verifyLocally(a.text("stream_name")), c -> c.verifyLocally(a.text("stream_name")))
+                        : scenario.of(c -> c.verifyLocally(streamId), c -> c.verifyLocally(streamId));
                 return List.of(result.valid(), result.count(), result.head());
             }
             case "open_producer" -> {
