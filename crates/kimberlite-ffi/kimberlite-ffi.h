@@ -1771,8 +1771,8 @@ typedef union {
  * pairs may be in any order. A missing, unknown or repeated name is INVALID_ARGUMENT.
  *
  * For an enum, follow its number with a KMB_PARAM_LABEL entry for each string that stands for it.
- * The parameter then equals the number and exactly those strings. A server that does not support
- * labels fails the query with VERSION_MISMATCH.
+ * The parameter then equals the number and exactly those strings. With a 0.1.0 server, it equals only
+ * the number, and the library logs a warning.
  */
 typedef struct {
   /**

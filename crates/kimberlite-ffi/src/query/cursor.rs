@@ -24,8 +24,13 @@ fn query_cursor(
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         let Statement { sql, params, at } = statement;
-        let rows = client.query_cursor(&sql, &params, at, &options).await;
-        let rows = rows.map_err(|error| labels::explain(error, &sql, &params))?;
+        let rows = match client.query_cursor(&sql, &params, at, &options).await {
+            Ok(rows) => rows,
+            Err(error) => {
+                let (sql, params) = labels::for_older_server(error, &sql, &params)?;
+                Box::pin(client.query_cursor(sql, params, at, &options)).await?
+            }
+        };
         Ok(ResultPointer(CURSORS.insert(Arc::new(CursorState::new(client, rows)))?))
     })
 }

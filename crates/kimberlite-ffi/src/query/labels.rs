@@ -1,10 +1,12 @@
 //! Sends the labels of parameters, such as the names of an enum's value.
 //!
 //! They follow the statement's values, and a comment says whose they are. A server that ignores the
-//! comment therefore rejects the number of values, instead of matching no names.
+//! comment therefore rejects the number of values, which tells the client that it lacks labels.
 
 use kimberlite_client::bind_params;
-use kimberlite_wire::{Error, ErrorCode, Value, limit};
+use kimberlite_wire::{Error, Value, limit};
+
+const COMMENT: &str = "\n; -- param_labels:";
 
 /// A value of the caller's, and its labels.
 pub(super) type Labeled = (Value, Vec<Value>);
@@ -21,7 +23,7 @@ pub(super) fn bind(
     let indexes = (0..).take(given.len()).map(Value::Int64).collect();
     let (mut values, mut all_labels) = (Vec::new(), Vec::new());
     let order = bind_params(sql, names, indexes)?;
-    sql.push_str("\n; -- param_labels:");
+    sql.push_str(COMMENT);
     for index in order {
         let Value::Int64(index) = index else { unreachable!("binding only reorders values") };
         let (value, labels) = &given[index as usize];
@@ -38,13 +40,42 @@ pub(super) fn bind(
     }
 }
 
-/// Explains the error of a server that has counted labels as values.
-pub(super) fn explain(error: Error, sql: &str, sent: &[Value]) -> Error {
-    let has_labels = sql.lines().next_back().is_some_and(|it| it.starts_with("; -- param_labels:"));
-    if !has_labels || !error.detail.starts_with(&format!("params holds {} values;", sent.len())) {
-        return error;
+/// Returns the statement without its labels if the error is from a server that predates them and
+/// has counted them as values. Programs that compare an enum with stored numbers then keep working.
+pub(super) fn for_older_server<'a>(
+    error: Error,
+    sql: &'a str,
+    sent: &'a [Value],
+) -> Result<(&'a str, &'a [Value]), Error> {
+    let count = |entry: &str| entry.split_once('=')?.1.parse::<usize>().ok();
+    let plain = sql.rsplit_once(COMMENT).and_then(|(plain, entries)| {
+        let labels: usize = entries.split_ascii_whitespace().map(count).sum::<Option<_>>()?;
+        Some((plain, sent.get(..sent.len().checked_sub(labels)?)?))
+    });
+    let is_older = error.detail.starts_with(&format!("params holds {} values;", sent.len()));
+    let plain = plain.filter(|_| is_older).ok_or(error)?;
+    tracing::warn!(
+        "the server is too old to match an enum or a duration in all its stored forms, so the \
+         query matches only the parameter's own value; upgrade the server"
+    );
+    Ok(plain)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only a server that has counted the labels gets the caller's own statement and values.
+    #[test]
+    fn an_older_server_gets_no_labels() {
+        let (own, two) = ("SELECT ? = 2, ?", Value::Int64(2));
+        let labels = ["gold", "Gold"].map(|label| Value::String(label.into()));
+        let mut sql = own.to_string();
+        let given = vec![(two.clone(), labels.into()), (Value::Null, Vec::new())];
+        let sent = bind(&mut sql, &[], given).unwrap();
+        let rejection = |count| Error::invalid(format!("params holds {count} values; the rest"));
+        assert_eq!(for_older_server(rejection(4), &sql, &sent), Ok((own, &[two, Value::Null][..])));
+        assert_eq!(for_older_server(rejection(2), &sql, &sent), Err(rejection(2)));
+        assert_eq!(for_older_server(rejection(4), own, &sent), Err(rejection(4)));
     }
-    let detail = "the server is too old to match an enum parameter by both number and name. \
-        Upgrade it, or pass the number or the name that the events contain";
-    Error::new(ErrorCode::VersionMismatch, detail)
 }

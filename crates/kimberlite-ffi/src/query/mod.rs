@@ -62,8 +62,8 @@ pub union KmbParamValue {
 /// pairs may be in any order. A missing, unknown or repeated name is INVALID_ARGUMENT.
 ///
 /// For an enum, follow its number with a KMB_PARAM_LABEL entry for each string that stands for it.
-/// The parameter then equals the number and exactly those strings. A server that does not support
-/// labels fails the query with VERSION_MISMATCH.
+/// The parameter then equals the number and exactly those strings. With a 0.1.0 server, it equals only
+/// the number, and the library logs a warning.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct KmbQueryParam {
@@ -191,8 +191,14 @@ fn query(
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         let Statement { sql, params, at } = statement;
-        let rows = client.query(&sql, &params, at, &options).await;
-        result_pointer(&rows.map_err(|error| labels::explain(error, &sql, &params))?)
+        let rows = match client.query(&sql, &params, at, &options).await {
+            Ok(rows) => rows,
+            Err(error) => {
+                let (sql, params) = labels::for_older_server(error, &sql, &params)?;
+                Box::pin(client.query(sql, params, at, &options)).await?
+            }
+        };
+        result_pointer(&rows)
     })
 }
 
