@@ -69,9 +69,14 @@ test('a process can end with an open client, and the database stays intact', () 
       });
       return [result.status, result.stdout.trim()];
     };
+    // A database this small writes a checkpoint only when it closes.
+    const checkpoints = (): string[] =>
+      readdirSync(join(folder, 'data')).filter((name) => name.startsWith('state-'));
     assert.deepEqual(end('idle'), [0, '1']);
+    const before = checkpoints();
     const [status, output] = end('exit');
     assert.deepEqual([status, output], [3, '2']);
+    assert.ok(process.platform === 'win32' || checkpoints().some((name) => !before.includes(name)));
     // The append that was pending at the exit may or may not have happened.
     const [thrown, count] = end('throw');
     assert.equal(thrown, 1);

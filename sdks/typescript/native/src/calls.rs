@@ -17,6 +17,7 @@ use napi_derive::napi;
 use crate::failure::{Failure, call};
 use crate::js_thread::{JsThread, Started, discard};
 use crate::numbers::U64;
+use crate::open_clients;
 use crate::stream::Stream;
 
 /// The queue of one evaluation of the package, which must keep the constructor's arguments alive.
@@ -164,7 +165,7 @@ impl Queue {
     #[napi]
     pub fn close(&self, client: U64, timeout_ms: U64, tag: u32) -> Started {
         let (client, queue) = (handle::<KmbClient>(client), self.thread.queue);
-        self.thread.release(client);
+        open_clients::remove(client);
         self.thread.start(|operation, detail| unsafe {
             kmb_submit_close(client, queue, timeout_ms.0, u64::from(tag), operation, detail)
         })
@@ -174,7 +175,7 @@ impl Queue {
     #[napi]
     pub fn discard(&self, client: U64) {
         let client = handle::<KmbClient>(client);
-        self.thread.release(client);
+        open_clients::remove(client);
         discard(client);
     }
 

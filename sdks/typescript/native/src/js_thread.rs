@@ -1,7 +1,6 @@
 //! Delivers the completions of one JavaScript thread's queue.
 
 use std::cell::{Cell, RefCell};
-use std::collections::HashSet;
 use std::ffi::c_void;
 use std::mem::MaybeUninit;
 use std::ptr::null_mut;
@@ -9,14 +8,15 @@ use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 
 use kimberlite_ffi::{
-    KMB_CLOSE_TIMEOUT_MS, KMB_COMPLETION_CONNECT, KMB_OK, KmbClient, KmbCompletion, KmbDetail,
-    KmbError, KmbQueue, kmb_client_close, kmb_completion_free, kmb_queue_poll,
+    KMB_COMPLETION_CONNECT, KMB_OK, KmbClient, KmbCompletion, KmbDetail, KmbError, KmbQueue,
+    kmb_completion_free, kmb_queue_poll,
 };
 use napi::bindgen_prelude::{Either, FromNapiValue, Function, JsValue, Object, ToNapiValue};
 use napi::{Env, Result, check_status, sys};
 use napi_derive::napi;
 
 use crate::failure::{Failure, call};
+use crate::open_clients;
 use crate::results::{RECORD_WORDS, success, undeliverable};
 use crate::wakeup::{self, Wakeup};
 
@@ -52,8 +52,6 @@ pub struct JsThread {
     kept_alive: Cell<bool>,
     /// What immediate deliveries have taken since the event loop's last turn.
     immediate_time: Cell<Duration>,
-    /// Clients that are open.
-    clients: RefCell<HashSet<*mut KmbClient>>,
     has_ended: Cell<bool>,
 }
 
@@ -89,7 +87,6 @@ impl JsThread {
             pending: Cell::new(0),
             kept_alive: Cell::new(false),
             immediate_time: Cell::new(Duration::ZERO),
-            clients: RefCell::default(),
             has_ended: Cell::new(false),
         });
         owner.replace(Rc::downgrade(&thread));
@@ -107,7 +104,7 @@ impl JsThread {
         }
         self.wakeup.close();
         self.wakeup.release();
-        for client in self.clients.take() {
+        for client in open_clients::take(self.queue) {
             discard(client);
         }
         let hook_data = std::ptr::from_ref(self).cast_mut().cast();
@@ -120,19 +117,10 @@ impl JsThread {
     }
 
     /// Ends with the JavaScript thread: no callback runs afterwards, and its clients are closed.
-    /// They share one timeout, so that the process ends in time however many there are.
     fn end(&self) {
-        let began = Instant::now();
         self.has_ended.set(true);
         self.wakeup.close();
-        // SAFETY: closing a handle is harmless at any time.
-        unsafe {
-            for client in self.clients.take() {
-                let taken = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-                let left = KMB_CLOSE_TIMEOUT_MS.saturating_sub(taken);
-                kmb_client_close(client, left, null_mut());
-            }
-        }
+        open_clients::close(open_clients::take(self.queue));
     }
 
     /// Starts an operation.
@@ -158,16 +146,6 @@ impl JsThread {
         self.keep_alive();
         // Operations are numbered from 1, so a JavaScript number always holds the id exactly.
         started.map_or_else(Either::B, |()| Either::A(operation as f64))
-    }
-
-    /// Remembers a client, to close it when the thread ends.
-    fn adopt(&self, client: *mut KmbClient) {
-        self.clients.borrow_mut().insert(client);
-    }
-
-    /// Forgets a client that its owner closes.
-    pub fn release(&self, client: *mut KmbClient) {
-        self.clients.borrow_mut().remove(&client);
     }
 
     /// Delivers completions in a new turn of the event loop.
@@ -261,7 +239,7 @@ impl JsThread {
         record[1] = u64::from(completion.error);
         let payload = if completion.error == KMB_OK {
             if completion.kind == KMB_COMPLETION_CONNECT {
-                self.adopt(completion.result.cast());
+                open_clients::add(completion.result.cast(), self.queue);
             }
             // SAFETY: the completion's kind gives the result's type, and it is not freed yet.
             unsafe { success(self.env, completion, &mut record[2..]) }

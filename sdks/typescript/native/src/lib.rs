@@ -20,6 +20,7 @@ mod js_thread;
 mod log;
 mod mask;
 mod numbers;
+mod open_clients;
 mod pages;
 mod params;
 mod queries;
