@@ -23,6 +23,7 @@ for (const name of [
   'typed.mts',
   'generated-addons.ts',
   'bundled.ts',
+  'runtime.ts',
 ]) {
   rmSync(`build/src/${name}`);
 }

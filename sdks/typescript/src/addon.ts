@@ -66,5 +66,15 @@ function checkVersion(name: string, addon: Addon): void {
   }
 }
 
+/**
+ * Each addon file has its own engine, which would not see the in-memory databases of another, and
+ * could not open its directories. Copies of one version therefore share the first addon.
+ */
+function loadOnce(): Addon {
+  const shared = globalThis as Record<symbol, Addon | undefined>;
+  const key = Symbol.for(`kimberlite.addon ${VERSION} ${process.env[OVERRIDE] ?? ''}`);
+  return (shared[key] ??= load());
+}
+
 /** The addon, which is loaded with the package. @internal */
-export const addon: Addon = load();
+export const addon: Addon = loadOnce();

@@ -8,6 +8,8 @@
 
 import type { Step, Stepped, Transacted } from './aggregate-step.js';
 import { dataClassOf, u64 } from './arguments.js';
+import { TextEncoder } from './builtins.js';
+import { later } from './clock.js';
 import { KimberliteError } from './error-base.js';
 import type { StreamEvent } from './events.js';
 import {
@@ -155,7 +157,7 @@ const append: Call<Step> = async (client, { stream, subject, events, options }, 
 const pause: PlainCall = async (_client, _context, response) => {
   const pauseMs = Math.floor(Math.random() * (response.number() + 1));
   if (pauseMs > 0) {
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    await new Promise<void>((resolve) => later(pauseMs, resolve));
   }
   return { fields: [] };
 };

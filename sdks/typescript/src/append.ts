@@ -41,7 +41,7 @@ export function listOf(events: Iterable<Data | NewEvent>): readonly (Data | NewE
     return events as readonly (Data | NewEvent)[];
   }
   const isIterable = Symbol.iterator in Object(events);
-  if (!isIterable || typeof events === 'string' || events instanceof Uint8Array) {
+  if (!isIterable || typeof events === 'string' || isBytes(events)) {
     throw new TypeError('events must be a list of events; put one event into an array');
   }
   const list: (Data | NewEvent)[] = [];
@@ -207,7 +207,7 @@ const oneLength = new Uint32Array(1);
 export function pack(events: Iterable<Data | NewEvent>): Packed {
   const list = listOf(events);
   const only = list[0];
-  if (list.length === 1 && only instanceof Uint8Array) {
+  if (list.length === 1 && isBytes(only)) {
     oneLength[0] = only.length;
     return { data: only, lengths: oneLength, attributes: 0 };
   }

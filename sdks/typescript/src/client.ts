@@ -31,6 +31,7 @@ import {
 } from './generated-abi.js';
 import { Batch } from './batch.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
+import { isOwn } from './copies.js';
 import { Cursor } from './cursor.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
 import { eventFilterOf, startPlaceOf, startPositionOf, streamFilterOf } from './filters.js';
@@ -40,7 +41,7 @@ import { logByDefault } from './logging.js';
 import { withJson } from './json.js';
 import type { Connection, NativeAggregate, Started, StreamRecord, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
-import { checkKnown, checkObject, checkOptions } from './options.js';
+import { checkKnown, checkObject, checkOptions, isLiteral } from './options.js';
 import { type Page, pageOf } from './page.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
@@ -196,7 +197,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
 
   /** Keeps a subclass's overrides in new clients. `connect` may also be called without a class. */
   static #classOf(candidate: unknown): typeof Client {
-    const isSubclass = typeof candidate === 'function' && candidate.prototype instanceof Client;
+    const isSubclass = typeof candidate === 'function' && isOwn(Client, candidate.prototype);
     return isSubclass ? (candidate as unknown as typeof Client) : Client;
   }
 
@@ -301,7 +302,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     options: AppendOptions<StreamId | string> = {},
   ): Promise<AppendResult> {
     checkKnown(options, 'options', OPTIONS.append);
-    const list = events instanceof Batch ? events : listOf(events);
+    const list = isOwn(Batch, events) ? events : listOf(events);
     return await this.#append(stream, list, options, appendedOf(list.length, options));
   }
 
@@ -361,7 +362,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
         const expected = expectedOffsetOf(options.expectedOffset, 'expectedOffset');
         const more = writeOptionsOf(span?.options(options) ?? options);
         // The call must follow the packing directly, because the next batch reuses the same buffer.
-        const packed = events instanceof Batch ? events.packed : pack(events);
+        const packed = isOwn(Batch, events) ? events.packed : pack(events);
         span?.sending(packed);
         const { data, lengths, attributes } = packed;
         return queue.append(
@@ -633,7 +634,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
    */
   async disconnect(options: Pick<CallOptions, 'timeoutMs'> = {}): Promise<void> {
     // As an event handler, such as for SIGTERM, it receives arguments that are not options.
-    if (typeof options === 'number' || (Object(options) as object).constructor === Object) {
+    if (typeof options === 'number' || isLiteral(options)) {
       checkOptions(options, ['timeoutMs']);
     }
     await this.#caller.close(u64(options.timeoutMs ?? CLOSE_TIMEOUT_MS, 'timeoutMs'));

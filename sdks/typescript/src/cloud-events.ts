@@ -4,6 +4,7 @@ import { addon } from './addon.js';
 import { pack } from './append.js';
 import { text, u64, wrongType } from './arguments.js';
 import { AttributeDecoder } from './attributes.js';
+import { TextEncoder } from './builtins.js';
 import type { StreamEvent } from './events.js';
 import { checked } from './failures.js';
 import { partsOf } from './page.js';

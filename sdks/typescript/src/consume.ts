@@ -4,6 +4,7 @@ import { DEFAULT_BATCH_SIZE, HANDLER_STOPPED, HandlerOutcome } from './generated
 import { parseRemovalNotice } from './generated-admin.js';
 import { text, u64, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';
+import { later, nowMs } from './clock.js';
 import type { ConsumedEvent, HandlerContext, TypedConsumeOptions } from './consume-options.js';
 import { errorOf } from './failures.js';
 import { startPlaceOf, streamFilterOf } from './filters.js';
@@ -67,16 +68,31 @@ async function withDeadline(handle: Handle, events: Events, timeoutMs: number): 
     deadline.abort(new DOMException('the handler has exceeded handlerTimeoutMs', 'TimeoutError'));
   };
   // A timer can fire up to 1 ms early, when the library would not yet report a HandlerTimeout.
-  const timer = timeoutMs > 0 ? setTimeout(abort, timeoutMs + 1) : undefined;
+  const abortAtMs = timeoutMs > 0 ? nowMs() + timeoutMs + 1 : Infinity;
+  let needsTimer = timeoutMs > 0;
+  let cancel: (() => void) | undefined;
+  const startTimer = (): void => {
+    const leftMs = Math.ceil(abortAtMs - nowMs());
+    if (leftMs > 0) {
+      cancel = later(leftMs, abort);
+    } else {
+      abort();
+    }
+  };
   try {
     return await handle(events, {
-      // Node creates the signal on first access, so a handler that ignores it does not pay for it.
+      // A handler that ignores the signal pays neither for it nor for its timer.
       get signal() {
+        if (needsTimer) {
+          needsTimer = false;
+          startTimer();
+        }
         return deadline.signal;
       },
     });
   } finally {
-    clearTimeout(timer);
+    needsTimer = false;
+    cancel?.();
   }
 }
 

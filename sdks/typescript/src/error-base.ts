@@ -50,8 +50,8 @@ export interface ErrorKind {
 }
 
 /**
- * An error that Kimberlite reports. Each kind of error has its own subclass; where `instanceof`
- * does not work, such as across worker threads, use `code`.
+ * An error that Kimberlite reports. Each kind of error has its own subclass. `instanceof` also
+ * works across copies of the package; across worker threads, use `code`.
  */
 export class KimberliteError extends Error {
   /** The error's name, such as `STREAM_NOT_FOUND`, the same in every language. */

@@ -1,5 +1,7 @@
 /** Converts between events and the members of a discriminated union. */
 
+import { TextDecoder } from './builtins.js';
+import { shareClass } from './copies.js';
 import { type FieldDeclaration, shapeOf } from './event-fields.js';
 import { isPlain, stringify } from './event-json.js';
 import { EventType, parse } from './event-type.js';
@@ -91,6 +93,8 @@ export class EventDecodeError extends InvalidArgumentError {
     this.name = 'EventDecodeError';
   }
 }
+
+shareClass(EventDecodeError, 'EventDecodeError');
 
 const RESTORE_HINT =
   ' Declare a bigint, Date or Uint8Array in the option "fields". Any other class needs a ' +

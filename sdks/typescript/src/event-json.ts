@@ -208,6 +208,10 @@ function stateOf(instance: object): unknown {
   }
 }
 
+/** Fake timers replace `Date` with a class of another name. */
+const classOf = ({ constructor }: object): string =>
+  constructor === Date ? 'Date' : constructor.name;
+
 function isSameInstance(before: object, after: unknown): boolean {
   if (kindOf(before) !== kindOf(after) || isRecord(after)) {
     return false;
@@ -216,7 +220,7 @@ function isSameInstance(before: object, after: unknown): boolean {
     return base64(before as Uint8Array) === base64(after as Uint8Array);
   }
   return (
-    before.constructor.name === (after as object).constructor.name &&
+    classOf(before) === classOf(after as object) &&
     stringify(before, 'base64') === stringify(after, 'base64') &&
     difference(stateOf(before), stateOf(after as object)) === undefined
   );

@@ -1,3 +1,4 @@
+import { TextDecoder } from './builtins.js';
 import type { Offset, Position, StreamId } from './ids.js';
 import type { Buffer } from './platform.js';
 import { NS_IN_MS, formatTime } from './times.js';

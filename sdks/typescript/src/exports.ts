@@ -2,6 +2,8 @@
 
 /** The exports that `@kimberlite/client` and `@kimberlite/wasm` have in common. */
 
+import './shared-classes.js';
+
 export * from './generated-admin-exports.js';
 export { Batch } from './batch.js';
 export { Client, type ConnectOptions } from './client.js';

@@ -1,5 +1,7 @@
 /** The errors with which a worker's handler, or its `onError`, classifies a failure. */
 
+import { shareClass } from './copies.js';
+
 /**
  * Reports an outage: the event is retried, and the failure does not count toward `maxAttempts`.
  * The group stores the type of its `cause`, if it has one: `new RetryLater('offline', { cause })`.
@@ -17,3 +19,6 @@ export class ParkEvent extends Error {
   /** The name of the class. */
   override name = 'ParkEvent';
 }
+
+shareClass(RetryLater, 'RetryLater');
+shareClass(ParkEvent, 'ParkEvent');

@@ -159,8 +159,7 @@ function jsonOf(metadata: object, index: number): string {
   if (/null|\{\}/.test(json)) {
     JSON.stringify(metadata, (key, value: unknown) => {
       const isLost =
-        value instanceof Map ||
-        value instanceof Set ||
+        ['[object Map]', '[object Set]'].includes(tagOf(value)) ||
         (typeof value === 'number' && !Number.isFinite(value));
       if (isLost) {
         throw wrongValue(index, `.metadata field "${key}"`, 'a value that JSON can hold', value);

@@ -39,9 +39,13 @@ function callAttributes(name: string, target: unknown): api.Attributes {
 
 /** Omits the message, which can quote SQL. */
 function errorAttributes(error: unknown): api.Attributes {
-  return error instanceof KimberliteError
-    ? { 'error.type': error.code, 'db.response.status_code': error.code }
-    : { 'error.type': error instanceof Error ? error.name : '_OTHER' };
+  if (error instanceof KimberliteError) {
+    return { 'error.type': error.code, 'db.response.status_code': error.code };
+  }
+  // The second test recognizes the errors of other realms.
+  const isError =
+    error instanceof Error || Object.prototype.toString.call(error) === '[object Error]';
+  return { 'error.type': isError ? (error as Error).name : '_OTHER' };
 }
 
 function traceparentOf(ids: api.SpanContext): string | undefined {

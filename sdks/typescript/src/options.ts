@@ -36,6 +36,12 @@ export function remedyFor(unknown: string, known: readonly string[]): string | u
     : `did you mean ${meant}?`;
 }
 
+/** Whether a value is an object literal, from any realm. @internal */
+export function isLiteral(value: unknown): boolean {
+  const parent = Object.getPrototypeOf(Object(value)) as object | null;
+  return parent !== null && Object.getPrototypeOf(parent) === null;
+}
+
 /** Rejects primitives, and objects such as an array, a Map or a bare AbortSignal. @internal */
 export function checkObject(value: unknown, name: string, known: readonly string[]): void {
   // An AbortController or a Request is valid as options, because it has a signal.

@@ -29,19 +29,18 @@ export const isBytes = (value: unknown): value is Uint8Array =>
   ArrayBuffer.isView(value) &&
   (value as Uint8Array | DataView)[Symbol.toStringTag] === 'Uint8Array';
 
+/** Runs a function later. @internal */
+export type Defer = (work: () => void) => unknown;
+
+/** Chooses how to yield to an event loop other than Node's. @internal */
+export const soonWith = (immediate: Defer | undefined): Defer => immediate ?? setTimeout;
+
 /**
- * Runs a function in a later iteration of the event loop. This keeps the original setImmediate, so
- * that tests with fake timers do not block responses.
+ * Other runtimes only imitate or embed Node's event loop, and Bun aborts in libuv's functions.
  *
  * @internal
  */
-export const soon = setImmediate;
-
-/** Other runtimes only imitate or embed Node's event loop, and Bun aborts in libuv's functions. @internal */
-export const hasLibuv = !['bun', 'deno', 'electron', 'nw'].some((name) => name in process.versions);
-
-/** Monotonic milliseconds, which fake timers do not affect. @internal */
-export const nowMs = (): number => process.uptime() * 1000;
+export const isNode = !['bun', 'deno', 'electron', 'nw'].some((name) => name in process.versions);
 
 /** Reports a likely mistake in the program. @internal */
 export function warn(message: string): void {

@@ -1,9 +1,10 @@
 /** The pending operations of this thread, and their completions. @internal */
 
 import { addon } from './addon.js';
+import { soon } from './clock.js';
 import { errorOf } from './failures.js';
 import type { Failure, NativeQueue, Started } from './native.js';
-import { hasLibuv, soon } from './platform.js';
+import { isNode } from './platform.js';
 import { abortHandlers, checkSignal } from './signals.js';
 
 const WORDS = addon.RECORD_WORDS;
@@ -153,7 +154,7 @@ function deliver(count: number, payloads: readonly unknown[], more: boolean, isL
  *
  * @internal
  */
-export const queue: NativeQueue = Object.assign(new addon.Queue(records, deliver, hasLibuv), {
+export const queue: NativeQueue = Object.assign(new addon.Queue(records, deliver, isNode), {
   keptAlive: [records, deliver],
 });
 

@@ -3,6 +3,7 @@
 import { FIELD_BYTES, FIELD_NUMBER } from './generated-abi.js';
 import { addon } from './addon.js';
 import { list, text, u64, wrongType } from './arguments.js';
+import { TextEncoder } from './builtins.js';
 import type { Caller } from './caller.js';
 import { checked } from './failures.js';
 import type { U64 } from './native.js';

@@ -2,7 +2,7 @@ import { InvalidArgumentError, ValueType } from './generated.js';
 import { withJson, withJsonOf } from './json.js';
 import type { Answer } from './queue.js';
 import type { Position } from './ids.js';
-import type { Buffer } from './platform.js';
+import { type Buffer, isBytes } from './platform.js';
 import type { Column, Row, Value } from './types.js';
 
 const TWO_TO_32 = 2 ** 32;
@@ -42,7 +42,7 @@ function repeated(names: readonly string[]): [later: number, first: number][] {
 }
 
 const isSame = (a: Value, b: Value): boolean =>
-  a instanceof Uint8Array && b instanceof Uint8Array
+  isBytes(a) && isBytes(b)
     ? a.length === b.length && a.every((byte, index) => byte === b[index])
     : Object.is(a, b);
 

@@ -2,6 +2,7 @@
 
 import { DeliveryAction, FOREVER } from './generated-abi.js';
 import type { ClientHandle } from './caller.js';
+import { nowMs, soon } from './clock.js';
 import type { EventDecoder } from './event-decoder.js';
 import type { StreamEvent } from './events.js';
 import { checked, errorOf } from './failures.js';
@@ -11,7 +12,6 @@ import type { Consumer, Feed } from './iterators.js';
 import type { Delivery, NativePlace, Started, U64 } from './native.js';
 import { pageOf } from './page.js';
 import { PendingCalls } from './pending-calls.js';
-import { nowMs, soon } from './platform.js';
 import { queue, run } from './queue.js';
 import { markTransactionEnd } from './transaction-ends.js';
 import type { Place, StateOptions } from './types.js';

@@ -55,7 +55,7 @@ import type {
   Started,
   U64,
 } from './native.js';
-import type { Bytes } from './platform.js';
+import { type Bytes, isBytes } from './platform.js';
 import { withoutPath } from './sockets.js';
 
 /** The maximum number of completions delivered at once, and the number of words in each record. */
@@ -427,7 +427,7 @@ class Queue implements NativeQueue {
     const options = [client, timeoutMs, minPosition, Number(stale), atKind, at];
     const numbers = [...options, params.length, ...params.flatMap(parameter)];
     const long = (param: NativeParam): param is Piece =>
-      typeof param === 'string' || param instanceof Uint8Array;
+      typeof param === 'string' || isBytes(param);
     const pieces = [sql, ...params.flat().filter(long)];
     if (!cursor) {
       const decode: Decode = ({ payload, more }) => [payload.whole(), more.texts()];

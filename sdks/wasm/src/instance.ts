@@ -1,7 +1,7 @@
 /** An instance of the module for one client, with its sockets and its timer. @internal */
 
+import { later, nowMs, soon } from './clock.js';
 import { Module, type Sink } from './module.js';
-import { soon } from './platform.js';
 import { Sockets } from './sockets.js';
 
 /** The longest delay that a timer supports. */
@@ -49,7 +49,7 @@ export class Instance {
   #logLevel = 0;
   /** The module's panic message. */
   #panic: string | undefined;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #cancelTimer: (() => void) | undefined;
   #timerAtMs = Infinity;
 
   constructor(listener: Listener) {
@@ -104,12 +104,12 @@ export class Instance {
   }
 
   #wakeIn(waitMs: number): void {
-    const atMs = performance.now() + waitMs;
+    const atMs = nowMs() + waitMs;
     // If the timer fires too early, it is set again.
     if (atMs >= this.#timerAtMs && waitMs !== Infinity) {
       return;
     }
-    clearTimeout(this.#timer);
+    this.#cancelTimer?.();
     this.#timerAtMs = atMs;
     if (waitMs !== Infinity) {
       const wake = (): void => {
@@ -118,7 +118,7 @@ export class Instance {
           module.tick();
         });
       };
-      this.#timer = setTimeout(wake, Math.max(0, Math.min(Math.ceil(waitMs), MAX_TIMER_MS)));
+      this.#cancelTimer = later(Math.max(0, Math.min(Math.ceil(waitMs), MAX_TIMER_MS)), wake);
     }
   }
 }

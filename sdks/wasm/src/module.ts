@@ -1,5 +1,7 @@
 /** The WebAssembly module: loads it, and encodes and decodes its messages. @internal */
 
+import { TextDecoder, TextEncoder } from './builtins.js';
+import { nowMs } from './clock.js';
 import { readFile } from './files.js';
 import { LimitExceededError } from './generated.js';
 import type { U64 } from './native.js';
@@ -136,7 +138,7 @@ export class Module {
     const text = (address: number, length: number): string =>
       decoder.decode(bytes(address, length));
     const host = {
-      now_ms: () => performance.now(),
+      now_ms: nowMs,
       unix_time_ms: () => Date.now(),
       random: () => Math.random(),
       next_number: nextNumber,
@@ -274,7 +276,7 @@ export class Module {
 
   /** Returns how long the module can wait until the next tick. */
   waitMs(): number {
-    return this.#exports.next_wake_ms() - performance.now();
+    return this.#exports.next_wake_ms() - nowMs();
   }
 
   setLogLevel(level: number): void {
@@ -293,8 +295,9 @@ export async function compile(source?: ModuleSource): Promise<WebAssembly.Module
   if (input instanceof WebAssembly.Module) {
     return input;
   }
-  const bytes = input instanceof URL ? await read(input) : input;
-  if (!(bytes instanceof Response)) {
+  // Under jsdom, `instanceof` fails for Node's URL, and Jest has no Response.
+  const bytes = 'href' in input ? await read(input) : input;
+  if (!('ok' in bytes)) {
     return WebAssembly.compile(bytes);
   }
   if (!bytes.ok) {

@@ -3,6 +3,8 @@
  * `@kimberlite/client` uses Node.
  */
 
+import { TextDecoder, TextEncoder } from './builtins.js';
+
 const encoder = new TextEncoder();
 // Like Node, this keeps a byte order mark at the beginning of a text.
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -97,10 +99,11 @@ export function isBytes(value: unknown): value is Uint8Array {
   );
 }
 
-type Later = (work: () => void) => unknown;
+/** Runs a function later. @internal */
+export type Defer = (work: () => void) => unknown;
 
 /** In browsers, a timer with a delay of 0 takes 4 ms, but a message to oneself does not. */
-function byMessages(): Later {
+function byMessages(): Defer {
   const waiting: (() => void)[] = [];
   const { port1, port2 } = new MessageChannel();
   port1.onmessage = () => {
@@ -118,16 +121,17 @@ function byMessages(): Later {
  */
 const isWorker = typeof navigator === 'object' && navigator.userAgent === 'Cloudflare-Workers';
 
-const { setImmediate } = globalThis as { setImmediate?: Later };
+/** Chooses how to yield to an event loop other than Node's. @internal */
+export const soonWith = (immediate: Defer | undefined): Defer =>
+  isWorker ? queueMicrotask : (immediate ?? byMessages());
 
-/** Runs a function in a later iteration of the event loop. @internal */
-export const soon: Later = isWorker ? queueMicrotask : (setImmediate ?? byMessages());
+const { versions = {} } = Object(Reflect.get(globalThis, 'process')) as { versions?: object };
 
-/** @internal */
-export const hasLibuv = false;
-
-/** Monotonic milliseconds. @internal */
-export const nowMs = (): number => performance.now();
+/** Other runtimes only imitate or embed Node's event loop. @internal */
+export const isNode =
+  !isWorker &&
+  'node' in versions &&
+  !['bun', 'deno', 'electron', 'nw'].some((name) => name in versions);
 
 /** Reports a likely mistake in the program. @internal */
 export function warn(message: string): void {

@@ -1,5 +1,7 @@
 /** The WebSockets through which the module reaches servers. @internal */
 
+import { later } from './clock.js';
+
 /** Receives the events of sockets. @internal */
 export interface SocketListener {
   connected(socket: number): void;
@@ -73,8 +75,8 @@ export class Sockets {
       made.onopen = () => {
         this.#listener.connected(socket);
       };
-      made.onmessage = ({ data }: MessageEvent<unknown>) => {
-        if (data instanceof ArrayBuffer) {
+      made.onmessage = ({ data }: MessageEvent<ArrayBuffer | string>) => {
+        if (typeof data !== 'string') {
           this.#listener.received(socket, new Uint8Array(data));
         } else {
           made.close();
@@ -87,12 +89,14 @@ export class Sockets {
       made.onerror = () => {
         // Browsers then close it with a more specific reason. Other runtimes may not report
         // anything else.
-        setTimeout(gone, 0, 'the WebSocket could not be opened');
+        later(0, () => {
+          gone('the WebSocket could not be opened');
+        });
       };
     } catch (error) {
       // This happens, for example, in a page loaded through https, which can only use wss. It is
       // reported later, because the module is running now.
-      setTimeout(() => {
+      later(0, () => {
         this.#listener.disconnected(socket, `${url}: ${String(error)}`);
       });
     }
@@ -111,9 +115,9 @@ export class Sockets {
     let passed = 0;
     for (const message of waiting) {
       if (socket.bufferedAmount > UNSENT_BYTES && !isHidden()) {
-        setTimeout(() => {
+        later(LOOK_AGAIN_MS, () => {
           this.#pass(open);
-        }, LOOK_AGAIN_MS);
+        });
         break;
       }
       socket.send(message);

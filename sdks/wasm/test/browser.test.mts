@@ -127,12 +127,14 @@ test('a hidden page uploads without timers', async () => {
   await using server = await Server.start();
   const page = await newPage();
   const offsets = await page.evaluate(async (options) => {
-    const client = await kimberlite.Client.connect(options);
+    // Browsers delay the timers of hidden pages; those of this copy of the package never fire.
+    Object.assign(globalThis, { setTimeout: () => 0 });
+    const copy = '/dist/index.js?without-timers';
+    const { Client } = (await import(copy)) as typeof Package;
+    const client = await Client.connect(options);
     const stream = await client.createStream('uploads', kimberlite.DataClass.NonPHI);
     await client.append(stream, ['before']);
     Object.defineProperty(document, 'visibilityState', { get: () => 'hidden' });
-    // Browsers delay the timers of hidden pages; here they never fire.
-    Object.assign(globalThis, { setTimeout: () => 0 });
     const event = new Uint8Array(1 << 20);
     const appends = Array.from({ length: 12 }, () => client.append(stream, [event]));
     return (await Promise.all(appends)).map(Number);
