@@ -42,6 +42,11 @@ export default defineConfig(
     rules: { '@typescript-eslint/no-require-imports': 'off' },
   },
   {
+    // `next build` checks these types, which need Next.js and React.
+    files: ['**/nextjs/**/*.{ts,tsx}', '**/hosts/project/**/*.{ts,tsx}'],
+    extends: [tseslint.configs.disableTypeChecked],
+  },
+  {
     // JavaScript has no types.
     files: ['**/*.mjs', '**/*.cjs'],
     extends: [tseslint.configs.disableTypeChecked],

@@ -31,14 +31,29 @@ function isForBun(loaded: unknown): loaded is ForBun {
   return typeof loaded === 'object' && loaded !== null && 'withEngine' in loaded;
 }
 
-/** Returns the path of a file that the bundler may have copied, under any name. */
-function copyOf(bundled: Bundled, address: () => string): string | undefined {
+/** Returns the path of a file that the bundler has provided, under any name, if it exists. */
+function copyOf(bundled: Bundled, bundle: string, address: () => string): string | undefined {
+  const { fs, path, url } = bundled;
+  let href: string;
   try {
-    return bundled.url.fileURLToPath(address());
+    href = address();
   } catch {
     // A bundle without modules has no address.
     return undefined;
   }
+  if (href.startsWith('file:')) {
+    return [url.fileURLToPath(href)].find(fs.existsSync);
+  }
+  // With webpack, Next.js gives a public address, but keeps the file among the server's.
+  const name = path.join('static/media', path.basename(href));
+  for (let at = bundle; at !== path.dirname(at);) {
+    at = path.dirname(at);
+    const found = [path.join(at, name), path.join(at, 'chunks', name)].find(fs.existsSync);
+    if (found !== undefined || path.basename(at) === 'server') {
+      return found;
+    }
+  }
+  return undefined;
 }
 
 /**
@@ -61,12 +76,12 @@ export function unbundle(loaded: unknown, platform: string): unknown {
   const { createRequire } = loaded.modules;
   const fromBundle = createRequire(bundle);
   const copy =
-    copyOf(loaded, loaded.addonUrl) ??
+    copyOf(loaded, bundle, loaded.addonUrl) ??
     loaded.path.join(loaded.path.dirname(bundle), 'kimberlite.node');
   if (loaded.fs.existsSync(copy)) {
     const addon = fromBundle(copy) as Addon;
-    const engine = copyOf(loaded, loaded.engineUrl);
-    if (engine !== undefined && loaded.fs.existsSync(engine)) {
+    const engine = copyOf(loaded, bundle, loaded.engineUrl);
+    if (engine !== undefined) {
       addon.supplyEngine = () => addon.engineLoad?.(engine);
     }
     return addon;

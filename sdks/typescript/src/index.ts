@@ -5,5 +5,7 @@
  * @module
  */
 
+import './runtime.js';
+
 export * from './exports.js';
 export { ParkEvent, RetryLater } from './handler-signals.js';

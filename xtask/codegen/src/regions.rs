@@ -149,7 +149,7 @@ fn language(file: &str) -> &'static str {
         "py" => "python",
         "rs" => "rust",
         "c" | "h" => "c",
-        "ts" => "typescript",
+        "ts" | "tsx" => "typescript",
         "js" => "javascript",
         "html" => "html",
         "go" => "go",

@@ -283,6 +283,12 @@ pub fn test_installers(root: &Path) -> Result<(), String> {
     installers::test_node(&made[1], &folder.join("node"))
 }
 
+/// Uses the npm packages in Next.js and in test runners, which it downloads.
+pub fn test_typescript_hosts(root: &Path) -> Result<(), String> {
+    let made = make(&Builds::new(root, native::PROFILE, &[])?, &[Package::Typescript])?;
+    xtask::typescript::test_hosts(root, &made[0])
+}
+
 /// Tries the library for another platform with an emulator: in the module of Go, and in a device's
 /// program in C++.
 pub fn test_emulated(root: &Path) -> Result<(), String> {

@@ -36,7 +36,7 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
         let native = stage(root, folder, &target.node)?;
         builds.copy_libraries(target, Artifact::Addon, &native.join("kimberlite.node"))?;
         licences(root, Artifact::Addon, target, &native)?;
-        for name in ["addon.cjs", "bun.mjs", "bundled.mjs"] {
+        for name in ["addon.cjs", "bun.mjs", "bundled.mjs", "unsupported.mjs"] {
             let text = files::read(&root.join("sdks/typescript").join(name))?;
             let text = text.replace("libkimberlite_embedded.so", &target.engine());
             files::write(&native.join(name), &text)?;
@@ -49,9 +49,19 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
             "repository": manifest["repository"],
             "engines": manifest["engines"],
             "main": "addon.cjs",
-            // Only bundlers know the condition `module`. The first known condition wins.
+            // Only bundlers know the condition `module`. The first known condition wins, and only
+            // a list keeps its order here. Electron's bundles have both `node` and `browser`.
             "exports": {
-                ".": {"bun": "./bun.mjs", "module": "./bundled.mjs", "require": "./addon.cjs"},
+                ".": {
+                    "bun": "./bun.mjs",
+                    "module": [
+                        {"edge-light": "./unsupported.mjs"},
+                        {"node": "./bundled.mjs"},
+                        {"browser": "./unsupported.mjs"},
+                        "./bundled.mjs",
+                    ],
+                    "require": "./addon.cjs",
+                },
                 "./*": "./*",
             },
         });
