@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import ast
+import inspect
 import sys
 import types
 import typing
 from collections.abc import Collection, Iterable
 from typing import Annotated, Any, Final, Union, get_args, get_origin, get_type_hints
+
+if sys.version_info >= (3, 14):
+    import annotationlib
 
 _UNIONS: Final = (Union, getattr(types, "UnionType", Union))
 _FOLD: Final = str.maketrans("ABCDEFGHIJKLMNOPQRSTUVWXYZ", "abcdefghijklmnopqrstuvwxyz", "_-")
@@ -87,7 +91,18 @@ def field_type(cls: Any, name: str, default: Any = None) -> Any:
         ) from None
 
 
+def signature(function: Any, *, follow_wrapped: bool = True) -> inspect.Signature:
+    """Returns a signature, even if its annotations have names that only type checkers import."""
+    options: dict[str, Any] = {"follow_wrapped": follow_wrapped}
+    if sys.version_info >= (3, 14):
+        options["annotation_format"] = annotationlib.Format.FORWARDREF
+    return inspect.signature(function, **options)
+
+
 def _own_annotations(cls: Any) -> Any:
+    if sys.version_info >= (3, 14):
+        # Reading __annotations__ evaluates all of them, so one unknown name would hide the others.
+        return annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
     if sys.version_info >= (3, 10):
         return getattr(cls, "__annotations__", {})
     return vars(cls).get("__annotations__", {})

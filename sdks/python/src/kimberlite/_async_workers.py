@@ -88,8 +88,7 @@ def _dispatcher(
     on_removal: Callable[[RemovalNotice], object] | None,
     takes_batches: bool,
 ) -> Callable[[list[SourcedEvent]], object]:
-    from inspect import signature
-
+    from kimberlite._annotations import signature
     from kimberlite.admin import parse_removal_notice
 
     # Otherwise this mistake would fail, and perhaps park, every event.

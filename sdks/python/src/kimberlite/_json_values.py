@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import base64
 import dataclasses
-import inspect
 import json
 import math
 from collections.abc import Mapping, Sequence
@@ -16,7 +15,15 @@ from functools import partial
 from typing import Any, Callable, Final, Literal, NoReturn, cast, get_args, get_origin
 from uuid import UUID
 
-from kimberlite._annotations import ANY_KEY, MismatchError, field_type, members, respellings, under
+from kimberlite._annotations import (
+    ANY_KEY,
+    MismatchError,
+    field_type,
+    members,
+    respellings,
+    signature,
+    under,
+)
 from kimberlite._iso_times import format_duration, parse_duration, parse_instant, parse_time
 from kimberlite._models import dump_model, keyword_of, shape_of
 
@@ -240,7 +247,7 @@ class Converters:
 def _constructor(cls: Any, hints: dict[str, Any], scope: dict[str, Any]) -> Converter:
     """Compiles the call of a dataclass, because a loop over fields costs as much as parsing."""
     keywords = {keyword_of(cls, name): name for name in hints}
-    for name, parameter in inspect.signature(cls).parameters.items():
+    for name, parameter in signature(cls).parameters.items():
         is_named = parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
         if is_named and parameter.default is parameter.empty and name not in (*keywords, *hints):
             return partial(under, name, _required_argument)
