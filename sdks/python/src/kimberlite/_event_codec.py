@@ -53,6 +53,9 @@ class EventCodec(Generic[E]):
     out, use ``Field(exclude=True)`` in a model. In a dataclass, use
     ``field(init=False, compare=False)`` and a name that starts with an underscore.
 
+    A key may be missing if its field has a default or allows None; in a union of models, only if it
+    has a default.
+
     A field without a key of its own name takes the key that differs only in case, ``_`` and ``-``,
     so ``room_number`` reads another SDK's ``roomNumber``.
     """

@@ -29,6 +29,8 @@ class _Field(NamedTuple):
     """The key that the model writes, or None for an excluded field."""
     accepted: list[str]
     """The keys that the model reads."""
+    needs_null: bool
+    """Whether the model allows null, but no missing key."""
 
 
 class _Context(NamedTuple):
@@ -81,6 +83,12 @@ def _schemas(value: Any) -> list[Any]:
         found = cast("Any", value)
         value = [found] if isinstance(found.get("type"), str) else found.values()
     return [item[0] if item.__class__ is tuple else item for item in value or ()]
+
+
+def _is_nullable(schema: Any) -> bool:
+    if schema["type"].startswith("function-") and "schema" in schema:
+        return _is_nullable(schema["schema"])
+    return bool(schema["type"] == "nullable")
 
 
 def _is_application(function: Any) -> bool:
@@ -175,7 +183,8 @@ class ModelShape:
                     accepted.append(name)
                 stored = field.get("serialization_alias") or name
                 stored = None if field.get("serialization_exclude") else stored
-                fields.append(_Field(name, field["schema"], stored, accepted))
+                needs_null = field.get("required", True) and _is_nullable(field["schema"])
+                fields.append(_Field(name, field["schema"], stored, accepted, needs_null))
         return fields
 
     @cached_property
@@ -251,7 +260,7 @@ class ModelShape:
             elif value.__class__ is timedelta and "Y" in dumped:
                 dumped = format_duration(value)
         if kind is dict and self._fields:
-            for name, _, stored, accepted in self._fields:
+            for name, _, stored, accepted, _ in self._fields:
                 if stored in dumped:
                     item = (
                         value.get(name) if kind is value.__class__ else getattr(value, name, None)
@@ -272,10 +281,33 @@ class ModelShape:
         """Returns what a model's validator makes of the adapted JSON."""
         context = _Context({})
         adapted = self._adapt(parsed, context)
-        value = self._validate(validate, adapted)
+        try:
+            value = self._validate(validate, adapted)
+        except MismatchError:
+            # This comes second, because a validator may derive a missing field from other keys.
+            if (completed := self._with_nulls(adapted)) == adapted:
+                raise
+            value = self._validate(validate, adapted := completed)
         if context.unadapted:
             _reject_misread(value, adapted, context.unadapted)
         return value
+
+    def _with_nulls(self, data: Any) -> Any:
+        """Returns adapted JSON in which each missing nullable field is null."""
+        if data.__class__ is dict and self._fields:
+            # In a union, the member is not known yet, and another one may require the field.
+            is_union = sum("fields" in schema for schema, _ in self._members) > 1
+            absent = [f for f in self._fields if data.keys().isdisjoint(f.accepted)]
+            nulls = {f.accepted[0]: None for f in absent if f.needs_null and not is_union}
+            completed = {**data, **nulls}
+            steps = [step for step in self._nested if step[0] in data]
+        elif steps := self._steps(data):
+            completed = data.copy()
+        else:
+            return data
+        for key, _, shape in steps:
+            completed[key] = shape._with_nulls(data[key])
+        return completed
 
     def _adapt(self, data: Any, context: _Context) -> Any:
         """Returns JSON with the keys that the models read. Unchanged JSON is returned itself."""

@@ -12,6 +12,7 @@ from decimal import Decimal
 from typing import Any, Final, Union, cast
 
 from kimberlite._generated import InvalidArgumentError
+from kimberlite._iso_times import format_duration, other_notations
 
 _I64_END: Final = 2**63
 _NO_ZONE: Final = "has no time zone; use datetime.now(timezone.utc), or astimezone() for local time"
@@ -28,8 +29,10 @@ def plain(value: Any, name: str) -> _Plain:  # noqa: PLR0911 -- one line for eac
         return cast("_Plain", value)
     if isinstance(value, datetime.datetime):
         return _time(value, name)
-    if isinstance(value, datetime.date):
+    if isinstance(value, (datetime.date, datetime.time)):
         return value.isoformat()
+    if isinstance(value, datetime.timedelta):
+        return _duration(value, name)
     if isinstance(value, Decimal):
         return _number(value, name)
     if isinstance(value, uuid.UUID):
@@ -46,6 +49,16 @@ def plain(value: Any, name: str) -> _Plain:  # noqa: PLR0911 -- one line for eac
     raise TypeError(f"{name} is a {type(value).__name__}; {_instead(value)}")
 
 
+def labels(value: Any) -> list[str]:
+    """Returns the other strings with which events can hold a parameter's value."""
+    if isinstance(value, datetime.timedelta):
+        return other_notations(value)
+    if isinstance(value, datetime.time) and value.isoformat().endswith("+00:00"):
+        # Pydantic writes UTC as Z.
+        return [value.isoformat().replace("+00:00", "Z")]
+    return []
+
+
 def _instead(value: Any) -> str:
     """Says what to use instead of a value that SQL has no type for."""
     if isinstance(value, dict):
@@ -55,7 +68,9 @@ def _instead(value: Any) -> str:
         values = "….tolist()" if hasattr(value, "tolist") else "list(…)"
         form = "a parameter is one value. For a list, write IN (SELECT value FROM json_each(?))"
         return f"{form} and pass json.dumps({values}) of it"
-    return "use None, bool, int, float, str, bytes, datetime, date, Decimal or UUID"
+    return (
+        "use None, bool, int, float, str, bytes, Decimal, UUID or a type of the datetime module"
+    )
 
 
 def _time(value: datetime.datetime, name: str) -> str:
@@ -70,6 +85,14 @@ def _time(value: datetime.datetime, name: str) -> str:
             f"{name} is not a valid time in UTC; for no value, pass None"
         ) from None
     return f"{in_utc.isoformat(timespec='microseconds')}Z"
+
+
+def _duration(value: datetime.timedelta, name: str) -> str:
+    """Formats a duration as an event codec stores it."""
+    # A Timedelta of pandas is more precise than Python's own type.
+    if getattr(value, "nanoseconds", 0):
+        raise InvalidArgumentError(f"{name} has nanoseconds; round it to microseconds")
+    return format_duration(value)
 
 
 def _number(value: Decimal, name: str) -> int | float:

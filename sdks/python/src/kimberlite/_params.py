@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kimberlite._generated import InvalidArgumentError, ValueType
 from kimberlite._generated_abi import (
+    PARAM_LABEL,
     PARAM_NAME,
     PARAM_TEXT,
     QUERY_PARAM_BOOLEAN,
@@ -47,11 +48,15 @@ def packed_params(params: Params) -> tuple[bytes, list[bytes]]:
 
 
 def _packed(param: Param, name: str, kept: list[bytes]) -> bytes:
-    value: Any = param
-    if type(param) not in _PLAIN:
-        from kimberlite._param_types import plain
+    if type(param) in _PLAIN:
+        return _packed_value(param, name, kept)
+    from kimberlite._param_types import labels, plain
 
-        value = plain(param, name)
+    value = _packed_value(plain(param, name), name, kept)
+    return value + b"".join(_packed_bytes(PARAM_LABEL, one.encode(), kept) for one in labels(param))
+
+
+def _packed_value(value: Any, name: str, kept: list[bytes]) -> bytes:
     if value is None:
         return QUERY_PARAM_I64.pack(ValueType.NULL, 0)
     if isinstance(value, bool):

@@ -47,6 +47,8 @@ Param = Union[
     memoryview,
     datetime.datetime,
     datetime.date,
+    datetime.time,
+    datetime.timedelta,
     Decimal,
     uuid.UUID,
     Enum,
