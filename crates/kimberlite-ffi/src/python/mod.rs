@@ -7,7 +7,8 @@
 //!
 //! The exports are private to the SDK's `_accelerator.py` and are not part of the C ABI. After a
 //! release, change their version with any function's arguments, constants or result. A package that
-//! does not find its version uses its Python implementations. Only `imports` has none.
+//! does not find its version uses its Python implementations. The exports of `imports`
+//! and `log` have none.
 
 mod api;
 mod batches;
@@ -15,6 +16,7 @@ mod calls;
 mod events;
 mod generated_options;
 mod imports;
+mod log;
 mod object;
 mod pages;
 mod rows;

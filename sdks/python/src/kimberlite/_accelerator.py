@@ -11,7 +11,7 @@ import os
 import sys
 from typing import Any, Callable, Final, TypeVar
 
-from kimberlite._generated import PanicError
+from kimberlite._generated import PanicError, VersionMismatchError
 from kimberlite._native import library
 
 FunctionT = TypeVar("FunctionT", bound=Callable[..., Any])
@@ -22,6 +22,21 @@ NEW_TUPLE: Final[Any] = (
     None if getattr(tuple, "__basicsize__", 0) == 3 * _WORD else vars(tuple)["__new__"]
 )
 """None if native code may allocate named tuples itself. From 3.14 on, they have private state."""
+
+
+def private_function(
+    name: str, result: Any, *arguments: Any, loader: type[ctypes.CDLL] = ctypes.CDLL
+) -> Any:
+    """Declares a function that the library exports for this package only."""
+    try:
+        function = loader(library.path)[f"kmb_python_v1_{name}"]
+    except AttributeError:
+        raise VersionMismatchError(
+            f"{library.path} has no function kmb_python_v1_{name}; install a package and a library"
+            " of the same version"
+        ) from None
+    function.restype, function.argtypes = result, arguments
+    return function
 
 
 def _link() -> Callable[[bytes, object], Any] | None:

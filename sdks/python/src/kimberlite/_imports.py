@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import ctypes
 from collections.abc import Sequence
 from ctypes import c_size_t, c_uint32, c_uint64, c_void_p
 from functools import cache
-from typing import Any, Callable, NamedTuple, cast
+from typing import Callable, NamedTuple, cast
 
+from kimberlite._accelerator import private_function
 from kimberlite._attributes import Appendable
 from kimberlite._batches import packed
-from kimberlite._generated import VersionMismatchError
-from kimberlite._native import library
 from kimberlite._operations import call_options
 from kimberlite._records import AdminOperation, Reader, copy_record
 
@@ -38,15 +36,9 @@ class ImportState(NamedTuple):
 
 @cache
 def _submit() -> Callable[..., int]:
-    try:
-        function: Any = ctypes.CDLL(library.path)["kmb_python_v1_submit_import"]
-    except AttributeError:
-        raise VersionMismatchError(
-            f"{library.path} cannot import; install a package and a library of the same version"
-        ) from None
     array = c_void_p, c_size_t
     inputs = c_void_p, c_void_p, c_void_p, *array, *array, *array, c_uint32, c_void_p
-    function.restype, function.argtypes = c_uint32, (*inputs, c_uint64, c_void_p, c_void_p)
+    function = private_function("submit_import", c_uint32, *inputs, c_uint64, c_void_p, c_void_p)
     return cast("Callable[..., int]", function)
 
 

@@ -8,7 +8,9 @@ import sys
 from contextlib import suppress
 from typing import Any, Final
 
+from kimberlite._accelerator import private_function
 from kimberlite._generated import LogLevel
+from kimberlite._interpreters import IS_SUBINTERPRETER
 from kimberlite._native import check, string_at, waiting
 
 _METHODS: Final[dict[int, str]] = {
@@ -46,17 +48,26 @@ def _log(
 
 
 # The library keeps the address of this object, so it must live as long as the process.
-_callback: Final[Any] = _CALLBACK(_log)
+_callback: Final[Any] = (
+    private_function("log_to_stderr", None) if IS_SUBINTERPRETER else _CALLBACK(_log)
+)
 
+_set_log: Final = private_function(
+    "set_log", ctypes.c_uint32, ctypes.c_uint32, ctypes.c_void_p, ctypes.c_uint32, ctypes.c_void_p
+)
+
+# All interpreters share one callback. These are the priorities of their settings.
+_SUBINTERPRETER_DEFAULT, _SUBINTERPRETER, _MAIN = range(3)
 
 # It is emptied once the level is set. Only one thread can pop from a list.
 _default_level: Final = [LogLevel.WARN]
 
 
-def _set(callback: Any, level: int) -> None:
+def _set(level: LogLevel | None, priority: int) -> None:
     detail = ctypes.c_void_p()
-    address = ctypes.cast(callback, ctypes.c_void_p) if callback else None
-    check(waiting.kmb_log_set_callback(address, None, level, ctypes.byref(detail)), detail)
+    address = None if level is None else ctypes.cast(_callback, ctypes.c_void_p)
+    priority = priority if IS_SUBINTERPRETER else _MAIN
+    check(_set_log(priority, address, level or 0, ctypes.byref(detail)), detail)
 
 
 def enable_logging(level: LogLevel | None = LogLevel.INFO) -> None:
@@ -64,16 +75,19 @@ def enable_logging(level: LogLevel | None = LogLevel.INFO) -> None:
 
     Warnings and errors are sent by default; None turns them off too. The logger is called on a
     thread of the library. Messages never contain tokens or data.
+
+    A process has one log. In a subinterpreter, messages go to standard error instead, and this call
+    has no effect once the main interpreter has connected or set a level.
     """
-    callback, number = (None, 0) if level is None else (_callback, LogLevel(level))
+    chosen = None if level is None else LogLevel(level)
     _default_level.clear()
-    _set(callback, number)
+    _set(chosen, _SUBINTERPRETER)
 
 
 def log_by_default() -> None:
     """Enables warnings, unless a level was set. At import, its thread would rule out forking."""
     with suppress(IndexError):
-        _set(_callback, _default_level.pop())
+        _set(_default_level.pop(), _SUBINTERPRETER_DEFAULT)
 
 
 def _end() -> None:
@@ -82,6 +96,7 @@ def _end() -> None:
     waiting.kmb_log_set_callback(None, None, 0, None)
 
 
-atexit.register(_end)
+if not IS_SUBINTERPRETER:
+    atexit.register(_end)
 
 __all__ = ["enable_logging", "log_by_default"]

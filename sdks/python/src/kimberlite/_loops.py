@@ -15,6 +15,7 @@ from typing import Any, Callable, Final, TypeVar
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation, cancel, queue_poll
 from kimberlite._generated import ClosedError
+from kimberlite._interpreters import IS_SUBINTERPRETER
 from kimberlite._native import check, quick, waiting
 from kimberlite._steps import in_thread
 
@@ -96,6 +97,11 @@ class LoopQueue:
         self.users = 0
         """The number of open clients on the loop."""
         watched = _can_watch(loop)
+        if IS_SUBINTERPRETER and not watched:
+            raise RuntimeError(
+                "in a subinterpreter, the library cannot wake this event loop; use an"
+                " asyncio.SelectorEventLoop"
+            )
         self._check(quick.kmb_queue_new(watched, ctypes.byref(self._handle), self._detail_ref))
         # Each submission takes what has ended with it, so that needs no signal.
         self._check(quick.kmb_queue_set_quiet(self._handle, True, self._detail_ref))

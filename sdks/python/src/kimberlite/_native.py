@@ -21,6 +21,7 @@ from kimberlite._generated import (
 )
 from kimberlite._generated_abi import ABI_VERSION, DETAIL, DETAIL_OUTCOME_UNKNOWN, PROTOTYPES
 from kimberlite._generated_reasons import ErrorReason
+from kimberlite._interpreters import require_gil
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -98,6 +99,7 @@ def _candidates() -> Iterator[str]:
 def _load() -> Library:
     if sys.maxsize < 2**32:
         raise ImportError("Kimberlite needs a 64-bit Python, but this one is 32-bit")
+    require_gil()
     tried: list[str] = []
     for path in _candidates():
         try:

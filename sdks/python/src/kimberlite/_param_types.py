@@ -68,9 +68,7 @@ def _instead(value: Any) -> str:
         values = "….tolist()" if hasattr(value, "tolist") else "list(…)"
         form = "a parameter is one value. For a list, write IN (SELECT value FROM json_each(?))"
         return f"{form} and pass json.dumps({values}) of it"
-    return (
-        "use None, bool, int, float, str, bytes, Decimal, UUID or a type of the datetime module"
-    )
+    return "use None, bool, int, float, str, bytes, Decimal, UUID or a type of the datetime module"
 
 
 def _time(value: datetime.datetime, name: str) -> str:
