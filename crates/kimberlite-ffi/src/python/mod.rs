@@ -7,12 +7,13 @@
 //!
 //! The exports are private to the SDK's `_accelerator.py` and are not part of the C ABI. After a
 //! release, change their version with any function's arguments, constants or result. A package that
-//! does not find its version uses its Python implementations. The exports of `imports`
+//! does not find its version uses its Python implementations. The exports of `clock`, `imports`
 //! and `log` have none.
 
 mod api;
 mod batches;
 mod calls;
+mod clock;
 mod events;
 mod generated_options;
 mod imports;
@@ -55,6 +56,7 @@ static BUILTINS: &[MethodDef] = builtins![
     calls::queue_poll,
     calls::stream_append,
     calls::stream_read,
+    clock::now,
     events::build_events,
     events::split,
     pages::decode_page,

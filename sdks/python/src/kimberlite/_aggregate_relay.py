@@ -7,13 +7,13 @@ describes the records.
 from __future__ import annotations
 
 import random
-import time
 from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any, Callable, Final, Generic, NamedTuple, Optional, TypeVar, Union
 
 from kimberlite._appends import Append, StepSettings, SubjectCondition
 from kimberlite._attributes import NewEvent
+from kimberlite._clock import pause
 from kimberlite._error_base import KimberliteError
 from kimberlite._events import Event, StreamId
 from kimberlite._generated import DataClass, VersionMismatchError
@@ -24,6 +24,7 @@ from kimberlite._generated_abi import (
     AGGREGATE_TRANSACT_CALL,
 )
 from kimberlite._operations import data_class_number
+from kimberlite._queues import run
 from kimberlite._records import Invocation, Reader
 
 T = TypeVar("T")
@@ -58,7 +59,7 @@ class Relay(Generic[T]):
         self._numbers(is_verbatim)
 
     def run(self) -> T:
-        while call := self._next_call(time.sleep):
+        while call := self._next_call(lambda duration_ms: run(pause(duration_ms))):
             try:
                 result = call[0]()
             except (KimberliteError, TypeError) as error:
@@ -69,9 +70,9 @@ class Relay(Generic[T]):
 
     async def run_async(self) -> T:
         # Blocking programs do not pay for importing asyncio.
-        import asyncio
+        from kimberlite._loops import sleep
 
-        while call := self._next_call(asyncio.sleep):
+        while call := self._next_call(sleep):
             try:
                 result = await call[0]()
             except (KimberliteError, TypeError) as error:
@@ -108,7 +109,7 @@ class Relay(Generic[T]):
         self._numbers(0)
         self._outcomes.append(call[1](result))
 
-    def _next_call(self, sleep: Callable[[float], Any]) -> _Call | None:
+    def _next_call(self, sleep: Callable[[int], Any]) -> _Call | None:
         response = self._record.run_offline()
         kind = response.text()
         if kind == "failed":
@@ -116,7 +117,7 @@ class Relay(Generic[T]):
         if kind == "pause":
             # The shared generator belongs to the program, which may have seeded it.
             pause_ms = random.SystemRandom().randint(0, response.number())
-            return partial(sleep, pause_ms / 1000), lambda _: None
+            return partial(sleep, pause_ms), lambda _: None
         # The other responses have methods of their names. That of "done" returns no call.
         call: _Call | None = getattr(self, f"_{kind}")(response)
         return call

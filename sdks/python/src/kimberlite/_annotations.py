@@ -137,4 +137,9 @@ def members(hint: Any) -> tuple[Any, ...]:
         if given and hasattr(value, "__parameters__") and value.__parameters__:
             value = value[tuple(given[parameter] for parameter in value.__parameters__)]
         return members(given.get(value, value) if isinstance(value, typing.TypeVar) else value)
-    return (type(None) if hint is None else hint,)
+    return (type(None) if hint is None else unfrozen(hint),)
+
+
+def unfrozen(cls: Any) -> Any:
+    """Returns the real class if freezegun has replaced ``date`` or ``datetime`` in every module."""
+    return cls.__base__ if getattr(cls, "__module__", None) == "freezegun.api" else cls

@@ -6,14 +6,17 @@ import asyncio
 import sys
 from collections.abc import AsyncGenerator, Awaitable, Iterator
 from contextlib import suppress
+from math import ceil
 from types import AsyncGeneratorType, CoroutineType
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
 
 from kimberlite import _operations as operations
 from kimberlite._callback_results import failure_of, signal_in
 from kimberlite._chunks import NOTHING
+from kimberlite._clock import now
+from kimberlite._generated_abi import FOREVER
 from kimberlite._handles import AnyClient
-from kimberlite._loops import LoopQueue, loop_queue
+from kimberlite._loops import LoopQueue, loop_queue, sleep
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -113,6 +116,9 @@ class AsyncCallbacks:
         self._loop = asyncio.get_running_loop()
         self._ended: asyncio.Future[None] = self._loop.create_future()
         self._is_overdue = False
+        # The deadline of the running handler. One task watches those of successive calls.
+        self._deadline_s: float | None = None
+        self._watcher: asyncio.Task[None] | None = None
 
     @property
     def is_cancelled(self) -> bool:
@@ -131,6 +137,8 @@ class AsyncCallbacks:
             return None
 
         def end(_: object) -> None:
+            if self._watcher is not None:
+                self._watcher.cancel()
             if not self._ended.done():
                 self._ended.set_result(None)
 
@@ -150,7 +158,10 @@ class AsyncCallbacks:
         self, timeout_ms: int, function: Callable[..., Any], *arguments: object
     ) -> Exception | None:
         """Runs a function of the user to its end; returns its exception or signal, if any."""
-        timer = self._loop.call_later(timeout_ms / 1000, self._interrupt) if timeout_ms else None
+        if timeout_ms:
+            self._deadline_s = now() + timeout_ms / 1000
+            if self._watcher is None or self._watcher.done():
+                self._watcher = self._loop.create_task(self._watch())
         try:
             if hasattr(result := function(*arguments), "__await__"):
                 result = await result
@@ -164,27 +175,39 @@ class AsyncCallbacks:
                 return overdue
             return failure_of(error)
         finally:
-            if timer is not None:
-                timer.cancel()
+            self._deadline_s = None
             if self._is_overdue and sys.version_info >= (3, 11):
                 self._task.uncancel()
             self._is_overdue = False
         return signal_in(result)
 
-    def _interrupt(self) -> None:
-        # The task is suspended inside the handler, so the cancellation cannot reach another call.
-        self._is_overdue = True
-        self._task.cancel()
+    async def _watch(self) -> None:
+        # An eager task starts while the worker's task is still running.
+        await asyncio.sleep(0)
+        while self._deadline_s is not None:
+            if (left_s := self._deadline_s - now()) <= 0:
+                # The task is suspended inside the handler, so this cannot cancel another call.
+                self._is_overdue = True
+                self._task.cancel()
+                return
+            await sleep(min(ceil(left_s * 1000), FOREVER))
 
 
 async def run_until(
     queue: LoopQueue, operation: Operation[T], stopped: Callable[[], bool]
 ) -> T | None:
     """Runs an operation; cancels it and returns None if ``stopped`` becomes true first."""
-    task = asyncio.create_task(queue.run(operation))
+
+    async def watch() -> None:
+        while not stopped():
+            await sleep(100)
+
+    if stopped():
+        return None
+    task, watcher = asyncio.create_task(queue.run(operation)), asyncio.create_task(watch())
     try:
-        while not (task.done() or stopped()):
-            await asyncio.wait([task], timeout=0.1)
-        return task.result() if task.done() else None
+        await asyncio.wait([task, watcher], return_when=asyncio.FIRST_COMPLETED)
+        return task.result() if task.done() else watcher.result()
     finally:
         task.cancel()
+        watcher.cancel()

@@ -6,10 +6,10 @@ import ctypes
 from collections.abc import Iterator
 from itertools import takewhile
 from operator import itemgetter
-from time import monotonic
 from typing import Any, Union
 
 from kimberlite._buffers import EMPTY, Buffer, Offer
+from kimberlite._clock import now
 from kimberlite._events import Place
 from kimberlite._generated import DeliveryAction, SubscriptionState
 from kimberlite._generated_abi import (
@@ -29,7 +29,7 @@ class _Poll:
     """The outputs of a poll. They outlive an interrupted call, which the next one completes."""
 
     def __init__(self) -> None:
-        self.time = monotonic()
+        self.time = now()
         self.delivery = _DeliveryOut()
         self.page = OwnedPage()
 
@@ -92,7 +92,7 @@ class EventBuffer(Buffer[Union[SubscriptionState, int, None]]):
                 self._poll.time = 0.0
                 if (step := self._apply(self._poll)) is not None:
                     return step
-        expired = monotonic() >= self._valid_until
+        expired = now() >= self._valid_until
         if (expired or not self._offer.has_more) and (
             step := self._apply(self._polled())
         ) is not None:
@@ -104,7 +104,7 @@ class EventBuffer(Buffer[Union[SubscriptionState, int, None]]):
         if self._valid_until == _ALWAYS:
             return self._offer.items
         # This reads the clock before it takes each event, without running Python code.
-        valid = takewhile(self._valid_until.__gt__, iter(monotonic, None))
+        valid = takewhile(self._valid_until.__gt__, iter(now, None))
         return map(itemgetter(1), zip(valid, self._offer.items))
 
     def _polled(self) -> _Poll:

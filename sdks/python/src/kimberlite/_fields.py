@@ -17,7 +17,7 @@ from typing import Any, Callable, Final, Literal, TypeVar, cast, get_args, get_o
 from uuid import UUID
 from weakref import WeakKeyDictionary
 
-from kimberlite._annotations import MismatchError, field_type, members, respellings
+from kimberlite._annotations import MismatchError, field_type, members, respellings, unfrozen
 from kimberlite._generated import InvalidArgumentError
 from kimberlite._iso_times import parse_duration, parse_time
 from kimberlite._json_values import Converter, Converters, parse
@@ -41,8 +41,8 @@ _KINDS: Final[dict[type[Any], str]] = {
 
 _WANTED: Final[dict[Any, str]] = {
     **_KINDS,
-    datetime.datetime: "a time such as 2026-01-02T03:04:05Z",
-    datetime.date: "a date such as 2026-01-02",
+    unfrozen(datetime.datetime): "a time such as 2026-01-02T03:04:05Z",
+    unfrozen(datetime.date): "a date such as 2026-01-02",
     datetime.time: "a time of day such as 03:04:05",
     datetime.timedelta: "a duration such as PT1H30M",
     Decimal: "a number",
@@ -175,7 +175,7 @@ class _Field:
         return kind in _KINDS and kind not in self._kept
 
     def times(self, batch: RowBatch, index: int) -> Iterator[tuple[int, ...]]:
-        return batch.times(index) if datetime.datetime in self._types else repeat(())
+        return batch.times(index) if _datetime in self._converters else repeat(())
 
     def convert_column(self, values: list[Any], batch: RowBatch, index: int) -> list[Any]:
         if self._kept.issuperset(map(type, values)):
@@ -201,7 +201,7 @@ class _Field:
 
     def _problem(self, value: Any) -> str:
         types = [hint for hint in self._types if hint is not type(None)]
-        if types == [datetime.datetime] and value.__class__ is int:
+        if self._converters == [_datetime] and value.__class__ is int:
             return (
                 "an integer that is not a time in seconds; name its unit with AS and in the class:"
                 f" {self.name}_ms, {self.name}_us or {self.name}_ns"
@@ -312,8 +312,8 @@ def _uuid(value: Any) -> UUID:
 
 
 _CONVERTERS: Final[dict[Any, Converter]] = {
-    datetime.datetime: _datetime,
-    datetime.date: _date,
+    unfrozen(datetime.datetime): _datetime,
+    unfrozen(datetime.date): _date,
     datetime.time: parse_time,
     datetime.timedelta: parse_duration,
     Decimal: _decimal,

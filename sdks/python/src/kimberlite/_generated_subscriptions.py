@@ -5,11 +5,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from time import monotonic_ns
+from math import ceil
 from typing import TYPE_CHECKING, Any, Callable, Optional, cast
 
 from kimberlite import _following as following
 from kimberlite._runtime import Queue, iterate
+from kimberlite._clock import now
 from kimberlite._deliveries import EventBuffer
 from kimberlite._events import Event, Place, SourcedEvent
 from kimberlite._generated import ClosedError, SubscriptionState
@@ -76,17 +77,17 @@ class Subscription(AnySubscription):
         A page never ends inside a transaction. At the end of a bounded subscription, the result is
         None and ``state`` is CLOSED.
         """
-        deadline_ns = None
+        deadline_s = None
         if timeout_ms is not None and u64(timeout_ms, "timeout_ms") != FOREVER:
-            deadline_ns = monotonic_ns() + timeout_ms * 1_000_000
+            deadline_s = now() + timeout_ms / 1000
         page: Page
-        while (offered := self._offer(True, deadline_ns)) is not None:
+        while (offered := self._offer(True, deadline_s)) is not None:
             for page in offered:
                 return page
         self._buffer.skip_filtered()
         return None
 
-    def _offer(self, whole: bool = False, deadline_ns: int | None = None) -> Iterator[Any] | None:
+    def _offer(self, whole: bool = False, deadline_s: float | None = None) -> Iterator[Any] | None:
         """Waits until the buffer offers events; returns None at the deadline or the end."""
         while True:
             self._queue.checkpoint()
@@ -99,8 +100,8 @@ class Subscription(AnySubscription):
                 self._report(step)
                 continue
             left_ms = FOREVER
-            if deadline_ns is not None:
-                left_ms = -((monotonic_ns() - deadline_ns) // 1_000_000)
+            if deadline_s is not None:
+                left_ms = min(ceil((deadline_s - now()) * 1000), FOREVER)
                 if left_ms <= 0:
                     return None
             self._queue.run(following.wait(self._handle, step, left_ms))

@@ -23,6 +23,7 @@ from kimberlite._annotations import (
     respellings,
     signature,
     under,
+    unfrozen,
 )
 from kimberlite._iso_times import format_duration, parse_duration, parse_instant, parse_time
 from kimberlite._models import dump_model, keyword_of, shape_of
@@ -83,10 +84,10 @@ _FROM_JSON: Final[dict[Any, Converter]] = {
     str: lambda value: _exactly(str, value),
     float: lambda value: float(value) if type(value) is int else _exactly(float, value),
     bytes: lambda value: base64.b64decode(value, validate=True),
-    datetime: parse_instant,
+    unfrozen(datetime): parse_instant,
     time: parse_time,
     timedelta: parse_duration,
-    date: date.fromisoformat,
+    unfrozen(date): date.fromisoformat,
     Decimal: _decimal,
     UUID: UUID,
 }

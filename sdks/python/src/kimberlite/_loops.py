@@ -6,13 +6,13 @@ import asyncio
 import atexit
 import ctypes
 import itertools
-import time
 import weakref
 from collections.abc import Awaitable
 from contextlib import suppress
 from typing import Any, Callable, Final, TypeVar
 
 from kimberlite._buffers import BatchBuffer
+from kimberlite._clock import now, pause
 from kimberlite._completions import Completion, Operation, cancel, queue_poll
 from kimberlite._generated import ClosedError
 from kimberlite._interpreters import IS_SUBINTERPRETER
@@ -95,7 +95,7 @@ class LoopQueue:
         self._poll = at(self._buffer), _BATCH, 0, at(self._count), at(self._detail)
         self._turn_ends = 0.0
         self.users = 0
-        """The number of open clients on the loop."""
+        """The number of open clients and pauses on the loop."""
         watched = _can_watch(loop)
         if IS_SUBINTERPRETER and not watched:
             raise RuntimeError(
@@ -154,7 +154,7 @@ class LoopQueue:
     def must_yield(self) -> bool:
         """Whether the running task has used up its turn, or was cancelled while it ran."""
         # asyncio has no public way to see a cancellation that is not yet delivered.
-        return time.monotonic() > self._turn_ends or getattr(
+        return now() > self._turn_ends or getattr(
             asyncio.current_task(self._loop), "_must_cancel", False
         )
 
@@ -165,7 +165,7 @@ class LoopQueue:
             try:
                 await asyncio.sleep(0)
             finally:
-                self._turn_ends = time.monotonic() + _TURN_S
+                self._turn_ends = now() + _TURN_S
 
     def submit(self, operation: Operation[Any]) -> _Call:
         """Starts an operation."""
@@ -227,7 +227,7 @@ class LoopQueue:
 
     def _woken(self) -> None:
         # The loop is running its callbacks, so the tasks that resume need not yield again at once.
-        self._turn_ends = time.monotonic() + _TURN_S
+        self._turn_ends = now() + _TURN_S
         self._drain()
 
     def _drain(self) -> None:
@@ -341,6 +341,22 @@ def loop_queue() -> LoopQueue:
     return queue
 
 
+async def sleep(duration_ms: int) -> None:
+    """Waits by the library's clock, even if the loop's last client is closed meanwhile."""
+    queue = loop_queue()
+    queue.users += 1
+    try:
+        await queue.run(pause(duration_ms))
+    except GeneratorExit:
+        # The collector is destroying the task of an abandoned loop, on any thread.
+        queue.release_from_anywhere()
+        raise
+    except BaseException:
+        queue.release()
+        raise
+    queue.release()
+
+
 def _end() -> None:
     # The library must not call into an interpreter that is shutting down.
     for queue in list(_loops.values()):
@@ -349,4 +365,4 @@ def _end() -> None:
 
 atexit.register(_end)
 
-__all__ = ["LoopQueue", "loop_queue"]
+__all__ = ["LoopQueue", "loop_queue", "sleep"]
