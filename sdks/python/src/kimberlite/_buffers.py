@@ -15,7 +15,8 @@ from typing import Any, Callable, Final, Generic, TypeVar
 
 from kimberlite._chunks import CHUNK_ITEMS, NOTHING
 from kimberlite._completions import Completion, Operation
-from kimberlite._generated import ClosedError
+from kimberlite._forks import this_process
+from kimberlite._generated import ClosedError, ForkedError
 from kimberlite._memory import Owned, assign
 from kimberlite._native import error_from_detail
 
@@ -82,6 +83,13 @@ class Buffer(Generic[StepT]):
         self._lock = _thread.RLock()
         self._busy = False
         self._closed = False
+        self._is_inherited = False
+        this_process().own(self, type(self)._disown)
+
+    def _disown(self) -> None:
+        # The parent delivers the buffered items, and one of its threads may hold the lock.
+        self._lock, self._busy, self._is_inherited = _thread.RLock(), False, True
+        Buffer.close(self)
 
     def advance(self, whole: bool) -> Iterator[Any] | StepT:
         """Offers the next items, or says what the caller has to do first. It never waits."""
@@ -97,6 +105,8 @@ class Buffer(Generic[StepT]):
                 raise
             if self._closed:
                 self._offer.withdraw()
+                if self._is_inherited:
+                    raise ForkedError(f"the {self._name} belongs to the parent process")
                 raise ClosedError(f"the {self._name} or its client is closed")
             return step
 

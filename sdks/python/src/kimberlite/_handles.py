@@ -13,6 +13,7 @@ from kimberlite._arrow_types import typed_schema, typed_stream
 from kimberlite._buffers import Buffer
 from kimberlite._completions import discard_client
 from kimberlite._events import Position
+from kimberlite._forks import this_process
 from kimberlite._generated_abi import CLOSE_TIMEOUT_MS
 from kimberlite._native import check, quick, utf8
 from kimberlite._queries import RowBuffer, cursor_arrow, cursor_schema
@@ -94,6 +95,7 @@ class AnyClient(HandleOwner):
 
     def __init__(self, handle: int, tenant_id: int) -> None:
         """Takes ownership of a connected client's handle."""
+        self._process = this_process()
         self._handle = handle
         self._closed = False
         self._buffers: set[ref[Buffer[Any]]] = set()
@@ -120,12 +122,13 @@ class AnyClient(HandleOwner):
         client.__dict__ = {**vars(self), "_handle": acting.handle.value, "_acting": acting}
         return client
 
-    def _close_acting(self) -> bool:
-        """Closes a client from ``acting_for``; returns whether it is one."""
-        if self._acting is None:
+    def _close_borrowed(self) -> bool:
+        """Closes a client from ``acting_for`` or a parent process; returns whether it is one."""
+        if self._acting is None and self._process.is_current:
             return False
         self._closed = True
-        self._acting.close()
+        if self._acting is not None:
+            self._acting.close()
         return True
 
     def _register(self, buffer: Buffer[Any]) -> None:
@@ -139,7 +142,7 @@ class AnyClient(HandleOwner):
                 buffer.close()
 
     def __del__(self, _warn: Any = warnings.warn, _discard: Any = discard_client) -> None:
-        if not self._closed and self._acting is None:
+        if not self._closed and self._acting is None and self._process.is_current:
             warning = f"unclosed {self!r}"
             self._closed = True
             _discard(self._handle)

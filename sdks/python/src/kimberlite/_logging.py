@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import _thread
 import atexit
 import ctypes
+import os
 import sys
 from contextlib import suppress
 from typing import Any, Final
 
 from kimberlite._accelerator import private_function
+from kimberlite._forks import Process, this_process
 from kimberlite._generated import LogLevel
 from kimberlite._interpreters import IS_SUBINTERPRETER
 from kimberlite._native import check, string_at, waiting
@@ -18,6 +21,8 @@ _METHODS: Final[dict[int, str]] = {
     LogLevel.WARN: "warning",
     LogLevel.INFO: "info",
 }
+
+_FORK_WAIT_S: Final = 1
 
 _CALLBACK = ctypes.CFUNCTYPE(
     None,
@@ -39,11 +44,12 @@ def _log(
         import logging
 
         write = getattr(logging.getLogger("kimberlite"), _METHODS.get(level, "debug"))
-        write("%s: %s", name, message)
+        with _Forwarding.writing:
+            write("%s: %s", name, message)
     elif level <= LogLevel.WARN and sys.stderr:
         # This is what unconfigured logging does. Importing it here would make the threading module
         # mistake the library's thread for the main thread.
-        with suppress(OSError, ValueError):
+        with _Forwarding.writing, suppress(OSError, ValueError):
             sys.stderr.write(f"{name}: {message}\n")
 
 
@@ -59,8 +65,14 @@ _set_log: Final = private_function(
 # All interpreters share one callback. These are the priorities of their settings.
 _SUBINTERPRETER_DEFAULT, _SUBINTERPRETER, _MAIN = range(3)
 
-# It is emptied once the level is set. Only one thread can pop from a list.
-_default_level: Final = [LogLevel.WARN]
+
+class _Forwarding:
+    """The setting, which a forked child inherits. The child's library starts without a callback."""
+
+    level: LogLevel | None = LogLevel.WARN
+    applied_in: Process | None = None
+    # Held while a message is written. Unlike the locks of threading, gevent does not replace it.
+    writing = _thread.RLock()
 
 
 def _set(level: LogLevel | None, priority: int) -> None:
@@ -80,23 +92,48 @@ def enable_logging(level: LogLevel | None = LogLevel.INFO) -> None:
     has no effect once the main interpreter has connected or set a level.
     """
     chosen = None if level is None else LogLevel(level)
-    _default_level.clear()
+    _Forwarding.level, _Forwarding.applied_in = chosen, this_process()
     _set(chosen, _SUBINTERPRETER)
 
 
 def log_by_default() -> None:
-    """Enables warnings, unless a level was set. At import, its thread would rule out forking."""
-    with suppress(IndexError):
-        _set(_default_level.pop(), _SUBINTERPRETER_DEFAULT)
+    """Starts forwarding when a process first connects, so that importing starts no thread."""
+    if _Forwarding.applied_in is not (process := this_process()):
+        _Forwarding.applied_in = process
+        _set(level := _Forwarding.level, _SUBINTERPRETER_DEFAULT)
+        # Another thread may have called enable_logging meanwhile.
+        while level is not _Forwarding.level:
+            _set(level := _Forwarding.level, _SUBINTERPRETER)
+
+
+def _before_fork() -> None:
+    """Waits for the message that is being written, or the child would inherit a locked stream."""
+    # The wait is limited, because the logger may need a lock that the forking thread holds.
+    _Forwarding.writing.acquire(timeout=_FORK_WAIT_S)
+
+
+def _after_fork_in_parent() -> None:
+    with suppress(RuntimeError):
+        _Forwarding.writing.release()
+
+
+def _after_fork_in_child() -> None:
+    _Forwarding.writing = _thread.RLock()
 
 
 def _end() -> None:
     # The library must not call into an interpreter that is shutting down.
-    _default_level.clear()
+    _Forwarding.level = None
     waiting.kmb_log_set_callback(None, None, 0, None)
 
 
 if not IS_SUBINTERPRETER:
     atexit.register(_end)
+    if hasattr(os, "register_at_fork"):
+        os.register_at_fork(
+            before=_before_fork,
+            after_in_parent=_after_fork_in_parent,
+            after_in_child=_after_fork_in_child,
+        )
 
 __all__ = ["enable_logging", "log_by_default"]

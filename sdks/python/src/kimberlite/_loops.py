@@ -14,7 +14,8 @@ from typing import Any, Callable, Final, TypeVar
 from kimberlite._buffers import BatchBuffer
 from kimberlite._clock import now, pause
 from kimberlite._completions import Completion, Operation, cancel, queue_poll
-from kimberlite._generated import ClosedError
+from kimberlite._forks import this_process
+from kimberlite._generated import ClosedError, ForkedError
 from kimberlite._interpreters import IS_SUBINTERPRETER
 from kimberlite._native import check, quick, waiting
 from kimberlite._steps import in_thread
@@ -72,11 +73,13 @@ class _Call:
 class LoopQueue:
     """The completion queue of one event loop, whose readable descriptor finishes futures.
 
-    Only the loop's thread may use it, except for ``release_from_anywhere``.
+    Only the loop's thread may use it, except for ``release_from_anywhere``. A forked child must
+    leave the loop alone, because it shares the loop's selector and wakeup socket with its parent.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._handle = ctypes.c_void_p()
+        self.process = this_process()
         self._loop = loop
         self._fd = -1
         self._wake: Any = None
@@ -146,6 +149,8 @@ class LoopQueue:
         return not self._handle
 
     def _check_loop(self) -> None:
+        if self.process.is_parent:
+            raise ForkedError("this AsyncClient belongs to the parent process; connect a new one")
         if asyncio.get_running_loop() is not self._loop:
             raise RuntimeError(
                 "this AsyncClient belongs to another event loop; connect one on each loop"
@@ -197,6 +202,8 @@ class LoopQueue:
             if operation.is_write and isinstance(error, asyncio.CancelledError):
                 # The library responds to this without waiting for the server.
                 cancel(call.identifier)
+                if not self.process.is_current:
+                    self._fail_pending(ForkedError.code)
                 while call.completion is None:
                     with suppress(asyncio.CancelledError):
                         await call.completed(self._loop)
@@ -228,7 +235,10 @@ class LoopQueue:
     def _woken(self) -> None:
         # The loop is running its callbacks, so the tasks that resume need not yield again at once.
         self._turn_ends = now() + _TURN_S
-        self._drain()
+        if self.process.is_parent:
+            self._fail_pending(ForkedError.code)
+        else:
+            self._drain()
 
     def _drain(self) -> None:
         while handle := self._handle.value:
@@ -252,8 +262,9 @@ class LoopQueue:
 
     def release(self) -> None:
         """Unregisters a client; the last one closes the queue."""
-        self.users -= 1
-        self._close_if_unused()
+        if self.process.is_current:
+            self.users -= 1
+            self._close_if_unused()
 
     def _close_if_unused(self) -> None:
         self._closing = self.users <= 0
@@ -264,6 +275,8 @@ class LoopQueue:
 
     def release_from_anywhere(self) -> None:
         """Calls ``release`` for finalizers, which may run on any thread and at any point."""
+        if not self.process.is_current:
+            return
         try:
             self._loop.call_soon_threadsafe(self.release)
         except RuntimeError:
@@ -276,9 +289,12 @@ class LoopQueue:
         if self._fd >= 0 and not self._loop.is_closed():
             self._loop.remove_reader(self._fd)
         self.free()
+        self._fail_pending(ClosedError.code)
+
+    def _fail_pending(self, code: int) -> None:
         pending, self._pending = self._pending, {}
         for call in pending.values():
-            call.complete(Completion(error=ClosedError.code))
+            call.complete(Completion(error=code))
 
     def free(self, _close: Any = waiting.kmb_queue_close) -> None:
         """Closes the library's queue, which cancels pending operations, unless it is closed."""
@@ -336,7 +352,7 @@ def loop_queue() -> LoopQueue:
     """Returns the running loop's queue."""
     loop = asyncio.get_running_loop()
     queue = _loops.get(loop)
-    if queue is None:
+    if queue is None or not queue.process.is_current:
         queue = _loops[loop] = LoopQueue(loop)
     return queue
 

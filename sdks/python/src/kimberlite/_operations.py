@@ -14,6 +14,7 @@ from typing import Any, Callable, Final, TypeVar, cast
 
 from kimberlite._completions import Completion, Operation, adopted
 from kimberlite._events import StreamId
+from kimberlite._forks import this_process
 from kimberlite._generated import (
     OPTION_DEFAULTS,
     DataClass,
@@ -118,6 +119,8 @@ class Options:
     ) -> None:
         """Checks every option, except for what only connecting can reveal."""
         self.handle = ctypes.c_void_p()
+        # If the host has forked without Python's hooks, this replaces them.
+        this_process()
         self._detail = ctypes.c_void_p()
         self._out = ctypes.byref(self._detail)
         if isinstance(addresses, str) or not isinstance(addresses, Sequence):

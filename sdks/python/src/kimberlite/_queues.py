@@ -14,6 +14,7 @@ from typing import Any, Callable, Final, TypeVar
 from kimberlite._buffers import BatchBuffer
 from kimberlite._completions import Completion, Operation, cancel, queue_poll
 from kimberlite._error_base import KimberliteError
+from kimberlite._forks import this_process
 from kimberlite._native import check, quick, waiting
 
 T = TypeVar("T")
@@ -58,9 +59,11 @@ class _Slot:
         "_select",
         "_tag_and_outputs",
         "completion",
+        "process",
     )
 
     def __init__(self) -> None:
+        self.process = this_process()
         self._handle = ctypes.c_void_p()
         self.completion = Completion()
         self._detail = ctypes.c_void_p()
@@ -148,7 +151,8 @@ def run(operation: Operation[T]) -> T:
         if operation.known is not None:
             return operation.known
         try:
-            slot = _idle.pop()
+            while (slot := _idle.pop()).process.is_parent:
+                pass
         except IndexError:
             slot = _Slot()
         slot.reset()

@@ -12,13 +12,14 @@ from collections.abc import AsyncIterable, Callable, Iterable, Iterator, Sized
 from functools import partial
 from io import BufferedIOBase
 from itertools import islice
-from typing import Any, BinaryIO, Final, Union, cast
+from typing import IO, Any, BinaryIO, Final, Union, cast
 
 from kimberlite import _operations as operations
 from kimberlite import _reads as reads
 from kimberlite._attributes import Appendable, NewEvent, values_of
 from kimberlite._batches import BATCH_EVENTS
 from kimberlite._error_base import KimberliteError
+from kimberlite._forks import this_process
 from kimberlite._generated import (
     DataClass,
     InvalidArgumentError,
@@ -288,7 +289,15 @@ def _opened(
         name = getattr(target, "name", "the file")
         return cast("BinaryIO", target), str(name), False
     opened = open(target, mode, buffering=_FILE_BUFFER, opener=opener)  # noqa: SIM115 -- a transfer closes it.
+    this_process().own(opened, _disown)
     return cast("BinaryIO", opened), os.fspath(target), True
+
+
+def _disown(file: IO[Any]) -> None:
+    """Keeps a forked child from flushing its copy of a file's buffer into the parent's file."""
+    if not file.closed:
+        with open(os.devnull, "r+b") as nowhere:
+            os.dup2(nowhere.fileno(), file.fileno(), inheritable=False)
 
 
 def _decoded(file: BinaryIO, name: str) -> BinaryIO:
@@ -376,6 +385,7 @@ class _Sink:
             raise TypeError("resume needs a file name, not an open file")
         self.bytes = 0
         self._is_done = False
+        self._process = this_process()
         self.resumed = resume and os.path.exists(cast("str", target))
         mode = 0o600 if data_class is DataClass.PHI else 0o666
         self._file, self.name, self._owned = _opened(
@@ -426,7 +436,7 @@ class _Sink:
         self._file.close()
         if self._compressed is not None:
             self._compressed.close()
-        if not (self._is_done or self.resumed or self.bytes):
+        if self._process.is_current and not (self._is_done or self.resumed or self.bytes):
             os.unlink(self.name)
 
 

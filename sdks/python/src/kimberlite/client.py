@@ -879,9 +879,10 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
         """Ends every pending call with ClosedError and closes the client.
 
         Closing it again does nothing. Raises TimedOutError if the database needs longer; it then
-        finishes in the background. A client from ``acting_for`` only rejects further calls.
+        finishes in the background. A client from ``acting_for`` only rejects further calls, and
+        closing one that was inherited through a fork has no effect on the parent.
         """
-        if not (self._close_acting() or self._closed):
+        if not (self._close_borrowed() or self._closed):
             operation = operations.close(self._handle, timeout_ms)
             self._closed = True
             try:

@@ -49,10 +49,11 @@ from kimberlite._dbapi_types import (
     decimal_size,
     row_converter,
 )
+from kimberlite._forks import this_process
 from kimberlite._generated_cursors import Cursor as RowStream
 from kimberlite._query_span import QuerySpan
 from kimberlite.client import Client
-from kimberlite.errors import QuerySyntaxError
+from kimberlite.errors import ForkedError, QuerySyntaxError
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -117,6 +118,13 @@ class Connection:
         self._cursors: WeakSet[Cursor] = WeakSet()
         self._lock = threading.RLock()
         self.closed = False
+        self._is_inherited = False
+        this_process().own(self, Connection._disown)
+
+    def _disown(self) -> None:
+        # One of the parent's threads may hold the lock.
+        self._lock, self._is_inherited = threading.RLock(), True
+        self.closed = True
 
     def cursor(
         self,
@@ -146,6 +154,9 @@ class Connection:
         return cursor
 
     def _check_open(self) -> None:
+        if self._is_inherited:
+            with translated():
+                raise ForkedError("the connection belongs to the parent process")
         if self.closed:
             raise InterfaceError("the connection is closed")
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from sqlalchemy import URL, Connection, exc, types
+from sqlalchemy import URL, Connection, Engine, event, exc, types
 from sqlalchemy.dialects import registry
 from sqlalchemy.dialects.sqlite import base as sqlite
 from sqlalchemy.engine.default import DefaultDialect, DefaultExecutionContext
@@ -18,6 +18,7 @@ from sqlalchemy.engine.default import DefaultDialect, DefaultExecutionContext
 from kimberlite import dbapi
 from kimberlite._dbapi_errors import READ_ONLY
 from kimberlite._dbapi_types import decimal_size
+from kimberlite._forks import this_process
 from kimberlite._generated_tables import STREAM_TABLE, SYSTEM_TABLES
 from kimberlite._sqlalchemy_compiler import KimberliteCompiler
 from kimberlite._sqlalchemy_types import IMPLEMENTATIONS, REFLECTED
@@ -100,6 +101,13 @@ class _Context(DefaultExecutionContext):
         return self.create_default_cursor()
 
 
+def _reject_inherited(connection: Any, _record: object, _proxy: object) -> None:
+    """Makes the pool of a forked child replace the parent's connections."""
+    this_process()
+    if getattr(connection, "_is_inherited", False):
+        raise exc.DisconnectionError("the connection belongs to the parent process")
+
+
 class KimberliteDialect(DefaultDialect):
     """Compiles queries as for SQLite, without inheriting that dialect's use of its catalog."""
 
@@ -122,6 +130,10 @@ class KimberliteDialect(DefaultDialect):
     @classmethod
     def import_dbapi(cls) -> Any:
         return dbapi
+
+    @classmethod
+    def engine_created(cls, engine: Engine) -> None:
+        event.listen(engine, "checkout", _reject_inherited)
 
     def create_connect_args(self, url: URL) -> tuple[list[str], dict[str, Any]]:
         return [], connect_arguments(url)
