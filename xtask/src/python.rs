@@ -11,6 +11,17 @@ use crate::{files, native, stamp, tools};
 /// The conda-forge packages for tox's `env_list` in pyproject.toml.
 const TOX_PYTHONS: [&str; 2] = ["python=3.9", "python=3.13"];
 
+/// The conda-forge package of each build in [`hosts`], and the tests that it runs. The
+/// free-threaded build runs those in which threads share objects.
+const HOSTS: [(&str, &str); 2] = [
+    ("python-gil=3.14", "check_hosts test_annotations test_clocks test_forks test_interpreters"),
+    (
+        "python-freethreading=3.14",
+        "test_clocks test_consumers test_forks test_interpreters test_interrupt_points \
+         test_workers",
+    ),
+];
+
 /// The environment's interpreter; makes the environment where it is missing.
 pub fn interpreter(root: &Path) -> Result<PathBuf, String> {
     let folder = target(root).join("python");
@@ -44,19 +55,23 @@ fn installed(environment: &Path) -> Vec<PathBuf> {
 /// Runs `pip install` with these arguments unless its last result is still in place; returns the
 /// directory of the installed programs.
 pub fn install(root: &Path, packages: &[&str]) -> Result<PathBuf, String> {
-    let (program, environment) = (interpreter(root)?, target(root).join("python"));
+    let program = interpreter(root)?;
+    install_in(&target(root).join("python"), &program, packages)?;
+    Ok(program.parent().unwrap_or(root).to_path_buf())
+}
+
+fn install_in(environment: &Path, program: &Path, packages: &[&str]) -> Result<(), String> {
     let mut inputs = Vec::new();
     for list in packages.iter().filter(|word| word.ends_with(".txt")) {
         // A requirements file may include its siblings.
-        inputs.extend(files::inside(Path::new(list).parent().unwrap_or(root), ".txt")?);
+        inputs.extend(files::inside(Path::new(list).parent().unwrap_or(environment), ".txt")?);
     }
     let step = format!("pip install {}", packages.join(" "));
-    stamp::unless_current(&environment, &step, &inputs, || {
+    stamp::unless_current(environment, &step, &inputs, || {
         println!("{step}");
         let mut pip = cmd!("{program} -m pip install --no-compile --disable-pip-version-check");
-        quiet(pip.args(packages)).map(|_| installed(&environment))
-    })?;
-    Ok(program.parent().unwrap_or(root).to_path_buf())
+        quiet(pip.args(packages)).map(|_| installed(environment))
+    })
 }
 
 /// Installs tools in the versions that the SDK's requirements-dev.txt pins.
@@ -169,6 +184,23 @@ pub fn sql_postgres(root: &Path) -> Result<(), String> {
         &mut plain(root)?,
         words!("pytest --capture=no tests/check_sql_postgres.py tests/check_sql_signatures.py"),
     )
+}
+
+/// Runs Python 3.14 and its free-threaded build with subinterpreters, forks, frozen clocks and web
+/// servers.
+pub fn hosts(root: &Path) -> Result<(), String> {
+    native::build_all(root)?;
+    let requirements = root.join("sdks/python/requirements-hosts.txt");
+    for (package, tests) in HOSTS {
+        let environment = tools::from_conda(root, &[package, "pip"])?;
+        let program = environment.join("bin/python");
+        install_in(&environment, &program, &["--requirement", &requirements.to_string_lossy()])?;
+        let mut arguments = words!("pytest --verbose");
+        arguments.extend(tests.split(' ').map(|name| format!("tests/{name}.py").into()));
+        let mut python = Command::new(program);
+        check(root, python.env("PYTHON_GIL", "1").env("KIMBERLITE_LONG", "1"), arguments)?;
+    }
+    Ok(())
 }
 
 /// Runs the tests at full size, then on the oldest and the newest Python.
