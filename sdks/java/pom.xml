@@ -42,6 +42,7 @@
     <junit.version>5.14.5</junit.version>
     <jackson-annotations.version>2.21</jackson-annotations.version>
     <jackson.version>2.21.4</jackson.version>
+    <jackson3.version>3.1.8</jackson3.version>
     <gson.version>2.15.0</gson.version>
     <opentelemetry.version>1.55.0</opentelemetry.version>
   </properties>
@@ -74,6 +75,14 @@
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
       <version>${jackson.version}</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+    </dependency>
+    <!-- Only for programs that use Jackson3Format. -->
+    <dependency>
+      <groupId>tools.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>${jackson3.version}</version>
       <scope>provided</scope>
       <optional>true</optional>
     </dependency>
@@ -204,6 +213,7 @@
           <additionalSourceDirectories>
             <directory>../../examples/java</directory>
             <directory>../../benches</directory>
+            <directory>hosts/src</directory>
             <directory>spark/src</directory>
           </additionalSourceDirectories>
         </configuration>

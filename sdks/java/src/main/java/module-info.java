@@ -9,6 +9,8 @@ module com.kimberlite.client {
     requires static io.opentelemetry.api;
     requires static io.opentelemetry.context;
     requires static org.junit.jupiter.api;
+    requires static tools.jackson.core;
+    requires static tools.jackson.databind;
 
     exports com.kimberlite;
     exports com.kimberlite.testing;

@@ -4,8 +4,8 @@ import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 
 /**
- * Converts between objects and event data, for an {@link EventCodec}. Use {@link JacksonFormat} or
- * {@link #records}, or implement it for other classes or formats.
+ * Converts between objects and event data, for an {@link EventCodec}. Use {@link JacksonFormat},
+ * {@link Jackson3Format} or {@link #records}, or implement it for other classes or formats.
  */
 public interface EventFormat {
     /**
@@ -19,10 +19,11 @@ public interface EventFormat {
      *
      * <p>A component can be a boolean, int, long, double, String, byte[], enum, UUID, BigDecimal,
      * Instant, OffsetDateTime, LocalDate, LocalTime, Duration or record, or a List, Set, Optional
-     * or Map with String keys of these. Only an Optional may be missing or null. A component
-     * without a member of its own name takes one that differs only in case, {@code _} and {@code
-     * -}. {@linkplain #excludes Excluded} components are not stored, and read back as null, zero,
-     * false or an empty Optional. Other annotations have no effect.
+     * or Map with String keys of these. Only an Optional or a {@code @Nullable} component may be
+     * missing or null, and one with Jackson's {@code @JsonProperty(defaultValue)} may be missing. A
+     * component without a member of its own name takes one that differs only in case, {@code _} and
+     * {@code -}. {@linkplain #excludes Excluded} components are not stored, and read back as null,
+     * zero, false or an empty Optional. Other annotations have no effect.
      *
      * <p>To reject all malformed JSON, enable Jackson's {@code FAIL_ON_TRAILING_TOKENS} or Gson's
      * {@code Strictness.STRICT}. Gson needs {@code ToNumberPolicy.LONG_OR_DOUBLE} for integers of

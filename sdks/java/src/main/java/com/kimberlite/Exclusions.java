@@ -54,7 +54,7 @@ final class Exclusions {
     }
 
     /** Returns an annotation's attribute, or null if the element lacks the annotation. */
-    private static Object attribute(AnnotatedElement element, String annotation, String name) {
+    static Object attribute(AnnotatedElement element, String annotation, String name) {
         for (Annotation present : element.getAnnotations()) {
             Class<?> type = present.annotationType();
             if (type.getName().equals("com.fasterxml.jackson.annotation." + annotation)) {

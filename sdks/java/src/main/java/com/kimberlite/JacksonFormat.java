@@ -1,6 +1,5 @@
 package com.kimberlite;
 
-import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.databind.AnnotationIntrospector;
@@ -18,17 +17,17 @@ import com.fasterxml.jackson.databind.module.SimpleModule;
 
 import java.io.IOException;
 import java.lang.reflect.Field;
-import java.lang.reflect.Modifier;
 import java.math.BigDecimal;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Set;
 
 /**
  * Stores events with the application's own Jackson configuration: its annotations, mix-ins, modules
- * and naming strategy. The application provides {@code jackson-databind} 2.15 or a later 2.x.
+ * and naming strategy. The application provides {@code jackson-databind} 2.15 or a later 2.x. For
+ * Jackson 3, use {@link Jackson3Format}.
  *
  * <pre>{@code
  * new EventCodec<Change>(JacksonFormat.of(mapper)).withType("deposited", Deposited.class)
@@ -43,8 +42,11 @@ import java.util.Set;
  *       as a string, unless {@code @JsonFormat} or a configuration override gives another shape.
  *   <li>A property without a key of its own name takes one that differs only in case, {@code _} and
  *       {@code -}. Other unknown keys are ignored.
- *   <li>A record component or constructor parameter must have a key, unless it is an Optional, is
- *       annotated {@code @Nullable}, or {@code @JsonInclude} lets the mapper omit it.
+ *   <li>A key may be missing only if its field is nullable, has a declared default, or
+ *       {@code @JsonInclude} lets the mapper omit it. Nullable fields are an Optional, a Kotlin
+ *       type with {@code ?}, and those with a {@code @Nullable} that is retained at run time.
+ *       Defaults are Kotlin's, Lombok's {@code @Builder.Default}, {@code @JsonProperty(defaultValue
+ *       = "0")}, and an initializer other than null, zero or false.
  *   <li>Values are not coerced: an integer cannot be read from a fraction, a string or null.
  * </ul>
  *
@@ -55,7 +57,7 @@ import java.util.Set;
 @SuppressWarnings("exports")
 public final class JacksonFormat implements EventFormat {
     private final ObjectMapper mapper;
-    private final JacksonReaders readers;
+    private final JacksonRules rules = new JacksonRules(this::isIgnoredType, this::describe);
 
     private JacksonFormat(ObjectMapper original) {
         mapper = original.copy();
@@ -69,16 +71,16 @@ public final class JacksonFormat implements EventFormat {
                 DeserializationFeature.ACCEPT_FLOAT_AS_INT,
                 DeserializationFeature.ADJUST_DATES_TO_CONTEXT_TIME_ZONE);
         mapper.enable(
-                DeserializationFeature.FAIL_ON_TRAILING_TOKENS,
                 DeserializationFeature.FAIL_ON_NULL_FOR_PRIMITIVES,
                 DeserializationFeature.WRAP_EXCEPTIONS);
+        // It would also apply where a deserializer asks the parser for one nested value.
+        mapper.disable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS);
         mapper.enable(SerializationFeature.WRITE_DATES_WITH_ZONE_ID);
         mapper.enable(JsonGenerator.Feature.WRITE_BIGDECIMAL_AS_PLAIN);
         if (mapper.configOverride(BigDecimal.class).getFormat() == null) {
-            mapper.configOverride(BigDecimal.class)
-                    .setFormat(JsonFormat.Value.forShape(JsonFormat.Shape.STRING));
+            mapper.configOverride(BigDecimal.class).setFormat(JacksonRules.AS_STRING);
         }
-        readers = new JacksonReaders(mapper);
+        var readers = new JacksonReaders(mapper, rules);
         mapper.registerModule(new SimpleModule().setDeserializerModifier(readers));
     }
 
@@ -104,10 +106,10 @@ public final class JacksonFormat implements EventFormat {
 
     @Override
     public Object read(byte[] data, Class<?> type) throws IOException {
-        try {
-            Object value = mapper.readValue(data, type);
-            Mismatch.require(value != null, "the value is null");
-            return value;
+        try (var parser = mapper.createParser(data)) {
+            Object value = mapper.readValue(parser, type);
+            Mismatch.require(parser.nextToken() == null, "text follows the value");
+            return JacksonRules.event(value);
         } catch (JsonMappingException e) {
             throw withoutData(e);
         }
@@ -116,81 +118,55 @@ public final class JacksonFormat implements EventFormat {
     /** Returns whether the mapper omits a field because of an annotation, a mix-in or transient. */
     @Override
     public boolean excludes(Class<?> type, Field field) {
+        return rules.excludes(type, field);
+    }
+
+    private boolean isIgnoredType(Class<?> type) {
         SerializationConfig config = mapper.getSerializationConfig();
-        AnnotationIntrospector annotations = config.getAnnotationIntrospector();
-        Boolean ignoredType = config.getConfigOverride(field.getType()).getIsIgnoredType();
-        if (ignoredType == null) {
-            BeanDescription value = config.introspectClassAnnotations(field.getType());
-            ignoredType = annotations.isIgnorableType(value.getClassInfo());
+        Boolean ignored = config.getConfigOverride(type).getIsIgnoredType();
+        if (ignored == null) {
+            AnnotatedClass owner = config.introspectClassAnnotations(type).getClassInfo();
+            ignored = config.getAnnotationIntrospector().isIgnorableType(owner);
         }
-        if (Boolean.TRUE.equals(ignoredType)) {
-            return true;
-        }
+        return Boolean.TRUE.equals(ignored);
+    }
+
+    private JacksonRules.Description describe(Class<?> type) {
+        SerializationConfig config = mapper.getSerializationConfig();
         BeanDescription bean = config.introspect(config.constructType(type));
         AnnotatedClass owner = bean.getClassInfo();
-        for (BeanPropertyDefinition property : bean.findProperties()) {
-            if (property.couldSerialize() && property.getInternalName().equals(field.getName())) {
-                return isFiltered(config, owner, property.getName());
-            }
-        }
+        Map<String, String> keys = new HashMap<>();
+        bean.findProperties().stream()
+                .filter(BeanPropertyDefinition::couldSerialize)
+                .forEach(each -> keys.putIfAbsent(each.getInternalName(), each.getName()));
         List<AnnotatedMember> members = new ArrayList<>();
         owner.fields().forEach(members::add);
         owner.memberMethods().forEach(members::add);
-        members.removeIf(member -> !Exclusions.accesses(member.getName(), field));
-        return Modifier.isTransient(field.getModifiers())
-                || isFiltered(config, owner, field.getName())
-                || members.stream().anyMatch(member -> isMarked(annotations, member));
+        return new JacksonRules.Description(
+                keys,
+                members.stream().filter(this::isMarked).map(AnnotatedMember::getName).toList(),
+                config.getDefaultPropertyIgnorals(type, owner),
+                config.getDefaultPropertyInclusions(type, owner));
     }
 
-    private static boolean isMarked(AnnotationIntrospector annotations, AnnotatedMember member) {
+    private boolean isMarked(AnnotatedMember member) {
+        SerializationConfig config = mapper.getSerializationConfig();
+        AnnotationIntrospector annotations = config.getAnnotationIntrospector();
         return annotations.hasIgnoreMarker(member)
                 || annotations.findPropertyAccess(member) == JsonProperty.Access.WRITE_ONLY;
     }
 
-    /** Returns whether a class's list of ignored or included properties omits a property. */
-    private static boolean isFiltered(
-            SerializationConfig config, AnnotatedClass owner, String name) {
-        var ignored = config.getDefaultPropertyIgnorals(owner.getRawType(), owner);
-        var included = config.getDefaultPropertyInclusions(owner.getRawType(), owner);
-        Set<String> only = included == null ? null : included.getIncluded();
-        return (ignored != null && ignored.findIgnoredForSerialization().contains(name))
-                || (only != null && !only.contains(name));
-    }
-
-    /** Keeps the path of a failure. Jackson's messages and the keys of maps are event data. */
     private Mismatch withoutData(JsonMappingException failure) {
-        Mismatch mismatch = Mismatch.of(failure.getCause() == null ? failure : failure.getCause());
-        if (failure instanceof InvalidDefinitionException invalid && invalid.getType() != null) {
-            mismatch =
-                    new Mismatch(
-                            "the mapper does not support "
-                                    + invalid.getType().getRawClass().getName()
-                                    + "; it may need a module, a creator or @JsonTypeInfo");
-        }
-        List<JsonMappingException.Reference> path = failure.getPath();
-        for (int i = path.size() - 1; i >= 0; i--) {
-            JsonMappingException.Reference step = path.get(i);
-            if (step.getFieldName() == null) {
-                mismatch = mismatch.in(step.getIndex());
-            } else {
-                mismatch = mismatch.in(isProperty(step) ? step.getFieldName() : Mismatch.ENTRY);
-            }
-        }
-        return mismatch;
-    }
-
-    private boolean isProperty(JsonMappingException.Reference step) {
-        Object from = step.getFrom();
-        if (from == null || from instanceof Map) {
-            return false;
-        }
-        Class<?> owner = from instanceof Class<?> type ? type : from.getClass();
-        return readers.hasProperty(step.getFieldName())
-                || mapper
-                        .getSerializationConfig()
-                        .introspect(mapper.constructType(owner))
-                        .findProperties()
-                        .stream()
-                        .anyMatch(property -> property.getName().equals(step.getFieldName()));
+        return rules.withoutData(
+                failure,
+                failure instanceof InvalidDefinitionException invalid && invalid.getType() != null
+                        ? invalid.getType().getRawClass()
+                        : null,
+                failure.getPath().stream()
+                        .map(
+                                s ->
+                                        new JacksonRules.Step(
+                                                s.getFrom(), s.getFieldName(), s.getIndex()))
+                        .toList());
     }
 }

@@ -1,7 +1,7 @@
 package com.kimberlite;
 
-import com.fasterxml.jackson.annotation.JsonInclude;
-import com.fasterxml.jackson.annotation.JsonInclude.Include;
+import com.fasterxml.jackson.annotation.JsonBackReference;
+import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.core.JsonParser;
 import com.fasterxml.jackson.core.JsonToken;
 import com.fasterxml.jackson.databind.AnnotationIntrospector;
@@ -12,27 +12,27 @@ import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.JsonMappingException;
+import com.fasterxml.jackson.databind.JsonSerializer;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.PropertyName;
 import com.fasterxml.jackson.databind.deser.BeanDeserializerBase;
+import com.fasterxml.jackson.databind.deser.BeanDeserializerBuilder;
 import com.fasterxml.jackson.databind.deser.BeanDeserializerModifier;
 import com.fasterxml.jackson.databind.deser.CreatorProperty;
 import com.fasterxml.jackson.databind.deser.SettableBeanProperty;
 import com.fasterxml.jackson.databind.deser.std.DelegatingDeserializer;
 import com.fasterxml.jackson.databind.deser.std.EnumDeserializer;
+import com.fasterxml.jackson.databind.exc.ValueInstantiationException;
 import com.fasterxml.jackson.databind.introspect.AnnotatedMember;
+import com.fasterxml.jackson.databind.introspect.BeanPropertyDefinition;
 import com.fasterxml.jackson.databind.ser.BeanPropertyWriter;
 import com.fasterxml.jackson.databind.ser.PropertyWriter;
-import com.fasterxml.jackson.databind.util.ClassUtil;
+import com.fasterxml.jackson.databind.ser.std.ToEmptyObjectSerializer;
+import com.fasterxml.jackson.databind.util.NameTransformer;
 import com.fasterxml.jackson.databind.util.TokenBuffer;
+import com.kimberlite.JacksonRules.Kind;
 
 import java.io.IOException;
-import java.lang.annotation.Annotation;
-import java.lang.reflect.Field;
-import java.lang.reflect.Method;
-import java.time.Duration;
-import java.time.Instant;
-import java.time.LocalDate;
-import java.time.OffsetDateTime;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -40,52 +40,37 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.stream.Stream;
 
-/** Wraps a mapper's deserializers, which would otherwise guess at missing and mistyped values. */
+/** Applies {@link JacksonRules} to the deserializers of Jackson 2. */
 // Jackson's base classes are Serializable, but this mapper is never serialized.
 @SuppressWarnings("serial")
 final class JacksonReaders extends BeanDeserializerModifier {
-    /** Each level buffers its content, so this limit keeps time and memory linear. */
-    private static final int MAX_DEPTH = 64;
-
-    /** A value of each type that Jackson would coerce, to find out how the mapper writes it. */
-    private static final List<Object> SAMPLES =
-            List.of(
-                    "",
-                    true,
-                    (byte) 0,
-                    (short) 0,
-                    0,
-                    0L,
-                    0f,
-                    0d,
-                    Duration.ZERO,
-                    Instant.EPOCH,
-                    LocalDate.EPOCH,
-                    OffsetDateTime.MIN);
-
     private final ObjectMapper mapper;
-    private final Set<String> properties = ConcurrentHashMap.newKeySet();
+    private final JacksonRules rules;
 
-    JacksonReaders(ObjectMapper mapper) {
+    /** The result type of each builder. */
+    private final Map<JavaType, JavaType> built = new ConcurrentHashMap<>();
+
+    JacksonReaders(ObjectMapper mapper, JacksonRules rules) {
         this.mapper = mapper;
+        this.rules = rules;
     }
 
-    /** Returns whether any class that was read declares a property of this name. */
-    boolean hasProperty(String name) {
-        return properties.contains(name);
+    @Override
+    public BeanDeserializerBuilder updateBuilder(
+            DeserializationConfig config, BeanDescription bean, BeanDeserializerBuilder builder) {
+        if (builder.getBuildMethod() != null) {
+            built.put(bean.getType(), builder.getBuildMethod().getType());
+        }
+        return builder;
     }
 
     @Override
     public JsonDeserializer<?> modifyDeserializer(
             DeserializationConfig config, BeanDescription bean, JsonDeserializer<?> reader) {
-        if (reader instanceof BeanDeserializerBase) {
-            return new ObjectReader(reader, bean);
-        }
-        Class<?> raw = bean.getBeanClass();
-        Class<?> type = raw.isPrimitive() ? ClassUtil.wrapperType(raw) : raw;
-        return scalar(reader, SAMPLES.stream().filter(sample -> sample.getClass() == type));
+        return reader instanceof BeanDeserializerBase
+                ? new ObjectReader(reader, bean)
+                : scalar(bean, reader);
     }
 
     @Override
@@ -94,38 +79,27 @@ final class JacksonReaders extends BeanDeserializerModifier {
             JavaType type,
             BeanDescription bean,
             JsonDeserializer<?> reader) {
-        return reader instanceof EnumDeserializer
-                ? scalar(reader, Stream.of(type.getRawClass().getEnumConstants()))
-                : reader;
+        return reader instanceof EnumDeserializer ? scalar(bean, reader) : reader;
     }
 
-    private JsonDeserializer<?> scalar(JsonDeserializer<?> reader, Stream<?> samples) {
-        Object sample = samples.findFirst().orElse(null);
-        if (sample == null || !reader.getClass().getName().startsWith("com.fasterxml.")) {
+    private JsonDeserializer<?> scalar(BeanDescription bean, JsonDeserializer<?> reader) {
+        Object sample = JacksonRules.sample(bean.getBeanClass(), reader);
+        if (sample == null) {
             return reader;
         }
         try (TokenBuffer buffer = new TokenBuffer(mapper, false)) {
             mapper.writeValue(buffer, sample);
-            return new ScalarReader(reader, kind(buffer.firstToken()));
+            return new ScalarReader(reader, Kind.of(buffer.firstToken()));
         } catch (IOException e) {
             // The mapper lacks this type's module, which its own deserializer reports.
             return reader;
         }
     }
 
-    private static JsonToken kind(JsonToken token) {
-        if (token.isNumeric()) {
-            return JsonToken.VALUE_NUMBER_INT;
-        }
-        return token.isBoolean() ? JsonToken.VALUE_TRUE : token;
-    }
-
-    /** Accepts only the kind of JSON value that the mapper writes for a type. */
     private static final class ScalarReader extends DelegatingDeserializer {
-        /** Null if the property has a format or serializer of its own. */
-        private final JsonToken expected;
+        private final Kind expected;
 
-        ScalarReader(JsonDeserializer<?> reader, JsonToken expected) {
+        ScalarReader(JsonDeserializer<?> reader, Kind expected) {
             super(reader);
             this.expected = expected;
         }
@@ -152,37 +126,23 @@ final class JacksonReaders extends BeanDeserializerModifier {
         @Override
         public Object deserialize(JsonParser parser, DeserializationContext context)
                 throws IOException {
-            if (expected != null && expected != kind(parser.currentToken())) {
-                throw new Mismatch("the JSON type is wrong for " + handledType().getSimpleName());
-            } else if (expected == JsonToken.VALUE_STRING && handledType() == Duration.class) {
-                return Times.duration(parser.getText());
-            }
-            return super.deserialize(parser, context);
+            var own = JacksonRules.scalar(handledType(), expected, parser.currentToken());
+            return own == null ? super.deserialize(parser, context) : own.apply(parser.getText());
         }
 
-        /** An absent primitive is not a null one; ObjectReader decides whether it is required. */
+        /** An absent primitive is not a null one; ObjectKeys decides whether it is required. */
         @Override
         public Object getAbsentValue(DeserializationContext context) throws JsonMappingException {
             Class<?> type = handledType();
-            return type.isPrimitive()
-                    ? ClassUtil.defaultValue(type)
-                    : super.getAbsentValue(context);
+            return type.isPrimitive() ? Declarations.zero(type) : super.getAbsentValue(context);
         }
     }
 
-    /**
-     * The keys of a class.
-     *
-     * @param aliases the property for each key of a {@code @JsonAlias}
-     */
-    private record Keys(FieldNames names, Map<String, String> aliases, List<String> required) {}
-
-    /** Renames an object's keys to those of its class, and checks that none is missing. */
     private final class ObjectReader extends DelegatingDeserializer {
         private final BeanDescription bean;
 
         /** Computed on first use, because Jackson resolves recursive types after wrapping them. */
-        private volatile Keys keys;
+        private volatile ObjectKeys keys;
 
         ObjectReader(JsonDeserializer<?> reader, BeanDescription bean) {
             super(reader);
@@ -194,90 +154,45 @@ final class JacksonReaders extends BeanDeserializerModifier {
             return reader instanceof BeanDeserializerBase ? new ObjectReader(reader, bean) : reader;
         }
 
+        /** Jackson 2.15 does not forward this call. */
+        @Override
+        public JsonDeserializer<Object> unwrappingDeserializer(NameTransformer names) {
+            JsonDeserializer<?> reader = _delegatee.unwrappingDeserializer(names);
+            return reader == _delegatee ? this : new ObjectReader(reader, bean);
+        }
+
         @Override
         public Object deserialize(JsonParser parser, DeserializationContext context)
                 throws IOException {
-            // After reading a type id, Jackson has already passed the start of the object.
-            JsonToken first = parser.currentToken();
-            if (first != JsonToken.START_OBJECT
-                    && first != JsonToken.FIELD_NAME
-                    && first != JsonToken.END_OBJECT) {
+            if (Kind.of(parser.currentToken()) != Kind.OBJECT) {
                 return super.deserialize(parser, context);
-            }
-            Keys known = keys;
-            if (known == null) {
-                known = analyze(context.getConfig());
-                keys = known;
+            } else if (keys == null) {
+                keys =
+                        rules.keys(
+                                shape(bean, (BeanDeserializerBase) _delegatee), mapper::readValue);
             }
             Set<String> present = new HashSet<>();
-            JsonParser members = copy(parser, context, Map.of(), present);
-            known.aliases.forEach(
-                    (alias, name) -> {
-                        if (present.contains(alias)) {
-                            present.add(name);
-                        }
-                    });
-            Map<String, String> renamed = known.names.match(present);
-            members = renamed.isEmpty() ? members : copy(members, context, renamed, present);
-            for (String name : known.required) {
-                if (!present.contains(name)) {
-                    throw new Mismatch("the key is missing, but not optional").in(name);
-                }
-            }
-            int depth = context.getAttribute(Keys.class) instanceof Integer outer ? outer : 0;
-            Mismatch.require(
-                    depth < MAX_DEPTH, "values are nested more than " + MAX_DEPTH + " deep");
-            context.setAttribute(Keys.class, depth + 1);
+            JsonParser members = copy(parser, context, ObjectKeys.Match.EXACT, present);
+            ObjectKeys.Match match = keys.match(present);
+            members = match.changesMembers() ? copy(members, context, match, present) : members;
+            Object outer = context.getAttribute(ObjectKeys.class);
+            context.setAttribute(ObjectKeys.class, JacksonRules.depthWithin(outer));
             try {
-                return super.deserialize(members, context);
+                return match.check(super.deserialize(members, context));
+            } catch (ValueInstantiationException e) {
+                match.explainFailedCreation(e.getPath());
+                throw e;
             } finally {
-                context.setAttribute(Keys.class, depth);
+                context.setAttribute(ObjectKeys.class, outer);
             }
-        }
-
-        private Keys analyze(DeserializationConfig config) throws JsonMappingException {
-            BeanDeserializerBase reader = (BeanDeserializerBase) getDelegatee();
-            List<SettableBeanProperty> settable = new ArrayList<>();
-            reader.properties().forEachRemaining(settable::add);
-            reader.creatorProperties().forEachRemaining(settable::add);
-            Set<String> reserved = new HashSet<>(bean.getIgnoredPropertyNames());
-            Map<String, String> aliases = new HashMap<>();
-            Set<String> names = new HashSet<>();
-            for (SettableBeanProperty property : settable) {
-                property.findAliases(config)
-                        .forEach(a -> aliases.put(a.getSimpleName(), property.getName()));
-                (property.isIgnorable() ? reserved : names).add(property.getName());
-            }
-            reserved.addAll(aliases.keySet());
-            properties.addAll(names);
-            Map<String, PropertyWriter> written = new HashMap<>();
-            mapper.getSerializerProviderInstance()
-                    .findValueSerializer(bean.getType())
-                    .properties()
-                    .forEachRemaining(writer -> written.put(writer.getName(), writer));
-            List<String> required = new ArrayList<>();
-            for (SettableBeanProperty property : settable) {
-                String name = property.getName();
-                if (!written.containsKey(name) && bean.getBeanClass().isRecord()) {
-                    // Under a naming strategy, Jackson 2.19 leaves ignored components settable.
-                    names.remove(name);
-                    reserved.add(name);
-                } else if (written.get(name) instanceof BeanPropertyWriter writer
-                        && property instanceof CreatorProperty
-                        && property.getInjectableValueId() == null
-                        && !isOptional(config, bean, writer)) {
-                    required.add(name);
-                }
-            }
-            return new Keys(new FieldNames(names, reserved), aliases, required);
         }
     }
 
-    /** Buffers the rest of an object under new keys, and returns a parser at the copy's start. */
-    private static JsonParser copy(
+    /** Buffers the rest of an object with a match's changes, and returns a parser at its start. */
+    private JsonParser copy(
             JsonParser parser,
             DeserializationContext context,
-            Map<String, String> renamed,
+            ObjectKeys.Match match,
             Set<String> keys)
             throws IOException {
         TokenBuffer buffer = context.bufferForInputBuffering(parser);
@@ -285,11 +200,15 @@ final class JacksonReaders extends BeanDeserializerModifier {
         JsonToken token =
                 parser.isExpectedStartObjectToken() ? parser.nextToken() : parser.currentToken();
         for (; token == JsonToken.FIELD_NAME; token = parser.nextToken()) {
-            String key = renamed.getOrDefault(parser.currentName(), parser.currentName());
+            String key = parser.currentName();
             keys.add(key);
-            buffer.writeFieldName(key);
+            buffer.writeFieldName(match.renamed().getOrDefault(key, key));
             parser.nextToken();
             buffer.copyCurrentStructure(parser);
+        }
+        for (Map.Entry<String, Object> added : match.added().entrySet()) {
+            buffer.writeFieldName(added.getKey());
+            mapper.writeValue(buffer, added.getValue());
         }
         buffer.writeEndObject();
         JsonParser copy = buffer.asParser(parser);
@@ -297,31 +216,64 @@ final class JacksonReaders extends BeanDeserializerModifier {
         return copy;
     }
 
-    /** Returns whether a property is declared optional, or the mapper can omit its key. */
-    private static boolean isOptional(
-            DeserializationConfig config, BeanDescription bean, BeanPropertyWriter writer) {
-        JavaType type = writer.getType();
-        if (type.isPrimitive()) {
-            var ofClass = bean.findPropertyInclusion(config.getDefaultPropertyInclusion());
-            return Stream.of(ofClass, writer.findPropertyInclusion(config, bean.getBeanClass()))
-                    .map(JsonInclude.Value::getValueInclusion)
-                    .anyMatch(
-                            include -> include == Include.NON_DEFAULT || include == Include.CUSTOM);
-        }
-        return type.isReferenceType()
-                || writer.willSuppressNulls()
-                || writer.isUnwrapping()
-                || isNullable(writer.getMember());
+    private ObjectKeys.Shape shape(BeanDescription bean, BeanDeserializerBase reader)
+            throws JsonMappingException {
+        JavaType type = built.getOrDefault(bean.getType(), bean.getType());
+        JsonSerializer<?> serializer =
+                mapper.getSerializerProviderInstance().findValueSerializer(type);
+        Map<String, PropertyWriter> writers = new HashMap<>();
+        serializer.properties().forEachRemaining(writer -> writers.put(writer.getName(), writer));
+        BeanDescription written = mapper.getSerializationConfig().introspect(type);
+        List<SettableBeanProperty> settable = new ArrayList<>();
+        reader.creatorProperties().forEachRemaining(settable::add);
+        reader.properties().forEachRemaining(settable::add);
+        return new ObjectKeys.Shape(
+                type.getRawClass(),
+                reader.getValueInstantiator().getClass(),
+                settable.stream().map(each -> property(each, bean, writers, written)).toList(),
+                bean.getIgnoredPropertyNames(),
+                written.getClassAnnotations().get(JsonTypeInfo.class),
+                reader.getValueInstantiator().canCreateUsingDelegate(),
+                serializer instanceof ToEmptyObjectSerializer);
     }
 
-    /** Accepts the annotation of any library, on the member or on its type. */
-    private static boolean isNullable(AnnotatedMember getter) {
-        List<Annotation> all = new ArrayList<>(List.of(getter.getAnnotated().getAnnotations()));
-        if (getter.getMember() instanceof Method method) {
-            all.addAll(List.of(method.getAnnotatedReturnType().getAnnotations()));
-        } else if (getter.getMember() instanceof Field field) {
-            all.addAll(List.of(field.getAnnotatedType().getAnnotations()));
+    private ObjectKeys.Property property(
+            SettableBeanProperty property,
+            BeanDescription bean,
+            Map<String, PropertyWriter> writers,
+            BeanDescription written) {
+        DeserializationConfig config = mapper.getDeserializationConfig();
+        AnnotatedMember target = property.getMember();
+        // The key can differ from the definition's, by the prefix of @JsonUnwrapped.
+        var definition =
+                bean.findProperties().stream()
+                        .filter(each -> target != null && target.equals(each.getMutator()))
+                        .findFirst();
+        String key = definition.map(BeanPropertyDefinition::getName).orElse(property.getName());
+        ObjectKeys.Writer writer = null;
+        if (writers.get(key) instanceof BeanPropertyWriter found) {
+            var ofClass = written.findPropertyInclusion(config.getDefaultPropertyInclusion());
+            writer =
+                    new ObjectKeys.Writer(
+                            found.getMember().getMember(),
+                            found.getType().isReferenceType(),
+                            found.willSuppressNulls() || found.isUnwrapping(),
+                            List.of(
+                                    ofClass,
+                                    found.findPropertyInclusion(config, written.getBeanClass())));
         }
-        return all.stream().anyMatch(a -> a.annotationType().getSimpleName().equals("Nullable"));
+        return new ObjectKeys.Property(
+                property.getName(),
+                definition.map(BeanPropertyDefinition::getInternalName).orElse(key),
+                property.getType().getRawClass(),
+                property.findAliases(config).stream().map(PropertyName::getSimpleName).toList(),
+                property.isIgnorable(),
+                target == null
+                        || property.getInjectableValueId() != null
+                        || target.hasAnnotation(JsonBackReference.class),
+                target == null ? null : target.getMember(),
+                property instanceof CreatorProperty ? property.getCreatorIndex() : -1,
+                property.getMetadata().getDefaultValue(),
+                writer);
     }
 }

@@ -4,7 +4,6 @@ import static com.kimberlite.Mismatch.require;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import java.lang.reflect.Array;
 import java.lang.reflect.Constructor;
 import java.lang.reflect.Field;
 import java.lang.reflect.ParameterizedType;
@@ -42,6 +41,8 @@ final class RecordFormat implements EventFormat {
             Constructor<?> constructor,
             List<RecordComponent> components,
             Set<String> excluded,
+            Set<String> nullable,
+            Map<String, Object> defaults,
             FieldNames names) {}
 
     private static final int MAX_DEPTH = 64;
@@ -91,15 +92,29 @@ final class RecordFormat implements EventFormat {
         RecordComponent[] components = type.getRecordComponents();
         Set<String> stored = new HashSet<>();
         Set<String> excluded = new HashSet<>();
+        Set<String> nullable = new HashSet<>();
+        Map<String, Object> defaults = new HashMap<>();
         try {
             Constructor<?> constructor = RowMaker.constructor(type, components);
             for (RecordComponent component : components) {
                 component.getAccessor().setAccessible(true);
                 Field field = type.getDeclaredField(component.getName());
                 (excludes(type, field) ? excluded : stored).add(field.getName());
+                if (!field.getType().isPrimitive()
+                        && (Declarations.isNullable(field)
+                                || Declarations.isNullable(component.getAccessor()))) {
+                    nullable.add(field.getName());
+                }
+                if (Exclusions.attribute(field, "JsonProperty", "defaultValue")
+                                instanceof String text
+                        && !text.isEmpty()) {
+                    defaults.put(
+                            field.getName(),
+                            Declarations.defaultTree(text, field.getType(), parser));
+                }
             }
             FieldNames names = new FieldNames(stored, excluded);
-            return new Shape(constructor, List.of(components), excluded, names);
+            return new Shape(constructor, List.of(components), excluded, nullable, defaults, names);
         } catch (InvalidArgumentException e) {
             throw new Mismatch(e.detail());
         } catch (NoSuchFieldException e) {
@@ -187,7 +202,7 @@ final class RecordFormat implements EventFormat {
         if (raw == Optional.class) {
             return Optional.ofNullable(node).map(item -> fromTree(item, argument(type, 0), depth));
         }
-        require(node != null, "the value is missing or null, but not declared as Optional");
+        require(node != null, "the value is missing or null, but not Optional or @Nullable");
         if (SCALARS.containsKey(raw)) {
             return SCALARS.get(raw).apply(node);
         } else if (raw.isEnum()) {
@@ -217,11 +232,14 @@ final class RecordFormat implements EventFormat {
         for (int i = 0; i < values.length; i++) {
             RecordComponent component = shape.components.get(i);
             String name = component.getName();
-            Object member = object.get(keys.getOrDefault(name, name));
+            String key = keys.getOrDefault(name, name);
+            Object member = object.containsKey(key) ? object.get(key) : shape.defaults.get(name);
             try {
                 // Earlier versions stored excluded components, and their events keep the values.
                 values[i] =
-                        member == null && shape.excluded.contains(name)
+                        member == null
+                                        && (shape.excluded.contains(name)
+                                                || shape.nullable.contains(name))
                                 ? absent(component.getType())
                                 : fromTree(member, component.getGenericType(), depth + 1);
             } catch (RuntimeException e) {
@@ -237,7 +255,7 @@ final class RecordFormat implements EventFormat {
 
     /** Returns the value of a component that is not stored: empty, null, zero or false. */
     private static Object absent(Class<?> type) {
-        return type == Optional.class ? Optional.empty() : Array.get(Array.newInstance(type, 1), 0);
+        return type == Optional.class ? Optional.empty() : Declarations.zero(type);
     }
 
     private static Type argument(Type type, int index) {

@@ -15,6 +15,8 @@ import com.google.gson.Gson;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 
+import tools.jackson.databind.json.JsonMapper;
+
 import java.io.File;
 import java.math.BigDecimal;
 import java.time.Instant;
@@ -61,6 +63,7 @@ class EventCodecTest {
     static final ObjectMapper MODULES =
             new ObjectMapper().registerModules(new Jdk8Module(), new JavaTimeModule());
     private static final EventCodec<Record> MAPPER = codec(JacksonFormat.of(MODULES));
+    private static final EventCodec<Record> MAPPER3 = codec(Jackson3Format.of(new JsonMapper()));
 
     private static EventCodec<Record> codec(EventFormat format) {
         return new EventCodec<Record>(format)
@@ -92,7 +95,7 @@ class EventCodecTest {
         JsonNode fixture = JSON.readTree(new File("../../test-fixtures/typed-events.json"));
         for (JsonNode test : fixture.get("cases")) {
             Event event = event(test.get("type").textValue(), test.get("data").textValue());
-            for (EventCodec<Record> codec : List.of(JACKSON, GSON, MAPPER)) {
+            for (EventCodec<Record> codec : List.of(JACKSON, GSON, MAPPER, MAPPER3)) {
                 if (test.has("error")) {
                     var failure = rejected(EventDecodeException.class, () -> codec.decode(event));
                     String reason = failure.reason().name().toLowerCase(Locale.ROOT);

@@ -4,6 +4,7 @@ import static com.kimberlite.EventCodecTest.JSON;
 import static com.kimberlite.EventCodecTest.MODULES;
 import static com.kimberlite.EventCodecTest.rejected;
 import static com.kimberlite.RoundTripTest.MAPPER;
+import static com.kimberlite.RoundTripTest.MAPPER3;
 import static com.kimberlite.RoundTripTest.RECORDS;
 import static com.kimberlite.RoundTripTest.decode;
 import static com.kimberlite.RoundTripTest.encode;
@@ -18,6 +19,8 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
 
 import org.junit.jupiter.api.Test;
+
+import tools.jackson.databind.json.JsonMapper;
 
 import java.io.File;
 import java.time.Duration;
@@ -48,15 +51,26 @@ class FieldNamesTest {
 
     record Twins(Optional<Integer> userId, Optional<Integer> userid) {}
 
-    /** Both formats give the results that all SDKs share, under any naming strategy. */
+    /** All formats give the results that all SDKs share, under any naming strategy. */
     @Test
     void passesTheSharedCases() throws Exception {
         ObjectMapper snake =
                 MODULES.copy().setPropertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE);
+        var snake3 =
+                JsonMapper.builder()
+                        .propertyNamingStrategy(
+                                tools.jackson.databind.PropertyNamingStrategies.SNAKE_CASE)
+                        .build();
         EventFormat printer =
                 JacksonFormat.of(
                         snake.copy().setDefaultPropertyInclusion(JsonInclude.Include.NON_ABSENT));
-        List<EventFormat> formats = List.of(RECORDS, MAPPER, JacksonFormat.of(snake));
+        List<EventFormat> formats =
+                List.of(
+                        RECORDS,
+                        MAPPER,
+                        MAPPER3,
+                        JacksonFormat.of(snake),
+                        Jackson3Format.of(snake3));
         JsonNode fixture = JSON.readTree(new File("../../test-fixtures/typed-fields.json"));
         for (JsonNode test : fixture.get("cases")) {
             Class<?> type =
@@ -84,7 +98,7 @@ class FieldNamesTest {
     /** An exact key belongs to its field, and no other key serves two fields. */
     @Test
     void exactKeysComeFirst() {
-        for (EventFormat format : List.of(RECORDS, MAPPER)) {
+        for (EventFormat format : List.of(RECORDS, MAPPER, MAPPER3)) {
             assertEquals(
                     new Twins(Optional.of(1), Optional.empty()),
                     decode(format, Twins.class, "{\"userId\":1}"));
@@ -112,7 +126,7 @@ class FieldNamesTest {
     @Test
     void readsDurations() {
         String json = "{\"sampleId\":1,\"waitTime\":%s}";
-        for (EventFormat format : List.of(RECORDS, MAPPER)) {
+        for (EventFormat format : List.of(RECORDS, MAPPER, MAPPER3)) {
             Map.of("\"-00:00:01.5\"", -1500L, "\"-PT1.5S\"", -1500L, "\"P1W\"", 604_800_000L)
                     .forEach(
                             (text, ms) ->

@@ -4,6 +4,7 @@ import static com.kimberlite.EventCodecTest.JSON;
 import static com.kimberlite.EventCodecTest.MODULES;
 import static com.kimberlite.EventCodecTest.rejected;
 import static com.kimberlite.RoundTripTest.MAPPER;
+import static com.kimberlite.RoundTripTest.MAPPER3;
 import static com.kimberlite.RoundTripTest.decode;
 import static com.kimberlite.RoundTripTest.encode;
 import static com.kimberlite.RoundTripTest.failsAt;
@@ -28,7 +29,9 @@ import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
 import com.fasterxml.jackson.annotation.JsonValue;
 import com.fasterxml.jackson.annotation.ObjectIdGenerators;
-import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.core.JsonParser;
+import com.fasterxml.jackson.databind.DeserializationContext;
+import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.PropertyNamingStrategies;
 import com.fasterxml.jackson.databind.annotation.JsonDeserialize;
@@ -37,7 +40,12 @@ import com.fasterxml.jackson.databind.module.SimpleModule;
 import com.fasterxml.jackson.databind.ser.std.ToStringSerializer;
 
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedClass;
+import org.junit.jupiter.params.provider.ValueSource;
 
+import tools.jackson.databind.json.JsonMapper;
+
+import java.io.IOException;
 import java.lang.annotation.ElementType;
 import java.lang.annotation.Retention;
 import java.lang.annotation.RetentionPolicy;
@@ -45,27 +53,46 @@ import java.lang.annotation.Target;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.net.URI;
+import java.time.DayOfWeek;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
 import java.time.LocalTime;
+import java.time.Month;
+import java.time.MonthDay;
+import java.time.OffsetTime;
 import java.time.Period;
+import java.time.Year;
+import java.time.YearMonth;
 import java.time.ZoneId;
+import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Currency;
+import java.util.Date;
 import java.util.Deque;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
 import java.util.OptionalInt;
 import java.util.Set;
 import java.util.TreeMap;
 
-/** The classes and mappers that applications already have work as events. */
+/** The classes and mappers that applications already have work as events, with either Jackson. */
+@ParameterizedClass
+@ValueSource(ints = {2, 3})
 class JacksonFormatTest {
+    private final int version;
+    private final EventFormat mapper;
+
+    JacksonFormatTest(int version) {
+        this.version = version;
+        mapper = version == 2 ? MAPPER : MAPPER3;
+    }
+
     @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "kind")
     @JsonSubTypes({
         @JsonSubTypes.Type(value = Card.class, name = "card"),
@@ -96,7 +123,10 @@ class JacksonFormatTest {
 
     record Shaped(
             @JsonFormat(shape = JsonFormat.Shape.STRING) long id,
-            @JsonSerialize(contentUsing = ToStringSerializer.class) List<Long> others,
+            @JsonSerialize(contentUsing = ToStringSerializer.class)
+                    @tools.jackson.databind.annotation.JsonSerialize(
+                            contentUsing = tools.jackson.databind.ser.std.ToStringSerializer.class)
+                    List<Long> others,
             @JsonFormat(pattern = "dd.MM.yyyy") LocalDate day,
             @JsonFormat(shape = JsonFormat.Shape.NUMBER) Level level,
             @JsonFormat(shape = JsonFormat.Shape.NUMBER_INT, pattern = "MINUTES") Duration pause) {}
@@ -128,6 +158,7 @@ class JacksonFormatTest {
     }
 
     @JsonDeserialize(builder = Built.Builder.class)
+    @tools.jackson.databind.annotation.JsonDeserialize(builder = Built.Builder.class)
     static final class Built {
         public final int bedCount;
 
@@ -181,19 +212,19 @@ class JacksonFormatTest {
             URI link,
             Currency currency,
             OptionalInt age,
-            JsonNode extra,
+            Object extra,
             String none) {}
 
     record Timed(
             Instant at, LocalDateTime local, ZonedDateTime zoned, Period period, Duration pause) {}
 
-    private static void stores(String json, Object value) {
-        assertEquals(json.replace('\'', '"'), encode(MAPPER, value));
+    private void stores(String json, Object value) {
+        assertEquals(json.replace('\'', '"'), encode(mapper, value));
     }
 
     /** Annotations and modules decide what is written, and each value passes the comparison. */
     @Test
-    void storesOrdinaryClasses() {
+    void storesOrdinaryClasses() throws Exception {
         stores(
                 "{'payments':[{'kind':'card','lastDigits':'42'},{'kind':'cash'}]}",
                 new Paid(List.of(new Card("42"), new Cash())));
@@ -230,8 +261,11 @@ class JacksonFormatTest {
                         URI.create("a:b"),
                         Currency.getInstance("EUR"),
                         OptionalInt.of(3),
-                        JSON.createObjectNode().put("a", 1),
+                        Map.of("a", 1),
                         null));
+        stores(
+                "{'a':1}",
+                version == 2 ? JSON.readTree("{\"a\":1}") : new JsonMapper().readTree("{\"a\":1}"));
         ZonedDateTime zoned = Instant.EPOCH.atZone(ZoneId.of("Africa/Cairo"));
         stores(
                 "{'at':'1970-01-01T00:00:00Z','local':'1970-01-01T02:00:00',"
@@ -243,6 +277,75 @@ class JacksonFormatTest {
                         zoned,
                         Period.ofMonths(1),
                         Duration.ofMinutes(90)));
+    }
+
+    enum Ward {
+        ICU;
+
+        @Override
+        public String toString() {
+            return "Intensive care";
+        }
+    }
+
+    static final class Changed {
+        public Ward ward = Ward.ICU;
+        public Map<Ward, Month> opens = Map.of(Ward.ICU, Month.MAY);
+        public String text = "\uD83D\uDE00/";
+        public double large = 1e-5;
+        public final int fixed;
+        private String url = "u";
+        private int xRay = 1;
+
+        Changed() {
+            this(0);
+        }
+
+        public Changed(int fixed) {
+            this.fixed = fixed;
+        }
+
+        public String getURL() {
+            return url;
+        }
+
+        public int getxRay() {
+            return xRay;
+        }
+    }
+
+    record Calendars(
+            Date date,
+            Year year,
+            YearMonth month,
+            MonthDay day,
+            DayOfWeek weekday,
+            OffsetTime time,
+            Locale locale,
+            Map<Locale, Year> names,
+            Duration back,
+            double large) {}
+
+    /** The defaults that Jackson 3 changed do not change what is stored. */
+    @Test
+    @SuppressWarnings("JavaUtilDate")
+    void writesTheSameBytes() {
+        stores(
+                "{'ward':'ICU','opens':{'ICU':'MAY'},'text':'\\uD83D\\uDE00/','large':1.0E-5,'fixed':7,'url':'u','xRay':1}",
+                new Changed(7));
+        var value =
+                new Calendars(
+                        new Date(0),
+                        Year.of(2026),
+                        YearMonth.of(2026, 3),
+                        MonthDay.of(3, 1),
+                        DayOfWeek.MONDAY,
+                        OffsetTime.of(LocalTime.NOON, ZoneOffset.UTC),
+                        Locale.GERMANY,
+                        Map.of(Locale.UK, Year.of(1)),
+                        Duration.ofMillis(-1500),
+                        Double.parseDouble("2e23"));
+        assertEquals(encode(MAPPER, value), encode(mapper, value));
     }
 
     /** Cycles that the mapper can store are compared, and others fail. */
@@ -258,12 +361,12 @@ class JacksonFormatTest {
             line.count = i;
             order.lines.add(line);
         }
-        assertEquals(100, decode(MAPPER, Order.class, encode(MAPPER, order)).lines.size());
+        assertEquals(100, decode(mapper, Order.class, encode(mapper, order)).lines.size());
         List<Object> loop = new ArrayList<>();
         loop.add(loop);
-        rejected(InvalidArgumentException.class, () -> encode(MAPPER, new Box<>(loop)));
-        String deep = "{\"next\":".repeat(900) + "null" + "}".repeat(900);
-        var failure = rejected(EventDecodeException.class, () -> decode(MAPPER, Chain.class, deep));
+        rejected(InvalidArgumentException.class, () -> encode(mapper, new Box<>(loop)));
+        String deep = "{\"next\":".repeat(400) + "null" + "}".repeat(400);
+        var failure = rejected(EventDecodeException.class, () -> decode(mapper, Chain.class, deep));
         assertTrue(failure.detail().endsWith("nested more than 64 deep"), failure.detail());
     }
 
@@ -275,12 +378,12 @@ class JacksonFormatTest {
         assertEquals(
                 new Paid(List.of(new Card("1"))),
                 decode(
-                        MAPPER,
+                        mapper,
                         Paid.class,
                         "{\"Payments\":[{\"last_digits\":\"1\",\"kind\":\"card\"}]}"));
-        assertEquals(2, decode(MAPPER, Built.class, "{\"bed_count\":2}").bedCount);
-        assertEquals(new Renamed(1), decode(MAPPER, Renamed.class, "{\"mg\":1,\"DoseMg\":2}"));
-        assertEquals(new Renamed(2), decode(MAPPER, Renamed.class, "{\"DoseMg\":2}"));
+        assertEquals(2, decode(mapper, Built.class, "{\"bed_count\":2}").bedCount);
+        assertEquals(new Renamed(1), decode(mapper, Renamed.class, "{\"mg\":1,\"DoseMg\":2}"));
+        assertEquals(new Renamed(2), decode(mapper, Renamed.class, "{\"DoseMg\":2}"));
     }
 
     @Retention(RetentionPolicy.RUNTIME)
@@ -295,14 +398,14 @@ class JacksonFormatTest {
     /** A missing or mistyped value never becomes null or zero unless its declaration allows it. */
     @Test
     void doesNotGuess() {
-        assertEquals(new Sparse(1, null, 0), decode(MAPPER, Sparse.class, "{\"count\":1}"));
-        unreadableAt("count", MAPPER, Sparse.class, "{}");
-        unreadableAt("zipCode", MAPPER, Address.class, "{}");
-        unreadableAt("active", MAPPER, Bean.class, "{\"active\":null}");
-        unreadableAt("bedCount", MAPPER, Built.class, "{\"bedCount\":\"SECRET\"}");
-        unreadableAt("[*]", MAPPER, Extensible.class, "{\"SECRET\":true}");
-        unreadableAt("level", MAPPER, Chart.class, "{\"mrn\":\"m\",\"counts\":{},\"level\":0}");
-        unreadableAt("payments[0]", MAPPER, Paid.class, "{\"payments\":[{\"kind\":\"SECRET\"}]}");
+        assertEquals(new Sparse(1, null, 0), decode(mapper, Sparse.class, "{\"count\":1}"));
+        unreadableAt("count", mapper, Sparse.class, "{}");
+        unreadableAt("zipCode", mapper, Address.class, "{}");
+        unreadableAt("active", mapper, Bean.class, "{\"active\":null}");
+        unreadableAt("bedCount", mapper, Built.class, "{\"bedCount\":\"SECRET\"}");
+        unreadableAt("[*]", mapper, Extensible.class, "{\"SECRET\":true}");
+        unreadableAt("level", mapper, Chart.class, "{\"mrn\":\"m\",\"counts\":{},\"level\":0}");
+        unreadableAt("payments[0]", mapper, Paid.class, "{\"payments\":[{\"kind\":\"SECRET\"}]}");
     }
 
     record Account(long accountId, String apiKey, String nickName) {}
@@ -315,7 +418,7 @@ class JacksonFormatTest {
     /** The mapper's own configuration applies, and the mapper is not modified. */
     @Test
     void usesTheMapper() throws Exception {
-        ObjectMapper mapper =
+        ObjectMapper two =
                 MODULES.copy()
                         .setPropertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE)
                         .setDefaultPropertyInclusion(JsonInclude.Include.NON_NULL)
@@ -324,13 +427,46 @@ class JacksonFormatTest {
                                 new SimpleModule()
                                         .addSerializer(long.class, ToStringSerializer.instance)
                                         .addSerializer(Long.class, ToStringSerializer.instance));
-        EventFormat format = JacksonFormat.of(mapper);
+        var asString = tools.jackson.databind.ser.std.ToStringSerializer.instance;
+        JsonMapper three =
+                JsonMapper.builder()
+                        .propertyNamingStrategy(
+                                tools.jackson.databind.PropertyNamingStrategies.SNAKE_CASE)
+                        .changeDefaultPropertyInclusion(
+                                all -> all.withValueInclusion(JsonInclude.Include.NON_NULL))
+                        .addMixIn(Account.class, HidesKey.class)
+                        .addModule(
+                                new tools.jackson.databind.module.SimpleModule()
+                                        .addSerializer(long.class, asString)
+                                        .addSerializer(Long.class, asString))
+                        .build();
+        EventFormat format = version == 2 ? JacksonFormat.of(two) : Jackson3Format.of(three);
         assertEquals("{\"account_id\":\"7\"}", encode(format, new Account(7, "SECRET", null)));
         assertEquals(
                 new Account(7, null, null),
                 decode(format, Account.class, "{\"accountId\":\"7\",\"ApiKey\":\"x\"}"));
         unreadableAt("account_id", format, Account.class, "{}");
-        assertEquals("[1,0.0]", mapper.writeValueAsString(List.of(BigDecimal.ONE, Instant.EPOCH)));
+        assertEquals("[1,0.0]", two.writeValueAsString(List.of(BigDecimal.ONE, Instant.EPOCH)));
+        assertEquals("1", three.rebuild().build().writeValueAsString(BigDecimal.ONE));
+    }
+
+    static final class Nesting extends JsonDeserializer<String> {
+        @Override
+        public String deserialize(JsonParser parser, DeserializationContext context)
+                throws IOException {
+            return parser.readValueAs(String.class);
+        }
+    }
+
+    record Custom(@JsonDeserialize(using = Nesting.class) String text, int count) {}
+
+    /** A deserializer can read a nested value, as Kotlin's does, but an event has only one. */
+    @Test
+    void readsOneValue() {
+        stores("{'text':'a','count':1}", new Custom("a", 1));
+        rejected(
+                EventDecodeException.class,
+                () -> decode(mapper, Address.class, "{\"zipCode\":\"z\"} 1"));
     }
 
     record Task(Runnable action) {}
@@ -344,7 +480,7 @@ class JacksonFormatTest {
                 "at",
                 JacksonFormat.of(new ObjectMapper()),
                 new Timed(Instant.EPOCH, null, null, null, null));
-        failsAt("action", MAPPER, new Task(() -> {}));
-        failsAt("time", MAPPER, new Rounded(LocalTime.of(1, 2, 3)));
+        failsAt("action", mapper, new Task(() -> {}));
+        failsAt("time", mapper, new Rounded(LocalTime.of(1, 2, 3)));
     }
 }

@@ -51,14 +51,36 @@ class OptionsTest {
                         client.append(stream, new byte[1]),
                         client.transact(StreamAppend.of(stream, new byte[1])));
         ObjectMapper jackson = new ObjectMapper();
+        var three = new tools.jackson.databind.json.JsonMapper();
         Gson gson = new Gson();
-        for (String json : List.of(jackson.writeValueAsString(stored), gson.toJson(stored))) {
+        for (String json :
+                List.of(
+                        jackson.writeValueAsString(stored),
+                        three.writeValueAsString(stored),
+                        gson.toJson(stored))) {
             assertEquals(stored, jackson.readValue(json, Checkpoint.class));
+            assertEquals(stored, three.readValue(json, Checkpoint.class));
             assertEquals(stored, gson.fromJson(json, Checkpoint.class));
         }
         Map<StreamId, Long> offsets = Map.of(id, large);
         String json = jackson.writeValueAsString(offsets);
         assertEquals(offsets, jackson.readValue(json, new TypeReference<Map<StreamId, Long>>() {}));
+        assertEquals(json, three.writeValueAsString(offsets));
+        assertEquals(
+                offsets,
+                three.readValue(
+                        json, new tools.jackson.core.type.TypeReference<Map<StreamId, Long>>() {}));
+    }
+
+    /** Results that are not records have annotations, which both versions of Jackson read. */
+    @Test
+    void resultsSurviveJackson() throws Exception {
+        BlockingEvent event = BlockingEvent.builder().stream(stream).offset(7).build();
+        BlockingEvents result = BlockingEvents.builder().events(List.of(event)).build();
+        var two = new ObjectMapper();
+        var three = new tools.jackson.databind.json.JsonMapper();
+        assertEquals(result, two.readValue(three.writeValueAsString(result), BlockingEvents.class));
+        assertEquals(result, three.readValue(two.writeValueAsString(result), BlockingEvents.class));
     }
 
     /** The older append methods pass on their key and their expected offset. */

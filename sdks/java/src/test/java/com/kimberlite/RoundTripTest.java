@@ -19,6 +19,8 @@ import com.google.protobuf.StringValue;
 
 import org.junit.jupiter.api.Test;
 
+import tools.jackson.databind.json.JsonMapper;
+
 import java.io.IOException;
 import java.lang.reflect.Field;
 import java.math.BigDecimal;
@@ -44,6 +46,7 @@ class RoundTripTest {
     static final EventFormat RECORDS =
             EventFormat.records(JSON::readValue, JSON::writeValueAsString);
     static final EventFormat MAPPER = JacksonFormat.of(MODULES);
+    static final EventFormat MAPPER3 = Jackson3Format.of(new JsonMapper());
 
     /** An application's own format, with Jackson's lenient defaults. */
     private static class Own implements EventFormat {
@@ -139,7 +142,7 @@ class RoundTripTest {
         entity.withheld = true;
         Paged paged = new Paged();
         paged.total = 9;
-        for (EventFormat format : List.of(MAPPER, OWN)) {
+        for (EventFormat format : List.of(MAPPER, MAPPER3, OWN)) {
             failsAt("animals[1]", format, new Kennel(List.of(new Animal(), new Dog())));
             failsAt("withheld", format, entity);
             failsAt("byName[*].withheld", format, new Registry(Map.of("SECRET", entity), Set.of()));
@@ -147,7 +150,7 @@ class RoundTripTest {
             failsAt("values[*]", format, new Untyped(Map.of("SECRET", 5L)));
             failsAt("names.total", format, new Listing(paged));
         }
-        for (EventFormat format : List.of(MAPPER, OWN, RECORDS)) {
+        for (EventFormat format : List.of(MAPPER, MAPPER3, OWN, RECORDS)) {
             failsAt("amount", format, new Doubling(1));
             failsAt("note", format, new Noted(null));
         }
@@ -196,7 +199,7 @@ class RoundTripTest {
     void omitsExcludedFields() {
         Login login =
                 new Login("u", "SECRET", 3, "SECRET", "SECRET", "SECRET", new Session("SECRET"));
-        for (EventFormat format : List.of(MAPPER, OWN, RECORDS)) {
+        for (EventFormat format : List.of(MAPPER, MAPPER3, OWN, RECORDS)) {
             assertEquals("{\"user\":\"u\"}", encode(format, login));
             assertEquals(
                     new Login("u", null, 0, null, null, null, null),
@@ -337,7 +340,7 @@ class RoundTripTest {
         return value.toString();
     }
 
-    /** Random values survive both formats, and a format that alters one leaf is always caught. */
+    /** Random values survive every format, and a format that alters one leaf is always caught. */
     @Test
     void randomValuesSurviveOrFail() {
         Random random = new Random(74);
@@ -362,9 +365,10 @@ class RoundTripTest {
                 };
         for (int i = 0; i < (Programs.LONG ? 1000 : 30); i++) {
             Sample sample = sample(random, 2);
-            for (EventFormat writer : List.of(RECORDS, MAPPER)) {
+            assertEquals(encode(MAPPER, sample), encode(MAPPER3, sample));
+            for (EventFormat writer : List.of(RECORDS, MAPPER, MAPPER3)) {
                 String json = encode(writer, sample);
-                for (EventFormat reader : List.of(RECORDS, MAPPER)) {
+                for (EventFormat reader : List.of(RECORDS, MAPPER, MAPPER3)) {
                     assertEquals(describe(sample), describe(decode(reader, Sample.class, json)));
                 }
             }

@@ -316,6 +316,14 @@ class ValuesTest {
                 page.get(0).timestamp(), Instant.parse(all.get(0).get("timestamp").textValue()));
         assertEquals("{\"patient\": 7}", all.get(0).get("data").textValue());
         assertArrayEquals(new byte[] {0, -1}, all.get(1).get("data_base64").binaryValue());
+        var three = new tools.jackson.databind.json.JsonMapper();
+        List<Object> results =
+                List.of(
+                        page,
+                        client.stream(stream),
+                        client.verify(stream),
+                        row("SELECT 1.5, x'00ff'"));
+        assertEquals(mapper.writeValueAsString(results), three.writeValueAsString(results));
         // Gson reads private fields, to which it has no access here.
         assertThrows(RuntimeException.class, () -> unused(new Gson().toJson(page.get(0))));
         assertTrue(new Gson().toJson(page.get(0).toMap()).contains("patient"));
