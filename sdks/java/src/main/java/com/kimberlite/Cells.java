@@ -105,6 +105,10 @@ final class Cells {
                 && columns.get(cell % columns.size()).declaredType().startsWith("DECIMAL(");
     }
 
+    InvalidArgumentException unfit(int row, int column, String wanted) {
+        return unfit(cell(row, column), wanted);
+    }
+
     private InvalidArgumentException unfit(int cell, String wanted) {
         String type =
                 switch (types[cell]) {
@@ -259,11 +263,10 @@ final class Cells {
     /** A number with its exact digits; null for NULL. */
     BigDecimal decimal(int row, int column) {
         int cell = cell(row, column);
-        if (isDecimal(cell)) {
-            return new BigDecimal(text(row, column));
-        }
         return switch (types[cell]) {
             case Abi.PARAM_NULL -> null;
+            // Events store a decimal as a string.
+            case Abi.PARAM_STRING -> parsed(row, column, BigDecimal::new, "a number");
             case Abi.PARAM_INT64 -> BigDecimal.valueOf(values[cell]);
             default -> {
                 double number = number(row, column);

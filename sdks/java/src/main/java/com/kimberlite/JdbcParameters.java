@@ -17,7 +17,6 @@ import java.time.OffsetDateTime;
 import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
-import java.time.format.DateTimeFormatter;
 import java.time.temporal.TemporalAccessor;
 import java.util.Calendar;
 import java.util.Locale;
@@ -183,13 +182,8 @@ final class JdbcParameters {
             return format(date, DAY, calendar);
         } else if (value instanceof Time time) {
             return format(time, TIME_OF_DAY, calendar);
-        } else if (value instanceof LocalTime time) {
-            return time.format(DateTimeFormatter.ISO_LOCAL_TIME);
         } else if (value instanceof Character) {
             return value.toString();
-        } else if (value instanceof Float) {
-            // Widening 36.6f yields 36.599998, which does not equal the 36.6 in an event.
-            return Double.valueOf(value.toString());
         }
         return value instanceof byte[] bytes ? bytes.clone() : value;
     }

@@ -7,12 +7,15 @@ import java.math.MathContext;
 import java.math.RoundingMode;
 import java.nio.ByteBuffer;
 import java.time.DateTimeException;
+import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
 import java.time.LocalDateTime;
+import java.time.LocalTime;
 import java.time.OffsetDateTime;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
+import java.time.format.DateTimeFormatter;
 import java.util.ArrayList;
 import java.util.Date;
 import java.util.List;
@@ -89,9 +92,9 @@ final class Params {
         } else if (param instanceof String text) {
             types[i] = Abi.PARAM_TEXT;
             values[i] = add(Text.utf8(text, label(i)));
-        } else if (param instanceof Double || param instanceof Float) {
+        } else if (param instanceof Double number) {
             types[i] = Abi.PARAM_FLOAT64;
-            values[i] = Double.doubleToRawLongBits(((Number) param).doubleValue());
+            values[i] = Double.doubleToRawLongBits(number);
         } else if (param instanceof Boolean truth) {
             types[i] = Abi.PARAM_BOOL;
             values[i] = truth ? 1 : 0;
@@ -123,6 +126,13 @@ final class Params {
             return iso(label, time.toInstant());
         } else if (param instanceof LocalDate date) {
             return date.toString();
+        } else if (param instanceof LocalTime time) {
+            return DateTimeFormatter.ISO_LOCAL_TIME.format(time);
+        } else if (param instanceof Duration duration) {
+            return duration.toString();
+        } else if (param instanceof Float) {
+            // Widening 36.6f yields 36.599998, which does not equal the 36.6 in an event.
+            return Double.valueOf(param.toString());
         } else if (param instanceof Date date) {
             return old(label, date);
         } else if (param instanceof BigDecimal number) {
@@ -167,7 +177,7 @@ final class Params {
             return "it has no time zone: add one with atZone(…), or use an Instant";
         }
         return "use null, a Boolean, an Integer, a Long, a Double, a BigDecimal, a String, a"
-                + " byte[], an Instant, a LocalDate, a UUID or an enum";
+                + " byte[], an Instant, a LocalDate, a Duration, a UUID or an enum";
     }
 
     private static String iso(String label, Instant time) {

@@ -18,7 +18,7 @@ import java.util.Set;
  * column's value, it throws an {@link InvalidArgumentException} that names both. Only exact
  * conversions are supported: integers to floating-point numbers, 0 and 1 to booleans, and text to
  * its UTF-8. A decimal can also be read as its digits, as the nearest double, or as a long if it is
- * whole.
+ * whole, and {@link #getBigDecimal} also reads the string in which an event stores a decimal.
  *
  * <p>A row is also an unmodifiable map of its values by column name, so that Jackson, Gson and
  * templates can use it directly.

@@ -4,14 +4,18 @@ import java.lang.reflect.Constructor;
 import java.lang.reflect.InvocationTargetException;
 import java.lang.reflect.RecordComponent;
 import java.math.BigDecimal;
+import java.time.DateTimeException;
+import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
+import java.time.LocalTime;
+import java.time.OffsetDateTime;
+import java.time.ZoneOffset;
 import java.util.Arrays;
-import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
-import java.util.Map;
 import java.util.UUID;
+import java.util.function.Function;
 
 /** Creates the object for a row. */
 @FunctionalInterface
@@ -145,41 +149,57 @@ interface RowMaker<T> {
             return Cells::time;
         } else if (type == LocalDate.class) {
             return Cells::date;
+        } else if (type == OffsetDateTime.class) {
+            return orNull(RowMaker::offsetTime);
+        } else if (type == LocalTime.class) {
+            return parsed(LocalTime::parse, "a LocalTime such as 08:30:00");
+        } else if (type == Duration.class) {
+            return parsed(Times::duration, "a Duration such as PT1H30M");
         } else if (type == BigDecimal.class) {
             return Cells::decimal;
         } else if (type == UUID.class) {
             return Cells::uuid;
         } else if (type.isEnum()) {
-            return choice(type);
+            return orNull(choice(type));
         } else if (type == Object.class) {
             return Cells::value;
         }
         throw new InvalidArgumentException(
                 String.format(
                         "the component %s of %s is a %s; use long, int, double, boolean, their"
-                                + " classes, String, byte[], Instant, LocalDate, BigDecimal, UUID,"
+                                + " classes, String, byte[], Instant, OffsetDateTime, LocalDate,"
+                                + " LocalTime, Duration, BigDecimal, UUID,"
                                 + " an enum or Object",
                         component.getName(), record.getSimpleName(), type.getSimpleName()));
     }
 
-    /** Converts text to an enum's constant, by its name. */
+    /** Converts an enum's name or stored value to its constant. */
     private static Getter choice(Class<?> type) {
-        Map<String, Object> constants = new HashMap<>();
-        for (Object constant : type.getEnumConstants()) {
-            constants.put(((Enum<?>) constant).name(), constant);
+        EnumValues values = EnumValues.of(type);
+        return (cells, row, column) -> {
+            Object constant = values.constant(cells.value(row, column));
+            if (constant == null) {
+                throw cells.unfit(row, column, "one of " + type.getSimpleName());
+            }
+            return constant;
+        };
+    }
+
+    /** Keeps the offset of a time in text. Other times are in UTC. */
+    private static OffsetDateTime offsetTime(Cells cells, int row, int column) {
+        Instant time = cells.time(row, column);
+        try {
+            if (cells.value(row, column) instanceof String text) {
+                return OffsetDateTime.parse(text);
+            }
+        } catch (DateTimeException e) {
+            // SQL has more notations, such as a space before the hour.
         }
-        String wanted = "one of " + type.getSimpleName();
-        return (cells, row, column) ->
-                cells.parsed(
-                        row,
-                        column,
-                        name -> {
-                            if (constants.containsKey(name)) {
-                                return constants.get(name);
-                            }
-                            throw new IllegalArgumentException(wanted);
-                        },
-                        wanted);
+        return time.atOffset(ZoneOffset.UTC);
+    }
+
+    private static Getter parsed(Function<String, ?> parser, String wanted) {
+        return (cells, row, column) -> cells.parsed(row, column, parser, wanted);
     }
 
     private static Getter orNull(Getter getter) {

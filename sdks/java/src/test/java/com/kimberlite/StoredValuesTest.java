@@ -1,0 +1,141 @@
+package com.kimberlite;
+
+import static com.kimberlite.RoundTripTest.MAPPER;
+import static com.kimberlite.RoundTripTest.MAPPER3;
+import static com.kimberlite.RoundTripTest.RECORDS;
+import static com.kimberlite.RoundTripTest.decode;
+import static com.kimberlite.RoundTripTest.encode;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+
+import com.google.gson.JsonObject;
+import com.kimberlite.EventCodecTest.Tier;
+
+import org.junit.jupiter.api.Test;
+
+import java.io.IOException;
+import java.lang.reflect.RecordComponent;
+import java.math.BigDecimal;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.LocalTime;
+import java.time.OffsetDateTime;
+import java.util.ArrayList;
+import java.util.Base64;
+import java.util.List;
+import java.util.UUID;
+import java.util.stream.Stream;
+
+/** A parameter finds each value that a codec stored, and a typed row reads it. */
+class StoredValuesTest {
+    @SuppressWarnings("ArrayRecordComponent")
+    record Sampled(
+            Tier tier,
+            UUID uuid,
+            Instant at,
+            LocalDate day,
+            LocalTime clock,
+            Duration pause,
+            BigDecimal price,
+            boolean active,
+            long count,
+            double ratio,
+            String label,
+            byte[] raw) {}
+
+    record SampledRow(
+            Tier tier,
+            UUID uuid,
+            Instant at,
+            LocalDate day,
+            LocalTime clock,
+            Duration pause,
+            BigDecimal price,
+            boolean active,
+            long count,
+            double ratio,
+            String label,
+            String raw) {}
+
+    private static JsonObject cases() throws IOException {
+        return OptionalFieldCases.fixture("stored_values");
+    }
+
+    private static List<Object> ids(KimberliteClient client, String sql, Object value) {
+        return client.query(sql, List.of(value)).stream().map(row -> row.get(0)).toList();
+    }
+
+    /** Checks two events that differ in every field. Without a row type, it only finds them. */
+    private static void check(
+            EventFormat format, List<? extends Record> events, Class<? extends Record> rowType)
+            throws Exception {
+        JsonObject cases = cases();
+        try (KimberliteClient client = KimberliteClient.connect("memory:")) {
+            StreamId stream = client.createStream("samples", DataClass.NON_PHI);
+            events.forEach(event -> client.append(stream, NewEvent.of(encode(format, event))));
+            RecordComponent[] fields = events.get(0).getClass().getRecordComponents();
+            List<String> columns =
+                    Stream.of(fields)
+                            .map(f -> "data ->> 'K' AS \"K\"".replace("K", f.getName()))
+                            .toList();
+            String read =
+                    cases.get("read")
+                            .getAsString()
+                            .replace("data ->> 'KEY' AS value", String.join(", ", columns));
+            for (int id = 0; id < 2; id++) {
+                List<Object> values = new ArrayList<>();
+                for (RecordComponent field : fields) {
+                    Object value = field.getAccessor().invoke(events.get(id));
+                    values.add(
+                            value instanceof byte[] bytes
+                                    ? Base64.getEncoder().encodeToString(bytes)
+                                    : value);
+                    String find = cases.get("find").getAsString().replace("KEY", field.getName());
+                    String exclude =
+                            cases.get("exclude").getAsString().replace("KEY", field.getName());
+                    value = values.get(values.size() - 1);
+                    assertEquals(List.of((long) id), ids(client, find, value), find);
+                    assertEquals(List.of(1L - id), ids(client, exclude, value), exclude);
+                }
+                if (rowType != null) {
+                    var row = RowMaker.constructor(rowType, rowType.getRecordComponents());
+                    assertEquals(
+                            row.newInstance(values.toArray()),
+                            client.query(read, List.of(), rowType).get(id));
+                }
+            }
+        }
+    }
+
+    /** Every format gives the results that all SDKs share. */
+    @Test
+    void passesTheSharedCases() throws Exception {
+        for (EventFormat format : List.of(RECORDS, MAPPER, MAPPER3)) {
+            // A record cannot have a component called wait.
+            List<Sampled> events =
+                    cases().getAsJsonArray("events").asList().stream()
+                            .map(json -> json.getAsString().replace("\"wait\"", "\"pause\""))
+                            .map(json -> decode(format, Sampled.class, json))
+                            .toList();
+            check(format, events, SampledRow.class);
+        }
+    }
+
+    record Zoned(OffsetDateTime at) {}
+
+    record Small(float weight) {}
+
+    /** Types that only Java has follow the same rule. */
+    @Test
+    void findsOtherTypes() throws Exception {
+        var times =
+                Stream.of("2026-03-01T12:00+02:00", "2026-03-01T12:00:00.123456789Z")
+                        .map(text -> new Zoned(OffsetDateTime.parse(text)))
+                        .toList();
+        for (EventFormat format : List.of(MAPPER, MAPPER3)) {
+            check(format, times, Zoned.class);
+            check(format, List.of(new Small(36.6f), new Small(0.1f)), null);
+        }
+    }
+}
