@@ -83,12 +83,28 @@ pub fn postgres(root: &Path) -> Result<(), String> {
     run(maven(root, PROFILE)?.args(["-Ppostgres", "test", "-Dtest=JdbcPostgresCheck"]))
 }
 
+/// Builds the SDK's jar, for the separate projects that test it.
+fn jar(root: &Path) -> Result<PathBuf, String> {
+    run(maven(root, PROFILE)?.args(["--quiet", "compile", "jar:jar", "-Djar.compress=false"]))?;
+    let name = concat!("target/kimberlite-client-", env!("CARGO_PKG_VERSION"), ".jar");
+    Ok(package(root).join(name))
+}
+
+/// Tests Spring Boot, Kotlin and Lombok, which Maven downloads, once with each version of Jackson.
+pub fn hosts(root: &Path) -> Result<(), String> {
+    let programs = native::build_all(root)?;
+    let jar = jar(root)?;
+    ["-Pboot3", "-Pboot4"].into_iter().try_for_each(|profile| {
+        let paths =
+            words!("-Dkimberlite.jar={jar} -Dkimberlite.server={programs}/kimberlite-server");
+        run(maven(root, PROFILE)?.args(["--file", "hosts", profile, "test"]).args(paths))
+    })
+}
+
 /// Tests the SDK's jar and the dialect with Spark, which Maven downloads.
 pub fn spark(root: &Path) -> Result<(), String> {
     let programs = native::build_all(root)?;
-    run(maven(root, PROFILE)?.args(["--quiet", "compile", "jar:jar"]))?;
-    let name = concat!("target/kimberlite-client-", env!("CARGO_PKG_VERSION"), ".jar");
-    let jar = package(root).join(name);
+    let jar = jar(root)?;
     let paths = words!("-Dkimberlite.jar={jar} -Dkimberlite.programs={programs}");
     let mut test = maven(root, PROFILE)?;
     run(test.args(["--file", "spark", "package"]).args(paths).env("SPARK_LOCAL_IP", "127.0.0.1"))

@@ -33,7 +33,8 @@ class ExamplesTest {
         arguments.addAll(List.of("-encoding", "UTF-8", "-d", classes.toString()));
         arguments.addAll(List.of("-cp", System.getProperty("java.class.path")));
         try (Stream<Path> sources = Files.list(EXAMPLES)) {
-            sources.map(Path::toString).forEach(arguments::add);
+            // The directory spring has its own dependencies; see ../hosts.
+            sources.filter(Files::isRegularFile).map(Path::toString).forEach(arguments::add);
         }
         int failed =
                 ToolProvider.getSystemJavaCompiler()

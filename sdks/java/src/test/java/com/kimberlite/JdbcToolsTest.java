@@ -35,6 +35,7 @@ import java.time.Instant;
 import java.util.Currency;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.concurrent.CompletableFuture;
 
 /** HikariCP, Spring and SQLLine use the driver against a server. */
@@ -71,6 +72,23 @@ class JdbcToolsTest {
     private long append() {
         StreamId visits = client.createStream("visits", DataClass.PHI);
         return client.append(visits, NewEvent.of("{\"ward\":\"north\"}").withTime(TIME)).position();
+    }
+
+    /** With connect_on_first_use, a connection opens while its server is down. */
+    @Test
+    void connectsOnFirstUse(@TempDir Path later) throws Exception {
+        int port = TestServer.freePort();
+        String url = "jdbc:kimberlite://:" + TestServer.TOKEN + "@127.0.0.1:" + port;
+        Properties properties = new Properties();
+        properties.put("connect_on_first_use", true);
+        try (Connection byUrl = DriverManager.getConnection(url + "?connect_on_first_use=true");
+                Connection byProperty = DriverManager.getConnection(url, properties);
+                TestServer started = new TestServer(later, port)) {
+            assertEquals(port, started.port());
+            for (Connection connection : List.of(byUrl, byProperty)) {
+                assertTrue(connection.createStatement().executeQuery("SELECT 1").next());
+            }
+        }
     }
 
     /** Returns how many events a query saw, and the person in its audit record. */

@@ -1,6 +1,8 @@
 package com.kimberlite;
 
 import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.concurrent.TimeUnit;
@@ -13,11 +15,15 @@ final class TestServer implements AutoCloseable {
     private final String address;
 
     TestServer(Path directory) throws IOException, InterruptedException {
+        this(directory, 0);
+    }
+
+    TestServer(Path directory, int listenPort) throws IOException, InterruptedException {
         Path port = directory.resolve("port");
         process =
                 new ProcessBuilder(
                                 System.getProperty("kimberlite.server"),
-                                "--listen=127.0.0.1:0",
+                                "--listen=127.0.0.1:" + listenPort,
                                 "--dev-token=" + TOKEN,
                                 "--port-file=" + port,
                                 "--data-dir=" + directory.resolve("data"))
@@ -35,6 +41,13 @@ final class TestServer implements AutoCloseable {
             }
         }
         address = "127.0.0.1:" + Files.readString(port).strip();
+    }
+
+    /** Returns a port for a server that starts later. */
+    static int freePort() throws IOException {
+        try (ServerSocket socket = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
+            return socket.getLocalPort();
+        }
     }
 
     KimberliteClient connect() {

@@ -1,0 +1,89 @@
+package com.kimberlite
+
+import com.fasterxml.jackson.annotation.JsonCreator
+import com.fasterxml.jackson.annotation.JsonProperty
+import com.kimberlite.OptionalFieldCases.failsAt
+import com.kimberlite.OptionalFieldCases.recode
+import org.junit.jupiter.api.Assertions.assertEquals
+import org.junit.jupiter.api.Test
+
+/** Kotlin's nullable types and default values decide which keys may be missing. */
+class KotlinHostTest {
+    data class Payer(val name: String, val share: Int, val phone: String?, val rank: Int = 1)
+
+    data class Billed(
+        val patient: String,
+        val debt: Long,
+        val insured: Boolean,
+        val payer: Payer,
+        val others: List<Payer>,
+        val note: String? = null,
+        val discount: Int?,
+        val currency: String = "EUR",
+        val reminders: Int = 3,
+        val priority: Int? = 5,
+    )
+
+    private inline fun <reified T> reads(expected: String, json: String) =
+        assertEquals(expected, recode(Mappers.MODULES, T::class.java, json))
+
+    private inline fun <reified T> fails(field: String, json: String) =
+        failsAt(field, Mappers.MODULES, T::class.java, json)
+
+    /** Data classes give the results that all SDKs share. */
+    @Test
+    fun passesTheSharedCases() = OptionalFieldCases.run(Mappers.MODULES, Billed::class.java, false)
+
+    data class Zeros(val fee: Long = 0, val isPaid: Boolean = false)
+
+    class Body(val debt: Long) {
+        lateinit var patient: String
+        var note: String? = null
+        var fee = 0
+    }
+
+    /** A default of zero counts, and so does the initializer of a property in the body. */
+    @Test
+    fun readsEveryDefault() {
+        reads<Zeros>("""{"fee":0,"isPaid":false}""", "{}")
+        reads<Body>(
+            """{"debt":1,"patient":"p","note":null,"fee":0}""",
+            """{"debt":1,"patient":"p"}""",
+        )
+        fails<Body>("patient", """{"debt":1}""")
+        fails<Body>("debt", """{"patient":"SECRET"}""")
+    }
+
+    @JvmInline value class Mrn(val text: String)
+
+    data class Admitted(val mrn: Mrn, val bed: Int, val note: String? = null, val floor: Int = 2)
+
+    class Created private constructor(val debt: Long, val fee: Long) {
+        companion object {
+            @JvmStatic @JsonCreator fun of(debt: Long, fee: Long = 2) = Created(debt, fee)
+        }
+    }
+
+    /** Value classes and factories change the signatures that the JVM sees. */
+    @Test
+    fun findsOtherCreators() {
+        reads<Admitted>("""{"mrn":"m","bed":1,"note":null,"floor":2}""", """{"mrn":"m","bed":1}""")
+        fails<Admitted>("bed", """{"mrn":"SECRET"}""")
+        reads<Created>("""{"debt":1,"fee":2}""", """{"debt":1}""")
+        fails<Created>("debt", """{"fee":1}""")
+    }
+
+    class Annotated
+    @JsonCreator
+    constructor(
+        @param:JsonProperty("debt") val debt: Long,
+        @param:JsonProperty("fee") val fee: Long = 5,
+    )
+
+    /** A mapper without the Kotlin module would pass zero instead of the default. */
+    @Test
+    fun needsTheKotlinModule() {
+        reads<Annotated>("""{"debt":1,"fee":5}""", """{"debt":1}""")
+        failsAt("fee", Mappers.PLAIN, Annotated::class.java, """{"debt":1}""")
+    }
+}
