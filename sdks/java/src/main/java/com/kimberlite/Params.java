@@ -45,7 +45,13 @@ final class Params {
     /** The name of the value that is being packed; null if the values are positional. */
     private String name;
 
+    /** The number of labels so far, which the positions in errors do not count. */
+    private int labels;
+
     private record Name(String text) {}
+
+    /** Another string that equals the value before it. */
+    private record Label(String text) {}
 
     private Params(int count) {
         types = new byte[count];
@@ -53,12 +59,34 @@ final class Params {
     }
 
     static Params of(List<?> params) {
-        Params packed = new Params(params.size());
-        int i = 0;
-        for (Object param : params) {
-            packed.set(i++, param);
+        List<Object> entries = new ArrayList<>(params.size());
+        params.forEach(param -> addWithLabels(entries, param));
+        Params packed = new Params(entries.size());
+        for (int i = 0; i < entries.size(); i++) {
+            packed.set(i, entries.get(i));
         }
         return packed;
+    }
+
+    /** Adds a value, and a label if the formats store it in two ways. */
+    private static void addWithLabels(List<Object> entries, Object param) {
+        if (param instanceof Optional<?> value) {
+            addWithLabels(entries, value.orElse(null));
+        } else if (param instanceof Enum<?> choice) {
+            EnumValues values = EnumValues.of(choice.getDeclaringClass());
+            Object stored = values.stored(choice);
+            entries.add(stored);
+            // The name may be the stored value of another constant.
+            if (!stored.equals(choice.name()) && choice.equals(values.constant(choice.name()))) {
+                entries.add(new Label(choice.name()));
+            }
+        } else if (param instanceof Duration duration) {
+            // The label also makes SQL reject an order, which the strings do not have.
+            entries.add(duration.toString());
+            entries.add(new Label(Times.iso(duration)));
+        } else {
+            entries.add(param);
+        }
     }
 
     /** Returns the list for {@link #of} in which each value follows its name. */
@@ -73,7 +101,7 @@ final class Params {
 
     /** How errors refer to the value that is being packed. */
     private String label(int i) {
-        return name == null ? "params[" + i + "]" : "params[" + name + "]";
+        return name == null ? "params[" + (i - labels) + "]" : "params[" + name + "]";
     }
 
     byte[] heap() {
@@ -105,6 +133,10 @@ final class Params {
             name = next.text();
             types[i] = Abi.PARAM_NAME;
             values[i] = add(Text.utf8(name, "a key of params"));
+        } else if (param instanceof Label next) {
+            labels++;
+            types[i] = Abi.PARAM_LABEL;
+            values[i] = add(Text.utf8(next.text(), label(i)));
         } else {
             set(i, plain(label(i), param));
         }
@@ -128,8 +160,6 @@ final class Params {
             return date.toString();
         } else if (param instanceof LocalTime time) {
             return DateTimeFormatter.ISO_LOCAL_TIME.format(time);
-        } else if (param instanceof Duration duration) {
-            return duration.toString();
         } else if (param instanceof Float) {
             // Widening 36.6f yields 36.599998, which does not equal the 36.6 in an event.
             return Double.valueOf(param.toString());
@@ -142,10 +172,6 @@ final class Params {
             return number.bitLength() < Long.SIZE ? (Object) number.longValue() : number.toString();
         } else if (param instanceof UUID id) {
             return id.toString();
-        } else if (param instanceof Enum<?> choice) {
-            return choice.name();
-        } else if (param instanceof Optional<?> value) {
-            return value.orElse(null);
         } else if (param instanceof StreamId stream) {
             return stream.value();
         } else if (param instanceof ByteBuffer buffer) {

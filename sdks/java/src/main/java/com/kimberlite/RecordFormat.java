@@ -161,8 +161,7 @@ final class RecordFormat implements EventFormat {
         } else if (value instanceof byte[] bytes) {
             return Base64.getEncoder().encodeToString(bytes);
         } else if (value instanceof Duration duration) {
-            // Its toString puts a sign on each unit, which ISO 8601 does not allow.
-            return duration.isNegative() ? "-" + duration.negated() : duration.toString();
+            return Times.iso(duration);
         } else if (value instanceof LocalTime time) {
             return DateTimeFormatter.ISO_LOCAL_TIME.format(time);
         } else if (value instanceof Enum<?> constant) {

@@ -38,6 +38,11 @@ final class Times {
                 : Duration.parse(text);
     }
 
+    /** Formats a duration. Its toString puts a sign on each unit, which ISO 8601 does not allow. */
+    static String iso(Duration duration) {
+        return duration.isNegative() ? "-" + duration.negated() : duration.toString();
+    }
+
     /** Converts a time in nanoseconds since the Unix epoch. */
     static Instant instant(long ns) {
         return Instant.ofEpochSecond(

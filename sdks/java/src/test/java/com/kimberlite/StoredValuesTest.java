@@ -7,7 +7,11 @@ import static com.kimberlite.RoundTripTest.decode;
 import static com.kimberlite.RoundTripTest.encode;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.fasterxml.jackson.annotation.JsonProperty;
+import com.fasterxml.jackson.annotation.JsonValue;
 import com.google.gson.JsonObject;
 import com.kimberlite.EventCodecTest.Tier;
 
@@ -24,6 +28,8 @@ import java.time.OffsetDateTime;
 import java.util.ArrayList;
 import java.util.Base64;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.stream.Stream;
 
@@ -125,6 +131,56 @@ class StoredValuesTest {
     record Zoned(OffsetDateTime at) {}
 
     record Small(float weight) {}
+
+    enum Level {
+        @JsonProperty("HIGH")
+        LOW,
+        @JsonProperty("top")
+        HIGH
+    }
+
+    enum Code {
+        FIRST,
+        SECOND;
+
+        @JsonValue
+        int number() {
+            return this == FIRST ? 10 : 11;
+        }
+    }
+
+    enum Ward {
+        @JsonProperty("icu")
+        INTENSIVE_CARE,
+        SURGERY
+    }
+
+    record Renamed(Ward ward, Code code, Duration drift) {}
+
+    record Overlapping(Level level) {}
+
+    /** One parameter finds a value that the formats store differently. */
+    @Test
+    void findsEveryNotation() throws Exception {
+        var events =
+                List.of(
+                        new Renamed(Ward.INTENSIVE_CARE, Code.FIRST, Duration.ofMillis(-1500)),
+                        new Renamed(Ward.SURGERY, Code.SECOND, Duration.ofMillis(1500)));
+        for (EventFormat format : List.of(RECORDS, MAPPER, MAPPER3)) {
+            check(format, events, Renamed.class);
+        }
+        check(
+                MAPPER,
+                List.of(new Overlapping(Level.LOW), new Overlapping(Level.HIGH)),
+                Overlapping.class);
+        try (KimberliteClient client = KimberliteClient.connect("memory:")) {
+            String named = "SELECT :ward = 'INTENSIVE_CARE' AND :ward = 'icu' AND :count = 2";
+            var params = Map.of("ward", Optional.of(Ward.INTENSIVE_CARE), "count", 2);
+            assertTrue(client.query(named, params).get(0).getBoolean(0));
+            String order = "SELECT data ->> 'a' < ? FROM (SELECT '{\"a\":\"PT10H\"}' AS data)";
+            assertThrows(KimberliteException.class, () -> ids(client, order, Duration.ofHours(9)));
+        }
+    }
 
     /** Types that only Java has follow the same rule. */
     @Test
