@@ -198,13 +198,21 @@ pub static PARTS: &[Part] = {
             .needing(&[CPP, CMAKE, GTEST, JSON, SANITIZERS]),
         part(Long, "python-versions", "oldest and newest Python", python::versions)
             .needing(&[PYTHON, CONDA, OPENSSL]),
+        part(Long, "python-hosts", "Python 3.14, web servers and frozen clocks", python::hosts)
+            .needing(&[PYTHON, CONDA]),
         part(Long, "go-versions", "race detector, oldest and newest Go", go::versions)
             .needing(&[GO]),
         part(Long, "typescript-versions", "oldest and newest Node, Bun", typescript::versions)
             .needing(&[NODE, CONDA]),
+        part(Long, "typescript-hosts", "Next.js, Jest, Vitest and jsdom", |root| {
+            packaging(root, "typescript-hosts")
+        })
+        .needing(&[NODE, WASM, CONDA, CHROMIUM]),
         part(Long, "wasm-versions", "the optimized module on every runtime", wasm::versions)
             .needing(&[NODE, WASM, CONDA, CHROMIUM, OPENSSL]),
         part(Long, "java-versions", "oldest and newest installed Java", java::versions)
+            .needing(&[JAVA]),
+        part(Long, "java-hosts", "Spring Boot 3 and 4, Kotlin and Lombok", java::hosts)
             .needing(&[JAVA]),
         part(Long, "java-postgres", "the JDBC driver compared with PostgreSQL's", java::postgres)
             .needing(&[JAVA, POSTGRES]),
@@ -220,6 +228,7 @@ pub static PARTS: &[Part] = {
                 POSTGRES_DRIVERS,
                 CONDA,
             ]),
+        part(Long, "csharp-hosts", "an ASP.NET Core application", csharp::hosts).needing(&[DOTNET]),
         part(Long, "csharp-versions", "oldest and newest .NET", csharp::versions)
             .needing(&[DOTNET, CONDA]),
         part(Manual, "spark", "Spark reads through JDBC and from Parquet", java::spark)
