@@ -6,7 +6,8 @@
 use kimberlite_client::bind_params;
 use kimberlite_wire::{Error, Value, limit};
 
-const COMMENT: &str = "\n; -- param_labels:";
+/// Its start ends a comment of either kind that the statement has left open.
+const COMMENT: &str = "\n/**/; -- param_labels:";
 
 /// A value of the caller's, and its labels.
 pub(super) type Labeled = (Value, Vec<Value>);

@@ -40,6 +40,9 @@ static void check_labels(KmbClient *client) {
   CHECK(kmb_client_query(client, sql, params, 5, &r) == KMB_OK);
   CHECK(kmb_query_result_get_i64(r, 0, 0, &sum) == KMB_OK && sum == 210);
   kmb_query_result_free(r);
+  CHECK(kmb_client_query(client, "SELECT 'gold' = ? /* open", params + 1, 2, &r) == KMB_OK);
+  CHECK(kmb_query_result_get_i64(r, 0, 0, &sum) == KMB_OK && sum == 1);
+  kmb_query_result_free(r);
   LAST(KMB_ERR_INVALID_ARGUMENT, "no value", kmb_client_query(client, sql, unpaired, 2, &r));
   LAST(KMB_ERR_INVALID_ARGUMENT, "no value", kmb_client_query(client, sql, unpaired + 1, 1, &r));
   sql = "SELECT 1";
