@@ -331,7 +331,8 @@ class JacksonFormatTest {
     @SuppressWarnings("JavaUtilDate")
     void writesTheSameBytes() {
         stores(
-                "{'ward':'ICU','opens':{'ICU':'MAY'},'text':'\\uD83D\\uDE00/','large':1.0E-5,'fixed':7,'url':'u','xRay':1}",
+                "{'ward':'ICU','opens':{'ICU':'MAY'},'text':'\\uD83D\\uDE00/',"
+                        + "'large':1.0E-5,'fixed':7,'url':'u','xRay':1}",
                 new Changed(7));
         var value =
                 new Calendars(

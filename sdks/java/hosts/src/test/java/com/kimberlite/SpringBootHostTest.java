@@ -68,7 +68,7 @@ class SpringBootHostTest {
                         "--kimberlite.address=127.0.0.1:" + database,
                         "--kimberlite.token=" + TestServer.TOKEN,
                         "--logging.level.org.springframework.web.servlet.DispatcherServlet=debug",
-                        "--logging.level.org.springframework.beans.factory.support.DisposableBeanAdapter=trace");
+                        "--logging.level.org.springframework.beans.factory.support=trace");
         application =
                 new ProcessBuilder(command)
                         .redirectErrorStream(true)
@@ -98,7 +98,8 @@ class SpringBootHostTest {
     private void terminateDuringRequest() throws Exception {
         try (Socket socket = new Socket(InetAddress.getLoopbackAddress(), port)) {
             String head =
-                    "POST %s?last HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n";
+                    "POST %s?last HTTP/1.1\r\nHost: localhost\r\n"
+                            + "Content-Type: application/json\r\nContent-Length: %d\r\n\r\n";
             socket.getOutputStream().write(head.formatted(PATH, VISIT.length()).getBytes(UTF_8));
             awaitLog(PATH + "?last");
             application.destroy();
