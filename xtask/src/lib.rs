@@ -41,6 +41,7 @@ pub mod targets;
 pub mod test;
 pub mod tools;
 pub mod typescript;
+pub mod typescript_hosts;
 pub mod wasm;
 pub mod wine;
 

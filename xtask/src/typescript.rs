@@ -6,14 +6,14 @@ use std::process::Command;
 
 use crate::native::{self, Artifact, PROFILE};
 use crate::once::once;
-use crate::process::{Arguments, cmd, command, exists, quiet, run, target, words};
-use crate::{files, stamp, tools, wasm};
+use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
+use crate::{files, stamp, tools};
 
 /// The conda-forge packages of the oldest supported Node, and of the newest tested one.
 pub const OLDEST_NODE: &str = "nodejs=18";
 pub const NEWEST_NODE: &str = "nodejs=26";
 
-fn package(root: &Path) -> PathBuf {
+pub(crate) fn package(root: &Path) -> PathBuf {
     root.join("sdks/typescript")
 }
 
@@ -169,28 +169,6 @@ fn run_examples(root: &Path) -> Result<(), String> {
         quiet(example(root, &name).current_dir(&folder))?;
     }
     Ok(())
-}
-
-/// Installs the packages in a project with Next.js, Jest and Vitest, and tests them there.
-pub fn test_hosts(root: &Path, packages: &[PathBuf]) -> Result<(), String> {
-    // Outside the checkout, the hosts cannot find its sources or its node_modules.
-    let project = std::env::temp_dir().join(format!("kimberlite-hosts-{}", std::process::id()));
-    let result = test_hosts_in(root, packages, &files::fresh(project.clone())?);
-    result.and(std::fs::remove_dir_all(&project).map_err(files::named(&project)))
-}
-
-fn test_hosts_in(root: &Path, packages: &[PathBuf], project: &Path) -> Result<(), String> {
-    for name in ["package.json", "package-lock.json"] {
-        files::copy(&package(root).join("test/hosts/project").join(name), &project.join(name))?;
-    }
-    quiet(npm(project, words!("install --ignore-scripts --prefer-offline {packages...}")))?;
-    wasm::compile_with(root, &wasm::build_module(root, PROFILE)?)?;
-    let mut node = Command::new(conda_node(root, NEWEST_NODE)?);
-    node.args(["--test", "--test-concurrency=1"]);
-    node.args(files::inside(&package(root).join("build/hosts"), ".test.mjs")?);
-    node.env("KIMBERLITE_SERVER", native::build_server(root)?);
-    node.env("KIMBERLITE_CHROMIUM", wasm::browser().ok_or("Chromium is missing")?);
-    run(node.env("KIMBERLITE_HOSTS", project).env_remove("KIMBERLITE_NODE_ADDON"))
 }
 
 /// Whether the installed Node is one that the package claims.

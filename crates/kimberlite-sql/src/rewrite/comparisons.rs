@@ -10,7 +10,7 @@ use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day}
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
 use super::labels;
-use super::operand::{Operand, trees};
+use super::operand::{Operand, labeled_in, trees};
 use super::state::{Column, Relation, Rewriter, Usage};
 use super::types::Type;
 use crate::errors::{Result, syntax_error};
@@ -47,7 +47,7 @@ impl<'a> Rewriter<'a> {
             let has_fraction = || constant.time().is_some_and(|time| time.has_fraction());
             self.learned.needs_nanos |= column.is_exported && has_fraction();
         }
-        let labeled = labels::of_any([left, right]);
+        let labeled = labeled_in([left, right]);
         if labeled.is_empty() {
             return coerce(left, comparison, right);
         }

@@ -3,20 +3,11 @@
 //! Events hold an enum as a number or as a name, depending on who wrote them. A parameter has the
 //! number, and equals a string only if that is exactly one of its labels.
 
-use std::ops::RangeInclusive;
-
-use super::operand::Operand;
+use super::operand::{Labeled, Operand};
 use super::state::Rewriter;
 use super::types::Type;
 use crate::interface::Comparison;
 use crate::tree::{Shape, Sought, Sql, call, sql};
-
-/// A parameter, and the later parameters that are its labels.
-#[derive(Clone, Debug, PartialEq)]
-pub(super) struct Labeled {
-    pub(super) parameter: u16,
-    pub(super) labels: RangeInclusive<u16>,
-}
 
 fn parameter(number: u16) -> Sql {
     Sql::leaf(Shape::Parameter(number))
@@ -26,14 +17,6 @@ impl Labeled {
     fn labels(&self) -> impl Iterator<Item = Sql> {
         self.labels.clone().map(parameter)
     }
-}
-
-/// The labeled parameters whose value one of the operands may have, each once.
-pub(super) fn of_any<'a>(operands: impl IntoIterator<Item = &'a Operand>) -> Vec<Labeled> {
-    let mut all = Vec::from_iter(operands.into_iter().flat_map(|it| &it.labeled).cloned());
-    all.sort_by_key(|it| it.parameter);
-    all.dedup();
-    all
 }
 
 /// The SQL in which an operand's strings can be labels. Other types hold only numbers or times.

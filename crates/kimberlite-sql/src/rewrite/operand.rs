@@ -1,12 +1,12 @@
 //! A rewritten expression, and what is known about its values.
 
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use kimberlite_value::{ColumnType, Decimal, DecimalType, ParsedTime, TimeScale};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::digits::{self, Digits};
-use super::labels::{self, Labeled};
 use super::types::{Type, Unit};
 use crate::interface::SortType;
 use crate::tree::{IndexedField, Shape, Sql, Trait, call};
@@ -67,6 +67,21 @@ pub(super) struct Operand {
     pub(super) at: usize,
 }
 
+/// A parameter, and the later parameters that are its labels.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Labeled {
+    pub(super) parameter: u16,
+    pub(super) labels: RangeInclusive<u16>,
+}
+
+/// The labeled parameters whose value one of the operands may have, each once.
+pub(super) fn labeled_in<'a>(operands: impl IntoIterator<Item = &'a Operand>) -> Vec<Labeled> {
+    let mut all = Vec::from_iter(operands.into_iter().flat_map(|it| &it.labeled).cloned());
+    all.sort_by_key(|it| it.parameter);
+    all.dedup();
+    all
+}
+
 impl Operand {
     pub(super) fn new(sql: impl Into<Sql>, value_type: Type) -> Operand {
         Operand { sql: sql.into(), value_type, ..Operand::default() }
@@ -94,7 +109,7 @@ impl Operand {
         let inputs = all.clone().filter(|_| value_type.is_open()).map(|choice| &choice.digits);
         let digits = Digits::from(inputs, write);
         let has_text = all.clone().any(|choice| choice.has_text || choice.is_text());
-        let labeled = labels::of_any(all.clone());
+        let labeled = labeled_in(all.clone());
         let chosen = Operand::new(sql, value_type).scaled_like(all);
         Operand { is_declared, has_text, digits, labeled, ..chosen }
     }

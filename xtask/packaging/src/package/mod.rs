@@ -286,7 +286,7 @@ pub fn test_installers(root: &Path) -> Result<(), String> {
 /// Uses the npm packages in Next.js and in test runners, which it downloads.
 pub fn test_typescript_hosts(root: &Path) -> Result<(), String> {
     let made = make(&Builds::new(root, native::PROFILE, &[])?, &[Package::Typescript])?;
-    xtask::typescript::test_hosts(root, &made[0])
+    xtask::typescript_hosts::test(root, &made[0])
 }
 
 /// Tries the library for another platform with an emulator: in the module of Go, and in a device's
