@@ -41,6 +41,7 @@ impl Target {
         // Rejects a name that is too long, as reads and appends do.
         NamedStream::new(name).lookup()?;
         let started_ms = now_ms();
+        client.backend = Arc::new(client.backend.with_names(NamedStream::guard(name, 0)));
         let found = client.stream_by_name(name, call).await.map_err(Error::without_effect)?;
         let stream = StreamId(found.stream_id);
         // In a request, 0 would select the whole tenant.

@@ -5,10 +5,10 @@ use std::task::{Context, Waker};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    AppendOptions, Config, DataClass, ErrorCode, EventFilter, ReadOptions, Stop, SubjectCondition,
-    SubscribeOptions, block_on,
+    AppendOptions, Config, DataClass, ErrorCode, EventFilter, HoldEventsOptions, ReadOptions, Stop,
+    SubjectCondition, SubscribeOptions, block_on,
 };
-use kimberlite_server::{Server, ServerConfig};
+use kimberlite_server::{Server, ServerConfig, ServerSettings};
 use kimberlite_testbed::TIMEOUT;
 
 use crate::common::proxy::Proxy;
@@ -207,5 +207,31 @@ fn subscriptions_take_names() {
             let page = subscription.next(Some(TIMEOUT)).unwrap().unwrap();
             assert_eq!((subscription.stream(), texts(&page)), (id, expected(1..2)));
         }
+    }
+}
+
+/// An administrative call finds a recreated stream, but does not make old offsets valid for it.
+#[test]
+fn an_administrative_call_keeps_offsets_bound_to_their_stream() {
+    let mut settings = ServerSettings::from(ServerConfig::development(TOKEN));
+    settings.removal.enabled = true;
+    settings.removal_tokens = settings.base.tokens.clone();
+    let server = Server::start_with(settings).unwrap();
+    let embedded = || Client::connect("memory:recreated?allow_removal=true".into()).unwrap();
+    for (client, other) in [(connect(&server), connect(&server)), (embedded(), embedded())] {
+        let old = stream(&other, "s");
+        append(&other, "s", 0).unwrap();
+        assert_eq!(read(&client, "s").unwrap().len(), 1);
+        other.erase_stream("request", old, &Default::default(), &NONE).unwrap();
+        other.delete_stream(old, &Default::default(), &NONE).unwrap();
+        stream(&other, "s");
+        append(&other, "s", 1).unwrap();
+
+        let scope = HoldEventsOptions::default().stream_name("s");
+        assert_eq!(client.hold_events("case", &scope, &NONE).unwrap().events, 1);
+        let mut stale = AppendOptions::default();
+        stale.expected_offset = Some(1);
+        let rejected = client.append_named("s", events(2..3), &stale, &NONE).unwrap_err();
+        assert_eq!(rejected.code, ErrorCode::StreamNotFound);
     }
 }

@@ -1,10 +1,13 @@
 //! Resolves stream names. A call gets its stream id whenever it is queued, including for a retry,
 //! because the next server may have another id for the name.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 
 use super::Session;
 use super::calls::{CallOwner, CallStage, CallState};
+use super::named_stream::NamedStream;
 use super::types::{Call, CallId, CallKind, ConnectionId};
 use crate::error::Error;
 use crate::generated_traits::tag;
@@ -13,7 +16,7 @@ use crate::tagged::Tagged;
 impl Session {
     /// The cached id of a stream name. The next connection may have another one.
     pub fn cached_stream_id(&self, name: &str) -> Option<u64> {
-        self.names.get(name, None)
+        self.names.get(&NamedStream::new(name))
     }
 
     /// Returns whether a call has its stream ids. Otherwise, it has failed or waits for a lookup.
@@ -37,7 +40,7 @@ impl Session {
         }
         let mut missing = None;
         for stream in names.all() {
-            match self.names.get(&stream.name, stream.create) {
+            match self.names.get(stream) {
                 Some(stream_id) => stream.address(&mut call.request, stream_id)?,
                 None => missing = missing.or(Some(stream)),
             }
@@ -45,6 +48,7 @@ impl Session {
         let Some(stream) = missing else { return Ok(true) };
         call.lookups += 1;
         let lookup = stream.lookup()?;
+        let mark = stream.is_guard().then(|| Arc::new(NamedStream::guard(&stream.name, 0)));
         let Tagged { body: request, tags } = stream.tagged_creation().unwrap_or(lookup.into());
         if call.append_stream().is_some() {
             self.unresolved_appends.insert(id);
@@ -58,7 +62,7 @@ impl Session {
         let lookup = Call { request, payload: Bytes::new(), deadline_ms, kind: CallKind::Collect };
         // The time only determines the margin, which is that of the call.
         let lookup =
-            self.add_call(Tagged { body: lookup, tags }, actor, None, CallOwner::Lookup(id), 0);
+            self.add_call(Tagged { body: lookup, tags }, actor, mark, CallOwner::Lookup(id), 0);
         if let Some(lookup) = self.calls.get_mut(&lookup.0) {
             lookup.margin_ms = margin_ms;
         }

@@ -4,12 +4,15 @@
 //! the session rejects. However, a server that restarts from an older copy of its directory assigns
 //! ids again. Each new connection therefore starts a generation, and earlier entries are used only
 //! after an earlier connection has proved that its server is still running.
+//!
+//! Guards have entries of their own. Their lookups tell the caller nothing, so its offsets still
+//! belong to the stream that it last used under the name.
 
 use std::collections::HashMap;
 
 use super::named_stream::NamedStream;
-use crate::generated_contract::{DataClass, limit};
-use crate::generated_messages::{Request, Response};
+use crate::generated_contract::limit;
+use crate::generated_messages::{Request, Response, StreamInfo, StreamInfoResponse};
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
@@ -22,7 +25,7 @@ struct Entry {
 /// The stream names of one session, and therefore of one database and tenant.
 #[derive(Debug, Default)]
 pub struct NameCache {
-    /// By name in lower case.
+    /// By [`key`].
     entries: HashMap<Box<str>, Entry>,
     /// The number of connections that have become usable.
     pub(super) generation: u64,
@@ -30,11 +33,16 @@ pub struct NameCache {
     valid_from: u64,
 }
 
+/// The name in lower case. That of a guard ends with NUL, which no stream's name contains.
+fn key(name: &str, is_guard: bool) -> String {
+    name.to_ascii_lowercase() + if is_guard { "\0" } else { "" }
+}
+
 impl NameCache {
     /// A stream of another class is a miss, so that the server reports the conflict.
-    pub(super) fn get(&self, name: &str, class: Option<DataClass>) -> Option<u64> {
-        let entry = self.entries.get(name.to_ascii_lowercase().as_str())?;
-        let has_class = class.is_none_or(|class| class.number() == entry.data_class);
+    pub(super) fn get(&self, stream: &NamedStream) -> Option<u64> {
+        let entry = self.entries.get(key(&stream.name, stream.is_guard()).as_str())?;
+        let has_class = stream.create.is_none_or(|class| class.number() == entry.data_class);
         (has_class && entry.generation >= self.valid_from).then_some(entry.stream_id)
     }
 
@@ -42,7 +50,7 @@ impl NameCache {
     /// generation. The caller's offsets are from that stream, and may match another by chance.
     pub fn pin(&self, stream: &NamedStream, request: &Request) {
         if stream.has_offset_in(request)
-            && let Some(entry) = self.entries.get(stream.name.to_ascii_lowercase().as_str())
+            && let Some(entry) = self.entries.get(key(&stream.name, false).as_str())
         {
             stream.reached(entry.stream_id);
         }
@@ -50,7 +58,7 @@ impl NameCache {
 
     /// Forgets a name whose stream was not found.
     pub fn remove(&mut self, stream: &NamedStream) {
-        self.entries.remove(stream.name.to_ascii_lowercase().as_str());
+        self.entries.remove(key(&stream.name, stream.is_guard()).as_str());
     }
 
     /// Starts the generation of a new connection, and returns it.
@@ -74,18 +82,28 @@ impl NameCache {
         }
         let streams = match (request, response) {
             (Request::CreateStream(request), Response::CreateStream(body)) => {
-                return self.insert(&request.name, body.stream_id, request.data_class, sent_in);
+                let (stream_id, data_class) = (body.stream_id, request.data_class);
+                let entry = Entry { stream_id, data_class, generation: sent_in };
+                return self.insert(&request.name, false, entry);
             }
             (_, Response::StreamInfo(body)) => std::slice::from_ref(&body.stream),
             (_, Response::ListStreams(body)) => &body.streams,
             _ => return,
         };
-        for stream in streams {
-            self.insert(&stream.name, stream.stream_id, stream.data_class, sent_in);
+        for &StreamInfo { ref name, stream_id, data_class, .. } in streams {
+            self.insert(name, false, Entry { stream_id, data_class, generation: sent_in });
         }
     }
 
-    fn insert(&mut self, name: &str, stream_id: u64, data_class: u8, generation: u64) {
+    /// Learns from the lookup of a guard.
+    pub(super) fn learn_for_guard(&mut self, response: &Response, generation: u64) {
+        if let Response::StreamInfo(StreamInfoResponse { stream, .. }) = response {
+            let StreamInfo { stream_id, data_class, .. } = *stream;
+            self.insert(&stream.name, true, Entry { stream_id, data_class, generation });
+        }
+    }
+
+    fn insert(&mut self, name: &str, is_guard: bool, entry: Entry) {
         if name.len() as u64 > limit::STREAM_NAME_BYTES {
             return;
         }
@@ -98,7 +116,6 @@ impl NameCache {
                 !index.is_multiple_of(8)
             });
         }
-        self.entries
-            .insert(name.to_ascii_lowercase().into(), Entry { stream_id, data_class, generation });
+        self.entries.insert(key(name, is_guard).into(), entry);
     }
 }

@@ -42,7 +42,8 @@ impl NamedStream {
         NamedStream { name: name.into(), create: None, stream_id, usage: Usage::Whole, others }
     }
 
-    /// Makes the requests that have this id fail unless it is the id of the name.
+    /// Makes the requests that have this id fail unless it is the id of the name. With the id 0,
+    /// it marks the lookup of that id.
     #[doc(hidden)]
     pub fn guard(name: &str, stream_id: u64) -> NamedStream {
         let stream_id = AtomicU64::new(stream_id);
@@ -63,13 +64,20 @@ impl NamedStream {
     /// All names of the call, starting with this one.
     #[doc(hidden)]
     pub fn all(&self) -> impl Iterator<Item = &NamedStream> {
-        std::iter::once(self).chain(&self.others)
+        let is_lookup = self.is_guard() && self.stream_id() == 0;
+        (!is_lookup).then_some(self).into_iter().chain(&self.others)
+    }
+
+    /// Whether it is from [`NamedStream::guard`].
+    #[doc(hidden)]
+    pub fn is_guard(&self) -> bool {
+        self.usage == Usage::Guard
     }
 
     /// Whether a request depends on the name. A guard ignores requests for other streams.
     #[doc(hidden)]
     pub fn applies_to(&self, request: &Request) -> bool {
-        self.usage != Usage::Guard || request.stream_id() == self.stream_id()
+        !self.is_guard() || request.stream_id() == self.stream_id()
     }
 
     /// Whether it is the call's only name, and that of the stream that is read or appended to.

@@ -206,7 +206,9 @@ impl Session {
             if let Err(e) = response_check::check(&call.request, &body, call.is_repeat) {
                 return self.invalid_response(id, e);
             }
-            if let Some(conn) = self.connections.get(&connection) {
+            if call.stream.as_ref().is_some_and(|stream| stream.is_guard()) {
+                self.names.learn_for_guard(&body, call.generation);
+            } else if let Some(conn) = self.connections.get(&connection) {
                 self.names.learn(&call.request, &body, conn.generation, call.generation);
             }
             if let Some(stream) = &call.stream {

@@ -265,7 +265,9 @@ fn transactions_keep_their_order() {
 fn a_guard_stops_a_request_for_a_reassigned_id() {
     for (stream_id, resent) in [(1, vec!["verify"]), (2, vec![])] {
         let mut script = Script::new(1);
-        script.list(vec![info("a", 1)]);
+        let lookup = NamedStream::new("a").lookup().unwrap();
+        script.call_with(Some(NamedStream::guard("a", 0)), lookup);
+        script.found(0, "a", 1);
         let verify = Request::Verify(VerifyRequest { stream_id: 1 });
         script.call_with(Some(NamedStream::guard("a", 1)), verify);
         let (connection, ..) = script.requests.remove(0);

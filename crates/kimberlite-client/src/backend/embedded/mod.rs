@@ -98,9 +98,15 @@ impl EmbeddedBackend {
     ) -> Result<Answer, Error> {
         let deadline = CallDeadline::new(request.body.operation().name(), timeout, stop);
         let actor = actor.as_ref();
-        let turn = self.resolve(actor, stream, request, &deadline).await?;
+        // An open database never reassigns an id, so a guard has nothing to confirm.
+        let is_guarded = stream.is_some_and(NamedStream::is_guard);
+        let turn = self.resolve(actor, stream.filter(|_| !is_guarded), request, &deadline).await?;
         let sent = pin!(self.send(actor, request, payload, &deadline));
-        release_when_queued(turn, sent).await
+        let answer = release_when_queued(turn, sent).await?;
+        if !is_guarded {
+            self.learn_names(&request.body, &answer.body);
+        }
+        Ok(answer)
     }
 
     /// Sends a request, again if the engine has no room for it.
@@ -182,13 +188,7 @@ impl EmbeddedBackend {
         let reply = database.handle(call, payload);
         // A waiting call must not keep the memory of a closed database.
         drop(database);
-        let reply = self.pending.bounded(reply, deadline).await??;
-        if let Request::CreateStream(_) | Request::StreamInfo(_) | Request::ListStreams(_) =
-            request.body
-        {
-            lock(&self.names).learn(&request.body, &reply.response.body, 0, 0);
-        }
-        Ok(reply)
+        self.pending.bounded(reply, deadline).await?
     }
 
     /// Sends a request and returns its payload as it arrives. The timeout bounds the wait for the

@@ -55,7 +55,9 @@ impl EmbeddedBackend {
                     let creation = stream.tagged_creation().unwrap_or(stream.lookup()?.into());
                     // Boxed, because it is large and rarely needed.
                     let sent = Box::pin(self.send(actor, &creation, Bytes::new(), deadline));
-                    match sent.await?.body {
+                    let created = sent.await?.body;
+                    self.learn_names(&creation.body, &created);
+                    match created {
                         Response::CreateStream(created) => created.stream_id,
                         other => return Err(unexpected_response(&other)),
                     }
@@ -74,11 +76,12 @@ impl EmbeddedBackend {
         stream: &NamedStream,
         deadline: &CallDeadline<'_>,
     ) -> Result<Option<u64>, Error> {
-        let (lookup, timeout) = (stream.lookup()?.into(), deadline.left());
+        let (lookup, timeout) = (Tagged::from(stream.lookup()?), deadline.left());
         match self
             .begin(actor, &lookup, Bytes::new(), timeout, deadline)
             .await
             .map(|reply| reply.response.body)
+            .inspect(|found| self.learn_names(&lookup.body, found))
         {
             Ok(Response::StreamInfo(found)) => {
                 let has_class = stream.create.is_none_or(|c| c.number() == found.stream.data_class);
@@ -90,6 +93,14 @@ impl EmbeddedBackend {
                 if stream.create.is_some() { Ok(None) } else { Err(e) }
             }
             Err(e) => Err(e),
+        }
+    }
+
+    /// Remembers the ids of the names in a response.
+    pub(super) fn learn_names(&self, request: &Request, response: &Response) {
+        if let Request::CreateStream(_) | Request::StreamInfo(_) | Request::ListStreams(_) = request
+        {
+            lock(&self.names).learn(request, response, 0, 0);
         }
     }
 
