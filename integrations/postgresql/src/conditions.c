@@ -245,10 +245,10 @@ int kfdw_condition_values(const Condition *condition, ExprContext *context, Datu
   return count;
 }
 
-// A function's variables may come from rows, and reach its statements as constants. Only strings
-// that the client has sent are known to be supplied.
+// A function's variables and the arguments of EXECUTE may come from rows, and reach the statement
+// as constants. Only strings that the client has sent are known to be supplied.
 static bool may_be_found(const Condition *condition, const Datum *values, int count) {
-  if (condition->is_found || !condition->is_in_function) return condition->is_found;
+  if (condition->is_found || !condition->is_indirect) return condition->is_found;
   if (compared_type(condition) != TEXTOID) return true;
   for (int i = 0; i < count; i++) {
     if (!kfdw_is_in_request(TextDatumGetCString(values[i]))) return true;

@@ -132,8 +132,8 @@ extern Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null);
 // origin.c
 
 extern bool kfdw_reads_rows(Expr *expression);
-// Whether a function, a trigger or a DO block runs the current statement.
-extern bool kfdw_is_in_function(void);
+// Whether a function, a trigger, a DO block or EXECUTE runs the current statement.
+extern bool kfdw_is_indirect(const EState *state);
 // Whether the client's statement has the string as a literal or a parameter.
 extern bool kfdw_is_in_request(const char *value);
 
@@ -152,7 +152,7 @@ typedef struct Condition {
   bool is_array;
   // Whether the value comes from rows, as a join key does, rather than from the user.
   bool is_found;
-  bool is_in_function;
+  bool is_indirect;
   Expr *value;
   ExprState *state;
 } Condition;

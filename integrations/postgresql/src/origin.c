@@ -9,24 +9,36 @@
 #include "catalog/pg_type.h"
 #include "nodes/nodeFuncs.h"
 #include "nodes/params.h"
+#include "tcop/pquery.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
 
-static bool is_user_function(Oid function, void *unused) { return function >= FirstNormalObjectId; }
+// A user's function may read tables, as the XML exports do. A setting may have been set from a row.
+static bool may_return_rows(Oid function, void *unused) {
+  return function >= FirstNormalObjectId || function == F_CURRENT_SETTING_TEXT ||
+         function == F_CURRENT_SETTING_TEXT_BOOL || get_func_rettype(function) == XMLOID;
+}
 
-// Joins and subqueries pass their values as executor parameters. A user's function may read tables.
+// Joins and subqueries pass their values as executor parameters.
 static bool reads_rows(Node *node, void *unused) {
   if (!node) return false;
   return IsA(node, Var) || (IsA(node, Param) && ((Param *)node)->paramkind != PARAM_EXTERN) ||
-         check_functions_in_node(node, is_user_function, NULL) ||
+         check_functions_in_node(node, may_return_rows, NULL) ||
          expression_tree_walker(node, reads_rows, NULL);
 }
 
 bool kfdw_reads_rows(Expr *expression) { return reads_rows((Node *)expression, NULL); }
 
-// Every function that runs SQL adds an error context. A client's own statement has only that of its
-// parameters. Executor hooks would miss the statement that loads this library.
-bool kfdw_is_in_function(void) {
+bool kfdw_is_indirect(const EState *state) {
+  // EXECUTE computes its arguments, and runs another statement's text in a hidden, named portal.
+  bool is_execute = ActivePortal && !ActivePortal->visible && ActivePortal->name[0];
+  if (is_execute || !debug_query_string || strcmp(state->es_sourceText, debug_query_string) != 0) {
+    return true;
+  }
+  // Every function that runs SQL adds an error context. A client's own statement has only that of
+  // its parameters. Executor hooks would miss the statement that loads this library.
   for (ErrorContextCallback *context = error_context_stack; context; context = context->previous) {
     if (context->callback != ParamsErrorCallback) return true;
   }

@@ -227,7 +227,10 @@ FUNCTIONS = """
         FOR i IN EXECUTE format('SELECT id FROM visits WHERE subject = %L', $1) LOOP END LOOP;
         RETURN 2; END $$;
     CREATE FUNCTION by_offset(bigint) RETURNS text LANGUAGE plpgsql
-        AS 'BEGIN RETURN (SELECT type FROM visits WHERE id = $1); END'
+        AS 'BEGIN RETURN (SELECT type FROM visits WHERE id = $1); END';
+    CREATE FUNCTION recalled() RETURNS text STABLE LANGUAGE sql
+        AS 'SELECT patient FROM recalls ORDER BY n OFFSET 1 LIMIT 1';
+    PREPARE lookup AS SELECT * FROM visits WHERE subject = $1
 """
 
 
@@ -238,12 +241,16 @@ def test_a_function_narrows_the_report_by_the_clients_strings(box: Sandbox) -> N
     doctor = box.connect(user)
     assert rows(doctor, "SELECT in_sql('patient/1'), in_loop('patient/2')") == [(2, 2)]
     assert rows(doctor, "SELECT in_sql(%s), in_loop(%s)", "patient/3", "patient/4") == [(2, 2)]
-    doctor.execute("PREPARE p AS SELECT data FROM visits WHERE id = $1; EXECUTE p(5)")
+    doctor.execute("PREPARE p AS SELECT data FROM visits WHERE subject = $1")
+    doctor.execute("EXECUTE p('patient/5')")
     assert rows(doctor, "SELECT type FROM visits WHERE id = %s", 6) == [("admitted",)]
     assert box.subjects_seen_by(user) == {f"patient/{number}" for number in range(1, 7)}
 
 
 FINDING_QUERIES = [
+    "EXECUTE lookup(recalled())",
+    "EXPLAIN ANALYZE EXECUTE lookup(recalled())",
+    "SELECT * FROM visits WHERE subject = current_setting('app.patient')",
     "SELECT in_sql(patient) FROM recalls",
     "SELECT in_loop(patient) FROM recalls",
     "SELECT by_offset(n) FROM recalls",
@@ -277,6 +284,7 @@ def test_the_trail_does_not_reveal_an_erased_join_key(
             f"UPDATE recalls SET n = {number}, patient = 'patient/' || {number},"
             f" mrn = 'M-' || {number}"
         )
+        box.db.execute("SELECT set_config('app.patient', recalled(), false)")
         for purpose, sql in enumerate(FINDING_QUERIES):
             box.db.execute(f"SET kimberlite.purpose = '{purpose}'")
             assert rows(box.db, sql), sql
