@@ -14,6 +14,7 @@ import (
 
 	"github.com/kimberlitedb/kimberlite-go/internal/marshaled"
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
+	"github.com/kimberlitedb/kimberlite-go/internal/strictjson"
 )
 
 // arguments are the parameters of a statement, packed for the library.
@@ -123,6 +124,9 @@ func labels(arg, bound any) []string {
 	}
 	if bound == nil || !own.IsValid() || own.Kind() == reflect.Struct {
 		return nil
+	}
+	if duration, isDuration := own.Interface().(time.Duration); isDuration {
+		return strictjson.DurationNotations(duration)
 	}
 	name, hasName := marshaled.Scalar(own).(string)
 	if class, isClass := own.Interface().(DataClass); isClass {

@@ -83,7 +83,8 @@ type QueryOptions struct {
 // Arguments fill in ? and ?1. They can be nil, integers, floating-point numbers, booleans, strings,
 // []byte, a [time.Time], which compares with timestamp, any [driver.Valuer], and
 // pointers to these. A type with a MarshalText or MarshalJSON method also equals the string that it
-// writes in events, so an enum finds both its name and its number. For a list, write
+// writes in events, so an enum finds both its name and its number. A [time.Duration] equals its
+// nanoseconds and the strings that other SDKs store. For a list, write
 // IN (SELECT value FROM json_each(?)) and pass its JSON. It returns [ErrQuerySyntax], whose
 // [Error.Value] is the byte offset in the statement, or [ErrQueryExecution].
 //

@@ -211,6 +211,11 @@ func TestMarshaledValuesMatchBothForms(t *testing.T) {
 	matches(t, net.ParseIP("10.0.0.1"), `"10.0.0.2"`, `"10.0.0.1"`)
 	matches(t, netip.MustParseAddr("::1"), `"::2"`, `"::1"`)
 	matches(t, *big.NewInt(7), `8`, `7`)
+	matches(t, time.Duration(0), `"PT1S"`, `0`, `"PT0S"`, `"00:00:00"`)
+	matches(t, 48*time.Hour, `"PT2H"`, `"PT48H"`, `"P2D"`, `"2.00:00:00"`)
+	matches(t, 25*time.Hour+time.Second/2, `1`, `"PT25H0.5S"`, `"P1DT1H0.5S"`,
+		`"1.01:00:00.5000000"`, `90000500000000`)
+	matches(t, -90*time.Minute, `"PT1H30M"`, `"-PT1H30M"`, `"PT-1H-30M"`, `"-01:30:00"`)
 	matches(t, sql.Null[tier]{V: 1, Valid: true}, `0`, `"gold"`, `1`)
 
 	client := samples(t, `"1"`, `2`, `"SECRET"`)
@@ -218,6 +223,7 @@ func TestMarshaledValuesMatchBothForms(t *testing.T) {
 	const ordered = "SELECT id FROM samples WHERE id < ? AND data ->> '$' > ?"
 	expectRows(t, client, []int{1}, ordered, 2, tier(1))
 	refused[int](t, client, "= or IN", ordered, 3, tier(1))
+	refused[int](t, client, "= or IN", ordered, 3, time.Hour)
 	expect(t, client, false, "SELECT '***' = ?", redacted("SECRET"))
 	expect(t, client, "samples", "SELECT name FROM _streams WHERE data_class = ?",
 		kimberlite.DataClassNonPHI)

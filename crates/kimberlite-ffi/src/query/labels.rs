@@ -4,7 +4,7 @@
 //! comment therefore rejects the number of values, which tells the client that it lacks labels.
 
 use kimberlite_client::bind_params;
-use kimberlite_wire::{Error, Value, limit};
+use kimberlite_wire::{Error, ErrorCode, Value, limit};
 
 /// Its start ends a comment of either kind that the statement has left open.
 const COMMENT: &str = "\n/**/; -- param_labels:";
@@ -48,18 +48,37 @@ pub(super) fn for_older_server<'a>(
     sql: &'a str,
     sent: &'a [Value],
 ) -> Result<(&'a str, &'a [Value]), Error> {
-    let count = |entry: &str| entry.split_once('=')?.1.parse::<usize>().ok();
-    let plain = sql.rsplit_once(COMMENT).and_then(|(plain, entries)| {
-        let labels: usize = entries.split_ascii_whitespace().map(count).sum::<Option<_>>()?;
-        Some((plain, sent.get(..sent.len().checked_sub(labels)?)?))
-    });
     let is_older = error.detail.starts_with(&format!("params holds {} values;", sent.len()));
-    let plain = plain.filter(|_| is_older).ok_or(error)?;
+    let Some((plain, entries)) = sql.rsplit_once(COMMENT).filter(|_| is_older) else {
+        return Err(error);
+    };
+    let mut own = sent;
+    for entry in entries.split_ascii_whitespace() {
+        let parsed = entry.split_once('=').and_then(|(number, count)| {
+            let value = sent.get(number.parse::<usize>().ok()?.checked_sub(1)?)?;
+            Some((value, own.get(..own.len().checked_sub(count.parse().ok()?)?)?))
+        });
+        match parsed {
+            None => return Err(error),
+            Some((Value::String(text), _)) if is_duration_or_time(text) => {
+                let detail = "the server is too old to compare a duration or a time of day in all \
+                              its notations; upgrade it, or pass the stored string";
+                return Err(Error::new(ErrorCode::VersionMismatch, detail));
+            }
+            Some((_, shorter)) => own = shorter,
+        }
+    }
     tracing::warn!(
-        "the server is too old to match an enum or a duration in all its stored forms, so the \
-         query matches only the parameter's own value; upgrade the server"
+        "the server is too old to match a parameter such as an enum in all its stored forms, so \
+         the query matches only the parameter's own value; upgrade the server"
     );
-    Ok(plain)
+    Ok((plain, own))
+}
+
+/// No released SDK binds these as strings with labels, so no program depends on their old result.
+fn is_duration_or_time(text: &str) -> bool {
+    let units = text.trim_start_matches('-').strip_prefix("PT").unwrap_or_default();
+    text.contains(':') || units.starts_with(|first: char| first == '-' || first.is_ascii_digit())
 }
 
 #[cfg(test)]
@@ -78,5 +97,10 @@ mod tests {
         assert_eq!(for_older_server(rejection(4), &sql, &sent), Ok((own, &[two, Value::Null][..])));
         assert_eq!(for_older_server(rejection(2), &sql, &sent), Err(rejection(2)));
         assert_eq!(for_older_server(rejection(4), own, &sent), Err(rejection(4)));
+
+        for (text, is_sent) in [("PTSD", true), ("-PT2H", false), ("02:00:00", false)] {
+            let sent = [text, "", "a", "b"].map(|text| Value::String(text.into()));
+            assert_eq!(for_older_server(rejection(4), &sql, &sent).is_ok(), is_sent, "{text}");
+        }
     }
 }
