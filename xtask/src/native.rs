@@ -226,6 +226,17 @@ mod tests {
         }
     }
 
+    /// With its feature `signal`, Tokio gives each runtime a copy of one process-wide socket, which
+    /// a forked child would share with its parent.
+    #[test]
+    fn packaged_libraries_have_no_signal_socket() {
+        for artifact in [Artifact::Library, Artifact::Addon, Artifact::AllInOne, Artifact::Engine] {
+            let crates = crates(&mut cargo(&crate::root(), artifact.arguments()));
+            let mut tokio = crates.iter().filter(|(name, _)| name == "tokio");
+            assert!(!tokio.any(|(_, features)| features.contains("signal")), "{artifact:?}");
+        }
+    }
+
     /// The quickstart compiles only what it runs, and the tests need not compile any of it again.
     #[test] // slow
     fn the_quickstart_builds_a_subset_of_the_tests() {
