@@ -80,8 +80,8 @@ inline Result<std::unique_ptr<KmbOptions, Freed<kmb_options_free>>> raw_options(
                                      &detail);
     } else if constexpr (std::is_same_v<Value, bool>) {
       const std::string_view text = value ? "true" : "false";
-      error = kmb_options_set_string(made, name.data(), name.size(), text.data(), text.size(),
-                                     &detail);
+      error =
+          kmb_options_set_string(made, name.data(), name.size(), text.data(), text.size(), &detail);
     } else if constexpr (std::is_same_v<Value, std::chrono::milliseconds>) {
       error = kmb_options_set_u64(made, name.data(), name.size(), milliseconds(value), &detail);
     } else {

@@ -70,6 +70,7 @@ fn client() {
     table.finish(&[
         ("ConnectOptions::key_sources", "accepts every source; connect_with reads it"),
         ("ConnectOptions::token_file", "accepts every path; connect_with validates it"),
+        ("process::inherited", "only formats an error"),
         ("host::install_clock", HOST),
         ("host::install_spawner", HOST),
         ("Page::of_batch", "takes a batch, which was checked"),
