@@ -4,6 +4,7 @@
 //! value must be sent as bytes, so that it cannot make other events unreadable.
 
 use std::borrow::Cow;
+use std::collections::HashMap;
 
 use serde_json::value::RawValue;
 
@@ -12,6 +13,8 @@ const MAX_DEPTH: usize = 60;
 /// Jackson's limits.
 const MAX_NUMBER_BYTES: usize = 1_000;
 const MAX_NAME_BYTES: usize = 50_000;
+/// Comparing all pairs of this many names is faster than hashing them.
+const MAX_COMPARED_NAMES: usize = 32;
 
 /// Whether the text is JSON that common parsers accept with their default settings.
 pub fn is_portable_json(text: &str) -> bool {
@@ -46,10 +49,8 @@ fn check(json: &str, is_number: impl Fn(&str) -> bool) -> Option<()> {
             }
             b']' | b'}' => {
                 depth -= 1;
-                let own = &mut names[first_names[depth]..];
-                own.sort_unstable();
                 // Gson and org.json reject a repeated name.
-                own.windows(2).all(|pair| pair[0] != pair[1]).then_some(())?;
+                are_distinct(&names[first_names[depth]..]).then_some(())?;
                 names.truncate(first_names[depth]);
             }
             b'"' => {
@@ -73,15 +74,33 @@ fn check(json: &str, is_number: impl Fn(&str) -> bool) -> Option<()> {
     Some(())
 }
 
+/// The browser package already has this type of map, whereas a sort would enlarge it.
+fn are_distinct(names: &[Cow<'_, str>]) -> bool {
+    let mut indexed = names.iter().map(|name| &**name).enumerate();
+    if names.len() <= MAX_COMPARED_NAMES {
+        return indexed.all(|(index, name)| names[..index].iter().all(|earlier| earlier != name));
+    }
+    let mut seen: HashMap<&str, usize> = HashMap::new();
+    indexed.all(|(index, name)| seen.insert(name, index).is_none())
+}
+
 /// Returns the string at the start of the JSON, and the length of its token. `None` if it has an
 /// unpaired surrogate, which PHP and jq reject.
 fn leading_string(json: &str) -> Option<(Cow<'_, str>, usize)> {
-    let end = 1 + json.bytes().skip(1).position(|byte| matches!(byte, b'"' | b'\\'))?;
-    if json.as_bytes()[end] == b'"' {
-        return Some((json[1..end].into(), end + 1));
+    let (bytes, mut end, mut has_escapes) = (json.as_bytes(), 1, false);
+    loop {
+        end += bytes.get(end..)?.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
+        if bytes[end] == b'"' {
+            break;
+        }
+        has_escapes = true;
+        end += 2;
     }
-    let mut values = serde_json::Deserializer::from_str(json).into_iter::<String>();
-    Some((values.next()?.ok()?.into(), values.byte_offset()))
+    let text = match has_escapes {
+        true => serde_json::from_str::<String>(&json[..=end]).ok()?.into(),
+        false => json[1..end].into(),
+    };
+    Some((text, end + 1))
 }
 
 #[cfg(test)]
@@ -94,6 +113,10 @@ mod tests {
         let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
         let named = |bytes| format!("{{\"{}\":1}}", "n".repeat(bytes));
         let fraction = |digits| format!("-0.{}", "1".repeat(digits));
+        let wide = |last| {
+            let members = Vec::from_iter((0..40).map(|name| format!("\"{name}\":1")));
+            format!("{{{},\"{last}\":1}}", members.join(","))
+        };
         for (portable, other) in [
             (r#""\ud83d\ude00""#, r#""\ud83d""#),
             (r#""\\ud83d""#, r#""\\\ude00""#),
@@ -103,6 +126,7 @@ mod tests {
             (r#"["1e999","\"[",1e-999,0e999,true,false]"#, "[1,-1E+999]"),
             ("1.7976931348623157e308", "1.7976931348623159e308"),
             (&"9".repeat(308), &"9".repeat(309)),
+            (&wide(40), &wide(7)),
             (&fraction(997), &fraction(998)),
             (&nested(MAX_DEPTH), &nested(MAX_DEPTH + 1)),
             (&named(MAX_NAME_BYTES), &named(MAX_NAME_BYTES + 1)),

@@ -65,7 +65,7 @@ def other_notations(duration: timedelta) -> list[str]:
     """Returns what Pydantic, .NET and Java store where it differs from ``format_duration``."""
     own, size = format_duration(duration), abs(duration)
     sign = "-" if own[0] == "-" else ""
-    clock = (datetime.min + size % timedelta(days=1)).time().isoformat()  # noqa: DTZ901
+    clock = (datetime.min + size % timedelta(days=1)).time().isoformat()
     days = f"{size.days}." if size.days else ""
     notations = [f"{sign}{days}{clock}{'0' if size.microseconds else ''}"]
     if size.days:
