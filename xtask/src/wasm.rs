@@ -61,6 +61,8 @@ pub fn build_module(root: &Path, profile: &str) -> Result<PathBuf, String> {
         if profile == SHIPPED {
             // Otherwise, the linker pads every index and address to five bytes.
             build.args(["--", "-Clink-arg=--compress-relocations"]);
+            // Static data follows the stack, and an address below 1 MiB takes one byte less.
+            build.arg("-Clink-arg=-zstack-size=917504");
             build.env("CARGO_ENCODED_RUSTFLAGS", cross::portable_flags(root).join("\x1f"));
         }
         run(build)

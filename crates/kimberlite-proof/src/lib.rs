@@ -34,3 +34,5 @@ pub use record::{Erase, ErasedRange, Expire, Head, LedgerEntry, Policy, Restore,
 #[cfg(not(target_family = "wasm"))]
 pub use signer::Signer;
 pub use tenant_move::{Move, MoveStep};
+#[doc(hidden)]
+pub use text::to_base64;

@@ -19,8 +19,13 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub(crate) fn to_base64(bytes: &[u8]) -> String {
-    STANDARD.encode(bytes)
+#[doc(hidden)]
+pub fn to_base64(bytes: &[u8]) -> String {
+    // The message for an impossible failure in `Engine::encode` would enlarge the browser package.
+    let mut encoded = vec![0; bytes.len().div_ceil(3) * 4];
+    let written = STANDARD.encode_slice(bytes, &mut encoded);
+    debug_assert!(written.is_ok_and(|len| len == encoded.len()));
+    String::from_utf8(encoded).unwrap_or_default()
 }
 
 /// Accepts only the canonical encoding.

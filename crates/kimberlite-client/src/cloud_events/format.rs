@@ -1,7 +1,5 @@
 //! Writes CloudEvents.
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, SecondsFormat};
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::{Attributes, Error, limit};
@@ -102,6 +100,6 @@ fn data_member(data: &[u8], context: &Members<'_>) -> Option<(&'static str, Stri
     match json {
         _ if data.is_empty() => None,
         Some(json) => Some(("data", json)),
-        None => Some(("data_base64", quoted(&STANDARD.encode(data)))),
+        None => Some(("data_base64", quoted(&kimberlite_proof::to_base64(data)))),
     }
 }

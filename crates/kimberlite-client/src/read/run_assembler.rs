@@ -118,7 +118,11 @@ impl RunOrder {
             return Ok(());
         }
         if first < place || ![0, first.stream_id].contains(&self.stream_id) {
-            let detail = format!("the response continues at {first:?}, but it was at {place:?}");
+            let detail = format!(
+                "the response continues at {}, but it was at {}",
+                shown(first),
+                shown(place)
+            );
             return Err(Error::protocol(detail));
         }
         if run.events.count() > 0 {
@@ -194,4 +198,8 @@ impl RunAssembler {
     pub(crate) fn finish(&self) -> Result<(), Error> {
         self.chunks.finish("a run of events")
     }
+}
+
+fn shown(Place { position, stream_id, offset }: Place) -> String {
+    format!("position {position}, stream {stream_id}, offset {offset}")
 }
