@@ -20,7 +20,7 @@ pub fn is_audit(name: &str) -> bool {
 pub const ATTRIBUTE_PREFIX: &str = "kimberlite$";
 
 /// Directly follows a parameter whose value a program has found in data, such as a join key. The
-/// audit trail does not record such a value. Earlier servers ignore the comment.
+/// audit trail records such a value only in erasable form. Earlier servers ignore the comment.
 pub const FOUND_MARK: &str = "/*found*/";
 
 /// The tables that a statement may read.

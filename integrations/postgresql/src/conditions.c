@@ -245,8 +245,8 @@ int kfdw_condition_values(const Condition *condition, ExprContext *context, Datu
   return count;
 }
 
-// A function's variables and the arguments of EXECUTE may come from rows, and reach the statement
-// as constants. Only strings that the client has sent are known to be supplied.
+// A function's variables and results, and the arguments of EXECUTE, may come from rows, and reach
+// the statement as constants. Only strings that the client has sent are known to be supplied.
 static bool may_be_found(const Condition *condition, const Datum *values, int count) {
   if (condition->is_found || !condition->is_indirect) return condition->is_found;
   if (compared_type(condition) != TEXTOID) return true;
@@ -271,7 +271,7 @@ Binding kfdw_append_condition(Statement *statement, const Condition *condition,
   } else {
     kfdw_bind_integer(statement, 0);
   }
-  // The mark keeps the value out of the audit trail. Earlier servers ignore it.
+  // The mark makes the audit trail's record of the value erasable. Earlier servers ignore it.
   const char *param = is_found ? "?/*found*/" : "?";
   appendStringInfo(sql, " %s %s ", keyword, condition->target);
   if (!condition->is_exact) {

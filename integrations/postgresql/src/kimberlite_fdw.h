@@ -132,8 +132,9 @@ extern Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null);
 // origin.c
 
 extern bool kfdw_reads_rows(Expr *expression);
-// Whether a function, a trigger, a DO block or EXECUTE runs the current statement.
-extern bool kfdw_is_indirect(const EState *state);
+// Whether the planner has computed a value, or a function, a trigger, a DO block or EXECUTE runs
+// its statement.
+extern bool kfdw_is_indirect(const EState *state, Expr *value);
 // Whether the client's statement has the string as a literal or a parameter.
 extern bool kfdw_is_in_request(const char *value);
 

@@ -1,7 +1,7 @@
 // Distinguishes the values that a client has supplied from those that its query has found in rows.
 //
-// The audit trail cannot be erased, so it may record only the former. A value of unknown origin
-// counts as found, which widens an access report but never omits an access.
+// The audit trail keeps the former permanently, and the latter only until the next erasure. A value
+// of unknown origin counts as found, which can widen an access report but never omits an access.
 
 #include "kimberlite_fdw.h"
 
@@ -31,7 +31,16 @@ static bool reads_rows(Node *node, void *unused) {
 
 bool kfdw_reads_rows(Expr *expression) { return reads_rows((Node *)expression, NULL); }
 
-bool kfdw_is_indirect(const EState *state) {
+// The planner replaces a call of an IMMUTABLE function, which may nevertheless read tables, with a
+// constant that has no position in the statement.
+static bool is_computed(Node *node, void *unused) {
+  if (!node) return false;
+  return (IsA(node, Const) && ((Const *)node)->location < 0) ||
+         expression_tree_walker(node, is_computed, NULL);
+}
+
+bool kfdw_is_indirect(const EState *state, Expr *value) {
+  if (is_computed((Node *)value, NULL)) return true;
   // EXECUTE computes its arguments, and runs another statement's text in a hidden, named portal.
   bool is_execute = ActivePortal && !ActivePortal->visible && ActivePortal->name[0];
   if (is_execute || !debug_query_string || strcmp(state->es_sourceText, debug_query_string) != 0) {

@@ -129,7 +129,7 @@ static void begin_scan(ForeignScanState *node, int flags) {
     Condition *condition = kfdw_condition(scan->table, plan->scan.scanrelid, lfirst(cell));
     if (!condition || !condition->is_exact) scan->limit = NIL;
     if (!condition) continue;
-    condition->is_indirect = kfdw_is_indirect(node->ss.ps.state);
+    condition->is_indirect = kfdw_is_indirect(node->ss.ps.state, condition->value);
     condition->state = ExecInitExpr(condition->value, &node->ss.ps);
     scan->conditions = lappend(scan->conditions, condition);
   }

@@ -1,4 +1,4 @@
-"""A join looks up its keys, switches to one scan if there are many, and records none of them."""
+"""A join looks up its keys, switches to one scan if there are many, and records them erasably."""
 
 from __future__ import annotations
 
@@ -99,8 +99,8 @@ def test_a_large_join_switches_to_one_scan(box: Sandbox) -> None:
     analyst, before = box.connect(user), queries_received(box)
     assert column(analyst, "SELECT count(*) FROM visits JOIN labs USING (subject)") == [6000]
     assert 2000 < queries_received(box) - before < 3000
-    records = box.client.query("SELECT count(*) FROM _audit WHERE event = 'query_started'")
-    assert records[0][0] == 3
+    records = dict(box.client.query("SELECT event, count(*) FROM _audit GROUP BY 1"))
+    assert (records["query_started"], records["query_found"]) == (3, 2500)
     assert len(box.subjects_seen_by(user)) == 6000
 
 
@@ -204,20 +204,24 @@ def test_a_range_within_a_large_key_stays_remote(box: Sandbox) -> None:
     assert box.remote_queries(sql.format("")) == [2]
 
 
-def test_supplied_conditions_narrow_the_report_of_a_join(box: Sandbox) -> None:
+def test_keys_narrow_the_report_of_a_join_until_an_erasure(box: Sandbox) -> None:
     add_patients(box)
     join = "SELECT count(*) FROM recalls JOIN visits ON subject = patient WHERE "
+    # The rows of each join, and the patients that its supplied conditions leave.
     cases = {
-        "true": (6, 30),
-        f"type = 'discharged' AND {PERIOD}": (3, 20),
+        "true": (6, 29),
+        f"type = 'discharged' AND {PERIOD}": (3, 19),
         "subject = ANY ('{patient/7,patient/8,patient/9}') AND type = 'admitted'": (3, 3),
     }
-    for number, (condition, (count, patients)) in enumerate(cases.items()):
-        user = box.add_user(f"doctor{number}", "reader")
+    users = [box.add_user(f"doctor{number}", "reader") for number in range(len(cases))]
+    for user, (condition, (count, _)) in zip(users, cases.items(), strict=True):
         assert column(box.connect(user), join + condition) == [count]
+        assert box.subjects_seen_by(user) == {"patient/7", "patient/8", "patient/9"}
+    box.client.erase_subject("request", "patient/7")
+    for user, (_, patients) in zip(users, cases.values(), strict=True):
         seen = box.subjects_seen_by(user)
         assert len(seen) == patients
-        assert seen >= {"patient/7", "patient/8", "patient/9"}
+        assert seen >= {"patient/8", "patient/9"}
 
 
 FUNCTIONS = """
@@ -230,6 +234,9 @@ FUNCTIONS = """
         AS 'BEGIN RETURN (SELECT type FROM visits WHERE id = $1); END';
     CREATE FUNCTION recalled() RETURNS text STABLE LANGUAGE sql
         AS 'SELECT patient FROM recalls ORDER BY n OFFSET 1 LIMIT 1';
+    CREATE FUNCTION not_immutable() RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT recalled()';
+    CREATE FUNCTION first_offset() RETURNS bigint IMMUTABLE LANGUAGE sql
+        AS 'SELECT min(n) FROM recalls';
     PREPARE lookup AS SELECT * FROM visits WHERE subject = $1
 """
 
@@ -251,6 +258,8 @@ FINDING_QUERIES = [
     "EXECUTE lookup(recalled())",
     "EXPLAIN ANALYZE EXECUTE lookup(recalled())",
     "SELECT * FROM visits WHERE subject = current_setting('app.patient')",
+    "SELECT * FROM visits WHERE subject = not_immutable()",
+    "SELECT * FROM visits WHERE id > first_offset() + 0",
     "SELECT in_sql(patient) FROM recalls",
     "SELECT in_loop(patient) FROM recalls",
     "SELECT by_offset(n) FROM recalls",
@@ -293,7 +302,7 @@ def test_the_trail_does_not_reveal_an_erased_join_key(
 
         trail = [row[0] for row in box.client.query("SELECT text FROM _audit")]
         assert not re.search(r"patient/|M-\d", "".join(trail))
-        varying = {"acting_for", "params_sha256", "position", "until_ns"}
+        varying = {"acting_for", "findings_key", "params_sha256", "position", "until_ns"}
         trails.append(
             [
                 {name: value for name, value in record.items() if name not in varying}

@@ -69,6 +69,33 @@ fn a_restore_carries_later_accesses_over() {
     assert_eq!(time_in(&second.path("new")), original);
 }
 
+/// Findings narrow the report of a restored database that has their key, and otherwise the whole
+/// search is reported, even once a new key has taken the place of theirs.
+#[test]
+fn findings_need_their_own_key() {
+    let place = Place::new();
+    let client = embedded(&place.path("db"));
+    visit(&client, "ann");
+    let before_key = visit(&client, "bob");
+    look_up(&client, "dr-a", "subject = 'bob'/*found*/");
+    let after_key = visit(&client, "cyd");
+    look_up(&client, "dr-b", "subject = 'ann'/*found*/");
+    client.close().unwrap();
+    place.back_up("db").unwrap();
+    let all = "subject IN ('ann', 'bob') AND seen = 'possible' AND acting_for < 'dr-c'";
+    for (name, target, expected) in [
+        ("after", after_key, &["dr-a bob", "dr-b ann"][..]),
+        ("before", before_key, &["dr-a ann", "dr-a bob", "dr-b ann", "dr-b bob"]),
+    ] {
+        place.restore(name, Position(target)).unwrap();
+        let client = embedded(&place.path(name));
+        look_up(&client, "dr-c", "subject = 'ann'/*found*/");
+        client.close().unwrap();
+        let expected = Vec::from_iter(expected.iter().map(|it| format!("{it} possible 1")));
+        assert_eq!(report(&place.path(name), all), expected);
+    }
+}
+
 /// Accesses after the backup's end are unknown, so even the newest target leaves a mark.
 #[test]
 fn every_restore_is_marked() {

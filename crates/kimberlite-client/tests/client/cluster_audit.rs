@@ -7,7 +7,7 @@ use kimberlite_client::{
 };
 use kimberlite_server::{Tenants, TokenConfig};
 use kimberlite_testbed::wait_for;
-use kimberlite_wire::{DataClass, ErrorReason, EventBatch, Role};
+use kimberlite_wire::{DataClass, ErrorReason, EventBatch, NewEvent, Role};
 
 use crate::common::cluster::{Cluster, OFFICER};
 use crate::common::*;
@@ -91,4 +91,23 @@ fn holds_and_views_are_relayed_and_replicated() {
     let officer = wait_for("a connection", || Client::connect(config.clone()).ok());
     officer.release_hold("case", &NONE).unwrap();
     admin.delete_tenant(1, &NONE).unwrap();
+}
+
+/// A follower has the leader store the key of its findings, which then survives that leader.
+#[test] // slow
+fn findings_of_a_follower_narrow_the_report() {
+    let mut cluster = Cluster::prepare();
+    cluster.configs.iter_mut().for_each(|config| config.cluster.behind_balancer = true);
+    cluster.start_all();
+    let first = cluster.leader();
+    let follower = cluster.client((first + 1) % 3);
+    let stream = follower.create_stream("visits", DataClass::Phi, &NONE).unwrap();
+    let events = EventBatch::from_events(["a", "b"].map(|it| NewEvent::new("{}").subject(it)));
+    follower.append(stream, ExpectedOffset::Any, events.unwrap(), &NONE).unwrap();
+    let lookup = "SELECT data FROM visits WHERE subject = 'b'/*found*/";
+    follower.query(lookup, &[], At::Now, &NONE).unwrap();
+    cluster.servers[first] = None;
+    let report = "SELECT group_concat(subject) = 'b' FROM _access WHERE subject IN ('a', 'b')";
+    let rows = wait_for("a report", || follower.query(report, &[], At::Now, &NONE).ok());
+    assert_eq!(rows.row(0).unwrap().i64(0).unwrap(), 1);
 }

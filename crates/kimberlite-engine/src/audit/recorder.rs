@@ -336,6 +336,17 @@ impl AuditRecorder {
         })
     }
 
+    /// Stores a key for a tenant's findings, and ends once this process can read it.
+    pub(crate) async fn store_key(&self, tenant_id: u64, event: EventBatch) -> Result<(), Error> {
+        if self.is_read_only {
+            return Ok(());
+        }
+        let (sender, receiver) = reply::channel();
+        let job = CommitJob::internal(WriteOperation::FindingsKey { tenant_id, event });
+        self.queue.push(CommitJob { reply: ReplyTo::Caller(sender), ..job }, false)?;
+        receiver.await.unwrap_or_else(|| Err(crate::errors::closed())).map(drop)
+    }
+
     /// The job that writes a record; `None` if a read-only database has logged it instead.
     fn job(&self, tenant_id: u64, events: EventBatch, spares_reserve: bool) -> Option<CommitJob> {
         if self.is_read_only {
@@ -490,6 +501,7 @@ impl AuditRecorder {
                 let (filter, sent) = (filter.as_ref(), (totals, deliveries));
                 records::access_ended(key.requester(), operation, stream, filter, sent, window_ms)
             }
+            WindowSubject::Statement(statement) if !statement.has_totals() => return None,
             WindowSubject::Statement(statement) => {
                 let by = key.requester();
                 statement_records::query_ended(by, statement, &window.name, totals, window_ms)

@@ -2,10 +2,16 @@
 //!
 //! A start record's `subjects`, `types` and offsets are an upper bound for all its streams, which
 //! is all that released versions read. Unless that bound is exact, `scans` lists what was searched.
+//!
+//! Values that the caller has found in data narrow neither. If the start record has a
+//! `findings_key`, records of the type `query_found` have the same fields for those values,
+//! encrypted with that key.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use data_encoding::HEXLOWER;
+use kimberlite_crypto::{KeyRing, encrypt_object};
 use kimberlite_sql::FOUND_MARK;
 use kimberlite_wire::block::{Hash as Sha256, content_hash};
 use kimberlite_wire::codec::{Field, put_bytes};
@@ -16,6 +22,11 @@ use super::records::{AccessTotals, MAX_SQL_BYTES, StartTerms, add_list, encode_r
 use crate::caller::Requester;
 use crate::grants::Grants;
 use crate::sql::{ACCESS_TABLE, ALL_EVENTS, SavedView, ScannedEvents, TableRead};
+
+/// The name under which findings are encrypted.
+pub(crate) const FINDINGS_NAME: &str = "the field findings";
+/// Findings are padded to a multiple of this, which hides the length of a subject.
+const FINDINGS_BYTES: usize = 384;
 
 /// A statement whose rows or error are about to be sent.
 #[derive(Clone, Copy, Debug, Default)]
@@ -34,6 +45,10 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) scans: &'a [ScannedEvents],
     /// Whether this run has such a record.
     pub(crate) is_continued: bool,
+    /// The key of its findings, if they are recorded.
+    pub(crate) findings_key: Option<&'a KeyRing>,
+    /// Whether `scans` are those findings.
+    pub(crate) is_found: bool,
     /// The number of its rows, if it has ended and sends them all under this record.
     pub(crate) rows: Option<u64>,
     pub(crate) position: u64,
@@ -51,6 +66,7 @@ pub(crate) struct StatementAccess<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum StatementKind {
     Phi,
+    Found,
     Trail,
     Requested,
 }
@@ -60,6 +76,7 @@ impl StatementKind {
     fn events(self) -> [&'static str; 2] {
         match self {
             StatementKind::Phi => ["query_started", "query_ended"],
+            StatementKind::Found => ["query_found", ""],
             StatementKind::Trail => ["trail_read", "trail_read_ended"],
             StatementKind::Requested => ["query_logged", "query_logged_ended"],
         }
@@ -86,7 +103,8 @@ impl AuditedStatement {
         // A replaced view may read other streams, so it needs a new record.
         (access.views.len() as u64).put(&mut input);
         access.views.iter().for_each(|view| view.version().put(&mut input));
-        // The lookups of one join share a record, because their keys narrow nothing in it.
+        access.findings_key.map(|key| key.current().0.to_vec()).unwrap_or_default().put(&mut input);
+        // The lookups of one join share a start record, because their keys narrow nothing in it.
         let params = if access.sql.contains(FOUND_MARK) { &[] } else { access.params };
         (params.len() as u64).put(&mut input);
         params.iter().for_each(|value| value.put(&mut input));
@@ -102,11 +120,17 @@ impl AuditedStatement {
             // A record of a query of the past covers no other position, least of all the present.
             past: access.is_past.then_some(access.position),
             kind: match access.trail_tables {
+                _ if access.is_found => StatementKind::Found,
                 _ if access.reads_phi => StatementKind::Phi,
                 [] => StatementKind::Requested,
                 _ => StatementKind::Trail,
             },
         }
+    }
+
+    /// Whether its window has a closing record. The totals of one found value could identify it.
+    pub(super) fn has_totals(&self) -> bool {
+        self.kind != StatementKind::Found
     }
 }
 
@@ -114,7 +138,7 @@ impl AuditedStatement {
 /// parameters: even a keyed hash would confirm a guess to anyone who can run the same statement.
 fn window_digest(Requester { origin, .. }: Requester<'_>, window_name: &str) -> String {
     let text = format!("{window_name} {} {}", origin.written_by, origin.acting_for);
-    hex(&content_hash(text.as_bytes()))
+    HEXLOWER.encode(&content_hash(text.as_bytes()))
 }
 
 /// The part of a statement that is stored.
@@ -137,7 +161,7 @@ pub(super) fn query_started(
     let mut fields = json!({
         "event": statement.kind.events()[0],
         "sql": truncated_sql(sql),
-        "sql_sha256": hex(&statement.sql_sha256),
+        "sql_sha256": HEXLOWER.encode(&statement.sql_sha256),
         "params_sha256": window_digest(by, terms.window_name),
         "position": position,
         "past": statement.past.is_some(),
@@ -149,7 +173,13 @@ pub(super) fn query_started(
     add_list(&mut fields, if reads_phi { "report_subjects" } else { "subjects" }, &reported);
     if reads_phi {
         fields["until_ns"] = json!(terms.until_ns);
-        add_scans(&mut fields, access, &scans);
+        match access.findings_key.filter(|_| access.is_found) {
+            Some(key) => fields["findings"] = json!(encrypted_scans(key, access, &scans)?),
+            None => add_scans(&mut fields, access, &scans),
+        }
+    }
+    if let Some(key) = access.findings_key {
+        fields["findings_key"] = json!(key.current().to_string());
     }
     if statement.kind != StatementKind::Trail {
         add_streams(&mut fields, access);
@@ -222,6 +252,19 @@ fn add_scans(fields: &mut Value, access: &StatementAccess<'_>, scans: &[&Scanned
     }
 }
 
+fn encrypted_scans(
+    key: &KeyRing,
+    access: &StatementAccess<'_>,
+    scans: &[&ScannedEvents],
+) -> Result<String, Error> {
+    let mut fields = json!({});
+    add_scans(&mut fields, access, scans);
+    let mut text = fields.to_string().into_bytes();
+    text.resize(text.len().next_multiple_of(FINDINGS_BYTES), b' ');
+    // Base64 has separators, between which a search could find a short subject as a word.
+    Ok(HEXLOWER.encode(&encrypt_object(key, FINDINGS_NAME, &text)?))
+}
+
 /// The subjects have another key here, because a search for `subjects` must find the upper bound.
 fn scan_fields(scan: &ScannedEvents) -> Value {
     let range = |range: std::ops::Range<u64>| {
@@ -253,7 +296,7 @@ pub(super) fn query_ended(
 ) -> Result<EventBatch, Error> {
     let mut fields = json!({
         "event": statement.kind.events()[1],
-        "sql_sha256": hex(&statement.sql_sha256),
+        "sql_sha256": HEXLOWER.encode(&statement.sql_sha256),
         "params_sha256": window_digest(by, window_name),
         "past": statement.past.is_some(),
         "calls": totals.calls,
@@ -264,8 +307,4 @@ pub(super) fn query_ended(
         fields["position"] = json!(position);
     }
     encode_record(by, fields)
-}
-
-fn hex(hash: &Sha256) -> String {
-    hash.iter().map(|byte| format!("{byte:02x}")).collect()
 }

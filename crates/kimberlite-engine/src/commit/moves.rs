@@ -17,7 +17,8 @@ use crate::queue::{MoveKind, MoveRequest, ReaderChange, RemovalChange, WriteOper
 use crate::state::{Command, SOURCE_COPY, Tenant, TenantMove, challenge_prefix, response_line};
 
 /// The audit records without which no event or audit record is returned.
-const ACCESS_RECORDS: [&str; 4] = ["access_started", "query_started", "query_logged", "trail_read"];
+const ACCESS_RECORDS: [&str; 5] =
+    ["access_started", "query_started", "query_found", "query_logged", "trail_read"];
 /// How long a challenge is valid. It also allows for the difference between members' clocks.
 const CHALLENGE_NS: u64 = 300_000_000_000;
 
@@ -62,6 +63,7 @@ impl CommitGroup<'_> {
             | WriteOperation::CreateStream { caller, .. }
             | WriteOperation::OpenProducer { caller } => caller.tenant_id(),
             WriteOperation::Quota { tenant_id, .. }
+            | WriteOperation::FindingsKey { tenant_id, .. }
             | WriteOperation::LedgerHeads { tenant_id, .. }
             | WriteOperation::Removal { tenant_id, .. } => *tenant_id,
         };

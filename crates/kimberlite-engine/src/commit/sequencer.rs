@@ -198,6 +198,9 @@ impl<'a> CommitGroup<'a> {
                 self.finish_append_entry();
                 result.map(|()| None)
             }
+            WriteOperation::FindingsKey { tenant_id, event } => {
+                self.store_findings_key(*tenant_id, event).map(|()| None)
+            }
             WriteOperation::LedgerHeads { tenant_id, heads, .. } => {
                 self.add_heads(*tenant_id, heads).map(|()| None)
             }

@@ -1,12 +1,15 @@
 //! Records what a query may read, before its caller gets a row or an error.
 //!
 //! A statement has one record. A long one gets another only if a later scan exceeds what its
-//! selections have declared.
+//! selections have declared. What it searches with found values is recorded separately, encrypted.
 
 use std::sync::Arc;
 
+use kimberlite_crypto::KeyRing;
+use kimberlite_sql::FOUND_MARK;
 use kimberlite_wire::{DataClass, Error, ErrorCode, QueryRequest};
 
+use super::findings;
 use crate::audit::{AuditTicket, StatementAccess};
 use crate::caller::Caller;
 use crate::read::{AsOf, ReadPath, TenantSnapshot};
@@ -26,6 +29,9 @@ pub(super) struct QueryAudit<'a> {
     reads_phi: bool,
     is_count: bool,
     footprint: Arc<Footprint>,
+    /// Whether its findings should be recorded, and their key once there is a first record.
+    has_findings: bool,
+    findings_key: Option<KeyRing>,
     /// The ticket of the first record, and whether that has the number of rows.
     first: Option<(AuditTicket, bool)>,
 }
@@ -53,6 +59,7 @@ impl<'a> QueryAudit<'a> {
             tracing::warn!(tenant, principal, "the audit trail of a deleted tenant is read");
             return Ok(None);
         }
+        let has_findings = trail_tables.is_empty() && reads_phi && request.sql.contains(FOUND_MARK);
         Ok(Some(QueryAudit {
             reads,
             caller,
@@ -64,7 +71,9 @@ impl<'a> QueryAudit<'a> {
             all_streams,
             reads_phi,
             is_count: prepared.is_count(),
-            footprint: prepared.track_scans(&request.params)?,
+            footprint: prepared.track_scans(&request.params, has_findings)?,
+            has_findings,
+            findings_key: None,
             first: None,
         }))
     }
@@ -72,7 +81,15 @@ impl<'a> QueryAudit<'a> {
     /// Ends once everything that the statement has read so far has a durable record.
     pub(super) async fn record(&mut self, has_ended: bool) -> Result<(), Error> {
         let (scans, (rows, is_finished)) = (self.footprint.take(), self.footprint.progress());
-        if scans.is_empty() && self.first.is_some() {
+        let tenant_id = self.caller.tenant_id();
+        if std::mem::take(&mut self.has_findings) {
+            self.findings_key = findings::key(self.reads, tenant_id).await;
+        }
+        let found = self.findings_key.as_ref().map(|_| self.footprint.take_performed());
+        let found = found.unwrap_or_default();
+        let found = findings::of_stored_subjects(self.reads, (self.snapshot, tenant_id), found)?;
+        let is_covered = scans.is_empty() && self.first.is_some();
+        if is_covered && found.is_empty() {
             return Ok(());
         }
         let rows = (self.first.is_none() && (has_ended || is_finished)).then_some(rows);
@@ -87,6 +104,8 @@ impl<'a> QueryAudit<'a> {
             trail_tables: &self.trail_tables,
             scans: &scans,
             is_continued: self.first.is_some(),
+            findings_key: self.findings_key.as_ref(),
+            is_found: false,
             rows,
             position: self.snapshot.position,
             is_past: self.snapshot.as_of != AsOf::Now,
@@ -99,8 +118,14 @@ impl<'a> QueryAudit<'a> {
             is_count: self.is_count,
             error: None,
         };
-        let ticket = self.reads.audit.statement(self.caller, &access).await?;
-        self.first.get_or_insert((ticket, rows.is_some()));
+        if !is_covered {
+            let ticket = self.reads.audit.statement(self.caller, &access).await?;
+            self.first.get_or_insert((ticket, rows.is_some()));
+        }
+        if !found.is_empty() {
+            let access = StatementAccess { scans: &found, is_found: true, rows: None, ..access };
+            self.reads.audit.statement(self.caller, &access).await?;
+        }
         Ok(())
     }
 

@@ -5,6 +5,7 @@
 
 mod as_of;
 mod audit;
+mod findings;
 mod indexes;
 mod query_path;
 mod run;

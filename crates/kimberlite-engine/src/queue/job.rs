@@ -96,6 +96,11 @@ pub(crate) enum WriteOperation {
         tenant_id: u64,
         events: EventBatch,
     },
+    /// Stores a key for the findings in a tenant's audit records.
+    FindingsKey {
+        tenant_id: u64,
+        event: EventBatch,
+    },
     /// Creates a tenant's ledger if necessary, and adds the heads that are still new.
     LedgerHeads {
         tenant_id: u64,
@@ -447,7 +452,7 @@ impl CommitJob {
             | WriteOperation::OwnAudit { .. }
             | WriteOperation::Audit { spares_reserve: true, .. }
             | WriteOperation::ExpireProducers => TimeDemand::Own,
-            WriteOperation::Audit { .. } => TimeDemand::Read,
+            WriteOperation::Audit { .. } | WriteOperation::FindingsKey { .. } => TimeDemand::Read,
             _ => TimeDemand::Write,
         }
     }

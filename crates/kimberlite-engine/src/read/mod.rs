@@ -10,6 +10,7 @@ mod catalogue;
 mod erased_exports;
 mod events;
 mod filtered;
+pub(crate) mod findings_keys;
 mod held_events;
 mod history;
 mod history_check;

@@ -14,6 +14,7 @@ use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Role, StreamInfo};
 
+use super::findings_keys;
 use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use super::stream_finder::StreamFinder;
@@ -304,6 +305,7 @@ impl SystemRows for TenantSnapshot {
         let last_deletion_ns = tenant.deletions.last_phi_ns;
         let position = self.applied.position();
         let last_expiry = catalogue.removals.last_of(tenant_id).expiry.min(position);
+        let requests = tenant.requests.clone();
         drop(catalogue);
         let last_expiry_ns = match last_expiry {
             0 => 0,
@@ -320,6 +322,7 @@ impl SystemRows for TenantSnapshot {
             last_expiry_ns,
             present: Arc::new(TenantSnapshot { grants: None, position, ..self.clone() }),
             last_deletion_ns,
+            findings_keys: requests.and_then(|it| findings_keys::load(&self.loader, &it, 0)),
             applied: self.applied.clone(),
             directory,
         }))

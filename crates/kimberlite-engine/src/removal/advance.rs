@@ -92,8 +92,7 @@ async fn commit_stages(
     let streams = Vec::from_iter(finished.map(|filing| filing.selection.stream_id));
     let closing = (!streams.is_empty() && state.precedes_expiry(task))
         .then(|| closing_record(&task.path.reads, hash, &streams));
-    let erased =
-        task.run(move |reads| stored_subjects::erase(reads, (tenant_id, hash), searched.iter()));
+    let erased = task.run(move |reads| stored_subjects::erase(reads, (tenant_id, hash), &searched));
     let records = erased.await?.into_iter().chain(closing).map(LedgerEntry::Erase).collect();
     Ok(task.record(records, Vec::new(), audit).await?.is_some())
 }

@@ -364,15 +364,17 @@ impl Attempt<'_> {
         let mut closing = closing_record(&self.task.path.reads, self.hash, &streams);
         let found = self.task.run(move |reads| {
             let unnotified = unnotified_readers(reads, tenant_id, &state)?;
-            Ok((mentions.count_names(reads, tenant_id)?, unnotified, mentions, state))
+            let has_keys = !stored_subjects::keys(reads, tenant_id)?.is_empty();
+            Ok((mentions.count_names(reads, tenant_id)?, unnotified, mentions, state, has_keys))
         });
-        let (names, unnotified, mentions, mut state) = found.await?;
+        let (names, unnotified, mentions, mut state, has_keys) = found.await?;
         let audit_records = state.audit_records.max(self.count_audit_records(&mentions).await?);
         closing.survivors = self.kept;
         let closes = !(self.erasure.is_dry_run || parts.is_empty())
             && (self.keeps_more || state.needs_closing(self.task, &closing));
         let scope = self.note.call.selection.clone();
         self.note_closing(&closing, closes, audit_records);
+        self.note_stages(has_keys);
         state.add(&closing);
         let is_new = state.first_position == 0;
         let (kept, is_interrupted) = (state.kept_events(), state.needs_repeat());
@@ -407,7 +409,7 @@ impl Attempt<'_> {
         Ok(Some(Outcome { response: EraseResponse { audit_offset, ..response }, findings }))
     }
 
-    /// Prepares the note that precedes the closing record, and the stages that follow it.
+    /// Prepares the note that precedes the closing record.
     fn note_closing(&mut self, closing: &Erase, closes: bool, audit_records: u64) {
         if self.note.call.selection.stream_id != closing.stream_id {
             let (stream_id, offsets) = (closing.stream_id, OffsetSet::all());
@@ -417,9 +419,18 @@ impl Attempt<'_> {
         self.note.closing_kept = if closes { closing.survivors } else { 0 };
         self.note.audit_records = audit_records;
         self.add_note(Vec::new());
+    }
+
+    /// Prepares the stages that follow the closing record. A filing without subjects has no last
+    /// search, but still erases the keys of findings.
+    fn note_stages(&mut self, has_keys: bool) {
         for Part { filing, is_filed, .. } in &self.erasure.parts {
             if *is_filed && filing.stage == Stage::Erasing && !self.erasure.is_dry_run {
-                let stage = if filing.subjects > 0 { Stage::Waiting } else { Stage::Done };
+                let stage = match filing.subjects {
+                    0 if has_keys => Stage::Searched,
+                    0 => Stage::Done,
+                    _ => Stage::Waiting,
+                };
                 let note = self.task.filing_note(self.hash, Filing { stage, ..filing.clone() });
                 self.task.later_notes.push(note);
             }

@@ -3,6 +3,7 @@
 //! Events are the only part of the log that compaction, backups and restores can remove. No client
 //! can read this stream, and no hold, policy, index or signed head covers it.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_proof::{Erase, Hash};
@@ -12,12 +13,10 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::erase_search::EraseSearch;
 use super::rules::Rules;
 use crate::read::ReadPath;
+use crate::read::findings_keys::{self, SUBJECTS_BYTES};
 use crate::state::{Filing, Stream, parse_block};
 
 const VERSION: u8 = 1;
-
-/// An erased event keeps its size, which must not reveal the length of a subject.
-const PADDED_BYTES: usize = 512;
 
 pub(super) fn random<const N: usize>() -> Result<[u8; N], Error> {
     let mut bytes = [0; N];
@@ -32,7 +31,8 @@ pub(super) fn encode(filing_id: u64, subjects: &[String]) -> Result<Vec<u8>, Err
     filing_id.put(&mut event);
     random::<32>()?.put(&mut event);
     subjects.to_vec().put(&mut event);
-    event.resize(event.len().next_multiple_of(PADDED_BYTES), 0);
+    // An erased event keeps its size, which must not reveal the length of a subject.
+    event.resize(event.len().next_multiple_of(SUBJECTS_BYTES), 0);
     Ok(event)
 }
 
@@ -70,14 +70,20 @@ pub(super) fn load(
     Ok(parse_block(&bytes)?.events().next().and_then(|event| decode(filing.id, event)))
 }
 
-/// The records that erase the subjects of these filings.
-pub(super) fn erase<'a>(
+/// The offsets of the keys that encrypt a tenant's findings.
+pub(super) fn keys(reads: &ReadPath, tenant_id: u64) -> Result<Vec<Range<u64>>, Error> {
+    stream(reads, tenant_id).map_or(Ok(Vec::new()), |it| findings_keys::offsets(&reads.loader, &it))
+}
+
+/// The records that erase the subjects of these filings, and all keys of findings.
+pub(super) fn erase(
     reads: &ReadPath,
     (tenant_id, reference): (u64, Hash),
-    filings: impl Iterator<Item = &'a Filing>,
+    filings: &[Filing],
 ) -> Result<Vec<Erase>, Error> {
-    let stored = filings.filter(|filing| filing.stored_in != 0);
-    let offsets = stored.map(|filing| filing.stored_at..filing.stored_at + 1).collect();
+    let keys = if filings.is_empty() { Vec::new() } else { keys(reads, tenant_id)? };
+    let stored = filings.iter().filter(|filing| filing.stored_in != 0);
+    let offsets = stored.map(|filing| filing.stored_at..filing.stored_at + 1).chain(keys).collect();
     let streams = Vec::from_iter(stream(reads, tenant_id));
     let rules = Rules::none(reads.applied.position());
     let mut search = EraseSearch::new(reference, (streams, &[], offsets), rules);

@@ -112,6 +112,8 @@ pub struct AuditedStreams {
     pub(crate) present: Arc<dyn SystemRows>,
     /// When the last one that had events was deleted; 0 if none was.
     pub(crate) last_deletion_ns: u64,
+    /// The keys of findings that are not erased.
+    pub(crate) findings_keys: Option<kimberlite_crypto::KeyRing>,
     pub(crate) applied: Arc<AppliedState>,
     pub(crate) directory: Arc<dyn StreamDirectory>,
 }

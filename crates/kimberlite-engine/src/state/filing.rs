@@ -43,7 +43,7 @@ pub(crate) enum Stage {
     Waiting,
     /// The last search has found new events, which a person must erase or keep.
     Found,
-    /// Its stored subjects must be erased.
+    /// Its stored subjects and the keys of findings must be erased.
     Searched,
     Done,
 }

@@ -1,4 +1,4 @@
-//! The audit trail says what was searched, and never what was found.
+//! The audit trail says what was searched, and has what was found only in erasable form.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -160,7 +160,7 @@ fn records_do_not_depend_on_who_matches() {
     }
 }
 
-/// The caller's own values narrow a report, unless a mark says that a program has found them.
+/// The caller's own values narrow a report. Those that it marks as found are not readable in `_audit`.
 #[test]
 fn supplied_values_narrow_the_report() {
     let (engine, _) = clinic(0b110, small());
@@ -185,10 +185,10 @@ fn supplied_values_narrow_the_report() {
         ("SELECT lab FROM positive WHERE lab BETWEEN 2 AND 4".into(), 3),
         ("SELECT data FROM labs WHERE id > 3 LIMIT 2".into(), 2),
         ("SELECT max(id) FROM labs".into(), 1),
-        ("SELECT data FROM labs WHERE subject = 'p/1'/*found*/".into(), 12),
-        ("SELECT data FROM labs WHERE subject = 'p/1'/*found*/ AND id < 3".into(), 3),
+        ("SELECT data FROM labs WHERE subject = 'p/1'/*found*/".into(), 1),
+        ("SELECT data FROM labs WHERE subject = 'p/5'/*found*/ AND id < 3".into(), 0),
         ("SELECT data FROM labs WHERE timestamp < '2025-02-19T21:20:03Z'".into(), 2),
-        ("SELECT data FROM labs WHERE timestamp < '2025-02-19T21:20:03Z'/*found*/".into(), 12),
+        ("SELECT data FROM labs WHERE timestamp < '2025-02-19T21:20:03Z'/*found*/".into(), 2),
         // Only the LIMIT ends this list.
         (
             "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n) \
@@ -208,7 +208,20 @@ fn supplied_values_narrow_the_report() {
     for key in ["p/1", "p/2"] {
         run(&joiner, "SELECT data FROM labs WHERE subject = ?/*found*/", &[key]);
     }
-    assert!(matches!(&records(&engine, "joiner")[..], [only] if !only.contains("p/")));
+    assert!(!records(&engine, "joiner").concat().contains("p/"));
+    assert_eq!(reported(&engine, "joiner"), ["labs p/1", "labs p/2"].map(String::from).into());
+}
+
+/// The findings of a statement cover every event that it returns.
+#[test]
+fn found_values_hide_no_access() {
+    let (engine, _) = clinic(0b0110_0110, small());
+    for (number, template) in STATEMENTS.iter().enumerate() {
+        let sql = template.replace("{a}", "'p/1'/*found*/").replace("{b}", "'p/5'/*found*/");
+        let sql = sql.replace("{n}", "2/*found*/");
+        let sql = sql.replace("{hit}", "data ->> 'result' = 'positive'/*found*/");
+        query(&engine, &format!("analyst-{number}"), &sql);
+    }
 }
 
 /// Neither the offsets nor the streams of the events that a search by type delivers are recorded.

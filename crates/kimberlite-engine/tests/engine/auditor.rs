@@ -33,9 +33,13 @@ fn an_auditor_reads_only_the_trail() {
         assert!(error.detail.contains(&format!("no such column: {name}")), "{error}");
     }
     let joined = "SELECT (SELECT subject FROM visits) FROM _audit, _streams";
-    for sql in
-        ["SELECT * FROM visits", "SELECT count(*) FROM visits", joined, "SELECT * FROM missing"]
-    {
+    for sql in [
+        "SELECT * FROM visits",
+        "SELECT count(*) FROM visits",
+        joined,
+        "SELECT * FROM missing",
+        "DESCRIBE SELECT * FROM _events",
+    ] {
         let _ = root(&engine).query(sql);
         assert_eq!(code(auditor.query(sql)), ErrorCode::PermissionDenied, "{sql}");
     }

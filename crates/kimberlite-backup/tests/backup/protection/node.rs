@@ -224,7 +224,12 @@ impl Node {
 
     /// The first column of a query, as strings.
     pub fn column(&self, sql: &str) -> Result<Vec<String>, Error> {
-        let request = Request::Query(QueryRequest { sql: sql.into(), ..Default::default() });
+        self.column_with(sql, Vec::new())
+    }
+
+    pub fn column_with(&self, sql: &str, params: Vec<Value>) -> Result<Vec<String>, Error> {
+        let request =
+            Request::Query(QueryRequest { sql: sql.into(), params, ..Default::default() });
         let (mut bytes, mut found) = (self.send("officer", request, Bytes::new())?.1, Vec::new());
         while let Some((batch, length)) = RowBatch::parse(&bytes)? {
             for row in 0..batch.row_count() {

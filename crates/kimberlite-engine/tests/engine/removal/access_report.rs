@@ -6,7 +6,7 @@ use super::site::*;
 use crate::support::*;
 
 /// A subject's rows, which a scan and an indexed join must both find.
-fn report(site: &Site, subject: &str) -> String {
+pub fn report(site: &Site, subject: &str) -> String {
     let [scanned, joined] = [
         format!("_access WHERE subject = '{subject}'"),
         format!(

@@ -8,6 +8,7 @@ mod crashes;
 mod deletion;
 mod expiry;
 mod filings;
+mod findings;
 mod full_disk;
 pub mod mentions;
 mod model;

@@ -5,7 +5,7 @@
 //! that the caller's own values select. A scan beyond that adds its whole table.
 //!
 //! Invariant: every row of a PHI stream that SQLite has received is covered by a result of
-//! [`Footprint::take`].
+//! [`Footprint::take`], and also by one of [`Footprint::take_performed`] if that is requested.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -86,6 +86,8 @@ struct FootprintState {
     declared: Scans,
     /// What the scan of a positional statement has passed.
     passed: Scans,
+    /// The scans that have started, if they are requested. They are findings.
+    performed: Option<Scans>,
     is_declared: bool,
     is_taken: bool,
     sent_rows: u64,
@@ -106,8 +108,10 @@ struct Scans {
 }
 
 impl Footprint {
-    pub(crate) fn new(statement: StatementTraits) -> Footprint {
-        Footprint { statement, state: Mutex::default() }
+    pub(crate) fn new(statement: StatementTraits, notes_performed: bool) -> Footprint {
+        let performed = notes_performed.then(Scans::default);
+        let state = FootprintState { performed, ..FootprintState::default() };
+        Footprint { statement, state: Mutex::new(state) }
     }
 
     fn state(&self) -> MutexGuard<'_, FootprintState> {
@@ -128,12 +132,26 @@ impl Footprint {
         self.state().declared.covers(key, subject, &offsets)
     }
 
+    /// Whether no scan of a table can add anything.
+    pub(crate) fn has_whole(&self, table: Arc<str>) -> bool {
+        let (state, key) = (self.state(), ScanKey::by_offset(table, Vec::new()));
+        state
+            .performed
+            .iter()
+            .chain([&state.declared])
+            .all(|it| it.covers(&key, None, &ALL_OFFSETS))
+    }
+
     /// Adds a scan, or the whole table if the scan was not declared.
     pub fn add(&self, key: &ScanKey, subject: Option<&str>, offsets: Range<u64>) {
         let (mut state, of_all) = (self.state(), self.statement.reads_all_streams);
         if !state.is_declared {
-            state.declared.add(key, subject, offsets, of_all);
-        } else if !state.declared.covers(key, subject, &offsets) {
+            return state.declared.add(key, subject, offsets, of_all);
+        }
+        if let Some(performed) = &mut state.performed {
+            performed.add(key, subject, offsets.clone(), of_all);
+        }
+        if !state.declared.covers(key, subject, &offsets) {
             // The name of a stream can be a finding too.
             let table =
                 if of_all && key.is_stream() { ALL_EVENTS.into() } else { key.table.clone() };
@@ -177,7 +195,22 @@ impl Footprint {
         {
             state.declared = std::mem::take(&mut state.passed);
         }
-        let entries = &mut state.declared.entries;
+        state.declared.take()
+    }
+
+    /// The scans that have started since the last call.
+    pub fn take_performed(&self) -> Vec<ScannedEvents> {
+        let Some(performed) = &mut self.state().performed else { return Vec::new() };
+        let scans = performed.take();
+        // Otherwise each batch of a long join would repeat all earlier subjects.
+        performed.entries.clear();
+        scans
+    }
+}
+
+impl Scans {
+    fn take(&mut self) -> Vec<ScannedEvents> {
+        let entries = &mut self.entries;
         let is_whole = |key: &ScanKey, entry: &Entry| {
             key.searched.is_none() && entry.offsets.covers(ALL_OFFSETS)
         };
@@ -194,9 +227,7 @@ impl Footprint {
         };
         entries.iter_mut().filter_map(scanned).collect()
     }
-}
 
-impl Scans {
     fn covers(&self, key: &ScanKey, subject: Option<&str>, offsets: &Range<u64>) -> bool {
         offsets.is_empty()
             || self.entries.iter().any(|(known, entry)| {

@@ -42,8 +42,9 @@ pub(super) struct CompiledStatement {
     system_tables: SystemTables,
     /// The types of its parameters, what numbers mean as times, and how strings compare.
     param_types: Vec<(Discriminant<Value>, TimeForm, StringForm)>,
-    /// Whether it is valid only for the values that its string parameters had.
-    depends_on_strings: bool,
+    /// Whether it is valid only for the values that its string parameters had, or is a DESCRIBE,
+    /// whose permissions only the compiler checks.
+    is_single_use: bool,
     pub(super) columns: Vec<Column>,
     /// See [`crate::Plan::warnings`].
     pub(super) warnings: Vec<String>,
@@ -102,7 +103,7 @@ impl CompiledStatement {
             sql: sql.to_string(),
             system_tables,
             param_types: params.iter().map(type_of).collect(),
-            depends_on_strings: plan.interpreted_strings > 0,
+            is_single_use: plan.interpreted_strings > 0 || plan.is_describe,
             columns: plan.columns,
             warnings: plan.warnings,
             tables: if plan.is_describe { Vec::new() } else { tables_of(&streams) },
@@ -165,7 +166,7 @@ impl CompiledStatement {
 
     /// Whether its text and parameters allow it to be cached.
     pub(super) fn may_be_cached(&self) -> bool {
-        !self.depends_on_strings && self.sql.len() <= MAX_TEXT_BYTES
+        !self.is_single_use && self.sql.len() <= MAX_TEXT_BYTES
     }
 
     /// The stream and the conditions, if the statement only counts the events of one stream.

@@ -102,11 +102,17 @@ impl PreparedStatement {
         self.compiled.reads_report
     }
 
-    /// Makes the run note what it reads. `params` are those that it was prepared with.
+    /// Makes the run note what it reads. `params` are those that it was prepared with. With
+    /// `notes_performed`, [`Footprint::take_performed`] returns its scans.
     #[doc(hidden)]
-    pub fn track_scans(&self, params: &[Value]) -> Result<Arc<Footprint>, Error> {
+    pub fn track_scans(
+        &self,
+        params: &[Value],
+        notes_performed: bool,
+    ) -> Result<Arc<Footprint>, Error> {
         let CompiledStatement { selections, state, traits, .. } = &self.compiled;
-        let (_scope, footprint) = (QueryScope::enter(state), Arc::new(Footprint::new(*traits)));
+        let (_scope, footprint) =
+            (QueryScope::enter(state), Arc::new(Footprint::new(*traits, notes_performed)));
         selections.iter().try_for_each(|selections| selections.bind(params))?;
         state.set_footprint(footprint.clone());
         Ok(footprint)

@@ -22,7 +22,7 @@ use super::scan_audit::ScanAudit;
 use super::virtual_table::ColumnOutput;
 use super::wanted::{EventMatcher, WantedValues};
 use crate::execution::EventTable;
-use crate::execution::running::{ALL_OFFSETS, Crowded, JoinFeedback, QueryState, ScanKey};
+use crate::execution::running::{Crowded, JoinFeedback, QueryState, ScanKey};
 
 /// The names of tables, each with the offsets that a scan can reach.
 pub(super) type Extents = Vec<(Arc<str>, Range<u64>)>;
@@ -215,9 +215,8 @@ impl<S: RowSource> JoinScan<S> {
         let Some(audit) = &mut self.audit else { return Ok(()) };
         let (table, offsets) = self.source.extent(scope);
         let (key, footprint) = (audit.begin((table, offsets.clone()), wanted), &audit.footprint);
-        let whole = ScanKey::by_offset(key.table.clone(), Vec::new());
         let may_end = !audit.is_declaring && !footprint.statement.is_positional;
-        if may_end && footprint.covers(&whole, None, ALL_OFFSETS) {
+        if may_end && footprint.has_whole(key.table.clone()) {
             self.audit = None;
             return Ok(());
         }

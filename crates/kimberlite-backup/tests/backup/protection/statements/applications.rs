@@ -1,5 +1,9 @@
 //! What writers, the worker, the reader and analysts do.
 
+use std::collections::BTreeSet;
+
+use data_encoding::HEXLOWER;
+use kimberlite_crypto::{KeyRing, decrypt_object};
 use kimberlite_wire::*;
 
 use super::super::node::{Node, call};
@@ -124,6 +128,29 @@ impl World {
         let joined = format!("FROM orders WHERE subject IN (SELECT subject {flagged})");
         for from in [flagged, &joined] {
             self.insist(|node| node.column(&format!("SELECT count(*) {from}")));
+        }
+    }
+
+    /// Looks up every subject as a found value, and decrypts the trail with each key in the files.
+    pub(super) fn join(&mut self) {
+        let all = BTreeSet::from_iter(self.subjects.values());
+        let list = vec!["?/*found*/"; all.len()];
+        let params = Vec::from_iter(all.into_iter().cloned().map(Value::String));
+        let sql = format!("SELECT count(*) FROM _events WHERE subject IN ({})", list.join(", "));
+        self.insist(|node| node.column_with(&sql, params.clone()));
+        let records = "SELECT data ->> 'findings' FROM _audit WHERE event = 'query_found'";
+        let records = self.node.column(records).unwrap();
+        let stored = self.node.stored_text();
+        for key in stored.split('\u{2}').filter_map(|rest| rest.get(..44)) {
+            let Ok(ring) = KeyRing::parse(key) else { continue };
+            let known = self.findings.entry(key.into()).or_default();
+            for object in records.iter().map(|text| HEXLOWER.decode(text.as_bytes()).unwrap()) {
+                let text = decrypt_object(&ring, "the field findings", &object).unwrap_or_default();
+                known.push_str(str::from_utf8(&text).unwrap().trim());
+            }
+        }
+        for Row { subject, .. } in readable(&self.node) {
+            assert!(self.findings.values().any(|text| text.contains(&subject)), "{subject}");
         }
     }
 

@@ -95,7 +95,10 @@ impl World {
             self.subjects.iter().all(|(serial, other)| other != subject || covered.contains(serial))
         };
         let mut private = subjects.filter(|subject| subject.starts_with("lab/")).filter(is_gone);
-        private.find(|subject| has(subject)).map(|subject| format!("a file names {subject}"))
+        let is_named = |subject: &&str| {
+            has(subject) || self.findings.iter().any(|(key, it)| it.contains(subject) && has(key))
+        };
+        private.find(is_named).map(|subject| format!("a file names {subject}"))
     }
 }
 

@@ -67,6 +67,8 @@ struct World {
     serial: u64,
     /// The subject of every event in any history.
     subjects: BTreeMap<u64, String>,
+    /// By the text of a key, the findings that it decrypts.
+    findings: BTreeMap<String, String>,
     /// The calls that the database has accepted, in order.
     calls: Vec<Call>,
     /// The events that the reader with notices has copied; `None` without that reader.
@@ -105,6 +107,7 @@ impl World {
             events: BTreeMap::new(),
             serial: 0,
             subjects: BTreeMap::new(),
+            findings: BTreeMap::new(),
             calls: Vec::new(),
             in_flight: None,
             backups: Vec::new(),
@@ -127,7 +130,7 @@ impl World {
     fn step(&mut self) {
         let elapsed_ns = [1_000_000, 60_000_000_000, 2 * DAY_NS][self.random.usize(..3)];
         self.pass(elapsed_ns);
-        let (name, action): (_, fn(&mut World)) = match self.random.u8(..36) {
+        let (name, action): (_, fn(&mut World)) = match self.random.u8(..39) {
             0..5 => ("append", World::append),
             5..10 => ("erase subjects", World::erase_subjects),
             10..12 => ("erase offsets", World::erase_offsets),
@@ -143,6 +146,7 @@ impl World {
             32 => ("snapshot", World::take_snapshot),
             33 => ("restore without notes", World::restore_without_notes),
             34 => ("replace the index", World::replace_index),
+            35..38 => ("join", World::join),
             _ => ("delete a backup", World::delete_backup),
         };
         self.run(name, action);

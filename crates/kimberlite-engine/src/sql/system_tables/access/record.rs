@@ -4,10 +4,13 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use data_encoding::HEXLOWER;
+use kimberlite_crypto::{Fingerprint, KeyRing, decrypt_object};
 use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Operation};
 use serde::Deserialize;
 
+use crate::audit::FINDINGS_NAME;
 use crate::grants::{Action, Grants};
 use crate::sql::ALL_EVENTS;
 
@@ -16,6 +19,8 @@ use crate::sql::ALL_EVENTS;
 pub(super) enum RecordKind {
     AccessStarted,
     QueryStarted,
+    /// It becomes `QueryStarted` once it is decrypted.
+    QueryFound,
     LogRead,
     LogReadEnded,
     TrailRead,
@@ -30,6 +35,17 @@ pub(super) enum RecordKind {
 impl RecordKind {
     /// The names of [`RecordKind::DatabaseRestored`].
     pub(super) const GAPS: [&str; 3] = ["database_restored", "log_truncated", "loss_accepted"];
+}
+
+/// The events for which a record accounts.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum RecordExtent {
+    #[default]
+    All,
+    /// It has findings, which must not name a subject whose events are gone.
+    Remaining,
+    /// Its findings account for the other events.
+    Removed,
 }
 
 /// Offsets, or positions of the log, that an open-ended access received.
@@ -125,6 +141,12 @@ pub(super) struct AuditRecord<'a> {
     pub(super) trail_tables: Vec<String>,
     pub(super) report_subjects: Vec<String>,
     pub(super) scans: Option<Vec<RecordedScan>>,
+    #[serde(borrow)]
+    findings_key: Cow<'a, str>,
+    #[serde(borrow)]
+    findings: Cow<'a, str>,
+    #[serde(skip)]
+    pub(super) extent: RecordExtent,
     pub(super) rows: Option<u64>,
     partial: bool,
     #[serde(borrow)]
@@ -166,6 +188,33 @@ impl<'a> AuditRecord<'a> {
         Ok(record)
     }
 
+    /// Parses a record, and applies its findings unless their key is erased.
+    pub(super) fn with_findings(
+        id: u64,
+        json: &'a [u8],
+        keys: Option<&KeyRing>,
+    ) -> Result<AuditRecord<'a>, Error> {
+        let mut record = AuditRecord::parse(id, json)?;
+        let key = u64::from_str_radix(&record.findings_key, 16).ok();
+        let key = key.map(|number| Fingerprint(number.to_be_bytes()));
+        let Some(keys) = keys.filter(|keys| keys.fingerprints().any(|it| Some(it) == key)) else {
+            return Ok(record);
+        };
+        if record.event != RecordKind::QueryFound {
+            return Ok(AuditRecord { extent: RecordExtent::Removed, ..record });
+        }
+        let encrypted = HEXLOWER.decode(record.findings.as_bytes()).unwrap_or_default();
+        let json = decrypt_object(keys, FINDINGS_NAME, &encrypted).unwrap_or_default();
+        let found = AuditRecord::parse(id, &json)?;
+        (record.subjects, record.types, record.scans) = (found.subjects, found.types, found.scans);
+        (record.from_offset, record.end_offset) = (found.from_offset, found.end_offset);
+        Ok(AuditRecord {
+            event: RecordKind::QueryStarted,
+            extent: RecordExtent::Remaining,
+            ..record
+        })
+    }
+
     /// Whether it starts an access that can return this tenant's events, or results derived from
     /// them.
     pub(super) fn discloses_events(&self, tenant_id: u64) -> bool {
@@ -174,6 +223,7 @@ impl<'a> AuditRecord<'a> {
             RecordKind::QueryStarted => !self.count_only,
             RecordKind::LogRead => self.tenant_id == tenant_id,
             RecordKind::LogReadEnded
+            | RecordKind::QueryFound
             | RecordKind::TrailRead
             | RecordKind::DatabaseRestored
             | RecordKind::Other => false,

@@ -14,7 +14,7 @@ use super::coverage::{Certainty, Coverage, Disclosure};
 use super::memory::ChargedMemory;
 use super::merged::MergedRanges;
 use super::prefilter::Prefilter;
-use super::record::{AccessPart, AuditRecord, DeliveredRange, RecordKind};
+use super::record::{AccessPart, AuditRecord, DeliveredRange, RecordExtent, RecordKind};
 use super::removed::RemovedStreams;
 use super::row::{AccessRow, RecordColumns, Tally};
 use super::subject_events::SubjectEvents;
@@ -273,7 +273,8 @@ impl AccessScan {
         } {
             return Ok(());
         }
-        let mut record = AuditRecord::parse(id, json)?;
+        let keys = self.sources.audited.findings_keys.as_ref();
+        let mut record = AuditRecord::with_findings(id, json, keys)?;
         let timestamp_ns = record.accessed_ns.unwrap_or(committed_ns);
         if record.event == RecordKind::DatabaseRestored {
             self.last_position = self.last_position.min(record.kept_position.unwrap_or(u64::MAX));
@@ -284,10 +285,13 @@ impl AccessScan {
                 let (closed, last_position) = (closed.as_deref(), self.last_position);
                 let coverage = Coverage { record: &record, timestamp_ns, closed, last_position };
                 match self.caller {
+                    _ if record.extent == RecordExtent::Removed => {}
                     Some(_) => self.add_caller_rows(id, &coverage, check)?,
                     None => self.add_subject_rows(&coverage)?,
                 }
-                self.add_removed(&coverage)?;
+                if record.extent != RecordExtent::Remaining {
+                    self.add_removed(&coverage)?;
+                }
             }
             for row in self.caller.iter().flat_map(|_| trail_reads(&record)) {
                 self.memory.push(&mut self.rows, row)?;

@@ -244,8 +244,8 @@ impl TableCursor for AccessCursor {
             && std::mem::replace(&mut self.has_scanned, true)
             && self.index.is_none()
         {
-            let (ids, tenant_id) = (ids.clone(), audited.tenant_id);
-            self.index = Some(TrailIndex::build(trail, ids, tenant_id, removed, state, &check)?);
+            let ids = ids.clone();
+            self.index = Some(TrailIndex::build(trail, ids, audited, removed, state, &check)?);
         }
         let index = self.index.as_ref().filter(|_| !ids.is_empty() && caller.is_none());
         let scan = self.scan.insert(AccessScan::new((events, caller), sources, ids, index, state));

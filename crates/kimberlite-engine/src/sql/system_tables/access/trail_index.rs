@@ -13,6 +13,7 @@ use super::memory::ChargedMemory;
 use super::record::{AccessPart, AuditRecord, RecordKind};
 use super::removed::RemovedStreams;
 use super::subject_events::SubjectEvents;
+use crate::sql::AuditedStreams;
 
 /// A record is listed under its subjects or, if it names none, its streams.
 #[derive(Hash)]
@@ -44,7 +45,7 @@ impl TrailIndex {
     pub(super) fn build(
         trail: &mut BlockReader,
         ids: Range<u64>,
-        tenant_id: u64,
+        audited: &AuditedStreams,
         removed: &RemovedStreams,
         state: &Arc<QueryState>,
         check: &dyn Fn() -> Result<(), Error>,
@@ -59,12 +60,13 @@ impl TrailIndex {
             id -= 1;
             check()?;
             let timestamp_ns = trail.timestamp_ns(id)?;
-            let record = AuditRecord::parse(id, trail.data(id)?)?;
+            let record =
+                AuditRecord::with_findings(id, trail.data(id)?, audited.findings_keys.as_ref())?;
             // A scan holds a closing record until it reaches the start record, so it must visit both.
             let is_gap = record.event == RecordKind::DatabaseRestored;
             let offsets = if record.access_id.is_some() || !record.deliveries.is_empty() || is_gap {
                 0..u64::MAX
-            } else if record.discloses_events(tenant_id) {
+            } else if record.discloses_events(audited.tenant_id) {
                 record.sent()
             } else {
                 continue;

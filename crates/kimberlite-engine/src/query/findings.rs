@@ -1,0 +1,61 @@
+//! Prepares the encrypted record of what a query has searched with values that its caller found.
+
+use std::collections::BTreeSet;
+
+use kimberlite_crypto::KeyRing;
+use kimberlite_log::AttributeFilter;
+use kimberlite_wire::{Attribute, Error};
+
+use crate::read::{ReadPath, TenantSnapshot, findings_keys};
+use crate::sql::{ALL_EVENTS, ScannedEvents, StreamDirectory};
+
+/// The tenant's newest key, or a new one. `None` if none can be stored, as in a read-only database
+/// or during an upgrade. The findings then remain unrecorded.
+pub(super) async fn key(reads: &ReadPath, tenant_id: u64) -> Option<KeyRing> {
+    // Searching past the subjects of open requests would cost more than adding a key after them.
+    let newest = || {
+        let requests = reads.applied.catalogue().tenant(tenant_id)?.requests.clone()?;
+        findings_keys::load(&reads.loader, &requests, requests.head().0.checked_sub(1)?)
+    };
+    if let Some(key) = newest() {
+        return Some(key);
+    }
+    reads.audit.store_key(tenant_id, findings_keys::generate().ok()?).await.ok()?;
+    newest()
+}
+
+/// Removes the subjects that have no events from some scans, and the scans that this leaves empty.
+///
+/// A caller's table may still list an erased subject. Since the key is stored before this check,
+/// the erasure of any remaining subject also erases the key.
+pub(super) fn of_stored_subjects(
+    reads: &ReadPath,
+    (snapshot, tenant_id): (&TenantSnapshot, u64),
+    mut scans: Vec<ScannedEvents>,
+) -> Result<Vec<ScannedEvents>, Error> {
+    for scan in scans.iter_mut().filter(|scan| !scan.subjects.is_empty()) {
+        let filter = AttributeFilter::new(&[""; 0], &scan.subjects);
+        let stream_ids = if *scan.table == *ALL_EVENTS {
+            snapshot.streams_with(&filter, &|| true).map_or_else(|| snapshot.stream_ids(), Ok)?
+        } else {
+            let catalogue = reads.applied.catalogue();
+            let stream = catalogue.live(tenant_id)?.by_name(&scan.table);
+            Vec::from_iter(stream.map(|stream| stream.identity.stream_id))
+        };
+        let mut unseen = BTreeSet::from_iter(scan.subjects.iter().map(|it| it.as_bytes().to_vec()));
+        for stream_id in stream_ids {
+            let Some(table) = snapshot.open(stream_id)? else { continue };
+            table.search(&filter, &|| Ok(()), &mut |_, view| {
+                let subjects = view.attributes().column(Attribute::Subject);
+                subjects.into_iter().flatten().for_each(|subject| _ = unseen.remove(subject));
+                Ok(())
+            })?;
+        }
+        scan.subjects.retain(|subject| !unseen.contains(subject.as_bytes()));
+        if scan.subjects.is_empty() {
+            scan.offsets = Default::default();
+        }
+    }
+    scans.retain(|scan| !scan.offsets.is_empty());
+    Ok(scans)
+}
