@@ -247,17 +247,17 @@ int kfdw_condition_values(const Condition *condition, ExprContext *context, Datu
 
 // A function's variables and results, and the arguments of EXECUTE, may come from rows, and reach
 // the statement as constants. Only strings that the client has sent are known to be supplied.
-static bool may_be_found(const Condition *condition, const Datum *values, int count) {
-  if (condition->is_found || !condition->is_indirect) return condition->is_found;
-  if (compared_type(condition) != TEXTOID) return true;
-  for (int i = 0; i < count; i++) {
-    if (!kfdw_is_in_request(TextDatumGetCString(values[i]))) return true;
+static bool may_be_found(Condition *condition, const Datum *values, int count) {
+  // Such values are the same for every lookup of a join, so they are checked once.
+  if (condition->is_indirect && !condition->is_found) {
+    condition->is_unknown =
+        compared_type(condition) != TEXTOID || !kfdw_are_in_request(values, count);
+    condition->is_indirect = false;
   }
-  return false;
+  return condition->is_found || condition->is_unknown;
 }
 
-Binding kfdw_append_condition(Statement *statement, const Condition *condition,
-                              ExprContext *context) {
+Binding kfdw_append_condition(Statement *statement, Condition *condition, ExprContext *context) {
   StringInfo sql = &statement->sql;
   const char *keyword = statement->params == NIL ? "WHERE" : "AND";
   int count = 1;

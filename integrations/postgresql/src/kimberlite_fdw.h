@@ -135,8 +135,8 @@ extern bool kfdw_reads_rows(Expr *expression);
 // Whether the planner has computed a value, or a function, a trigger, a DO block or EXECUTE runs
 // its statement.
 extern bool kfdw_is_indirect(const EState *state, Expr *value);
-// Whether the client's statement has the string as a literal or a parameter.
-extern bool kfdw_is_in_request(const char *value);
+// Whether the client's statement has all these strings in its literals or parameters.
+extern bool kfdw_are_in_request(const Datum *strings, int count);
 
 // conditions.c
 
@@ -153,7 +153,9 @@ typedef struct Condition {
   bool is_array;
   // Whether the value comes from rows, as a join key does, rather than from the user.
   bool is_found;
+  // Whether the value's origin has yet to be checked, and whether that check has failed.
   bool is_indirect;
+  bool is_unknown;
   Expr *value;
   ExprState *state;
 } Condition;
@@ -164,7 +166,7 @@ extern Condition *kfdw_condition(const Table *table, Index relid, Expr *clause);
 typedef enum Binding { BOUND, NOT_SENT, MATCHES_NOTHING } Binding;
 
 // Appends a condition and its parameters. Without a context, appends only SQL, for EXPLAIN.
-extern Binding kfdw_append_condition(Statement *statement, const Condition *condition,
+extern Binding kfdw_append_condition(Statement *statement, Condition *condition,
                                      ExprContext *context);
 
 // Returns the number of the condition's current values other than NULL, which equals nothing.

@@ -54,21 +54,52 @@ bool kfdw_is_indirect(const EState *state, Expr *value) {
   return false;
 }
 
-static bool is_parameter(const ParamListInfoData *params, const char *value) {
-  for (int i = 0; params && i < params->numParams; i++) {
-    const ParamExternData *param = &params->params[i];
-    bool is_string = !param->isnull && (param->ptype == TEXTOID || param->ptype == VARCHAROID);
-    if (is_string && strcmp(TextDatumGetCString(param->value), value) == 0) return true;
-  }
-  return false;
+// Adds the parts of a text between the delimiters of string literals and arrays.
+static List *add_parts(List *parts, const char *text) {
+  char *rest = pstrdup(text);
+  for (char *part; (part = strsep(&rest, "'{},\""));) parts = lappend(parts, part);
+  return parts;
 }
 
-bool kfdw_is_in_request(const char *value) {
+static int compare_parts(const ListCell *a, const ListCell *b) {
+  return strcmp(lfirst(a), lfirst(b));
+}
+
+static int compare_value(const void *value, const void *cell) {
+  return strcmp(value, lfirst((const ListCell *)cell));
+}
+
+// Returns the client's string parameters, and the parts of its arrays and statement, sorted. A
+// function may look up many found values, so a statement without `wanted` is not split.
+static List *request_parts(const char *wanted) {
+  bool has_wanted = debug_query_string && strstr(debug_query_string, wanted);
+  List *parts = add_parts(NIL, has_wanted ? debug_query_string : "");
   for (ErrorContextCallback *context = error_context_stack; context; context = context->previous) {
-    if (context->callback == ParamsErrorCallback &&
-        is_parameter(((ParamsErrorCbData *)context->arg)->params, value)) {
-      return true;
+    if (context->callback != ParamsErrorCallback) continue;
+    const ParamListInfoData *params = ((ParamsErrorCbData *)context->arg)->params;
+    for (int i = 0; params && i < params->numParams; i++) {
+      const ParamExternData *param = &params->params[i];
+      if (param->isnull) continue;
+      if (param->ptype == TEXTOID || param->ptype == VARCHAROID) {
+        parts = lappend(parts, TextDatumGetCString(param->value));
+      } else if (param->ptype == TEXTARRAYOID || param->ptype == VARCHARARRAYOID) {
+        parts = add_parts(parts, OidOutputFunctionCall(F_ARRAY_OUT, param->value));
+      }
     }
   }
-  return debug_query_string && strstr(debug_query_string, quote_literal_cstr(value));
+  list_sort(parts, compare_parts);
+  return parts;
+}
+
+bool kfdw_are_in_request(const Datum *strings, int count) {
+  const List *parts = request_parts(count ? TextDatumGetCString(strings[0]) : "");
+  for (int i = 0; i < count; i++) {
+    const char *value = TextDatumGetCString(strings[i]);
+    // Only a literal of its own can have a delimiter in it.
+    if (!bsearch(value, parts->elements, parts->length, sizeof(ListCell), compare_value) &&
+        !(debug_query_string && strstr(debug_query_string, quote_literal_cstr(value)))) {
+      return false;
+    }
+  }
+  return true;
 }

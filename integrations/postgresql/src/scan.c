@@ -160,7 +160,7 @@ static bool build_statement(const RemoteScan *scan, ExprContext *context, bool i
   bool can_limit = scan->limit != NIL && !is_for_store;
   ListCell *cell;
   foreach (cell, scan->conditions) {
-    const Condition *condition = lfirst(cell);
+    Condition *condition = lfirst(cell);
     if (is_for_store && condition->is_found) continue;
     Binding binding = kfdw_append_condition(statement, condition, context);
     if (binding == MATCHES_NOTHING) return false;

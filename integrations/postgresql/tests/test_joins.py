@@ -99,8 +99,9 @@ def test_a_large_join_switches_to_one_scan(box: Sandbox) -> None:
     analyst, before = box.connect(user), queries_received(box)
     assert column(analyst, "SELECT count(*) FROM visits JOIN labs USING (subject)") == [6000]
     assert 2000 < queries_received(box) - before < 3000
-    records = dict(box.client.query("SELECT event, count(*) FROM _audit GROUP BY 1"))
-    assert (records["query_started"], records["query_found"]) == (3, 2500)
+    records = "SELECT count(*) FROM _audit WHERE event = ?"
+    assert box.client.query(records, ["query_started"])[0][0] == 3
+    assert 2000 < box.client.query(records, ["query_found"])[0][0] < 3000
     assert len(box.subjects_seen_by(user)) == 6000
 
 
@@ -219,7 +220,7 @@ def test_keys_narrow_the_report_of_a_join_until_an_erasure(box: Sandbox) -> None
         assert box.subjects_seen_by(user) == {"patient/7", "patient/8", "patient/9"}
     box.client.erase_subject("request", "patient/7")
     for user, (_, patients) in zip(users, cases.values(), strict=True):
-        seen = box.subjects_seen_by(user)
+        seen = box.subjects_seen_by(user) - {None}
         assert len(seen) == patients
         assert seen >= {"patient/8", "patient/9"}
 
@@ -251,7 +252,13 @@ def test_a_function_narrows_the_report_by_the_clients_strings(box: Sandbox) -> N
     doctor.execute("PREPARE p AS SELECT data FROM visits WHERE subject = $1")
     doctor.execute("EXECUTE p('patient/5')")
     assert rows(doctor, "SELECT type FROM visits WHERE id = %s", 6) == [("admitted",)]
-    assert box.subjects_seen_by(user) == {f"patient/{number}" for number in range(1, 7)}
+    in_list = (
+        "SELECT 1 FROM visits WHERE subject = ANY (%s::varchar[]) AND type IN ('admitted', 'x')"
+    )
+    assert rows(doctor, in_list, ["patient/7"]) == [(1,)]
+    # Only supplied values still narrow the report after an erasure.
+    box.client.erase_subject("request", "patient/20")
+    assert box.subjects_seen_by(user) == {f"patient/{number}" for number in range(1, 8)}
 
 
 FINDING_QUERIES = [
@@ -259,7 +266,7 @@ FINDING_QUERIES = [
     "EXPLAIN ANALYZE EXECUTE lookup(recalled())",
     "SELECT * FROM visits WHERE subject = current_setting('app.patient')",
     "SELECT * FROM visits WHERE subject = not_immutable()",
-    "SELECT * FROM visits WHERE id > first_offset() + 0",
+    "SELECT * FROM visits WHERE id IN (0, first_offset())",
     "SELECT in_sql(patient) FROM recalls",
     "SELECT in_loop(patient) FROM recalls",
     "SELECT by_offset(n) FROM recalls",

@@ -265,7 +265,7 @@ def test_generic_plans_take_new_parameters(box: Sandbox) -> None:
         ("SELECT * FROM visit_rows JOIN _events ON subject = patient WHERE mrn = 'M-3'", False),
     ],
 )
-def test_only_supplied_values_narrow_the_audit(box: Sandbox, sql: str, is_supplied: bool) -> None:
+def test_only_supplied_values_outlive_an_erasure(box: Sandbox, sql: str, is_supplied: bool) -> None:
     box.append("visits", b"{}")
     view = "SELECT subject AS patient, data ->> 'mrn' AS mrn FROM visits"
     box.client.create_view("visit_rows", view, columns="mrn text")
@@ -276,8 +276,9 @@ def test_only_supplied_values_narrow_the_audit(box: Sandbox, sql: str, is_suppli
     box.db.execute(f"CREATE FUNCTION recalled() RETURNS text STABLE LANGUAGE sql AS {body}")
     user = box.add_user("doctor", "reader")
     assert rows(box.connect(user), sql)
+    box.client.erase_subject("request", "p0")
     seen = box.subjects_seen_by(user)
-    trail = column(box.db, "SELECT data::text FROM _audit WHERE event = 'query_started'")
+    trail = column(box.db, "SELECT data::text FROM _audit WHERE event LIKE 'query%'")
     assert seen == {"p3"} if is_supplied else seen > {"p3"} and '"p3"' not in "".join(trail)
 
 
