@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kimberlite_crypto::KeyRing;
 use kimberlite_log::AttributeFilter;
-use kimberlite_wire::{Attribute, Error};
+use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use crate::read::{ReadPath, TenantSnapshot, findings_keys};
 use crate::sql::{ALL_EVENTS, ScannedEvents, StreamDirectory};
@@ -45,11 +45,16 @@ pub(super) fn of_stored_subjects(
         let mut unseen = BTreeSet::from_iter(scan.subjects.iter().map(|it| it.as_bytes().to_vec()));
         for stream_id in stream_ids {
             let Some(table) = snapshot.open(stream_id)? else { continue };
-            table.search(&filter, &|| Ok(()), &mut |_, view| {
+            let searched = table.search(&filter, &|| Ok(()), &mut |_, view| {
                 let subjects = view.attributes().column(Attribute::Subject);
                 subjects.into_iter().flatten().for_each(|subject| _ = unseen.remove(subject));
-                Ok(())
-            })?;
+                // A lookup with a LIMIT must not read the subject's whole history.
+                if unseen.is_empty() { Err(Error::new(ErrorCode::Cancelled, "")) } else { Ok(()) }
+            });
+            if unseen.is_empty() {
+                break;
+            }
+            searched?;
         }
         scan.subjects.retain(|subject| !unseen.contains(subject.as_bytes()));
         if scan.subjects.is_empty() {
