@@ -19,9 +19,22 @@ pub fn is_audit(name: &str) -> bool {
 /// prefix, and their own aliases and columns take precedence.
 pub const ATTRIBUTE_PREFIX: &str = "kimberlite$";
 
-/// Directly follows a parameter whose value a program has found in data, such as a join key. The
+/// Whether a text begins with the comment `/*found*/`, in any case and with any spaces.
+///
+/// That comment follows a parameter whose value a program has found in data, such as a join key. The
 /// audit trail records such a value only in erasable form. Earlier servers ignore the comment.
-pub const FOUND_MARK: &str = "/*found*/";
+pub(crate) fn starts_with_found_mark(text: &str) -> bool {
+    let comment = text.trim_start().strip_prefix("/*").unwrap_or_default();
+    comment.trim_start().split_at_checked("found".len()).is_some_and(|(word, rest)| {
+        word.eq_ignore_ascii_case("found") && rest.trim_start().starts_with("*/")
+    })
+}
+
+/// Whether a statement may have a value that is marked as found.
+#[doc(hidden)]
+pub fn has_found_mark(sql: &str) -> bool {
+    sql.match_indices("/*").any(|(at, _)| starts_with_found_mark(&sql[at..]))
+}
 
 /// The tables that a statement may read.
 pub trait Catalog: Send {

@@ -33,8 +33,8 @@ pub use execution::resources::temporary_space::TemporarySpace;
 pub use execution::snapshot::{EventTable, Snapshot, TableRead};
 pub use execution::statement::prepared::PreparedStatement;
 pub use interface::{
-    ATTRIBUTE_PREFIX, AUDIT_STREAM, Catalog, Comparison, Condition, Constant, FOUND_MARK, Index,
-    JoinKey, Lookup, Plan, SortType, ViewDefinition, is_audit,
+    ATTRIBUTE_PREFIX, AUDIT_STREAM, Catalog, Comparison, Condition, Constant, Index, JoinKey,
+    Lookup, Plan, SortType, ViewDefinition, has_found_mark, is_audit,
 };
 pub use kimberlite_value::{
     ArrowType, ColumnType, Converted, Decimal, DecimalError, DecimalSum, DecimalType, ImpliedUnits,

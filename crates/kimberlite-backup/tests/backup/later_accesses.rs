@@ -80,6 +80,8 @@ fn findings_need_their_own_key() {
     look_up(&client, "dr-a", "subject = 'bob'/*found*/");
     let after_key = visit(&client, "cyd");
     look_up(&client, "dr-b", "subject = 'ann'/*found*/");
+    visit(&client, "dee");
+    look_up(&client, "dr-d", "subject = 'dee'/*found*/");
     client.close().unwrap();
     place.back_up("db").unwrap();
     let all = "subject IN ('ann', 'bob') AND seen = 'possible' AND acting_for < 'dr-c'";
@@ -94,6 +96,8 @@ fn findings_need_their_own_key() {
         let expected = Vec::from_iter(expected.iter().map(|it| format!("{it} possible 1")));
         assert_eq!(report(&place.path(name), all), expected);
     }
+    let of_dropped = report(&place.path("after"), "subject = 'dee'");
+    assert_eq!(of_dropped, ["dr-d dee possible 0", "dee incomplete 0"]);
 }
 
 /// Accesses after the backup's end are unknown, so even the newest target leaves a mark.

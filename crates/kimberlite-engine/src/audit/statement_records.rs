@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use kimberlite_crypto::{KeyRing, encrypt_object};
-use kimberlite_sql::FOUND_MARK;
+use kimberlite_sql::has_found_mark;
 use kimberlite_wire::block::{Hash as Sha256, content_hash};
 use kimberlite_wire::codec::{Field, put_bytes};
 use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch};
@@ -105,7 +105,7 @@ impl AuditedStatement {
         access.views.iter().for_each(|view| view.version().put(&mut input));
         access.findings_key.map(|key| key.current().0.to_vec()).unwrap_or_default().put(&mut input);
         // The lookups of one join share a start record, because their keys narrow nothing in it.
-        let params = if access.sql.contains(FOUND_MARK) { &[] } else { access.params };
+        let params = if has_found_mark(access.sql) { &[] } else { access.params };
         (params.len() as u64).put(&mut input);
         params.iter().for_each(|value| value.put(&mut input));
         for scan in access.scans {

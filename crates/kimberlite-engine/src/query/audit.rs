@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use kimberlite_crypto::KeyRing;
-use kimberlite_sql::FOUND_MARK;
+use kimberlite_sql::has_found_mark;
 use kimberlite_wire::{DataClass, Error, ErrorCode, QueryRequest};
 
 use super::findings;
@@ -59,7 +59,7 @@ impl<'a> QueryAudit<'a> {
             tracing::warn!(tenant, principal, "the audit trail of a deleted tenant is read");
             return Ok(None);
         }
-        let has_findings = trail_tables.is_empty() && reads_phi && request.sql.contains(FOUND_MARK);
+        let has_findings = trail_tables.is_empty() && reads_phi && has_found_mark(&request.sql);
         Ok(Some(QueryAudit {
             reads,
             caller,

@@ -205,8 +205,8 @@ fn supplied_values_narrow_the_report() {
         assert_eq!(reported(&engine, &name).len(), events, "{sql}");
     }
     let joiner = client(&engine, "joiner", 1, Role::Reader);
-    for key in ["p/1", "p/2"] {
-        run(&joiner, "SELECT data FROM labs WHERE subject = ?/*found*/", &[key]);
+    for (key, mark) in [("p/1", "/*found*/"), ("p/2", "\n /* FOUND */")] {
+        run(&joiner, &format!("SELECT data FROM labs WHERE subject = ?{mark}"), &[key]);
     }
     assert!(!records(&engine, "joiner").concat().contains("p/"));
     assert_eq!(reported(&engine, "joiner"), ["labs p/1", "labs p/2"].map(String::from).into());

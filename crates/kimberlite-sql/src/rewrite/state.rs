@@ -222,7 +222,7 @@ pub(super) struct Rewriter<'a> {
     pub(super) selection_work: usize,
     /// The definitions of the common table expressions that read no data.
     pub(super) supplied_ctes: Vec<Sql>,
-    /// How many values with a [`FOUND_MARK`](crate::FOUND_MARK) have been resolved.
+    /// How many values with the mark `/*found*/` have been resolved.
     pub(super) found_values: usize,
     last_id: usize,
     depth: usize,

@@ -10,7 +10,7 @@ use sqlite3_parser::lexer::sql::TokenType::{self, *};
 use sqlite3_parser::lexer::sql::{self, Tokenizer};
 
 use crate::errors::{Result, dialect_hint, not_allowed, syntax_error};
-use crate::interface::{Constant, FOUND_MARK};
+use crate::interface::{Constant, starts_with_found_mark};
 
 const OTHER_STATEMENTS: &str = "ALTER ANALYZE ATTACH BEGIN COMMIT CREATE DELETE DETACH DROP END \
     INSERT PRAGMA REINDEX RELEASE REPLACE ROLLBACK SAVEPOINT TRUNCATE UPDATE VACUUM";
@@ -21,7 +21,7 @@ pub(crate) struct Token<'a> {
     pub(crate) at: usize,
     /// The parameter's number, from 1; 0 for other tokens.
     pub(crate) parameter: u16,
-    /// Whether [`FOUND_MARK`] follows it.
+    /// Whether the comment `/*found*/` follows it.
     pub(crate) is_found: bool,
 }
 
@@ -81,7 +81,7 @@ pub(super) fn tokenize(sql: &str) -> Result<(Vec<Token<'_>>, usize)> {
                 return Err(not_allowed(&rest[..length].to_ascii_uppercase()));
             }
             Some((_, kind)) => {
-                let (text, is_found) = (&rest[..length], rest[length..].starts_with(FOUND_MARK));
+                let (text, is_found) = (&rest[..length], starts_with_found_mark(&rest[length..]));
                 tokens.push(Token { kind, text, at, parameter: 0, is_found });
             }
         }

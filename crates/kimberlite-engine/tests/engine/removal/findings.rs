@@ -1,5 +1,7 @@
 //! Values that a caller has found narrow the access report until an erasure destroys their key.
 
+use std::sync::atomic::Ordering;
+
 use data_encoding::HEXLOWER;
 use kimberlite_crypto::{KeyRing, decrypt_object};
 use kimberlite_wire::*;
@@ -83,20 +85,32 @@ fn later_findings_omit_an_erased_subject() {
     assert_eq!(report(&site, "p/d"), "possible ann visits 1");
 }
 
-/// An expiry keeps the key, but no report names a found subject whose events are gone. A request
-/// for that subject still erases the key.
+/// An access to expired events stays listed, until a request for any subject erases the key.
 #[test]
-fn expired_events_leave_only_a_marker() {
+fn findings_outlive_an_expiry() {
     let (site, _) = clinic();
     join(&site, "ann", &["p/a", "p/b"]);
     site.policy(expiring("visits", 3));
     site.expire().unwrap();
-    assert_eq!(report(&site, "p/a"), "incomplete visits 0");
-    let by_caller = "SELECT group_concat(subject) FROM _access WHERE principal = 'ann'";
-    assert_eq!(site.text(by_caller), "p/b");
+    assert_eq!(report(&site, "p/a"), "incomplete visits 0, possible ann visits 0");
     site.erase(of_subject("p/a")).unwrap();
     site.compact();
-    assert_eq!(recoverable(&site), "");
+    assert_eq!((&*recoverable(&site), &*report(&site, "p/a")), ("", "incomplete visits 0"));
+}
+
+/// A lookup stays in the report after its statement's start record has expired and its key is gone.
+#[test]
+fn a_lookup_outlives_its_start_record() {
+    let (site, _) = clinic();
+    join(&site, "ann", &["p/a"]);
+    site.clock.0.fetch_add(30_000_000_000, Ordering::SeqCst);
+    join(&site, "ann", &["p/b"]);
+    let stream_id = site.id_of("_audit").unwrap();
+    site.policy(SetPolicyRequest { stream_id, expire_after_ms: 20_000, ..Default::default() });
+    site.expire().unwrap();
+    assert_eq!(site.count("SELECT count(*) FROM _audit WHERE event = 'query_started'"), 0);
+    site.erase(of_subject("p/d")).unwrap();
+    assert!(report(&site, "p/b").contains("possible ann visits 1"), "{}", report(&site, "p/b"));
 }
 
 /// The subjects of a request that a hold keeps open are not taken for keys, in either direction.

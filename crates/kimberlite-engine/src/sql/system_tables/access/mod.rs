@@ -12,6 +12,7 @@ mod access_time;
 mod by_caller;
 mod coverage;
 mod erasures;
+mod findings;
 mod memory;
 mod merged;
 mod prefilter;

@@ -4,13 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use data_encoding::HEXLOWER;
-use kimberlite_crypto::{Fingerprint, KeyRing, decrypt_object};
 use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Operation};
 use serde::Deserialize;
 
-use crate::audit::FINDINGS_NAME;
 use crate::grants::{Action, Grants};
 use crate::sql::ALL_EVENTS;
 
@@ -19,7 +16,7 @@ use crate::sql::ALL_EVENTS;
 pub(super) enum RecordKind {
     AccessStarted,
     QueryStarted,
-    /// It becomes `QueryStarted` once it is decrypted.
+    /// It counts only once `Findings` has turned it into `QueryStarted`.
     QueryFound,
     LogRead,
     LogReadEnded,
@@ -35,17 +32,6 @@ pub(super) enum RecordKind {
 impl RecordKind {
     /// The names of [`RecordKind::DatabaseRestored`].
     pub(super) const GAPS: [&str; 3] = ["database_restored", "log_truncated", "loss_accepted"];
-}
-
-/// The events for which a record accounts.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum RecordExtent {
-    #[default]
-    All,
-    /// It has findings, which must not name a subject whose events are gone.
-    Remaining,
-    /// Its findings account for the other events.
-    Removed,
 }
 
 /// Offsets, or positions of the log, that an open-ended access received.
@@ -142,16 +128,17 @@ pub(super) struct AuditRecord<'a> {
     pub(super) report_subjects: Vec<String>,
     pub(super) scans: Option<Vec<RecordedScan>>,
     #[serde(borrow)]
-    findings_key: Cow<'a, str>,
+    pub(super) findings_key: Cow<'a, str>,
     #[serde(borrow)]
-    findings: Cow<'a, str>,
+    pub(super) findings: Cow<'a, str>,
+    /// Whether other records have its findings, and can be decrypted.
     #[serde(skip)]
-    pub(super) extent: RecordExtent,
+    pub(super) is_replaced: bool,
     pub(super) rows: Option<u64>,
     partial: bool,
     #[serde(borrow)]
     pub(super) partitions: Cow<'a, str>,
-    from_offset: u64,
+    pub(super) from_offset: u64,
     pub(super) end_offset: Option<u64>,
     pub(super) sent_from: Option<u64>,
     sent_end: Option<u64>,
@@ -186,33 +173,6 @@ impl<'a> AuditRecord<'a> {
             record.from_ns = 0;
         }
         Ok(record)
-    }
-
-    /// Parses a record, and applies its findings unless their key is erased.
-    pub(super) fn with_findings(
-        id: u64,
-        json: &'a [u8],
-        keys: Option<&KeyRing>,
-    ) -> Result<AuditRecord<'a>, Error> {
-        let mut record = AuditRecord::parse(id, json)?;
-        let key = u64::from_str_radix(&record.findings_key, 16).ok();
-        let key = key.map(|number| Fingerprint(number.to_be_bytes()));
-        let Some(keys) = keys.filter(|keys| keys.fingerprints().any(|it| Some(it) == key)) else {
-            return Ok(record);
-        };
-        if record.event != RecordKind::QueryFound {
-            return Ok(AuditRecord { extent: RecordExtent::Removed, ..record });
-        }
-        let encrypted = HEXLOWER.decode(record.findings.as_bytes()).unwrap_or_default();
-        let json = decrypt_object(keys, FINDINGS_NAME, &encrypted).unwrap_or_default();
-        let found = AuditRecord::parse(id, &json)?;
-        (record.subjects, record.types, record.scans) = (found.subjects, found.types, found.scans);
-        (record.from_offset, record.end_offset) = (found.from_offset, found.end_offset);
-        Ok(AuditRecord {
-            event: RecordKind::QueryStarted,
-            extent: RecordExtent::Remaining,
-            ..record
-        })
     }
 
     /// Whether it starts an access that can return this tenant's events, or results derived from

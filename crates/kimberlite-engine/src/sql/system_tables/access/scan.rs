@@ -11,10 +11,11 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::access_time::access_ns;
 use super::by_caller::{CallerFilter, covered_events, trail_reads};
 use super::coverage::{Certainty, Coverage, Disclosure};
+use super::findings::Findings;
 use super::memory::ChargedMemory;
 use super::merged::MergedRanges;
 use super::prefilter::Prefilter;
-use super::record::{AccessPart, AuditRecord, DeliveredRange, RecordExtent, RecordKind};
+use super::record::{AccessPart, AuditRecord, DeliveredRange, RecordKind};
 use super::removed::RemovedStreams;
 use super::row::{AccessRow, RecordColumns, Tally};
 use super::subject_events::SubjectEvents;
@@ -30,6 +31,7 @@ const CLOSED_BYTES: usize = 160;
 pub(super) struct ReportSources {
     pub(super) audited: AuditedStreams,
     pub(super) removed: RemovedStreams,
+    pub(super) findings: Findings,
 }
 
 pub(super) struct AccessScan {
@@ -273,8 +275,7 @@ impl AccessScan {
         } {
             return Ok(());
         }
-        let keys = self.sources.audited.findings_keys.as_ref();
-        let mut record = AuditRecord::with_findings(id, json, keys)?;
+        let mut record = self.sources.findings.parse(id, json)?;
         let timestamp_ns = record.accessed_ns.unwrap_or(committed_ns);
         if record.event == RecordKind::DatabaseRestored {
             self.last_position = self.last_position.min(record.kept_position.unwrap_or(u64::MAX));
@@ -285,13 +286,12 @@ impl AccessScan {
                 let (closed, last_position) = (closed.as_deref(), self.last_position);
                 let coverage = Coverage { record: &record, timestamp_ns, closed, last_position };
                 match self.caller {
-                    _ if record.extent == RecordExtent::Removed => {}
+                    // It still marks removed events, whose subjects its findings may omit.
+                    _ if record.is_replaced => {}
                     Some(_) => self.add_caller_rows(id, &coverage, check)?,
                     None => self.add_subject_rows(&coverage)?,
                 }
-                if record.extent != RecordExtent::Remaining {
-                    self.add_removed(&coverage)?;
-                }
+                self.add_removed(&coverage)?;
             }
             for row in self.caller.iter().flat_map(|_| trail_reads(&record)) {
                 self.memory.push(&mut self.rows, row)?;

@@ -18,6 +18,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode};
 use super::access_time::first_candidate;
 use super::by_caller::CallerFilter;
 use super::coverage::Certainty;
+use super::findings::Findings;
 use super::memory::ChargedMemory;
 use super::merged::MergedRanges;
 use super::removed::RemovedStreams;
@@ -219,10 +220,11 @@ impl TableCursor for AccessCursor {
                 let audited = system_rows(state)?.audited_streams()?.ok_or_else(denied)?;
                 let removed =
                     RemovedStreams::of(&audited, &mut trail, ChargedMemory::new(state), &check)?;
-                none.insert((trail, Arc::new(ReportSources { audited, removed })))
+                let findings = Findings::new(&audited, &mut trail)?;
+                none.insert((trail, Arc::new(ReportSources { audited, removed, findings })))
             }
         };
-        let ReportSources { audited, removed } = &**sources;
+        let ReportSources { audited, removed, findings } = &**sources;
         let (subjects, caller) = wanted(plan, operands)?;
         let is_set = |column| bound(plan, operands, column) == Some(1);
         let (is_inventory, is_writes) = (is_set(COLUMN_INVENTORY), is_set(COLUMN_WRITES));
@@ -244,8 +246,8 @@ impl TableCursor for AccessCursor {
             && std::mem::replace(&mut self.has_scanned, true)
             && self.index.is_none()
         {
-            let ids = ids.clone();
-            self.index = Some(TrailIndex::build(trail, ids, audited, removed, state, &check)?);
+            let (ids, tenant_id, known) = (ids.clone(), audited.tenant_id, (removed, findings));
+            self.index = Some(TrailIndex::build(trail, ids, tenant_id, known, state, &check)?);
         }
         let index = self.index.as_ref().filter(|_| !ids.is_empty() && caller.is_none());
         let scan = self.scan.insert(AccessScan::new((events, caller), sources, ids, index, state));

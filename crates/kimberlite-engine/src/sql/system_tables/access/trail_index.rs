@@ -9,11 +9,11 @@ use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::Error;
 
 use super::coverage::Coverage;
+use super::findings::Findings;
 use super::memory::ChargedMemory;
-use super::record::{AccessPart, AuditRecord, RecordKind};
+use super::record::{AccessPart, RecordKind};
 use super::removed::RemovedStreams;
 use super::subject_events::SubjectEvents;
-use crate::sql::AuditedStreams;
 
 /// A record is listed under its subjects or, if it names none, its streams.
 #[derive(Hash)]
@@ -45,8 +45,8 @@ impl TrailIndex {
     pub(super) fn build(
         trail: &mut BlockReader,
         ids: Range<u64>,
-        audited: &AuditedStreams,
-        removed: &RemovedStreams,
+        tenant_id: u64,
+        (removed, findings): (&RemovedStreams, &Findings),
         state: &Arc<QueryState>,
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<TrailIndex, Error> {
@@ -60,13 +60,12 @@ impl TrailIndex {
             id -= 1;
             check()?;
             let timestamp_ns = trail.timestamp_ns(id)?;
-            let record =
-                AuditRecord::with_findings(id, trail.data(id)?, audited.findings_keys.as_ref())?;
+            let record = findings.parse(id, trail.data(id)?)?;
             // A scan holds a closing record until it reaches the start record, so it must visit both.
             let is_gap = record.event == RecordKind::DatabaseRestored;
             let offsets = if record.access_id.is_some() || !record.deliveries.is_empty() || is_gap {
                 0..u64::MAX
-            } else if record.discloses_events(audited.tenant_id) {
+            } else if record.discloses_events(tenant_id) {
                 record.sent()
             } else {
                 continue;
