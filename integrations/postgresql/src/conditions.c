@@ -245,14 +245,12 @@ int kfdw_condition_values(const Condition *condition, ExprContext *context, Datu
   return count;
 }
 
-// A function's variables and results, and the arguments of EXECUTE, may come from rows, and reach
-// the statement as constants. Only strings that the client has sent are known to be supplied.
+// A computed constant counts as supplied if the client has sent its values, as in IN ('a', 'b').
 static bool may_be_found(Condition *condition, const Datum *values, int count) {
   // Such values are the same for every lookup of a join, so they are checked once.
-  if (condition->is_indirect && !condition->is_found) {
-    condition->is_unknown =
-        compared_type(condition) != TEXTOID || !kfdw_are_in_request(values, count);
-    condition->is_indirect = false;
+  if (condition->is_unchecked && !condition->is_found) {
+    condition->is_unknown = !kfdw_are_in_request(values, count, compared_type(condition));
+    condition->is_unchecked = false;
   }
   return condition->is_found || condition->is_unknown;
 }

@@ -132,11 +132,13 @@ extern Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null);
 // origin.c
 
 extern bool kfdw_reads_rows(Expr *expression);
-// Whether the planner has computed a value, or a function, a trigger, a DO block or EXECUTE runs
-// its statement.
-extern bool kfdw_is_indirect(const EState *state, Expr *value);
-// Whether the client's statement has all these strings in its literals or parameters.
-extern bool kfdw_are_in_request(const Datum *strings, int count);
+// Whether the planner has computed one of its constants.
+extern bool kfdw_is_computed(Expr *expression);
+// Whether a function, a trigger, a DO block or EXECUTE runs the current statement.
+extern bool kfdw_is_indirect(const EState *state);
+// Whether the current statement, which must not be indirect, has all these values in its literals
+// or parameters.
+extern bool kfdw_are_in_request(const Datum *values, int count, Oid type);
 
 // conditions.c
 
@@ -153,9 +155,10 @@ typedef struct Condition {
   bool is_array;
   // Whether the value comes from rows, as a join key does, rather than from the user.
   bool is_found;
-  // Whether the value's origin has yet to be checked, and whether that check has failed.
-  bool is_indirect;
+  // Whether it may come from rows although it is a constant, and whether that has yet to be
+  // checked.
   bool is_unknown;
+  bool is_unchecked;
   Expr *value;
   ExprState *state;
 } Condition;

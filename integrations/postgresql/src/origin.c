@@ -39,8 +39,9 @@ static bool is_computed(Node *node, void *unused) {
          expression_tree_walker(node, is_computed, NULL);
 }
 
-bool kfdw_is_indirect(const EState *state, Expr *value) {
-  if (is_computed((Node *)value, NULL)) return true;
+bool kfdw_is_computed(Expr *expression) { return is_computed((Node *)expression, NULL); }
+
+bool kfdw_is_indirect(const EState *state) {
   // EXECUTE computes its arguments, and runs another statement's text in a hidden, named portal.
   bool is_execute = ActivePortal && !ActivePortal->visible && ActivePortal->name[0];
   if (is_execute || !debug_query_string || strcmp(state->es_sourceText, debug_query_string) != 0) {
@@ -54,11 +55,19 @@ bool kfdw_is_indirect(const EState *state, Expr *value) {
   return false;
 }
 
-// Adds the parts of a text between the delimiters of string literals and arrays.
-static List *add_parts(List *parts, const char *text) {
+// Adds the parts of a text between the delimiters of its strings, or else of its numbers.
+static List *add_parts(List *parts, const char *text, Oid type) {
+  const char *delimiters = type == TEXTOID ? "'{},\"" : "'{},()[]:;= \t\r\n";
   char *rest = pstrdup(text);
-  for (char *part; (part = strsep(&rest, "'{},\""));) parts = lappend(parts, part);
+  for (char *part; (part = strsep(&rest, delimiters));) parts = lappend(parts, part);
   return parts;
+}
+
+static char *text_of(Datum value, Oid type) {
+  Oid output;
+  bool is_varlena;
+  getTypeOutputInfo(type, &output, &is_varlena);
+  return OidOutputFunctionCall(output, value);
 }
 
 static int compare_parts(const ListCell *a, const ListCell *b) {
@@ -69,35 +78,30 @@ static int compare_value(const void *value, const void *cell) {
   return strcmp(value, lfirst((const ListCell *)cell));
 }
 
-// Returns the client's string parameters, and the parts of its arrays and statement, sorted. A
-// function may look up many found values, so a statement without `wanted` is not split.
-static List *request_parts(const char *wanted) {
-  bool has_wanted = debug_query_string && strstr(debug_query_string, wanted);
-  List *parts = add_parts(NIL, has_wanted ? debug_query_string : "");
+// Returns the parts of the client's statement and parameters that can be values of a type, sorted.
+static List *request_parts(Oid type) {
+  List *parts = add_parts(NIL, debug_query_string, type);
   for (ErrorContextCallback *context = error_context_stack; context; context = context->previous) {
     if (context->callback != ParamsErrorCallback) continue;
     const ParamListInfoData *params = ((ParamsErrorCbData *)context->arg)->params;
     for (int i = 0; params && i < params->numParams; i++) {
       const ParamExternData *param = &params->params[i];
       if (param->isnull) continue;
-      if (param->ptype == TEXTOID || param->ptype == VARCHAROID) {
-        parts = lappend(parts, TextDatumGetCString(param->value));
-      } else if (param->ptype == TEXTARRAYOID || param->ptype == VARCHARARRAYOID) {
-        parts = add_parts(parts, OidOutputFunctionCall(F_ARRAY_OUT, param->value));
-      }
+      char *text = text_of(param->value, param->ptype);
+      parts = type_is_array(param->ptype) ? add_parts(parts, text, type) : lappend(parts, text);
     }
   }
   list_sort(parts, compare_parts);
   return parts;
 }
 
-bool kfdw_are_in_request(const Datum *strings, int count) {
-  const List *parts = request_parts(count ? TextDatumGetCString(strings[0]) : "");
+bool kfdw_are_in_request(const Datum *values, int count, Oid type) {
+  const List *parts = request_parts(type);
   for (int i = 0; i < count; i++) {
-    const char *value = TextDatumGetCString(strings[i]);
+    const char *value = text_of(values[i], type);
     // Only a literal of its own can have a delimiter in it.
     if (!bsearch(value, parts->elements, parts->length, sizeof(ListCell), compare_value) &&
-        !(debug_query_string && strstr(debug_query_string, quote_literal_cstr(value)))) {
+        !strstr(debug_query_string, quote_literal_cstr(value))) {
       return false;
     }
   }

@@ -129,7 +129,10 @@ static void begin_scan(ForeignScanState *node, int flags) {
     Condition *condition = kfdw_condition(scan->table, plan->scan.scanrelid, lfirst(cell));
     if (!condition || !condition->is_exact) scan->limit = NIL;
     if (!condition) continue;
-    condition->is_indirect = kfdw_is_indirect(node->ss.ps.state, condition->value);
+    // A function's variables and the arguments of EXECUTE may come from rows. Even one that equals
+    // a value of the client's would reveal that this value has matched.
+    condition->is_unknown = kfdw_is_indirect(node->ss.ps.state);
+    condition->is_unchecked = !condition->is_unknown && kfdw_is_computed(condition->value);
     condition->state = ExecInitExpr(condition->value, &node->ss.ps);
     scan->conditions = lappend(scan->conditions, condition);
   }

@@ -242,23 +242,30 @@ FUNCTIONS = """
 """
 
 
-def test_a_function_narrows_the_report_by_the_clients_strings(box: Sandbox) -> None:
+def test_only_the_values_of_a_clients_own_statement_narrow_permanently(box: Sandbox) -> None:
     add_patients(box)
     box.db.execute(FUNCTIONS)
-    user = box.add_user("doctor", "reader")
-    doctor = box.connect(user)
-    assert rows(doctor, "SELECT in_sql('patient/1'), in_loop('patient/2')") == [(2, 2)]
-    assert rows(doctor, "SELECT in_sql(%s), in_loop(%s)", "patient/3", "patient/4") == [(2, 2)]
-    doctor.execute("PREPARE p AS SELECT data FROM visits WHERE subject = $1")
-    doctor.execute("EXECUTE p('patient/5')")
-    assert rows(doctor, "SELECT type FROM visits WHERE id = %s", 6) == [("admitted",)]
-    in_list = (
-        "SELECT 1 FROM visits WHERE subject = ANY (%s::varchar[]) AND type IN ('admitted', 'x')"
-    )
-    assert rows(doctor, in_list, ["patient/7"]) == [(1,)]
-    # Only supplied values still narrow the report after an erasure.
+    users = [box.add_user(name, "reader") for name in ("doctor", "caller")]
+    doctor, caller = map(box.connect, users)
+    for condition, *params in [
+        ("subject IN ('patient/1', 'patient/2')",),
+        ("subject = ANY (%s::varchar[]) AND type IN ('admitted', 'x')", ["patient/3"]),
+        ("id IN (4,5)",),
+        ("id = ANY (%s::bigint[])", [6]),
+        ("id IN (%s, %s)", 7, 8),
+    ]:
+        assert rows(doctor, f"SELECT data FROM visits WHERE {condition}", *params)
+    # The function's argument is a literal of the statement, but also says which candidate matched.
+    matching = "FROM recalls WHERE patient IN ('patient/7', 'patient/9') AND n > 8"
+    assert rows(caller, f"SELECT in_sql(patient), in_loop(%s) {matching}", "patient/3") == [(2, 2)]
+    supplied = {f"patient/{number}" for number in range(1, 9)}
+    assert [*map(box.subjects_seen_by, users)] == [supplied, {"patient/3", "patient/9"}]
+
     box.client.erase_subject("request", "patient/20")
-    assert box.subjects_seen_by(user) == {f"patient/{number}" for number in range(1, 8)}
+    assert box.subjects_seen_by(users[0]) == supplied
+    assert len(box.subjects_seen_by(users[1]) - {None}) == 29
+    named = "SELECT count(*) FROM _audit WHERE acting_for = ? AND text LIKE '%patient/%'"
+    assert box.client.query(named, [users[1]])[0][0] == 0
 
 
 FINDING_QUERIES = [
