@@ -12,7 +12,7 @@ import java.util.List;
 import java.util.Objects;
 import java.util.stream.Stream;
 
-/** Finds what lets a Java field's key be missing: it is nullable, or has a declared default. */
+/** Finds out whether a Java field is nullable or has a declared default. */
 final class Declarations {
     private Declarations() {}
 
@@ -122,6 +122,19 @@ final class Declarations {
     private static Object read(Field field, Object object) {
         try {
             return field.get(object);
+        } catch (IllegalAccessException e) {
+            throw Mismatch.of(e);
+        }
+    }
+
+    /** Assigns a field that nothing has assigned, if its module permits that. */
+    static void setIfNull(Field field, Object object, Object value) {
+        try {
+            if (!field.getDeclaringClass().isRecord()
+                    && field.trySetAccessible()
+                    && field.get(object) == null) {
+                field.set(object, value);
+            }
         } catch (IllegalAccessException e) {
             throw Mismatch.of(e);
         }

@@ -33,6 +33,7 @@ import java.util.Locale;
 final class Jackson3Defaults {
     private Jackson3Defaults() {}
 
+    /** Restores the defaults of Jackson 2 that affect the stored bytes or how they are read. */
     static void revert(MapperBuilder<?, ?> builder) {
         boolean detectsNames = builder.isEnabled(MapperFeature.DETECT_PARAMETER_NAMES);
         builder.configureForJackson2();

@@ -23,6 +23,7 @@ import tools.jackson.databind.deser.CreatorProperty;
 import tools.jackson.databind.deser.SettableBeanProperty;
 import tools.jackson.databind.deser.ValueDeserializerModifier;
 import tools.jackson.databind.deser.bean.BeanDeserializerBase;
+import tools.jackson.databind.deser.impl.ObjectIdValueProperty;
 import tools.jackson.databind.deser.jdk.EnumDeserializer;
 import tools.jackson.databind.deser.std.DelegatingDeserializer;
 import tools.jackson.databind.exc.ValueInstantiationException;
@@ -36,10 +37,9 @@ import tools.jackson.databind.util.TokenBuffer;
 
 import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.HashSet;
+import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 
@@ -52,8 +52,8 @@ final class Jackson3Readers extends ValueDeserializerModifier {
 
     private final JacksonRules rules;
 
-    /** The result type of each builder. */
-    private final Map<JavaType, JavaType> built = new ConcurrentHashMap<>();
+    /** Only these know the order of a class's properties, and the result type of a builder. */
+    private final Map<JavaType, BeanDeserializerBuilder> builders = new ConcurrentHashMap<>();
 
     Jackson3Readers(Supplier<ObjectMapper> mapper, JacksonRules rules) {
         this.mapper = mapper;
@@ -65,9 +65,7 @@ final class Jackson3Readers extends ValueDeserializerModifier {
             DeserializationConfig config,
             BeanDescription.Supplier bean,
             BeanDeserializerBuilder builder) {
-        if (builder.getBuildMethod() != null) {
-            built.put(bean.getType(), builder.getBuildMethod().getType());
-        }
+        builders.put(bean.getType(), builder);
         return builder;
     }
 
@@ -77,7 +75,7 @@ final class Jackson3Readers extends ValueDeserializerModifier {
             BeanDescription.Supplier bean,
             ValueDeserializer<?> reader) {
         return reader instanceof BeanDeserializerBase
-                ? new ObjectReader(reader, bean.get())
+                ? new ObjectReader(reader, bean.get(), null)
                 : scalar(bean, reader);
     }
 
@@ -152,37 +150,60 @@ final class Jackson3Readers extends ValueDeserializerModifier {
     private final class ObjectReader extends DelegatingDeserializer {
         private final BeanDescription bean;
 
+        /**
+         * Jackson's reader if the class is stored as an array, and otherwise null. It would accept
+         * short arrays, so the elements get keys and are read as an object.
+         */
+        private final BeanDeserializerBase array;
+
         /** Computed on first use, because Jackson resolves recursive types after wrapping them. */
         private volatile ObjectKeys keys;
 
-        ObjectReader(ValueDeserializer<?> reader, BeanDescription bean) {
+        ObjectReader(
+                ValueDeserializer<?> reader, BeanDescription bean, BeanDeserializerBase array) {
             super(reader);
             this.bean = bean;
+            this.array = array;
         }
 
         @Override
         protected ValueDeserializer<?> newDelegatingInstance(ValueDeserializer<?> reader) {
-            return reader instanceof BeanDeserializerBase ? new ObjectReader(reader, bean) : reader;
+            if (!(reader instanceof BeanDeserializerBase next)) {
+                return reader;
+            }
+            return JacksonRules.readsArrays(next) && !delegates(next)
+                    ? new ObjectReader(_delegatee, bean, next)
+                    : new ObjectReader(next, bean, array);
         }
 
         @Override
         public Object deserialize(JsonParser parser, DeserializationContext context) {
-            if (Kind.of(parser.currentToken()) != Kind.OBJECT) {
-                return super.deserialize(parser, context);
-            } else if (keys == null) {
-                keys =
-                        rules.keys(
-                                shape(bean, (BeanDeserializerBase) _delegatee),
-                                mapper.get()::readValue);
+            return deserialize(parser, context, null);
+        }
+
+        /** Reads a new object or, for {@code @JsonMerge}, into an existing one. */
+        @Override
+        public Object deserialize(JsonParser parser, DeserializationContext context, Object into) {
+            if (array != null) {
+                Mismatch.require(parser.isExpectedStartArrayToken(), "the value is not an array");
+            } else if (Kind.of(parser.currentToken()) != Kind.OBJECT) {
+                return read(parser, context, into);
             }
-            Set<String> present = new HashSet<>();
-            JsonParser members = copy(parser, context, ObjectKeys.Match.EXACT, present);
-            ObjectKeys.Match match = keys.match(present);
-            members = match.changesMembers() ? copy(members, context, match, present) : members;
+            if (keys == null) {
+                var reader = array == null ? (BeanDeserializerBase) _delegatee : array;
+                keys = rules.keys(shape(bean, reader, positions()), mapper.get()::readValue);
+            }
+            Map<String, Boolean> isNull = new HashMap<>();
+            JsonParser members =
+                    copy(parser, context, keys.positions, ObjectKeys.Match.EXACT, isNull);
+            ObjectKeys.Match match = keys.match(isNull);
+            if (match.changesMembers()) {
+                members = copy(members, context, null, match, isNull);
+            }
             Object outer = context.getAttribute(ObjectKeys.class);
             context.setAttribute(ObjectKeys.class, JacksonRules.depthWithin(outer));
             try {
-                return match.check(super.deserialize(members, context));
+                return match.check(read(members, context, into));
             } catch (ValueInstantiationException e) {
                 match.explainFailedCreation(e.getPath());
                 throw e;
@@ -190,23 +211,64 @@ final class Jackson3Readers extends ValueDeserializerModifier {
                 context.setAttribute(ObjectKeys.class, outer);
             }
         }
+
+        /** Returns the key of each element of the array, or null for an object. */
+        private List<String> positions() {
+            if (array == null) {
+                return null;
+            }
+            // The enclosing property can ignore some of the class's properties.
+            List<String> ignored = names(((BeanDeserializerBase) _delegatee).properties());
+            ignored.removeAll(names(array.properties()));
+            List<String> positions = names(builders.get(bean.getType()).getProperties());
+            positions.removeAll(ignored);
+            return positions;
+        }
+
+        private Object read(JsonParser parser, DeserializationContext context, Object into) {
+            return into == null
+                    ? super.deserialize(parser, context)
+                    : super.deserialize(parser, context, into);
+        }
     }
 
-    /** Buffers the rest of an object with a match's changes, and returns a parser at its start. */
+    private static boolean delegates(BeanDeserializerBase reader) {
+        var creator = reader.getValueInstantiator();
+        return creator.canCreateUsingDelegate() || creator.canCreateUsingArrayDelegate();
+    }
+
+    private static List<String> names(Iterator<SettableBeanProperty> properties) {
+        List<String> names = new ArrayList<>();
+        properties.forEachRemaining(property -> names.add(property.getName()));
+        return names;
+    }
+
+    /**
+     * Buffers the rest of an object with a match's changes, and returns a parser at its start.
+     *
+     * @param positions the keys with which to convert an array to an object, or null
+     * @param isNull receives each key, and whether its value is null
+     */
     private JsonParser copy(
             JsonParser parser,
             DeserializationContext context,
+            List<String> positions,
             ObjectKeys.Match match,
-            Set<String> keys) {
+            Map<String, Boolean> isNull) {
         TokenBuffer buffer = context.bufferForInputBuffering(parser);
         buffer.writeStartObject();
-        JsonToken token =
-                parser.isExpectedStartObjectToken() ? parser.nextToken() : parser.currentToken();
-        for (; token == JsonToken.PROPERTY_NAME; token = parser.nextToken()) {
-            String key = parser.currentName();
-            keys.add(key);
-            buffer.writeName(match.renamed().getOrDefault(key, key));
+        if (positions != null || parser.isExpectedStartObjectToken()) {
             parser.nextToken();
+        }
+        for (int i = 0; JacksonRules.continues(parser.currentToken()); i++, parser.nextToken()) {
+            if (positions != null && i >= positions.size()) {
+                parser.skipChildren();
+                continue;
+            }
+            String key = positions == null ? parser.currentName() : positions.get(i);
+            JsonToken value = positions == null ? parser.nextToken() : parser.currentToken();
+            isNull.put(key, value == JsonToken.VALUE_NULL);
+            buffer.writeName(match.renamed().getOrDefault(key, key));
             buffer.copyCurrentStructure(parser);
         }
         for (Map.Entry<String, Object> added : match.added().entrySet()) {
@@ -222,8 +284,11 @@ final class Jackson3Readers extends ValueDeserializerModifier {
         return classes.introspectForSerialization(type, classes.introspectClassAnnotations(type));
     }
 
-    private ObjectKeys.Shape shape(BeanDescription bean, BeanDeserializerBase reader) {
-        JavaType type = built.getOrDefault(bean.getType(), bean.getType());
+    private ObjectKeys.Shape shape(
+            BeanDescription bean, BeanDeserializerBase reader, List<String> positions) {
+        BeanDeserializerBuilder builder = builders.get(bean.getType());
+        AnnotatedMember build = builder == null ? null : builder.getBuildMethod();
+        JavaType type = build == null ? bean.getType() : build.getType();
         ValueSerializer<?> serializer =
                 mapper.get()._serializationContext().findValueSerializer(type);
         Map<String, PropertyWriter> writers = new HashMap<>();
@@ -231,15 +296,33 @@ final class Jackson3Readers extends ValueDeserializerModifier {
         BeanDescription written = introspect(mapper.get().serializationConfig(), type);
         List<SettableBeanProperty> settable = new ArrayList<>();
         reader.creatorProperties().forEachRemaining(settable::add);
+        if (builder != null) {
+            builder.getProperties()
+                    .forEachRemaining(
+                            each -> {
+                                if (isReadSeparately(each, reader)) {
+                                    settable.add(each);
+                                }
+                            });
+        }
         reader.properties().forEachRemaining(settable::add);
         return new ObjectKeys.Shape(
                 type.getRawClass(),
                 reader.getValueInstantiator().getClass(),
                 settable.stream().map(each -> property(each, bean, writers, written)).toList(),
+                positions,
                 bean.getIgnoredPropertyNames(),
                 written.getClassAnnotations().get(JsonTypeInfo.class),
                 reader.getValueInstantiator().canCreateUsingDelegate(),
                 serializer instanceof ToEmptyObjectSerializer);
+    }
+
+    /** The reader's own list lacks a value with an external type id, and hides the object's id. */
+    private static boolean isReadSeparately(
+            SettableBeanProperty property, BeanDeserializerBase reader) {
+        var types = property.getValueTypeDeserializer();
+        return (types != null && types.getTypeInclusion() == JsonTypeInfo.As.EXTERNAL_PROPERTY)
+                || reader.findProperty(property.getFullName()) instanceof ObjectIdValueProperty;
     }
 
     private ObjectKeys.Property property(

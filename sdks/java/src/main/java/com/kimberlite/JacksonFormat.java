@@ -46,7 +46,8 @@ import java.util.Objects;
  *       {@code @JsonInclude} lets the mapper omit it. Nullable fields are an Optional, a Kotlin
  *       type with {@code ?}, and those with a {@code @Nullable} that is retained at run time.
  *       Defaults are Kotlin's, Lombok's {@code @Builder.Default}, {@code @JsonProperty(defaultValue
- *       = "0")}, and an initializer other than null, zero or false.
+ *       = "0")}, and an initializer other than null, zero or false. The same holds for the last
+ *       elements of a class that is stored as an array.
  *   <li>Values are not coerced: an integer cannot be read from a fraction, a string or null.
  * </ul>
  *

@@ -20,6 +20,7 @@ import com.fasterxml.jackson.databind.deser.BeanDeserializerBuilder;
 import com.fasterxml.jackson.databind.deser.BeanDeserializerModifier;
 import com.fasterxml.jackson.databind.deser.CreatorProperty;
 import com.fasterxml.jackson.databind.deser.SettableBeanProperty;
+import com.fasterxml.jackson.databind.deser.impl.ObjectIdValueProperty;
 import com.fasterxml.jackson.databind.deser.std.DelegatingDeserializer;
 import com.fasterxml.jackson.databind.deser.std.EnumDeserializer;
 import com.fasterxml.jackson.databind.exc.ValueInstantiationException;
@@ -35,10 +36,9 @@ import com.kimberlite.JacksonRules.Kind;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.HashSet;
+import java.util.Iterator;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** Applies {@link JacksonRules} to the deserializers of Jackson 2. */
@@ -48,8 +48,8 @@ final class JacksonReaders extends BeanDeserializerModifier {
     private final ObjectMapper mapper;
     private final JacksonRules rules;
 
-    /** The result type of each builder. */
-    private final Map<JavaType, JavaType> built = new ConcurrentHashMap<>();
+    /** Only these know the order of a class's properties, and the result type of a builder. */
+    private final Map<JavaType, BeanDeserializerBuilder> builders = new ConcurrentHashMap<>();
 
     JacksonReaders(ObjectMapper mapper, JacksonRules rules) {
         this.mapper = mapper;
@@ -59,9 +59,7 @@ final class JacksonReaders extends BeanDeserializerModifier {
     @Override
     public BeanDeserializerBuilder updateBuilder(
             DeserializationConfig config, BeanDescription bean, BeanDeserializerBuilder builder) {
-        if (builder.getBuildMethod() != null) {
-            built.put(bean.getType(), builder.getBuildMethod().getType());
-        }
+        builders.put(bean.getType(), builder);
         return builder;
     }
 
@@ -69,7 +67,7 @@ final class JacksonReaders extends BeanDeserializerModifier {
     public JsonDeserializer<?> modifyDeserializer(
             DeserializationConfig config, BeanDescription bean, JsonDeserializer<?> reader) {
         return reader instanceof BeanDeserializerBase
-                ? new ObjectReader(reader, bean)
+                ? new ObjectReader(reader, bean, null)
                 : scalar(bean, reader);
     }
 
@@ -141,44 +139,68 @@ final class JacksonReaders extends BeanDeserializerModifier {
     private final class ObjectReader extends DelegatingDeserializer {
         private final BeanDescription bean;
 
+        /**
+         * Jackson's reader if the class is stored as an array, and otherwise null. It would accept
+         * short arrays, so the elements get keys and are read as an object.
+         */
+        private final BeanDeserializerBase array;
+
         /** Computed on first use, because Jackson resolves recursive types after wrapping them. */
         private volatile ObjectKeys keys;
 
-        ObjectReader(JsonDeserializer<?> reader, BeanDescription bean) {
+        ObjectReader(JsonDeserializer<?> reader, BeanDescription bean, BeanDeserializerBase array) {
             super(reader);
             this.bean = bean;
+            this.array = array;
         }
 
         @Override
         protected JsonDeserializer<?> newDelegatingInstance(JsonDeserializer<?> reader) {
-            return reader instanceof BeanDeserializerBase ? new ObjectReader(reader, bean) : reader;
+            if (!(reader instanceof BeanDeserializerBase next)) {
+                return reader;
+            }
+            return JacksonRules.readsArrays(next) && !delegates(next)
+                    ? new ObjectReader(_delegatee, bean, next)
+                    : new ObjectReader(next, bean, array);
         }
 
         /** Jackson 2.15 does not forward this call. */
         @Override
         public JsonDeserializer<Object> unwrappingDeserializer(NameTransformer names) {
             JsonDeserializer<?> reader = _delegatee.unwrappingDeserializer(names);
-            return reader == _delegatee ? this : new ObjectReader(reader, bean);
+            return reader == _delegatee ? this : new ObjectReader(reader, bean, null);
         }
 
         @Override
         public Object deserialize(JsonParser parser, DeserializationContext context)
                 throws IOException {
-            if (Kind.of(parser.currentToken()) != Kind.OBJECT) {
-                return super.deserialize(parser, context);
-            } else if (keys == null) {
-                keys =
-                        rules.keys(
-                                shape(bean, (BeanDeserializerBase) _delegatee), mapper::readValue);
+            return deserialize(parser, context, null);
+        }
+
+        /** Reads a new object or, for {@code @JsonMerge}, into an existing one. */
+        @Override
+        public Object deserialize(JsonParser parser, DeserializationContext context, Object into)
+                throws IOException {
+            if (array != null) {
+                Mismatch.require(parser.isExpectedStartArrayToken(), "the value is not an array");
+            } else if (Kind.of(parser.currentToken()) != Kind.OBJECT) {
+                return read(parser, context, into);
             }
-            Set<String> present = new HashSet<>();
-            JsonParser members = copy(parser, context, ObjectKeys.Match.EXACT, present);
-            ObjectKeys.Match match = keys.match(present);
-            members = match.changesMembers() ? copy(members, context, match, present) : members;
+            if (keys == null) {
+                var reader = array == null ? (BeanDeserializerBase) _delegatee : array;
+                keys = rules.keys(shape(bean, reader, positions()), mapper::readValue);
+            }
+            Map<String, Boolean> isNull = new HashMap<>();
+            JsonParser members =
+                    copy(parser, context, keys.positions, ObjectKeys.Match.EXACT, isNull);
+            ObjectKeys.Match match = keys.match(isNull);
+            if (match.changesMembers()) {
+                members = copy(members, context, null, match, isNull);
+            }
             Object outer = context.getAttribute(ObjectKeys.class);
             context.setAttribute(ObjectKeys.class, JacksonRules.depthWithin(outer));
             try {
-                return match.check(super.deserialize(members, context));
+                return match.check(read(members, context, into));
             } catch (ValueInstantiationException e) {
                 match.explainFailedCreation(e.getPath());
                 throw e;
@@ -186,24 +208,66 @@ final class JacksonReaders extends BeanDeserializerModifier {
                 context.setAttribute(ObjectKeys.class, outer);
             }
         }
+
+        /** Returns the key of each element of the array, or null for an object. */
+        private List<String> positions() {
+            if (array == null) {
+                return null;
+            }
+            // The enclosing property can ignore some of the class's properties.
+            List<String> ignored = names(((BeanDeserializerBase) _delegatee).properties());
+            ignored.removeAll(names(array.properties()));
+            List<String> positions = names(builders.get(bean.getType()).getProperties());
+            positions.removeAll(ignored);
+            return positions;
+        }
+
+        private Object read(JsonParser parser, DeserializationContext context, Object into)
+                throws IOException {
+            return into == null
+                    ? super.deserialize(parser, context)
+                    : super.deserialize(parser, context, into);
+        }
     }
 
-    /** Buffers the rest of an object with a match's changes, and returns a parser at its start. */
+    private static boolean delegates(BeanDeserializerBase reader) {
+        var creator = reader.getValueInstantiator();
+        return creator.canCreateUsingDelegate() || creator.canCreateUsingArrayDelegate();
+    }
+
+    private static List<String> names(Iterator<SettableBeanProperty> properties) {
+        List<String> names = new ArrayList<>();
+        properties.forEachRemaining(property -> names.add(property.getName()));
+        return names;
+    }
+
+    /**
+     * Buffers the rest of an object with a match's changes, and returns a parser at its start.
+     *
+     * @param positions the keys with which to convert an array to an object, or null
+     * @param isNull receives each key, and whether its value is null
+     */
     private JsonParser copy(
             JsonParser parser,
             DeserializationContext context,
+            List<String> positions,
             ObjectKeys.Match match,
-            Set<String> keys)
+            Map<String, Boolean> isNull)
             throws IOException {
         TokenBuffer buffer = context.bufferForInputBuffering(parser);
         buffer.writeStartObject();
-        JsonToken token =
-                parser.isExpectedStartObjectToken() ? parser.nextToken() : parser.currentToken();
-        for (; token == JsonToken.FIELD_NAME; token = parser.nextToken()) {
-            String key = parser.currentName();
-            keys.add(key);
-            buffer.writeFieldName(match.renamed().getOrDefault(key, key));
+        if (positions != null || parser.isExpectedStartObjectToken()) {
             parser.nextToken();
+        }
+        for (int i = 0; JacksonRules.continues(parser.currentToken()); i++, parser.nextToken()) {
+            if (positions != null && i >= positions.size()) {
+                parser.skipChildren();
+                continue;
+            }
+            String key = positions == null ? parser.currentName() : positions.get(i);
+            JsonToken value = positions == null ? parser.nextToken() : parser.currentToken();
+            isNull.put(key, value == JsonToken.VALUE_NULL);
+            buffer.writeFieldName(match.renamed().getOrDefault(key, key));
             buffer.copyCurrentStructure(parser);
         }
         for (Map.Entry<String, Object> added : match.added().entrySet()) {
@@ -216,9 +280,12 @@ final class JacksonReaders extends BeanDeserializerModifier {
         return copy;
     }
 
-    private ObjectKeys.Shape shape(BeanDescription bean, BeanDeserializerBase reader)
+    private ObjectKeys.Shape shape(
+            BeanDescription bean, BeanDeserializerBase reader, List<String> positions)
             throws JsonMappingException {
-        JavaType type = built.getOrDefault(bean.getType(), bean.getType());
+        BeanDeserializerBuilder builder = builders.get(bean.getType());
+        AnnotatedMember build = builder == null ? null : builder.getBuildMethod();
+        JavaType type = build == null ? bean.getType() : build.getType();
         JsonSerializer<?> serializer =
                 mapper.getSerializerProviderInstance().findValueSerializer(type);
         Map<String, PropertyWriter> writers = new HashMap<>();
@@ -226,15 +293,33 @@ final class JacksonReaders extends BeanDeserializerModifier {
         BeanDescription written = mapper.getSerializationConfig().introspect(type);
         List<SettableBeanProperty> settable = new ArrayList<>();
         reader.creatorProperties().forEachRemaining(settable::add);
+        if (builder != null) {
+            builder.getProperties()
+                    .forEachRemaining(
+                            each -> {
+                                if (isReadSeparately(each, reader)) {
+                                    settable.add(each);
+                                }
+                            });
+        }
         reader.properties().forEachRemaining(settable::add);
         return new ObjectKeys.Shape(
                 type.getRawClass(),
                 reader.getValueInstantiator().getClass(),
                 settable.stream().map(each -> property(each, bean, writers, written)).toList(),
+                positions,
                 bean.getIgnoredPropertyNames(),
                 written.getClassAnnotations().get(JsonTypeInfo.class),
                 reader.getValueInstantiator().canCreateUsingDelegate(),
                 serializer instanceof ToEmptyObjectSerializer);
+    }
+
+    /** The reader's own list lacks a value with an external type id, and hides the object's id. */
+    private static boolean isReadSeparately(
+            SettableBeanProperty property, BeanDeserializerBase reader) {
+        var types = property.getValueTypeDeserializer();
+        return (types != null && types.getTypeInclusion() == JsonTypeInfo.As.EXTERNAL_PROPERTY)
+                || reader.findProperty(property.getFullName()) instanceof ObjectIdValueProperty;
     }
 
     private ObjectKeys.Property property(

@@ -109,6 +109,16 @@ final class JacksonRules {
                 .orElse(null);
     }
 
+    /** Returns whether a token starts a member. The buffer of unwrapped keys ends with null. */
+    static boolean continues(Enum<?> token) {
+        return token != null && !token.name().startsWith("END_");
+    }
+
+    /** Returns whether a deserializer is for {@code @JsonFormat(shape = ARRAY)}. */
+    static boolean readsArrays(Object deserializer) {
+        return deserializer.getClass().getSimpleName().startsWith("BeanAsArray");
+    }
+
     /**
      * Accepts only the kind of JSON value that the mapper writes for a type.
      *

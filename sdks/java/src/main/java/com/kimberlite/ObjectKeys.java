@@ -16,6 +16,10 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Optional;
+import java.util.OptionalDouble;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
 import java.util.Set;
 import java.util.stream.Stream;
 
@@ -29,6 +33,7 @@ final class ObjectKeys {
      *
      * @param type the class, and not its builder
      * @param instantiator the class of the Jackson component that creates the objects
+     * @param positions the key of each element if the class is stored as an array, or null
      * @param ignored keys that the mapper skips
      * @param typeInfo null unless the class has a type id, which Jackson removes from the keys
      * @param delegates whether a creator takes the whole object, and so checks the keys itself
@@ -38,6 +43,7 @@ final class ObjectKeys {
             Class<?> type,
             Class<?> instantiator,
             List<Property> properties,
+            List<String> positions,
             Set<String> ignored,
             JsonTypeInfo typeInfo,
             boolean delegates,
@@ -81,15 +87,28 @@ final class ObjectKeys {
     private record Assigned(Property property, Field field, Method getter) {}
 
     private static final String MISSING =
-            "the key is missing, but the field is not nullable and has no default";
+            "the value is missing or null, but the field is not nullable and has no default";
+
+    private static final Map<Class<?>, Object> EMPTY =
+            Map.of(
+                    Optional.class, Optional.empty(),
+                    OptionalInt.class, OptionalInt.empty(),
+                    OptionalLong.class, OptionalLong.empty(),
+                    OptionalDouble.class, OptionalDouble.empty());
+
+    /** The key of each element if the class is stored as an array, and otherwise null. */
+    final List<String> positions;
 
     private final FieldNames names;
     private final Map<String, String> aliases = new HashMap<>();
     private final Map<String, Object> defaults = new LinkedHashMap<>();
     private final Map<String, Assigned> assigned = new LinkedHashMap<>();
     private final List<String> required = new ArrayList<>();
+    private final Map<String, Field> optionals = new HashMap<>();
+    private final Set<String> primitives = new HashSet<>();
 
     ObjectKeys(Shape shape, JacksonRules rules, EventFormat.JsonParser parser) {
+        positions = shape.positions;
         Set<String> reserved = new HashSet<>(shape.ignored);
         Set<String> stored = new HashSet<>();
         for (Property property : shape.properties) {
@@ -137,11 +156,16 @@ final class ObjectKeys {
 
     private void classify(
             Shape shape, Property property, Field field, EventFormat.JsonParser parser) {
+        if (property.type.isPrimitive()) {
+            primitives.add(property.key);
+        }
         if (property.defaultValue != null) {
             Object tree = Declarations.defaultTree(property.defaultValue, property.type, parser);
             defaults.put(property.key, tree);
         } else if (isNullable(property, field) || isOptionalInKotlin(shape, property, field)) {
-            return;
+            if (property.parameter < 0 && field != null && EMPTY.containsKey(field.getType())) {
+                optionals.put(property.key, field);
+            }
         } else if (property.parameter >= 0) {
             required.add(property.key);
         } else {
@@ -182,24 +206,37 @@ final class ObjectKeys {
     /**
      * Matches an object's keys with the properties.
      *
+     * @param isNull each key, and whether its value is null
      * @throws Mismatch if the key of a creator's parameter is missing
      */
-    Match match(Set<String> keys) {
-        Set<String> present = new HashSet<>(keys);
+    Match match(Map<String, Boolean> isNull) {
+        Set<String> present = new HashSet<>(isNull.keySet());
         aliases.forEach(
                 (alias, key) -> {
-                    if (keys.contains(alias)) {
+                    if (isNull.containsKey(alias)) {
                         present.add(key);
                     }
                 });
         Map<String, String> renamed = names.match(present);
         present.addAll(renamed.values());
+        // A mapper that skips nulls, or reads them as empty, would leave a zero in a primitive.
+        isNull.forEach(
+                (stored, hasNull) -> {
+                    String key = aliases.getOrDefault(stored, renamed.getOrDefault(stored, stored));
+                    if (hasNull && primitives.contains(key)) {
+                        present.remove(key);
+                    }
+                });
         for (String key : required) {
             if (!present.contains(key)) {
                 throw new Mismatch(MISSING).in(key);
             }
         }
-        return new Match(renamed, without(defaults, present), without(assigned, present));
+        return new Match(
+                renamed,
+                without(defaults, present),
+                without(assigned, present),
+                without(optionals, present));
     }
 
     private static <V> Map<String, V> without(Map<String, V> all, Set<String> keys) {
@@ -217,21 +254,29 @@ final class ObjectKeys {
      * @param renamed the property's key for each key in another spelling
      * @param added the JSON trees of the defaults whose keys are missing
      * @param missing the other missing keys, for which the object needs initializers
+     * @param optionals the Optional fields whose keys are missing, which Jackson leaves null
      */
     record Match(
-            Map<String, String> renamed, Map<String, Object> added, Map<String, Assigned> missing) {
-        static final Match EXACT = new Match(Map.of(), Map.of(), Map.of());
+            Map<String, String> renamed,
+            Map<String, Object> added,
+            Map<String, Assigned> missing,
+            Map<String, Field> optionals) {
+        static final Match EXACT = new Match(Map.of(), Map.of(), Map.of(), Map.of());
 
         boolean changesMembers() {
             return !renamed.isEmpty() || !added.isEmpty();
         }
 
-        /** Returns the object if it has an initializer for every missing key. */
+        /** Completes an object, and returns it if every missing key has an initializer. */
         Object check(Object object) {
+            if (object == null) {
+                return null;
+            }
+            for (Field field : optionals.values()) {
+                Declarations.setIfNull(field, object, EMPTY.get(field.getType()));
+            }
             for (Assigned key : missing.values()) {
-                if (object != null
-                        && !Declarations.isInitialized(
-                                object, key.property.type, key.field, key.getter)) {
+                if (!Declarations.isInitialized(object, key.property.type, key.field, key.getter)) {
                     throw new Mismatch(MISSING).in(key.property.key);
                 }
             }

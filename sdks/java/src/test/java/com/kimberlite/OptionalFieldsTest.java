@@ -11,11 +11,19 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import com.fasterxml.jackson.annotation.JsonAutoDetect;
 import com.fasterxml.jackson.annotation.JsonCreator;
+import com.fasterxml.jackson.annotation.JsonFormat;
+import com.fasterxml.jackson.annotation.JsonIdentityInfo;
+import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
 import com.fasterxml.jackson.annotation.JsonInclude;
+import com.fasterxml.jackson.annotation.JsonMerge;
 import com.fasterxml.jackson.annotation.JsonProperty;
+import com.fasterxml.jackson.annotation.JsonSetter;
+import com.fasterxml.jackson.annotation.JsonSubTypes;
 import com.fasterxml.jackson.annotation.JsonTypeInfo;
 import com.fasterxml.jackson.annotation.JsonTypeName;
 import com.fasterxml.jackson.annotation.JsonUnwrapped;
+import com.fasterxml.jackson.annotation.Nulls;
+import com.fasterxml.jackson.annotation.ObjectIdGenerators;
 import com.fasterxml.jackson.databind.annotation.JsonDeserialize;
 import com.kimberlite.JacksonFormatTest.Nullable;
 
@@ -30,6 +38,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.OptionalInt;
 
 /** A key may be missing only if its field is nullable or has a declared default. */
 @ParameterizedClass
@@ -334,5 +343,125 @@ class OptionalFieldsTest {
         reads("{'debt':1,'kind':'cash'}", Cash.class, "{'kind':'cash','debt':1}");
         fails("debt", Cash.class, "{'kind':'cash'}");
         reads("{'debt':0}", Delegating.class, "{}");
+    }
+
+    @JsonFormat(shape = JsonFormat.Shape.ARRAY)
+    static final class Tuple {
+        public String patient;
+        public long debt;
+        public int rank = 1;
+
+        @JsonProperty(defaultValue = "9")
+        public int room;
+    }
+
+    @JsonFormat(shape = JsonFormat.Shape.ARRAY)
+    @JsonTypeInfo(use = JsonTypeInfo.Id.NAME)
+    @JsonTypeName("pair")
+    record Pair(long debt, Optional<String> note) {}
+
+    static final class Dose {
+        public long morning;
+        public long noon;
+        public long evening;
+    }
+
+    static final class Plan {
+        @JsonFormat(shape = JsonFormat.Shape.ARRAY)
+        @JsonIgnoreProperties("noon")
+        public Dose dose;
+
+        @JsonFormat(shape = JsonFormat.Shape.ARRAY)
+        public List<Dose> earlier = List.of();
+    }
+
+    /** The elements that an array lacks are missing keys, and extra ones are unknown keys. */
+    @Test
+    void checksClassesStoredAsArrays() {
+        reads("['p',2,3,4]", Tuple.class, "['p',2,3,4,[5]]");
+        reads("['p',0,1,9]", Tuple.class, "['p',0]");
+        fails("debt", Tuple.class, "['SECRET']");
+        fails("debt", Tuple.class, "['SECRET',null]");
+        reads("['pair',[1,null]]", Pair.class, "['pair',[1]]");
+        fails("debt", Pair.class, "['pair',[]]");
+        String plan = "{'dose':[1,3],'earlier':[[4,5,6]]}";
+        reads(plan, Plan.class, plan);
+        fails("dose.evening", Plan.class, "{'dose':[1]}");
+        fails("earlier[0].evening", Plan.class, "{'dose':[1,3],'earlier':[[4,5]]}");
+    }
+
+    static final class Lenient {
+        @JsonSetter(nulls = Nulls.SKIP)
+        public long debt;
+
+        @JsonSetter(nulls = Nulls.SKIP)
+        public int rank = 1;
+
+        public String note;
+    }
+
+    record Emptied(@JsonSetter(nulls = Nulls.AS_EMPTY) long debt) {}
+
+    /** Null never becomes zero, but a reference that was stored as null stays readable. */
+    @Test
+    void checksNulls() {
+        reads(
+                "{'debt':0,'rank':1,'note':null}",
+                Lenient.class,
+                "{'debt':0,'rank':null,'note':null}");
+        fails("debt", Lenient.class, "{'debt':null,'note':'SECRET'}");
+        fails("debt", Lenient.class, "{'Debt':null,'note':'SECRET'}");
+        fails("debt", Emptied.class, "{'debt':null}");
+    }
+
+    static final class Merged {
+        @JsonMerge public Charge charge = new Charge();
+    }
+
+    static final class External {
+        @JsonTypeInfo(
+                use = JsonTypeInfo.Id.NAME,
+                include = JsonTypeInfo.As.EXTERNAL_PROPERTY,
+                property = "kind")
+        @JsonSubTypes(@JsonSubTypes.Type(value = Charge.class, name = "charge"))
+        public Object item;
+    }
+
+    @JsonIdentityInfo(generator = ObjectIdGenerators.PropertyGenerator.class, property = "id")
+    static final class Identified {
+        public long id;
+    }
+
+    record Spread(int rank, @JsonUnwrapped Charge charge) {}
+
+    /** Jackson reads these properties in other ways than ordinary ones. */
+    @Test
+    void checksSpecialProperties() {
+        reads("{'charge':{'debt':1,'currency':'EUR'}}", Merged.class, "{'charge':{'debt':1}}");
+        fails("charge.debt", Merged.class, "{'charge':{}}");
+        reads(
+                "{'item':{'debt':1,'currency':'EUR'},'kind':'charge'}",
+                External.class,
+                "{'kind':'charge','item':{'debt':1}}");
+        fails("item", External.class, "{}");
+        reads("{'id':0}", Identified.class, "{'id':0}");
+        fails("id", Identified.class, "{'other':1}");
+        reads("{'rank':1,'debt':2,'currency':'EUR'}", Spread.class, "{'rank':1,'debt':2}");
+        fails("debt", Spread.class, "{'rank':1}");
+    }
+
+    static final class Optionals {
+        public Optional<String> note;
+        public OptionalInt room;
+        public Optional<String> currency = Optional.of("EUR");
+    }
+
+    /** A bean's missing Optional is empty, like a record's, unless it has an initializer. */
+    @Test
+    void readsMissingOptionalsAsEmpty() {
+        Optionals read = decode(format, Optionals.class, "{}");
+        assertEquals(Optional.empty(), read.note);
+        assertEquals(OptionalInt.empty(), read.room);
+        assertEquals(Optional.of("EUR"), read.currency);
     }
 }
