@@ -38,6 +38,7 @@
     <native.processor>x86_64</native.processor>
     <!-- Off where the jar is discarded or repacked: the development libraries have 90 MB. -->
     <jar.compress>true</jar.compress>
+    <kotlin.exports>--add-exports=kotlin.stdlib/kotlin.internal=com.kimberlite.client</kotlin.exports>
     <error-prone.version>2.42.0</error-prone.version>
     <junit.version>5.14.5</junit.version>
     <jackson-annotations.version>2.21</jackson-annotations.version>
@@ -75,6 +76,14 @@
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
       <version>${jackson.version}</version>
+      <scope>provided</scope>
+      <optional>true</optional>
+    </dependency>
+    <!-- One annotation for Kotlin's compiler, which no program needs at run time. -->
+    <dependency>
+      <groupId>org.jetbrains.kotlin</groupId>
+      <artifactId>kotlin-stdlib</artifactId>
+      <version>2.2.21</version>
       <scope>provided</scope>
       <optional>true</optional>
     </dependency>
@@ -264,6 +273,7 @@
             <arg>-Werror</arg>
             <!-- Linking the first dynamic string concatenation takes longer than connecting. -->
             <arg>-XDstringConcat=inline</arg>
+            <arg>${kotlin.exports}</arg>
           </compilerArgs>
         </configuration>
         <executions>
@@ -271,6 +281,10 @@
           <execution>
             <id>default-testCompile</id>
             <configuration>
+              <!-- On the class path, the export from Kotlin's module would cause a warning. -->
+              <compilerArgs combine.children="append">
+                <arg>-Xlint:-options</arg>
+              </compilerArgs>
               <useModulePath>false</useModulePath>
             </configuration>
           </execution>
@@ -334,6 +348,7 @@
         </executions>
         <configuration>
           <doclint>all</doclint>
+          <additionalOptions>${kotlin.exports}</additionalOptions>
           <failOnWarnings>true</failOnWarnings>
           <quiet>true</quiet>
           <notimestamp>true</notimestamp>

@@ -4,9 +4,12 @@
 
 #include <chrono>
 #include <cstdint>
+#include <functional>
+#include <future>
 #include <nlohmann/json.hpp>
 #include <string>
 #include <tuple>
+#include <type_traits>
 #include <vector>
 
 #include <kimberlite/kimberlite.hpp>
@@ -47,10 +50,34 @@ TEST_F(OptionsTest, NamesDoNotMakeIdsAmbiguous) {
   append.stream = {};
   async.transact({append}).get();
   EXPECT_EQ(client.verify({stream.value}).count, 1U);
-  EXPECT_EQ(async.verify(std::string("s")).get().count, 1U);
   kimberlite::PlaceHoldOptions hold{stream};
   hold.stream_name = "s";
   EXPECT_THROW(client.place_hold("case", hold), kimberlite::InvalidArgumentError);
+}
+
+template <typename... Members>
+constexpr bool are_member_functions(Members... /*members*/) {
+  return (std::is_member_function_pointer_v<Members> && ...);
+}
+
+// An overload would break pointers without a type, and another parameter type those with one.
+TEST_F(OptionsTest, AdministrativeCallsHaveMemberPointers) {
+  using kimberlite::CallOptions;
+  using kimberlite::Client;
+  using kimberlite::StreamId;
+  static_assert(are_member_functions(&Client::prove, &Client::issue_proof, &Client::verify,
+                                     &Client::verify_cluster, &Client::verify_locally,
+                                     &Client::erase_offsets, &Client::erase_stream,
+                                     &Client::delete_stream, &Client::skip_event));
+  client.append(stream, {"a"});
+  const CallOptions options;
+  kimberlite::Verification (Client::*const typed)(StreamId, const CallOptions &) = &Client::verify;
+  EXPECT_EQ((client.*typed)(stream, options).count, 1U);
+  EXPECT_EQ(std::invoke(&Client::verify, client, stream, options).count, 1U);
+  EXPECT_EQ(std::async(&Client::verify, &client, stream, options).get().count, 1U);
+  EXPECT_EQ(std::mem_fn(&AsyncClient::verify)(async, stream, options).get().count, 1U);
+  EXPECT_EQ(client.verify(std::cref(stream)).count, 1U);  // It converts to a StreamId.
+  EXPECT_THROW(client.verify({}), kimberlite::Error);
 }
 
 // Both clients read and append by name, with the same options as by id.

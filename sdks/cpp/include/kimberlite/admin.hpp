@@ -1234,22 +1234,6 @@ class AdminCalls {
         KMB_INVOKE_PROVE, arguments, options.timeout, internal::read_string);
   }
 
-  /// Returns a proof that an event is part of the signed history. The proof contains the event's
-  /// whole block.
-  /// @param stream The event's stream.
-  /// @param offset The event's offset.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `std::string`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto prove(const Name &stream, Offset offset, const CallOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("stream_name", std::string_view(stream));
-    arguments.add("offset", offset);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_PROVE, arguments, options.timeout, internal::read_string);
-  }
-
   /// Returns the same proof as prove, and counts the other events and subjects that it discloses.
   /// @param stream The event's stream.
   /// @param offset The event's offset.
@@ -1258,22 +1242,6 @@ class AdminCalls {
   auto issue_proof(StreamId stream, Offset offset, const IssueProofOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream", stream);
-    arguments.add("offset", offset);
-    if (options.single_subject) arguments.add("single_subject", 1U);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_ISSUE_PROOF, arguments, options.timeout, internal::read_issued_proof);
-  }
-
-  /// Returns the same proof as prove, and counts the other events and subjects that it discloses.
-  /// @param stream The event's stream.
-  /// @param offset The event's offset.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `IssuedProof`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto issue_proof(const Name &stream, Offset offset, const IssueProofOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("stream_name", std::string_view(stream));
     arguments.add("offset", offset);
     if (options.single_subject) arguments.add("single_subject", 1U);
     return static_cast<Derived &>(*this).invoke(
@@ -1304,21 +1272,6 @@ class AdminCalls {
   auto verify_cluster(StreamId stream, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream", stream);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_VERIFY_CLUSTER, arguments, options.timeout, internal::read_verified_stream);
-  }
-
-  /// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`,
-  /// it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
-  /// `CORRUPTION` if any copy is damaged.
-  /// @param stream The stream.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `VerifiedStream`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto verify_cluster(const Name &stream, const CallOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("stream_name", std::string_view(stream));
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_CLUSTER, arguments, options.timeout, internal::read_verified_stream);
   }
@@ -1380,26 +1333,6 @@ class AdminCalls {
         KMB_INVOKE_ERASE_OFFSETS, arguments, options.timeout, internal::read_erasure_receipt);
   }
 
-  /// Permanently erases the events at the given offsets, unless a hold or retention period protects
-  /// them. Repeating a call finishes its work.
-  /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
-  /// it must not name a person.
-  /// @param stream The stream.
-  /// @param offsets The offsets of the events; at least one.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `ErasureReceipt`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto erase_offsets(std::string_view reference, const Name &stream, const std::vector<Offset> &offsets, const EraseOffsetsOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("reference", reference);
-    arguments.add("stream_name", std::string_view(stream));
-    arguments.add("offsets", offsets);
-    if (options.dry_run) arguments.add("dry_run", 1U);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_ERASE_OFFSETS, arguments, options.timeout, internal::read_erasure_receipt);
-  }
-
   /// Permanently erases all events of a stream, unless a hold or retention period protects them.
   /// Repeating a call finishes its work.
   /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
@@ -1411,24 +1344,6 @@ class AdminCalls {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
     arguments.add("stream", stream);
-    if (options.dry_run) arguments.add("dry_run", 1U);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_ERASE_STREAM, arguments, options.timeout, internal::read_erasure_receipt);
-  }
-
-  /// Permanently erases all events of a stream, unless a hold or retention period protects them.
-  /// Repeating a call finishes its work.
-  /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
-  /// it must not name a person.
-  /// @param stream The stream.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `ErasureReceipt`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto erase_stream(std::string_view reference, const Name &stream, const EraseStreamOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("reference", reference);
-    arguments.add("stream_name", std::string_view(stream));
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_ERASE_STREAM, arguments, options.timeout, internal::read_erasure_receipt);
@@ -1520,21 +1435,6 @@ class AdminCalls {
   auto delete_stream(StreamId stream, const DeleteStreamOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream", stream);
-    if (options.dry_run) arguments.add("dry_run", 1U);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_DELETE_STREAM, arguments, options.timeout, internal::read_delete_stream_result);
-  }
-
-  /// Deletes a stream whose events have all expired or been erased. Its name becomes available, and
-  /// its id is never reused.
-  /// @param stream The stream.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `DeleteStreamResult`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto delete_stream(const Name &stream, const DeleteStreamOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("stream_name", std::string_view(stream));
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_DELETE_STREAM, arguments, options.timeout, internal::read_delete_stream_result);
@@ -1662,24 +1562,6 @@ class AdminCalls {
     internal::RecordWriter arguments;
     arguments.add("name", name);
     arguments.add("stream", stream);
-    arguments.add("offset", offset);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_SKIP_EVENT, arguments, options.timeout, internal::read_parked_result);
-  }
-
-  /// Makes a worker group continue without one of its blocking events. The event stays in its
-  /// stream, and the audit trail records the decision.
-  /// @param name The group.
-  /// @param stream The event's stream.
-  /// @param offset The event's offset.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `ParkedResult`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto skip_event(std::string_view name, const Name &stream, Offset offset, const CallOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("name", name);
-    arguments.add("stream_name", std::string_view(stream));
     arguments.add("offset", offset);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_SKIP_EVENT, arguments, options.timeout, internal::read_parked_result);
@@ -1876,20 +1758,6 @@ class AdminCalls {
         KMB_INVOKE_VERIFY, arguments, options.timeout, internal::read_verification);
   }
 
-  /// Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
-  /// cluster members are skipped with a logged warning; `verify_cluster` fails instead.
-  /// @param stream The stream.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `Verification`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto verify(const Name &stream, const CallOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("stream_name", std::string_view(stream));
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_VERIFY, arguments, options.timeout, internal::read_verification);
-  }
-
   /// Reads a stream up to its current end and verifies its hash chain in this process. It trusts
   /// the server only for the stream's name, class and head: the result is invalid if events are
   /// withheld or if the chain ends with another head. The timeout applies to each read.
@@ -1899,21 +1767,6 @@ class AdminCalls {
   auto verify_locally(StreamId stream, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("stream_id", stream);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_VERIFY_LOCALLY, arguments, options.timeout, internal::read_verification);
-  }
-
-  /// Reads a stream up to its current end and verifies its hash chain in this process. It trusts
-  /// the server only for the stream's name, class and head: the result is invalid if events are
-  /// withheld or if the chain ends with another head. The timeout applies to each read.
-  /// @param stream The stream.
-  /// @tparam Name A string with the stream's name.
-  /// @param options The options.
-  /// @return `Verification`
-  template <typename Name, internal::IfName<Name> = 0>
-  auto verify_locally(const Name &stream, const CallOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add("stream_name", std::string_view(stream));
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_LOCALLY, arguments, options.timeout, internal::read_verification);
   }

@@ -8,7 +8,6 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <type_traits>
 #include <vector>
 
 #include "error.hpp"
@@ -18,10 +17,6 @@
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
 namespace internal {
-
-/// Enables an overload for anything that converts to a stream's name.
-template <typename Name>
-using IfName = std::enable_if_t<std::is_convertible_v<const Name &, std::string_view>, int>;
 
 /// The encoded arguments of an administrative call. The library validates their values.
 class RecordWriter {

@@ -8,6 +8,7 @@ module com.kimberlite.client {
     requires static com.fasterxml.jackson.databind;
     requires static io.opentelemetry.api;
     requires static io.opentelemetry.context;
+    requires static kotlin.stdlib;
     requires static org.junit.jupiter.api;
     requires static tools.jackson.core;
     requires static tools.jackson.databind;

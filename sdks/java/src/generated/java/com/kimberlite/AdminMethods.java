@@ -145,9 +145,11 @@ abstract class AdminMethods extends LegacyClient {
      *
      * @param stream The event's stream. It is given by its name.
      * @param offset The event's offset.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public String prove(String stream, long offset) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public String prove(String stream, long offset, Void... none) {
         Invocation call = new Invocation(2);
         call.add("stream_name", stream);
         call.add("offset", offset);
@@ -200,21 +202,12 @@ abstract class AdminMethods extends LegacyClient {
      *
      * @param stream The event's stream. It is given by its name.
      * @param offset The event's offset.
-     * @return the result
-     */
-    public IssuedProof issueProof(String stream, long offset) {
-        return issueProof(stream, offset, IssueProofOptions.DEFAULT);
-    }
-
-    /**
-     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-     *
-     * @param stream The event's stream. It is given by its name.
-     * @param offset The event's offset.
      * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public IssuedProof issueProof(String stream, long offset, IssueProofOptions options) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public IssuedProof issueProof(String stream, long offset, IssueProofOptions options, Void... none) {
         Invocation call = new Invocation(15);
         call.add("stream_name", stream);
         call.add("offset", offset);
@@ -279,9 +272,11 @@ abstract class AdminMethods extends LegacyClient {
      * catching up, and with {@code CORRUPTION} if any copy is damaged.
      *
      * @param stream The stream. It is given by its name.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public VerifiedStream verifyCluster(String stream) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public VerifiedStream verifyCluster(String stream, Void... none) {
         Invocation call = new Invocation(81);
         call.add("stream_name", stream);
         var read = new java.util.function.Function<Invocation.Reader, VerifiedStream>() {
@@ -393,24 +388,12 @@ abstract class AdminMethods extends LegacyClient {
      * it must not name a person.
      * @param stream The stream. It is given by its name.
      * @param offsets The offsets of the events; at least one.
-     * @return the result
-     */
-    public ErasureReceipt eraseOffsets(String reference, String stream, java.util.List<Long> offsets) {
-        return eraseOffsets(reference, stream, offsets, EraseOffsetsOptions.DEFAULT);
-    }
-
-    /**
-     * Permanently erases the events at the given offsets, unless a hold or retention period
-     * protects them. Repeating a call finishes its work.
-     *
-     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
-     * it must not name a person.
-     * @param stream The stream. It is given by its name.
-     * @param offsets The offsets of the events; at least one.
      * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public ErasureReceipt eraseOffsets(String reference, String stream, java.util.List<Long> offsets, EraseOffsetsOptions options) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public ErasureReceipt eraseOffsets(String reference, String stream, java.util.List<Long> offsets, EraseOffsetsOptions options, Void... none) {
         Invocation call = new Invocation(17);
         call.add("reference", reference);
         call.add("stream_name", stream);
@@ -471,23 +454,12 @@ abstract class AdminMethods extends LegacyClient {
      * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
      * it must not name a person.
      * @param stream The stream. It is given by its name.
-     * @return the result
-     */
-    public ErasureReceipt eraseStream(String reference, String stream) {
-        return eraseStream(reference, stream, EraseStreamOptions.DEFAULT);
-    }
-
-    /**
-     * Permanently erases all events of a stream, unless a hold or retention period protects them.
-     * Repeating a call finishes its work.
-     *
-     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
-     * it must not name a person.
-     * @param stream The stream. It is given by its name.
      * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public ErasureReceipt eraseStream(String reference, String stream, EraseStreamOptions options) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public ErasureReceipt eraseStream(String reference, String stream, EraseStreamOptions options, Void... none) {
         Invocation call = new Invocation(18);
         call.add("reference", reference);
         call.add("stream_name", stream);
@@ -672,21 +644,12 @@ abstract class AdminMethods extends LegacyClient {
      * and its id is never reused.
      *
      * @param stream The stream. It is given by its name.
-     * @return the result
-     */
-    public DeleteStreamResult deleteStream(String stream) {
-        return deleteStream(stream, DeleteStreamOptions.DEFAULT);
-    }
-
-    /**
-     * Deletes a stream whose events have all expired or been erased. Its name becomes available,
-     * and its id is never reused.
-     *
-     * @param stream The stream. It is given by its name.
      * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public DeleteStreamResult deleteStream(String stream, DeleteStreamOptions options) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public DeleteStreamResult deleteStream(String stream, DeleteStreamOptions options, Void... none) {
         Invocation call = new Invocation(80);
         call.add("stream_name", stream);
         options.addTo(call);
@@ -913,9 +876,11 @@ abstract class AdminMethods extends LegacyClient {
      * @param name The group.
      * @param stream The event's stream. It is given by its name.
      * @param offset The event's offset.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public ParkedResult skipEvent(String name, String stream, long offset) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public ParkedResult skipEvent(String name, String stream, long offset, Void... none) {
         Invocation call = new Invocation(37);
         call.add("name", name);
         call.add("stream_name", stream);
@@ -1276,9 +1241,11 @@ abstract class AdminMethods extends LegacyClient {
      * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
      *
      * @param stream The stream. It is given by its name.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public Verification verify(String stream) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public Verification verify(String stream, Void... none) {
         Invocation call = new Invocation(56);
         call.add("stream_name", stream);
         var read = new java.util.function.Function<Invocation.Reader, Verification>() {
@@ -1318,9 +1285,11 @@ abstract class AdminMethods extends LegacyClient {
      * withheld or if the chain ends with another head. The timeout applies to each read.
      *
      * @param stream The stream. It is given by its name.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public Verification verifyLocally(String stream) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public Verification verifyLocally(String stream, Void... none) {
         Invocation call = new Invocation(57);
         call.add("stream_name", stream);
         var read = new java.util.function.Function<Invocation.Reader, Verification>() {

@@ -147,9 +147,11 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      *
      * @param stream The event's stream. It is given by its name.
      * @param offset The event's offset.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<String> prove(String stream, long offset) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<String> prove(String stream, long offset, Void... none) {
         Invocation call = new Invocation(2);
         call.add("stream_name", stream);
         call.add("offset", offset);
@@ -202,21 +204,12 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      *
      * @param stream The event's stream. It is given by its name.
      * @param offset The event's offset.
-     * @return the result
-     */
-    public CompletableFuture<IssuedProof> issueProof(String stream, long offset) {
-        return issueProof(stream, offset, IssueProofOptions.DEFAULT);
-    }
-
-    /**
-     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-     *
-     * @param stream The event's stream. It is given by its name.
-     * @param offset The event's offset.
      * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<IssuedProof> issueProof(String stream, long offset, IssueProofOptions options) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<IssuedProof> issueProof(String stream, long offset, IssueProofOptions options, Void... none) {
         Invocation call = new Invocation(15);
         call.add("stream_name", stream);
         call.add("offset", offset);
@@ -281,9 +274,11 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * catching up, and with {@code CORRUPTION} if any copy is damaged.
      *
      * @param stream The stream. It is given by its name.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<VerifiedStream> verifyCluster(String stream) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<VerifiedStream> verifyCluster(String stream, Void... none) {
         Invocation call = new Invocation(81);
         call.add("stream_name", stream);
         var read = new java.util.function.Function<Invocation.Reader, VerifiedStream>() {
@@ -395,24 +390,12 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * it must not name a person.
      * @param stream The stream. It is given by its name.
      * @param offsets The offsets of the events; at least one.
-     * @return the result
-     */
-    public CompletableFuture<ErasureReceipt> eraseOffsets(String reference, String stream, java.util.List<Long> offsets) {
-        return eraseOffsets(reference, stream, offsets, EraseOffsetsOptions.DEFAULT);
-    }
-
-    /**
-     * Permanently erases the events at the given offsets, unless a hold or retention period
-     * protects them. Repeating a call finishes its work.
-     *
-     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
-     * it must not name a person.
-     * @param stream The stream. It is given by its name.
-     * @param offsets The offsets of the events; at least one.
      * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<ErasureReceipt> eraseOffsets(String reference, String stream, java.util.List<Long> offsets, EraseOffsetsOptions options) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<ErasureReceipt> eraseOffsets(String reference, String stream, java.util.List<Long> offsets, EraseOffsetsOptions options, Void... none) {
         Invocation call = new Invocation(17);
         call.add("reference", reference);
         call.add("stream_name", stream);
@@ -473,23 +456,12 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
      * it must not name a person.
      * @param stream The stream. It is given by its name.
-     * @return the result
-     */
-    public CompletableFuture<ErasureReceipt> eraseStream(String reference, String stream) {
-        return eraseStream(reference, stream, EraseStreamOptions.DEFAULT);
-    }
-
-    /**
-     * Permanently erases all events of a stream, unless a hold or retention period protects them.
-     * Repeating a call finishes its work.
-     *
-     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
-     * it must not name a person.
-     * @param stream The stream. It is given by its name.
      * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<ErasureReceipt> eraseStream(String reference, String stream, EraseStreamOptions options) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<ErasureReceipt> eraseStream(String reference, String stream, EraseStreamOptions options, Void... none) {
         Invocation call = new Invocation(18);
         call.add("reference", reference);
         call.add("stream_name", stream);
@@ -674,21 +646,12 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * and its id is never reused.
      *
      * @param stream The stream. It is given by its name.
-     * @return the result
-     */
-    public CompletableFuture<DeleteStreamResult> deleteStream(String stream) {
-        return deleteStream(stream, DeleteStreamOptions.DEFAULT);
-    }
-
-    /**
-     * Deletes a stream whose events have all expired or been erased. Its name becomes available,
-     * and its id is never reused.
-     *
-     * @param stream The stream. It is given by its name.
      * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<DeleteStreamResult> deleteStream(String stream, DeleteStreamOptions options) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<DeleteStreamResult> deleteStream(String stream, DeleteStreamOptions options, Void... none) {
         Invocation call = new Invocation(80);
         call.add("stream_name", stream);
         options.addTo(call);
@@ -915,9 +878,11 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * @param name The group.
      * @param stream The event's stream. It is given by its name.
      * @param offset The event's offset.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<ParkedResult> skipEvent(String name, String stream, long offset) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<ParkedResult> skipEvent(String name, String stream, long offset, Void... none) {
         Invocation call = new Invocation(37);
         call.add("name", name);
         call.add("stream_name", stream);
@@ -1280,9 +1245,11 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
      *
      * @param stream The stream. It is given by its name.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<Verification> verify(String stream) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<Verification> verify(String stream, Void... none) {
         Invocation call = new Invocation(56);
         call.add("stream_name", stream);
         var read = new java.util.function.Function<Invocation.Reader, Verification>() {
@@ -1322,9 +1289,11 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
      * withheld or if the chain ends with another head. The timeout applies to each read.
      *
      * @param stream The stream. It is given by its name.
+     * @param none omit it; it makes null and mock matchers select the overload for ids
      * @return the result
      */
-    public CompletableFuture<Verification> verifyLocally(String stream) {
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<Verification> verifyLocally(String stream, Void... none) {
         Invocation call = new Invocation(57);
         call.add("stream_name", stream);
         var read = new java.util.function.Function<Invocation.Reader, Verification>() {

@@ -47,10 +47,9 @@ public final class DiscardParkedOptions {
      * Selects the stream by its name instead of its id.
      *
      * @param streamName the option's value
-     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
      * @return a copy with this option
      */
-    public DiscardParkedOptions withStream(String streamName, Void... none) {
+    public DiscardParkedOptions withStreamName(String streamName) {
         java.util.Objects.requireNonNull(streamName, "streamName");
         return new DiscardParkedOptions(null, offsets, streamName);
     }

@@ -88,10 +88,9 @@ public final class EraseOptions {
      * Selects the stream by its name instead of its id.
      *
      * @param streamName the option's value
-     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
      * @return a copy with this option
      */
-    public EraseOptions withStream(String streamName, Void... none) {
+    public EraseOptions withStreamName(String streamName) {
         java.util.Objects.requireNonNull(streamName, "streamName");
         return new EraseOptions(subject, null, prefix, offsets, dryRun, streamName);
     }

@@ -60,10 +60,9 @@ public final class EraseSubjectOptions {
      * Selects the stream by its name instead of its id.
      *
      * @param streamName the option's value
-     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
      * @return a copy with this option
      */
-    public EraseSubjectOptions withStream(String streamName, Void... none) {
+    public EraseSubjectOptions withStreamName(String streamName) {
         java.util.Objects.requireNonNull(streamName, "streamName");
         return new EraseSubjectOptions(null, prefix, dryRun, streamName);
     }

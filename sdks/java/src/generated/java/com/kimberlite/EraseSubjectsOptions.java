@@ -74,10 +74,9 @@ public final class EraseSubjectsOptions {
      * Selects the stream by its name instead of its id.
      *
      * @param streamName the option's value
-     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
      * @return a copy with this option
      */
-    public EraseSubjectsOptions withStream(String streamName, Void... none) {
+    public EraseSubjectsOptions withStreamName(String streamName) {
         java.util.Objects.requireNonNull(streamName, "streamName");
         return new EraseSubjectsOptions(null, prefix, offsets, dryRun, streamName);
     }

@@ -154,10 +154,9 @@ public final class SetPolicyOptions {
      * Selects the stream by its name instead of its id.
      *
      * @param streamName the option's value
-     * @param none omit it; it keeps the overloads unambiguous for null and for matchers
      * @return a copy with this option
      */
-    public SetPolicyOptions withStream(String streamName, Void... none) {
+    public SetPolicyOptions withStreamName(String streamName) {
         java.util.Objects.requireNonNull(streamName, "streamName");
         return new SetPolicyOptions(null, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
     }

@@ -19,7 +19,7 @@ final class PackedTransaction {
     /** The events of all appends in turn. */
     final Batch batch;
 
-    /** The lines of the parts in the option {@code streamNames}. */
+    /** The option {@code streamNames} has one line for each append, which is empty for an id. */
     private final StringBuilder lines = new StringBuilder();
 
     PackedTransaction(List<StreamAppend> appends, List<StreamOffset> unchanged) {
@@ -42,9 +42,10 @@ final class PackedTransaction {
         batch = Batch.ofEvents(events);
     }
 
-    /** Adds the stream names to the options. Conditions are records, and have only ids. */
+    /** Adds the stream names to the options. Conditions have only ids, so their lines are empty. */
     AppendOptions named(AppendOptions options) {
-        if (lines.length() == appendCount) {
+        boolean hasNames = lines.length() > appendCount;
+        if (!hasNames) {
             return options;
         }
         return options.withStreamNames(

@@ -11,10 +11,10 @@ import java.util.Objects;
  * stream. It is immutable.
  */
 public final class StreamAppend {
-    /** 0 for a name. */
+    /** The id is 0 if the stream is given by its name. */
     final StreamId stream;
 
-    /** Null for an id. */
+    /** Null if the stream is given by its id. */
     final String streamName;
 
     final long expectedOffset;
@@ -126,9 +126,10 @@ public final class StreamAppend {
      *
      * @param stream the name of the stream to append to
      * @param events the events
+     * @param none omit it; it makes null select the overload for ids
      * @return the append
      */
-    public static StreamAppend ofEvents(String stream, Collection<NewEvent> events) {
+    public static StreamAppend ofEvents(String stream, Collection<NewEvent> events, Void... none) {
         return new StreamAppend(new StreamId(0), Objects.requireNonNull(stream, "stream"), events);
     }
 

@@ -43,7 +43,7 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withDeleteEmpty(a.flag("delete_empty"));
                 }
                 if (a.has("stream_name")) {
-                    chosen = chosen.withStream(a.text("stream_name"));
+                    chosen = chosen.withStreamName(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.setPolicy(options), c -> c.setPolicy(options));
@@ -59,7 +59,7 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withSubject(a.text("subject"));
                 }
                 if (a.has("stream_name")) {
-                    chosen = chosen.withStream(a.text("stream_name"));
+                    chosen = chosen.withStreamName(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.placeHold(name, options), c -> c.placeHold(name, options));
@@ -75,7 +75,7 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withSubject(a.text("subject"));
                 }
                 if (a.has("stream_name")) {
-                    chosen = chosen.withStream(a.text("stream_name"));
+                    chosen = chosen.withStreamName(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.holdEvents(name, options), c -> c.holdEvents(name, options));
@@ -162,7 +162,7 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 if (a.has("stream_name")) {
-                    chosen = chosen.withStream(a.text("stream_name"));
+                    chosen = chosen.withStreamName(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.erase(reference, options), c -> c.erase(reference, options));
@@ -182,7 +182,7 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 if (a.has("stream_name")) {
-                    chosen = chosen.withStream(a.text("stream_name"));
+                    chosen = chosen.withStreamName(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.eraseSubject(reference, subject, options), c -> c.eraseSubject(reference, subject, options));
@@ -262,7 +262,7 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
                 }
                 if (a.has("stream_name")) {
-                    chosen = chosen.withStream(a.text("stream_name"));
+                    chosen = chosen.withStreamName(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.eraseSubjects(reference, subjects, options), c -> c.eraseSubjects(reference, subjects, options));
@@ -341,7 +341,7 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withOffsets(a.numbers("offsets"));
                 }
                 if (a.has("stream_name")) {
-                    chosen = chosen.withStream(a.text("stream_name"));
+                    chosen = chosen.withStreamName(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.replayParked(name, options), c -> c.replayParked(name, options));
@@ -357,7 +357,7 @@ final class ScenarioGeneratedAdmin {
                     chosen = chosen.withOffsets(a.numbers("offsets"));
                 }
                 if (a.has("stream_name")) {
-                    chosen = chosen.withStream(a.text("stream_name"));
+                    chosen = chosen.withStreamName(a.text("stream_name"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.discardParked(name, options), c -> c.discardParked(name, options));

@@ -1,13 +1,15 @@
 package com.kimberlite
 
 import com.fasterxml.jackson.annotation.JsonCreator
+import com.fasterxml.jackson.annotation.JsonFormat
 import com.fasterxml.jackson.annotation.JsonProperty
 import com.kimberlite.OptionalFieldCases.failsAt
 import com.kimberlite.OptionalFieldCases.recode
 import org.junit.jupiter.api.Assertions.assertEquals
+import org.junit.jupiter.api.Assertions.assertThrows
 import org.junit.jupiter.api.Test
 
-/** Kotlin's nullable types and default values decide which keys may be missing. */
+/** Kotlin's declarations decide which keys may be missing, and its compiler selects overloads. */
 class KotlinHostTest {
     data class Payer(val name: String, val share: Int, val phone: String?, val rank: Int = 1)
 
@@ -72,6 +74,33 @@ class KotlinHostTest {
         reads<Created>("""{"debt":1,"fee":2}""", """{"debt":1}""")
         fails<Created>("debt", """{"fee":1}""")
     }
+
+    @JsonFormat(shape = JsonFormat.Shape.ARRAY)
+    data class Tuple(val patient: String, val debt: Long, val note: String?, val rank: Int = 1)
+
+    /** The last elements of an array are optional by the same rule as keys. */
+    @Test
+    fun checksClassesStoredAsArrays() {
+        reads<Tuple>("""["p",2,null,1]""", """["p",2]""")
+        fails<Tuple>("debt", """["SECRET"]""")
+    }
+
+    /** Has the signature of MockK's matcher. */
+    private inline fun <reified T : Any> any(): T = StreamId(0) as T
+
+    /** Matchers and references select the overload for ids, and a string the one for names. */
+    @Test
+    fun selectsOverloads() =
+        KimberliteClient.connect("memory:").use { client ->
+            val stream = client.createStream("visits", DataClass.PHI)
+            val verify = client::verify
+            assertEquals(0, verify(stream).count())
+            assertEquals(0, client.verify("visits").count())
+            assertEquals(0, listOf("visits").map(client::verify).single().count())
+            assertThrows(KimberliteException::class.java) { client.verify(any()) }
+            assertThrows(NullPointerException::class.java) { client.deleteStream(null, null) }
+            Unit
+        }
 
     class Annotated
     @JsonCreator
