@@ -2,18 +2,18 @@
 // For each SQL table, the select list that includes its hidden columns.
 
 static const char STREAM_COLUMNS[] =
-    "*"
-    ", timestamp_ns"
-    ", text"
-    ", type"
-    ", subject"
-    ", event_id"
-    ", time"
-    ", time_ns"
-    ", metadata"
-    ", written_by"
-    ", acting_for"
-    ", purpose";
+     "*"
+     ", timestamp_ns"
+     ", text"
+     ", type"
+     ", subject"
+     ", event_id"
+     ", time"
+     ", time_ns"
+     ", metadata"
+     ", written_by"
+     ", acting_for"
+     ", purpose";
 
 static const struct {
   const char *name;

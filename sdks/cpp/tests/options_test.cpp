@@ -50,6 +50,8 @@ TEST_F(OptionsTest, NamesDoNotMakeIdsAmbiguous) {
   append.stream = {};
   async.transact({append}).get();
   EXPECT_EQ(client.verify({stream.value}).count, 1U);
+  EXPECT_EQ(async.verify(std::string("s")).get().count, 1U);
+  static_assert(!std::is_convertible_v<kimberlite::Offset, kimberlite::StreamRef>);
   kimberlite::PlaceHoldOptions hold{stream};
   hold.stream_name = "s";
   EXPECT_THROW(client.place_hold("case", hold), kimberlite::InvalidArgumentError);
@@ -60,7 +62,7 @@ constexpr bool are_member_functions(Members... /*members*/) {
   return (std::is_member_function_pointer_v<Members> && ...);
 }
 
-// An overload would break pointers without a type, and another parameter type those with one.
+// An overload for names would make these pointers ambiguous.
 TEST_F(OptionsTest, AdministrativeCallsHaveMemberPointers) {
   using kimberlite::CallOptions;
   using kimberlite::Client;
@@ -71,8 +73,9 @@ TEST_F(OptionsTest, AdministrativeCallsHaveMemberPointers) {
                                      &Client::delete_stream, &Client::skip_event));
   client.append(stream, {"a"});
   const CallOptions options;
-  kimberlite::Verification (Client::*const typed)(StreamId, const CallOptions &) = &Client::verify;
-  EXPECT_EQ((client.*typed)(stream, options).count, 1U);
+  const std::function<kimberlite::Verification(Client &, StreamId, const CallOptions &)> verify =
+      &Client::verify;
+  EXPECT_EQ(verify(client, stream, options).count, 1U);
   EXPECT_EQ(std::invoke(&Client::verify, client, stream, options).count, 1U);
   EXPECT_EQ(std::async(&Client::verify, &client, stream, options).get().count, 1U);
   EXPECT_EQ(std::mem_fn(&AsyncClient::verify)(async, stream, options).get().count, 1U);

@@ -378,14 +378,18 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   if (op == "prove") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.prove(found_id(client, a), number(a["offset"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.prove(text(a["stream_name"]), number(a["offset"]), options)
+        : client.prove(stream(a["stream"]), number(a["offset"]), options);
     return row(result);
   }
   if (op == "issue_proof") {
     kimberlite::IssueProofOptions options;
     options.timeout = timeout(a);
     if (a.contains("single_subject")) options.single_subject = a["single_subject"].get<bool>();
-    const auto result = client.issue_proof(found_id(client, a), number(a["offset"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.issue_proof(text(a["stream_name"]), number(a["offset"]), options)
+        : client.issue_proof(stream(a["stream"]), number(a["offset"]), options);
     return fields_of(result);
   }
   if (op == "verify_history") {
@@ -405,7 +409,9 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   if (op == "verify_cluster") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.verify_cluster(found_id(client, a), options);
+    const auto result = a.contains("stream_name")
+        ? client.verify_cluster(text(a["stream_name"]), options)
+        : client.verify_cluster(stream(a["stream"]), options);
     return fields_of(result);
   }
   if (op == "erase") {
@@ -434,14 +440,18 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     kimberlite::EraseOffsetsOptions options;
     options.timeout = timeout(a);
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
-    const auto result = client.erase_offsets(text(a["reference"]), found_id(client, a), a["offsets"].get<std::vector<kimberlite::Offset>>(), options);
+    const auto result = a.contains("stream_name")
+        ? client.erase_offsets(text(a["reference"]), text(a["stream_name"]), a["offsets"].get<std::vector<kimberlite::Offset>>(), options)
+        : client.erase_offsets(text(a["reference"]), stream(a["stream"]), a["offsets"].get<std::vector<kimberlite::Offset>>(), options);
     return fields_of(result);
   }
   if (op == "erase_stream") {
     kimberlite::EraseStreamOptions options;
     options.timeout = timeout(a);
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
-    const auto result = client.erase_stream(text(a["reference"]), found_id(client, a), options);
+    const auto result = a.contains("stream_name")
+        ? client.erase_stream(text(a["reference"]), text(a["stream_name"]), options)
+        : client.erase_stream(text(a["reference"]), stream(a["stream"]), options);
     return fields_of(result);
   }
   if (op == "expire") {
@@ -492,7 +502,9 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     kimberlite::DeleteStreamOptions options;
     options.timeout = timeout(a);
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
-    const auto result = client.delete_stream(found_id(client, a), options);
+    const auto result = a.contains("stream_name")
+        ? client.delete_stream(text(a["stream_name"]), options)
+        : client.delete_stream(stream(a["stream"]), options);
     return fields_of(result);
   }
   if (op == "pending_readers") {
@@ -563,7 +575,9 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   if (op == "skip_event") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.skip_event(text(a["name"]), found_id(client, a), number(a["offset"]), options);
+    const auto result = a.contains("stream_name")
+        ? client.skip_event(text(a["name"]), text(a["stream_name"]), number(a["offset"]), options)
+        : client.skip_event(text(a["name"]), stream(a["stream"]), number(a["offset"]), options);
     return fields_of(result);
   }
   if (op == "wait_for_reader") {
@@ -663,13 +677,17 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
   if (op == "verify") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.verify(found_id(client, a), options);
+    const auto result = a.contains("stream_name")
+        ? client.verify(text(a["stream_name"]), options)
+        : client.verify(stream(a["stream"]), options);
     return row(result.valid, result.count, hex(result.head.bytes));
   }
   if (op == "verify_locally") {
     kimberlite::CallOptions options;
     options.timeout = timeout(a);
-    const auto result = client.verify_locally(found_id(client, a), options);
+    const auto result = a.contains("stream_name")
+        ? client.verify_locally(text(a["stream_name"]), options)
+        : client.verify_locally(stream(a["stream"]), options);
     return row(result.valid, result.count, hex(result.head.bytes));
   }
   if (op == "open_producer") {

@@ -43,12 +43,6 @@ inline std::optional<std::string> name_of(const Json &part) {
   return part.contains("stream_name") ? std::optional(text(part["stream_name"])) : std::nullopt;
 }
 
-/// Returns the id of a step's stream, for the calls that take no name.
-inline kimberlite::StreamId found_id(kimberlite::Client &client, const Json &step) {
-  const auto name = name_of(step);
-  return name ? client.stream_by_name(*name).stream_id : id_of(step);
-}
-
 inline kimberlite::DataClass data_class(const Json &value) {
   return kimberlite::DataClass{value.get<std::uint8_t>()};
 }

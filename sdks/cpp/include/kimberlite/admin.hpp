@@ -1226,9 +1226,9 @@ class AdminCalls {
   /// @param offset The event's offset.
   /// @param options The options.
   /// @return `std::string`
-  auto prove(StreamId stream, Offset offset, const CallOptions &options = {}) {
+  auto prove(const StreamRef &stream, Offset offset, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
-    arguments.add("stream", stream);
+    arguments.add_stream("stream", stream);
     arguments.add("offset", offset);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_PROVE, arguments, options.timeout, internal::read_string);
@@ -1239,9 +1239,9 @@ class AdminCalls {
   /// @param offset The event's offset.
   /// @param options The options.
   /// @return `IssuedProof`
-  auto issue_proof(StreamId stream, Offset offset, const IssueProofOptions &options = {}) {
+  auto issue_proof(const StreamRef &stream, Offset offset, const IssueProofOptions &options = {}) {
     internal::RecordWriter arguments;
-    arguments.add("stream", stream);
+    arguments.add_stream("stream", stream);
     arguments.add("offset", offset);
     if (options.single_subject) arguments.add("single_subject", 1U);
     return static_cast<Derived &>(*this).invoke(
@@ -1269,9 +1269,9 @@ class AdminCalls {
   /// @param stream The stream.
   /// @param options The options.
   /// @return `VerifiedStream`
-  auto verify_cluster(StreamId stream, const CallOptions &options = {}) {
+  auto verify_cluster(const StreamRef &stream, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
-    arguments.add("stream", stream);
+    arguments.add_stream("stream", stream);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_CLUSTER, arguments, options.timeout, internal::read_verified_stream);
   }
@@ -1323,10 +1323,10 @@ class AdminCalls {
   /// @param offsets The offsets of the events; at least one.
   /// @param options The options.
   /// @return `ErasureReceipt`
-  auto erase_offsets(std::string_view reference, StreamId stream, const std::vector<Offset> &offsets, const EraseOffsetsOptions &options = {}) {
+  auto erase_offsets(std::string_view reference, const StreamRef &stream, const std::vector<Offset> &offsets, const EraseOffsetsOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
-    arguments.add("stream", stream);
+    arguments.add_stream("stream", stream);
     arguments.add("offsets", offsets);
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
@@ -1340,10 +1340,10 @@ class AdminCalls {
   /// @param stream The stream.
   /// @param options The options.
   /// @return `ErasureReceipt`
-  auto erase_stream(std::string_view reference, StreamId stream, const EraseStreamOptions &options = {}) {
+  auto erase_stream(std::string_view reference, const StreamRef &stream, const EraseStreamOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("reference", reference);
-    arguments.add("stream", stream);
+    arguments.add_stream("stream", stream);
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_ERASE_STREAM, arguments, options.timeout, internal::read_erasure_receipt);
@@ -1432,9 +1432,9 @@ class AdminCalls {
   /// @param stream The stream.
   /// @param options The options.
   /// @return `DeleteStreamResult`
-  auto delete_stream(StreamId stream, const DeleteStreamOptions &options = {}) {
+  auto delete_stream(const StreamRef &stream, const DeleteStreamOptions &options = {}) {
     internal::RecordWriter arguments;
-    arguments.add("stream", stream);
+    arguments.add_stream("stream", stream);
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_DELETE_STREAM, arguments, options.timeout, internal::read_delete_stream_result);
@@ -1558,10 +1558,10 @@ class AdminCalls {
   /// @param offset The event's offset.
   /// @param options The options.
   /// @return `ParkedResult`
-  auto skip_event(std::string_view name, StreamId stream, Offset offset, const CallOptions &options = {}) {
+  auto skip_event(std::string_view name, const StreamRef &stream, Offset offset, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("name", name);
-    arguments.add("stream", stream);
+    arguments.add_stream("stream", stream);
     arguments.add("offset", offset);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_SKIP_EVENT, arguments, options.timeout, internal::read_parked_result);
@@ -1751,9 +1751,9 @@ class AdminCalls {
   /// @param stream The stream.
   /// @param options The options.
   /// @return `Verification`
-  auto verify(StreamId stream, const CallOptions &options = {}) {
+  auto verify(const StreamRef &stream, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
-    arguments.add("stream_id", stream);
+    arguments.add_stream("stream_id", stream);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY, arguments, options.timeout, internal::read_verification);
   }
@@ -1764,9 +1764,9 @@ class AdminCalls {
   /// @param stream The stream.
   /// @param options The options.
   /// @return `Verification`
-  auto verify_locally(StreamId stream, const CallOptions &options = {}) {
+  auto verify_locally(const StreamRef &stream, const CallOptions &options = {}) {
     internal::RecordWriter arguments;
-    arguments.add("stream_id", stream);
+    arguments.add_stream("stream_id", stream);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_LOCALLY, arguments, options.timeout, internal::read_verification);
   }

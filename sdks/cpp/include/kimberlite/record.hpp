@@ -12,6 +12,7 @@
 
 #include "error.hpp"
 #include "page.hpp"
+#include "stream_ref.hpp"
 #include "types.hpp"
 
 namespace kimberlite {
@@ -28,6 +29,10 @@ class RecordWriter {
 
   void add(std::string_view name, std::uint64_t value) { put(name, KMB_FIELD_NUMBER, value); }
   void add(std::string_view name, StreamId value) { add(name, value.value); }
+  void add_stream(std::string_view id_field, const StreamRef &stream) {
+    const auto &name = stream.name();
+    name ? add("stream_name", *name) : add(id_field, stream.id());
+  }
   void add(std::string_view name, std::chrono::milliseconds value) {
     add(name, static_cast<std::uint64_t>(value.count()));
   }
