@@ -84,6 +84,18 @@ def test_a_transaction_by_name_can_be_retried(client: Client, stream: StreamId) 
     assert client.transact([(stream, [b"a"])], key=key) == first
 
 
+def test_every_part_of_a_transaction_takes_a_name(client: Client, stream: StreamId) -> None:
+    """This includes unchanged streams and conditions."""
+    client.create_stream("prices", DataClass.NON_PHI)
+    condition = SubjectCondition("s", 0, "prices")
+    client.transact([("events", [b"a"], 0)], unchanged=[("prices", 0)], conditions=[condition])
+    assert client.stream_info("events") == client.stream_info(stream)
+    with pytest.raises(TypeError, match="an int or a str, not bytes"):
+        client.stream_info(b"events")  # type: ignore[arg-type]
+    with pytest.raises(TypeError, match="an int or a str, not bytes"):
+        client.transact([(b"events", [b"a"])])  # type: ignore[list-item]
+
+
 def test_asyncio_takes_a_name() -> None:
     """It shares the operations of the blocking client."""
 

@@ -233,5 +233,6 @@ fn an_administrative_call_keeps_offsets_bound_to_their_stream() {
         stale.expected_offset = Some(1);
         let rejected = client.append_named("s", events(2..3), &stale, &NONE).unwrap_err();
         assert_eq!(rejected.code, ErrorCode::StreamNotFound);
+        assert_eq!(rejected.detail, "the stream \"s\" was replaced; read it again from its start");
     }
 }

@@ -157,12 +157,11 @@ impl CallState {
         self.copy_lost || matches!(self.stage, CallStage::Sent { .. })
     }
 
-    /// Whether it has a cached id for a stream name, and cannot have reached that stream.
+    /// Whether it has a cached id for a stream name, and cannot have reached that stream. If it is
+    /// bound to that id, a lookup finds out whether the stream was deleted or replaced.
     pub(super) fn may_change_stream(&self) -> bool {
         let may_have_appended = self.copy_lost && self.key.is_some();
-        let may_be_outdated = |names: &NamedStream| {
-            self.lookups < names.all().count() && names.all().any(|name| name.stream_id() == 0)
-        };
+        let may_be_outdated = |names: &NamedStream| self.lookups < names.all().count();
         !may_have_appended && self.stream.as_deref().is_some_and(may_be_outdated)
     }
 

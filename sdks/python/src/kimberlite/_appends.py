@@ -26,7 +26,7 @@ from kimberlite._generated_abi import (
 )
 from kimberlite._generated_options import APPEND_DEFAULTS, Options, pack_append
 from kimberlite._native import quick, string_at, u64, utf8, waiting
-from kimberlite._operations import address_of, call_options, stream_fields
+from kimberlite._operations import address_of, call_options, stream_fields, stream_number
 from kimberlite._pages import decode_page
 from kimberlite._retries import Fields, Write
 
@@ -92,7 +92,7 @@ def _stream_id(stream: Union[int, str], name: str, lines: list[str]) -> int:
         lines.append(f"={utf8(stream, name).decode()}\n")
         return 0
     lines.append("\n")
-    return u64(stream, name)
+    return stream_number(stream, name)
 
 
 def _with_names(generated: Options, lines: Optional[str]) -> Options:

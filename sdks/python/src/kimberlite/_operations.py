@@ -66,9 +66,14 @@ def stream_fields(stream: int | str, keep: list[bytes]) -> tuple[int, int, int]:
     if isinstance(stream, str):
         name = utf8(stream, "stream_id")
         return 0, address_of(name, keep), len(name)
+    return stream_number(stream, "stream_id"), 0, 0
+
+
+def stream_number(stream: object, name: str) -> int:
+    """Checks the id in an argument that could also have been a stream's name."""
     if not isinstance(stream, int):
-        raise TypeError(f"stream_id must be an int or a str, not {type(stream).__name__}")
-    return u64(stream, "stream_id"), 0, 0
+        raise TypeError(f"{name} must be an int or a str, not {type(stream).__name__}")
+    return u64(stream, name)
 
 
 def call_options(

@@ -16,7 +16,7 @@ from kimberlite._generated_abi import READ_OPTIONS, STREAM_INFO, STREAM_LIST
 from kimberlite._generated_options import BACKWARDS_INDEX, READ_DEFAULTS, Options, pack_read
 from kimberlite._memory import Owned, OwnedPage, memory_of
 from kimberlite._native import check, quick, string_at, u64, utf8
-from kimberlite._operations import call_options, stream_fields
+from kimberlite._operations import call_options, stream_fields, stream_number
 from kimberlite._pages import Page, decode_page
 
 if TYPE_CHECKING:
@@ -46,7 +46,8 @@ def stream_info(client: int, stream: int | str, timeout_ms: int | None) -> Opera
     if isinstance(stream, str):
         text = utf8(stream, "stream")
         return Operation(quick.kmb_submit_stream_by_name, client, (text, len(text), call), decode)
-    return Operation(quick.kmb_submit_stream_info, client, (u64(stream, "stream"), call), decode)
+    arguments = stream_number(stream, "stream"), call
+    return Operation(quick.kmb_submit_stream_info, client, arguments, decode)
 
 
 class Selection:
