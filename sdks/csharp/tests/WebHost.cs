@@ -56,7 +56,7 @@ namespace Kimberlite.Client.Tests
                 database?.WaitForExit();
                 Directory.Delete(folder, true);
             }
-            Console.WriteLine("ok ASP.NET Core");
+            Console.WriteLine("1 passed, 0 failed");
             return 0;
         }
 
