@@ -14,9 +14,9 @@ namespace Kimberlite.Client
 {
     /// <summary>The strings that can stand for an enum's values in JSON.</summary>
     /// <remarks>A query does not know which serializer wrote the events. These are therefore the
-    /// names under every built-in naming policy, those from attributes, and those that the codecs
-    /// of this process write. A string that would stand for two values belongs to the one that
-    /// has it most explicitly.</remarks>
+    /// names under every built-in naming policy, those from attributes, and those that the
+    /// application's codecs, converters and policies write. A string that would stand for two
+    /// values belongs to the one that has it most explicitly.</remarks>
     internal sealed class EnumNames
     {
         private const string Separator = ", ";
@@ -60,7 +60,7 @@ namespace Kimberlite.Client
             }
             notations = names.Select(name => new Notation(members, Joining(name))).ToArray();
 #if NET8_0_OR_GREATER
-            AddConverterOfType();
+            AddSerializers();
 #endif
         }
 
@@ -133,14 +133,17 @@ namespace Kimberlite.Client
 #if NET8_0_OR_GREATER
         /// <summary>Adds the names that a serializer writes for an enum or a nullable
         /// one.</summary>
-        internal void Add(JsonTypeInfo serializer)
+        internal void Add(JsonTypeInfo serializer, bool isExplicit = true)
         {
             var added = new Notation(members, value =>
             {
                 try
                 {
                     JsonElement json = JsonSerializer.SerializeToElement(value, serializer);
-                    return json.ValueKind == JsonValueKind.String ? json.GetString() : null;
+                    // Flags can be an array, for which ->> returns the JSON.
+                    return json.ValueKind is JsonValueKind.String or JsonValueKind.Array
+                        ? json.ToString()
+                        : null;
                 }
                 catch (Exception e) when (MismatchException.IsAboutValue(e))
                 {
@@ -157,19 +160,27 @@ namespace Kimberlite.Client
             {
                 if (!notations.Any(known => samples.Select(known.Write).SequenceEqual(written)))
                 {
-                    notations = notations.Prepend(added).ToArray();
+                    notations =
+                        (isExplicit ? notations.Prepend(added) : notations.Append(added)).ToArray();
                 }
             }
         }
 
         [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Guarded below.")]
         [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "Guarded below.")]
-        private void AddConverterOfType()
+        private void AddSerializers()
         {
-            if (JsonSerializer.IsReflectionEnabledByDefault
-                && type.IsDefined(typeof(JsonConverterAttribute), false))
+            if (!JsonSerializer.IsReflectionEnabledByDefault)
+            {
+                return;
+            }
+            if (type.IsDefined(typeof(JsonConverterAttribute), false))
             {
                 Add(JsonSerializerOptions.Default.GetTypeInfo(type));
+            }
+            foreach (JsonTypeInfo serializer in DeclaredSerializers.Of(type))
+            {
+                Add(serializer, isExplicit: false);
             }
         }
 #endif
