@@ -1743,7 +1743,7 @@ typedef struct {
  */
 typedef union {
   /**
-   * KMB_PARAM_INT64.
+   * KMB_PARAM_INT64 and KMB_PARAM_NANOSECONDS.
    */
   int64_t i64;
   /**
@@ -1751,7 +1751,8 @@ typedef union {
    */
   const char *str;
   /**
-   * KMB_PARAM_BYTES, KMB_PARAM_TEXT, KMB_PARAM_NAME and KMB_PARAM_LABEL.
+   * KMB_PARAM_BYTES, KMB_PARAM_TEXT, KMB_PARAM_NAME, KMB_PARAM_LABEL, KMB_PARAM_DURATION and
+   * KMB_PARAM_TIME_OF_DAY.
    */
   KmbBytes bytes;
   /**
@@ -1771,8 +1772,8 @@ typedef union {
  * pairs may be in any order. A missing, unknown or repeated name is INVALID_ARGUMENT.
  *
  * For an enum, follow its number with a KMB_PARAM_LABEL entry for each string that stands for it.
- * The parameter then equals the number and exactly those strings. With a 0.1.0 server, it equals only
- * the number, and the library logs a warning.
+ * The parameter then equals the number and exactly those strings. With a 0.1.0 server, it equals
+ * only the number, and the library logs a warning.
  */
 typedef struct {
   /**
@@ -2788,6 +2789,23 @@ typedef struct {
  * in value.bytes. It counts toward param_count.
  */
 #define KMB_PARAM_LABEL 66
+
+/**
+ * A duration in ISO 8601 with days as its largest unit, such as P1DT2H30M, in value.bytes. It is
+ * that string, and equals every notation that the SDKs store.
+ */
+#define KMB_PARAM_DURATION 67
+
+/**
+ * A duration in value.i64. It is that integer, and equals the same strings as KMB_PARAM_DURATION.
+ */
+#define KMB_PARAM_NANOSECONDS 68
+
+/**
+ * HH:MM:SS with an optional fraction and UTC offset, in value.bytes. It is that string, and equals
+ * every notation that the SDKs store.
+ */
+#define KMB_PARAM_TIME_OF_DAY 69
 
 #ifdef __cplusplus
 extern "C" {

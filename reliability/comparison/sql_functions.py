@@ -93,6 +93,7 @@ FUNCTIONS = _forms(
         ("printf", "@('%.2f %d', <number>, <integer>)", "text"),
         ("char", "@(65 + abs(<integer>) % 26)", "text"),
         ("unhex", "@(<text>)", "blob"),
+        ("unbase64", "@(printf('%04d', abs(<integer>) % 10000))", "blob"),
         ("zeroblob", "@(<integer> % 9)", "blob"),
         ("date datetime parse_time", "@(<time>)", "time"),
         ("date datetime", "@(<time>, '+1 month', 'start of day')", "time"),

@@ -1,9 +1,11 @@
 package kimberlite
 
 import (
+	"cmp"
 	"database/sql"
 	"database/sql/driver"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"math/big"
@@ -14,7 +16,6 @@ import (
 
 	"github.com/kimberlitedb/kimberlite-go/internal/marshaled"
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
-	"github.com/kimberlitedb/kimberlite-go/internal/strictjson"
 )
 
 // arguments are the parameters of a statement, packed for the library.
@@ -39,12 +40,20 @@ func pack(args []any) (*arguments, error) {
 		if err == nil && !packed.add(packed.next(), value) {
 			err = fmt.Errorf("%s", instead(value))
 		}
+		own := unwrapped(arg)
+		if err == nil && writesOtherNumber(own, value) {
+			err = errors.New("it marshals to another number than its SQL value, and events may " +
+				"hold either; pass the stored number as an int64 or a float64")
+		}
 		if err != nil {
 			unfit := failed(ErrInvalidArgument, "args[%d] is a %T: %v", i, arg, err)
 			unfit.cause = err
 			return nil, unfit
 		}
-		for _, label := range labels(arg, value) {
+		if value != nil && own.IsValid() && own.Type() == reflect.TypeFor[time.Duration]() {
+			packed.values[len(packed.values)-1].Type = native.ParamNanoseconds
+		}
+		for _, label := range labels(arg, own, value) {
 			packed.addBytes(packed.next(), native.ParamLabel, []byte(label))
 		}
 	}
@@ -111,9 +120,8 @@ func stored(value reflect.Value) any {
 	}
 }
 
-// labels returns the strings that equal an argument besides its SQL value. An enum that marshals
-// itself has a name in events, but a number wherever a program stored it as one.
-func labels(arg, bound any) []string {
+// unwrapped returns the value inside pointers and the nullable types of package database/sql.
+func unwrapped(arg any) reflect.Value {
 	own := reflect.ValueOf(arg)
 	for own.Kind() == reflect.Pointer || own.IsValid() && isNullable(own.Type()) {
 		if own.Kind() == reflect.Pointer {
@@ -122,11 +130,29 @@ func labels(arg, bound any) []string {
 			own = own.Field(0)
 		}
 	}
+	return own
+}
+
+// writesOtherNumber recognizes an integer type such as cents that marshal to 19.90. It must not
+// equal both numbers, because a stored 100 could then be one dollar or a hundred.
+func writesOtherNumber(own reflect.Value, bound any) bool {
+	if bound == nil || !own.CanInt() && !own.CanUint() {
+		return false
+	}
+	written, isNumber := marshaled.Scalar(own).(json.Number)
+	if !isNumber {
+		return false
+	}
+	stored, isStored := new(big.Rat).SetString(written.String())
+	sent, isSent := new(big.Rat).SetString(cmp.Or(integerDigits(bound), fmt.Sprint(bound)))
+	return isStored && isSent && stored.Cmp(sent) != 0
+}
+
+// labels returns the strings that equal an argument besides its SQL value. An enum that marshals
+// itself has a name in events, but a number wherever a program stored it as one.
+func labels(arg any, own reflect.Value, bound any) []string {
 	if bound == nil || !own.IsValid() || own.Kind() == reflect.Struct {
 		return nil
-	}
-	if duration, isDuration := own.Interface().(time.Duration); isDuration {
-		return strictjson.DurationNotations(duration)
 	}
 	name, hasName := marshaled.Scalar(own).(string)
 	if class, isClass := own.Interface().(DataClass); isClass {
@@ -142,13 +168,8 @@ func labels(arg, bound any) []string {
 		read, isValid := marshaled.Parse(own.Type(), text)
 		return isValid && reflect.DeepEqual(read.Interface(), own.Interface()), isValid
 	}
-	var digits string
-	switch {
-	case value.CanInt():
-		digits = strconv.FormatInt(value.Int(), 10)
-	case value.CanUint():
-		digits = strconv.FormatUint(value.Uint(), 10)
-	default:
+	digits := integerDigits(bound)
+	if digits == "" {
 		// A masked string is not stored, and SQL compares times in any notation by itself.
 		if isOwn, _ := meaning(name); !isOwn || holdsTime(arg) {
 			return nil
@@ -160,6 +181,17 @@ func labels(arg, bound any) []string {
 		return []string{name}
 	}
 	return []string{name, digits}
+}
+
+// integerDigits formats an integer without its type's String method, and returns "" for others.
+func integerDigits(bound any) string {
+	switch value := reflect.ValueOf(bound); {
+	case value.CanInt():
+		return strconv.FormatInt(value.Int(), 10)
+	case value.CanUint():
+		return strconv.FormatUint(value.Uint(), 10)
+	}
+	return ""
 }
 
 func holdsTime(arg any) bool {

@@ -186,7 +186,9 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 	case int64:
 		fits = assignInt(to, value) || assignStored(to, value)
 	case float64:
-		fits = assignFloat(to, value) || assignStored(to, value)
+		// Cents that marshal to 19.90 would read the 20 in another row as 20 cents.
+		isInteger := to.CanInt() || to.CanUint()
+		fits = assignFloat(to, value) || !isInteger && assignStored(to, value)
 	case bool:
 		fits = to.Kind() == reflect.Bool
 		if fits {

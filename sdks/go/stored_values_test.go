@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/big"
 	"net"
 	"net/netip"
@@ -62,6 +63,9 @@ type (
 	hexID int
 	// shout is upper case in Go, and lower case in events.
 	shout string
+	// pennies are written as pounds, and plainCode as its own number.
+	pennies   int64
+	plainCode int
 )
 
 var tiers = []string{"basic", "gold"}
@@ -97,6 +101,16 @@ func (s *shout) UnmarshalText(text []byte) error {
 	*s = shout(strings.ToUpper(string(text)))
 	return nil
 }
+
+func (p pennies) MarshalJSON() ([]byte, error) { return json.Marshal(float64(p) / 100) }
+
+func (p *pennies) UnmarshalJSON(data []byte) error {
+	pounds, err := strconv.ParseFloat(string(data), 64)
+	*p = pennies(math.Round(pounds * 100))
+	return err
+}
+
+func (c plainCode) MarshalJSON() ([]byte, error) { return fmt.Appendf(nil, "%d.0", int(c)), nil }
 
 // sharedCases reads one key of the cases that all SDKs share.
 func sharedCases(t *testing.T, key string, into any) {
@@ -155,6 +169,7 @@ func TestCodecPassesTheSharedOptionalCases(t *testing.T) {
 func TestSharedStoredValuesAreFound(t *testing.T) {
 	var shared struct {
 		Find, Exclude, Read string
+		ReadBytes           string `json:"read_bytes"`
 		Events              []string
 	}
 	sharedCases(t, "stored_values", &shared)
@@ -168,12 +183,13 @@ func TestSharedStoredValuesAreFound(t *testing.T) {
 	client := samples(t, events...)
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[sampled]()) {
 		with := strings.NewReplacer("KEY", field.Tag.Get("json")).Replace
-		rows := must(client.Query(background, with(shared.Read)))
+		read := shared.Read
+		if field.Type == reflect.TypeFor[[]byte]() {
+			read = shared.ReadBytes
+		}
+		rows := must(client.Query(background, with(read)))
 		for id, event := range values {
 			value := event.FieldByIndex(field.Index).Interface()
-			if raw, isBytes := value.([]byte); isBytes {
-				value = strings.Trim(string(must(json.Marshal(raw))), `"`)
-			}
 			expectRows(t, client, []int{id}, with(shared.Find), value)
 			expectRows(t, client, []int{1 - id}, with(shared.Exclude), value)
 			read := reflect.New(reflect.TypeOf(value))
@@ -234,4 +250,14 @@ func TestMarshaledValuesMatchBothForms(t *testing.T) {
 		strings.Contains(err.Error(), "SECRET") {
 		t.Error(err)
 	}
+}
+
+// A stored 100 could be 100 pennies or 100 pounds, so neither an argument nor a row guesses.
+func TestAnIntegerThatWritesAnotherNumberIsRejected(t *testing.T) {
+	client := samples(t, `1`, `100`, `19.9`)
+	const find = "SELECT id FROM samples WHERE data ->> '$' = ?"
+	refused[int](t, client, "another number", find, pennies(100))
+	refused[int](t, client, "another number", find, sql.Null[pennies]{V: 100, Valid: true})
+	refused[pennies](t, client, "does not fit", "SELECT data ->> '$' FROM samples")
+	expectRows(t, client, []int{1}, find, plainCode(100))
 }

@@ -443,6 +443,17 @@ pub const KMB_PARAM_NAME: KmbParamType = 65;
 /// in value.bytes. It counts toward param_count.
 pub const KMB_PARAM_LABEL: KmbParamType = 66;
 
+/// A duration in ISO 8601 with days as its largest unit, such as P1DT2H30M, in value.bytes. It is
+/// that string, and equals every notation that the SDKs store.
+pub const KMB_PARAM_DURATION: KmbParamType = 67;
+
+/// A duration in value.i64. It is that integer, and equals the same strings as KMB_PARAM_DURATION.
+pub const KMB_PARAM_NANOSECONDS: KmbParamType = 68;
+
+/// HH:MM:SS with an optional fraction and UTC offset, in value.bytes. It is that string, and equals
+/// every notation that the SDKs store.
+pub const KMB_PARAM_TIME_OF_DAY: KmbParamType = 69;
+
 /// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the
 /// lower bits are its length.
 pub const KMB_CELL_OFFSET_SHIFT: u32 = 32;

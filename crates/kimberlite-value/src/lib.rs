@@ -17,6 +17,7 @@ pub use decimal::{Decimal, DecimalError, DecimalSum, DecimalType, Returned};
 pub use scalar::Scalar;
 pub use time::{
     ImpliedUnits, Modifier, NANOS_PER_DAY, ParsedTime, Period, TimeError, TimeForm, TimeHints,
-    TimePrecision, TimeScale, TimeZone, is_time_pattern, parse_offset, time_of_day,
+    TimePrecision, TimeScale, TimeZone, duration_notations, is_time_pattern, parse_duration,
+    parse_offset, time_of_day, time_of_day_notations,
 };
 pub use word_list::is_one_of;

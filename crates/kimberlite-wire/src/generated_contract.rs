@@ -59,6 +59,12 @@ pub mod constant {
     pub const PARAM_NAME: u32 = 65;
     /// Not a value, but a string that equals the parameter before it, such as an enum's name, as UTF-8 in value.bytes. It counts toward param_count.
     pub const PARAM_LABEL: u32 = 66;
+    /// A duration in ISO 8601 with days as its largest unit, such as P1DT2H30M, in value.bytes. It is that string, and equals every notation that the SDKs store.
+    pub const PARAM_DURATION: u32 = 67;
+    /// A duration in value.i64. It is that integer, and equals the same strings as KMB_PARAM_DURATION.
+    pub const PARAM_NANOSECONDS: u32 = 68;
+    /// HH:MM:SS with an optional fraction and UTC offset, in value.bytes. It is that string, and equals every notation that the SDKs store.
+    pub const PARAM_TIME_OF_DAY: u32 = 69;
     /// A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
     pub const CELL_OFFSET_SHIFT: u32 = 32;
     /// An integer cell read as a time is in seconds, unless its column name ends in _ns, _us or _ms. SDKs reject seconds at or above this value (the year 5138), which may be milliseconds.

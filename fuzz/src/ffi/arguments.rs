@@ -127,14 +127,23 @@ impl Arena {
     }
 
     fn param(&mut self, input: &mut Input<'_>) -> KmbQueryParam {
-        let kind = match input.u8() % 9 {
+        let kind = match input.u8() % 13 {
             6 => KMB_PARAM_TEXT,
             7 => KMB_PARAM_NAME,
+            9 => KMB_PARAM_LABEL,
+            10 => KMB_PARAM_DURATION,
+            11 => KMB_PARAM_NANOSECONDS,
+            12 => KMB_PARAM_TIME_OF_DAY,
             other => u32::from(other),
         };
         let value = match kind {
             KMB_PARAM_STRING => KmbParamValue { str: self.c_text(input, &["orders"]) },
-            KMB_PARAM_BYTES | KMB_PARAM_TEXT | KMB_PARAM_NAME => {
+            KMB_PARAM_DURATION
+            | KMB_PARAM_TIME_OF_DAY
+            | KMB_PARAM_LABEL
+            | KMB_PARAM_BYTES
+            | KMB_PARAM_TEXT
+            | KMB_PARAM_NAME => {
                 let (data, len) = self.data(input);
                 KmbParamValue { bytes: KmbBytes { data, len } }
             }

@@ -1,9 +1,6 @@
 using System;
-using System.Collections.Generic;
 using System.Globalization;
-using System.Linq;
 using System.Text.RegularExpressions;
-using System.Xml;
 
 namespace Kimberlite.Client
 {
@@ -18,20 +15,6 @@ namespace Kimberlite.Client
             + $@"(?:T(?!\z)(?:{Number}H)?(?:{Number}M)?(?:{Number}S)?)?\z");
 
         private static readonly int[] Seconds = { 7 * 86_400, 86_400, 3_600, 60, 1 };
-
-        /// <summary>The strings that the SDKs write: ISO 8601 with days, or with hours as its
-        /// largest unit.</summary>
-        internal static IEnumerable<string> Notations(TimeSpan duration)
-        {
-            string withDays = XmlConvert.ToString(duration);
-            long hours = Math.Abs(duration.Ticks / TimeSpan.TicksPerHour);
-            string withHours = Regex.Replace(withDays, "[0-9]+DT?(?:[0-9]+H)?", $"T{hours}H");
-            // Java writes -PT1H30M as PT-1H-30M.
-            string signed = withHours[0] == '-'
-                ? Regex.Replace(withHours.Substring(1), "[0-9.]+", "-$0")
-                : withHours;
-            return new[] { withDays, withHours, signed }.Distinct();
-        }
 
         /// <summary>Reads either notation; returns null unless a TimeSpan holds it.</summary>
         internal static TimeSpan? Parse(string text)

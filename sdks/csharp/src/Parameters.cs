@@ -2,7 +2,9 @@ using System;
 using System.Collections;
 using System.Collections.Generic;
 using System.Globalization;
+using System.Linq;
 using System.Runtime.InteropServices;
+using System.Xml;
 
 namespace Kimberlite.Client
 {
@@ -30,9 +32,10 @@ namespace Kimberlite.Client
                     }
                     Set(ref entry, value, key);
                     entries.Add(entry);
-                    foreach (string label in Labels(value))
+                    if (value is Enum choice)
                     {
-                        entries.Add(Note(Abi.ParamLabel, label, $"parameters[{key}]"));
+                        entries.AddRange(EnumNames.Of(choice.GetType()).Labels(choice)
+                            .Select(label => Note(Abi.ParamLabel, label, $"parameters[{key}]")));
                     }
                 }
                 all = entries.ToArray();
@@ -46,15 +49,7 @@ namespace Kimberlite.Client
 
         internal KmbQueryParam[] All => all;
 
-        /// <summary>The strings that a value equals in events, whoever wrote them.</summary>
-        private static IEnumerable<string> Labels(object? value) => value switch
-        {
-            Enum choice => EnumNames.Of(choice.GetType()).Labels(choice),
-            TimeSpan duration => Durations.Notations(duration),
-            _ => Array.Empty<string>(),
-        };
-
-        /// <summary>An entry that describes the value next to it.</summary>
+        /// <summary>An entry that holds a string.</summary>
         private KmbQueryParam Note(uint type, string text, string what)
         {
             KmbQueryParam entry = default;
@@ -96,6 +91,14 @@ namespace Kimberlite.Client
                     param.Type = Abi.ParamText;
                     param.Value.Bytes = Pin(Text.Utf8(text, $"parameters[{key}]"));
                     break;
+                case TimeSpan duration:
+                    param = Note(Abi.ParamDuration, XmlConvert.ToString(duration), "a duration");
+                    break;
+#if NET8_0_OR_GREATER
+                case TimeOnly time:
+                    param = Note(Abi.ParamTimeOfDay, time.ToTimeSpan().ToString("c"), "a time");
+                    break;
+#endif
                 case byte[] bytes:
                     param.Type = Abi.ParamBytes;
                     param.Value.Bytes = Pin(bytes);
@@ -126,12 +129,6 @@ namespace Kimberlite.Client
                     return double.Parse(
                         real.ToString("R", CultureInfo.InvariantCulture),
                         CultureInfo.InvariantCulture);
-                case TimeSpan duration:
-                    return duration.ToString("c");
-#if NET8_0_OR_GREATER
-                case TimeOnly time:
-                    return time.ToTimeSpan().ToString("c");
-#endif
                 case Guid id:
                     return id.ToString();
                 case ReadOnlyMemory<byte> bytes:

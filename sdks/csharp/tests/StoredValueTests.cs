@@ -28,6 +28,8 @@ namespace Kimberlite.Client.Tests
 
         private enum Twins { Ab, AB }
 
+        private enum Triage { Routine, Urgent }
+
         private enum Ward { North, South }
 
         [JsonConverter(typeof(Reversing<Shift>))]
@@ -104,6 +106,22 @@ namespace Kimberlite.Client.Tests
             public override void Write(
                 Utf8JsonWriter writer, T value, JsonSerializerOptions options) =>
                 writer.WriteStringValue(string.Concat(value.ToString().Reverse()));
+        }
+
+        private sealed class Initials : JsonConverter<Triage>
+        {
+            public override Triage Read(
+                ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+                throw new NotSupportedException();
+
+            public override void Write(
+                Utf8JsonWriter writer, Triage value, JsonSerializerOptions options) =>
+                writer.WriteStringValue(value.ToString()[..1]);
+        }
+
+        private sealed class Prefixing : JsonNamingPolicy
+        {
+            public override string ConvertName(string name) => $"x.{name}";
         }
 
         private static EventCodec<T> Codec<T>(IEventFormat format)
@@ -198,8 +216,13 @@ namespace Kimberlite.Client.Tests
                         Check.Same(
                             new[] { 1 - id }, await client.QueryAsync<long>(Sql("exclude"), value));
                     }
-                    QueryResult<Holder<T>> rows = await client.QueryAsync<Holder<T>>(Sql("read"));
-                    Check.Same(values.Select(get), rows.Select(row => row.Value));
+                    static object? Comparable(T value) =>
+                        value is byte[] bytes ? Convert.ToHexString(bytes) : value;
+                    string read = Sql(typeof(T) == typeof(byte[]) ? "read_bytes" : "read");
+                    QueryResult<Holder<T>> rows = await client.QueryAsync<Holder<T>>(read);
+                    Check.Same(
+                        values.Select(get).Select(Comparable),
+                        rows.Select(row => Comparable(row.Value)));
                     keys.Add(key);
                 }
 
@@ -215,7 +238,7 @@ namespace Kimberlite.Client.Tests
                 await Field("ratio", value => value.Ratio);
                 await Field("ratio", value => (float)value.Ratio);
                 await Field("label", value => value.Label);
-                await Field("raw", value => Convert.ToBase64String(value.Raw));
+                await Field("raw", value => value.Raw);
                 JsonObject first = JsonNode.Parse((string)shared["events"]![0]!)!.AsObject();
                 Check.Equal(first.Count, keys.Count);
             }
@@ -261,6 +284,23 @@ namespace Kimberlite.Client.Tests
             var options = new JsonSerializerOptions { Converters = { new Reversing<Ward>() } };
             Codec<Holder<List<Holder<Ward?>>>>(JsonEventFormat.FromReflection(options));
             await MatchesAsync(Ward.South, "\"htroN\"", "1", "\"htuoS\"");
+        }
+
+        /// <summary>The application may store events with serializer options that no codec
+        /// has.</summary>
+        [Test]
+        public async Task EnumsMatchTheNamesOfDeclaredConvertersAndPolicies()
+        {
+            static string Stored<T>(T value, JsonConverter converter) => JsonSerializer.Serialize(
+                value, new JsonSerializerOptions { Converters = { converter } });
+            var prefixing = new JsonStringEnumConverter(new Prefixing());
+            await MatchesAsync(
+                Triage.Urgent, Stored(Triage.Routine, new Initials()), "1",
+                Stored(Triage.Urgent, new Initials()), Stored(Triage.Urgent, prefixing),
+                Stored(Triage.Urgent, new Reversing<Triage>()));
+            Rights both = Rights.ReadAll | Rights.Write;
+            var kebab = new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower);
+            await MatchesAsync(both, "2", Stored(both, prefixing), Stored(both, kebab));
         }
 
         /// <summary>A TimeSpan equals the notations of all SDKs.</summary>

@@ -96,8 +96,6 @@ def test_stored_values(client: Client, declare: Declare, key: str) -> None:
     events = [codec.encode(sample) for sample in samples]
     client.append("samples", events, create_stream=DataClass.NON_PHI)
     values, hint = [getattr(sample, key) for sample in samples], SAMPLED[key]
-    if key in STORED["as_text"]:
-        values, hint = [json.loads(event.data)[key] for event in events], str
 
     def query(name: str, *params: Any, **options: Any) -> Any:
         return client.query(STORED[name].replace("KEY", key), params, **options)
@@ -105,7 +103,8 @@ def test_stored_values(client: Client, declare: Declare, key: str) -> None:
     for index, value in enumerate(values):
         assert [row["id"] for row in query("find", value)] == [index]
         assert [row["id"] for row in query("exclude", value)] == [1 - index]
-    read = [row.value for row in query("read", row_type=record(value=hint))]
+    rows = query("read_bytes" if hint is bytes else "read", row_type=record(value=hint))
+    read = [row.value for row in rows]
     assert read == values
     assert {type(value) for value in read} == {hint}
 
@@ -122,6 +121,8 @@ def test_a_duration_parameter_is_never_rounded(client: Client) -> None:
         (timedelta(hours=48), ["PT48H", "P2D", "2.00:00:00"]),
         (timedelta(hours=25, seconds=0.5), ["PT25H0.5S", "P1DT1H0.5S", "1.01:00:00.5000000"]),
         (timedelta(minutes=-90), ["-PT1H30M", "PT-1H-30M", "-01:30:00"]),
+        (timedelta(days=400), ["PT9600H", "P400D", "P1Y35D"]),
+        (time(23, 59, 59, 250_000), ["23:59:59.25", "23:59:59.250", "23:59:59.2500000"]),
         (time(8, 30, tzinfo=timezone.utc), ["08:30:00+00:00", "08:30:00Z"]),
     ],
 )

@@ -116,6 +116,15 @@ export const PARAM_NAME = 65;
 /** Not a value, but a string that equals the parameter before it, such as an enum's name, as UTF-8 in value.bytes. It counts toward param_count. */
 export const PARAM_LABEL = 66;
 
+/** A duration in ISO 8601 with days as its largest unit, such as P1DT2H30M, in value.bytes. It is that string, and equals every notation that the SDKs store. */
+export const PARAM_DURATION = 67;
+
+/** A duration in value.i64. It is that integer, and equals the same strings as KMB_PARAM_DURATION. */
+export const PARAM_NANOSECONDS = 68;
+
+/** HH:MM:SS with an optional fraction and UTC offset, in value.bytes. It is that string, and equals every notation that the SDKs store. */
+export const PARAM_TIME_OF_DAY = 69;
+
 /** A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length. */
 export const CELL_OFFSET_SHIFT = 32;
 

@@ -12,8 +12,7 @@ import { test } from '../test/harness.mjs';
 
 interface Fixture {
   optional_fields: { cases: { name: string; data: string; decoded?: object; field?: string }[] };
-  stored_values: Record<'find' | 'exclude' | 'read', string> &
-    Record<'as_text' | 'events', string[]>;
+  stored_values: Record<'find' | 'exclude' | 'read' | 'read_bytes', string> & { events: string[] };
 }
 
 const file = new URL('../../../test-fixtures/typed-events.json', import.meta.url);
@@ -53,13 +52,14 @@ test('a key may be missing if its field is nullable or has a default', () => {
 
 /** Rows are not typed at run time: SQL has no booleans, and a time is its text. */
 function asType(example: unknown, value: unknown): unknown {
+  if (example instanceof Uint8Array) return Uint8Array.from(value as Uint8Array);
   if (example instanceof Date) return new Date(value as string);
   if (typeof example === 'bigint') return BigInt(value as number | bigint);
   return typeof example === 'boolean' ? value === 1 : value;
 }
 
 test('a parameter finds each stored value, and a row returns it', async () => {
-  const { events, find, exclude, read, as_text: asText } = fixture.stored_values;
+  const { events, find, exclude, read, read_bytes: readBytes } = fixture.stored_values;
   const fields = { sampled: { at: 'date', count: 'bigint', raw: 'bytes' } } as const;
   const codec = new EventCodec<{
     type: 'sampled';
@@ -76,13 +76,13 @@ test('a parameter finds each stored value, and a row returns it', async () => {
     values.map((value) => codec.encode(value)),
   );
   for (const [id, { data }] of values.entries()) {
-    for (const [key, own] of Object.entries<unknown>(data)) {
-      const value = asText.includes(key) ? Buffer.from(own as Uint8Array).toString('base64') : own;
+    for (const [key, value] of Object.entries<unknown>(data)) {
       const query = async (sql: string, ...params: unknown[]): Promise<unknown[]> =>
         (await client.query(sql.replace('KEY', key), params as Param[])).tuples.flat();
       assert.deepEqual(await query(find, value), [id], key);
       assert.deepEqual(await query(exclude, value), [1 - id], key);
-      assert.deepEqual(asType(value, (await query(read))[id]), value, key);
+      const cells = await query(value instanceof Uint8Array ? readBytes : read);
+      assert.deepEqual(asType(value, cells[id]), value, key);
     }
   }
 });

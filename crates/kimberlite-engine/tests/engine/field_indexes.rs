@@ -233,6 +233,8 @@ fn a_lookup_reads_only_candidates() {
         let params = vec![Value::Int64(5), Value::String("five".into())];
         let labeled = QueryRequest { sql, params, ..Default::default() };
         assert_eq!(admin.ask(labeled).unwrap().rows.len(), 1);
+        let sql = format!("SELECT id FROM untyped WHERE k {}", test.replace('?', "x'ff'"));
+        assert_eq!(admin.query(&sql), Ok(vec![]), "{sql}");
     }
     admin.set_index("visits", "k", true).unwrap();
     assert_eq!(code(admin.ask(request)), ErrorCode::Corruption);

@@ -49,6 +49,7 @@ mod reopen;
 mod repeated_queries;
 mod retention;
 mod sql_attributes;
+mod sql_bytes;
 mod sql_comparisons;
 mod sql_date_functions;
 mod sql_decimals;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{CompletionKind, Error};
 
-use super::{KmbQueryParam, Statement, at_of, labels};
+use super::{KmbQueryParam, Statement, at_of};
 use crate::boundary::arguments::OutParam;
 use crate::boundary::boundary;
 use crate::calls::{Call, KmbCallOptions};
@@ -23,11 +23,11 @@ fn query_cursor(
     statement: Statement,
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
-        let Statement { sql, params, at } = statement;
-        let rows = match client.query_cursor(&sql, &params, at, &options).await {
+        let Statement { bound, at } = statement;
+        let rows = match client.query_cursor(&bound.sql, &bound.params, at, &options).await {
             Ok(rows) => rows,
             Err(error) => {
-                let (sql, params) = labels::for_older_server(error, &sql, &params)?;
+                let (sql, params) = bound.for_older_server(error, &client, &options).await?;
                 Box::pin(client.query_cursor(sql, params, at, &options)).await?
             }
         };

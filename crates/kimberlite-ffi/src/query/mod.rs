@@ -15,14 +15,15 @@ pub use cursor::*;
 pub use mask::*;
 pub use times::*;
 
+use self::labels::{Bound, Labeled};
 use crate::boundary::arguments::{OutParam, bounded, c_text, slice, text};
 use crate::boundary::boundary;
 use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::generated::{
     KMB_AT_NOW, KMB_AT_POSITION, KMB_AT_TIMESTAMP, KMB_PARAM_BOOL, KMB_PARAM_BYTES,
-    KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_LABEL, KMB_PARAM_NAME, KMB_PARAM_NULL,
-    KMB_PARAM_STRING, KMB_PARAM_TEXT,
+    KMB_PARAM_DURATION, KMB_PARAM_FLOAT64, KMB_PARAM_INT64, KMB_PARAM_LABEL, KMB_PARAM_NAME,
+    KMB_PARAM_NANOSECONDS, KMB_PARAM_NULL, KMB_PARAM_STRING, KMB_PARAM_TEXT, KMB_PARAM_TIME_OF_DAY,
 };
 use crate::numbers::{KmbError, KmbParamType};
 use crate::objects::client::{self, KmbClient};
@@ -44,11 +45,12 @@ pub struct KmbBytes {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub union KmbParamValue {
-    /// KMB_PARAM_INT64.
+    /// KMB_PARAM_INT64 and KMB_PARAM_NANOSECONDS.
     pub i64: i64,
     /// KMB_PARAM_STRING: NUL-terminated UTF-8.
     pub str: *const c_char,
-    /// KMB_PARAM_BYTES, KMB_PARAM_TEXT, KMB_PARAM_NAME and KMB_PARAM_LABEL.
+    /// KMB_PARAM_BYTES, KMB_PARAM_TEXT, KMB_PARAM_NAME, KMB_PARAM_LABEL, KMB_PARAM_DURATION and
+    /// KMB_PARAM_TIME_OF_DAY.
     pub bytes: KmbBytes,
     /// KMB_PARAM_BOOL: 0 is false, anything else true.
     pub boolean: bool,
@@ -62,8 +64,8 @@ pub union KmbParamValue {
 /// pairs may be in any order. A missing, unknown or repeated name is INVALID_ARGUMENT.
 ///
 /// For an enum, follow its number with a KMB_PARAM_LABEL entry for each string that stands for it.
-/// The parameter then equals the number and exactly those strings. With a 0.1.0 server, it equals only
-/// the number, and the library logs a warning.
+/// The parameter then equals the number and exactly those strings. With a 0.1.0 server, it equals
+/// only the number, and the library logs a warning.
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct KmbQueryParam {
@@ -82,7 +84,7 @@ unsafe fn value(index: usize, param: &KmbQueryParam) -> Result<Value, Error> {
     // SAFETY: the caller's promise, for every member.
     unsafe {
         Ok(match param.r#type {
-            KMB_PARAM_INT64 => Value::Int64(param.value.i64),
+            KMB_PARAM_INT64 | KMB_PARAM_NANOSECONDS => Value::Int64(param.value.i64),
             KMB_PARAM_STRING => Value::String(c_text(&name(), param.value.str)?.to_string()),
             KMB_PARAM_BYTES => {
                 let bytes = param.value.bytes;
@@ -90,7 +92,7 @@ unsafe fn value(index: usize, param: &KmbQueryParam) -> Result<Value, Error> {
                 bounded(&what, bytes.len, limit::REQUEST_FRAME_BYTES)?;
                 Value::Bytes(slice(&name(), bytes.data, bytes.len)?.to_vec())
             }
-            KMB_PARAM_TEXT | KMB_PARAM_LABEL => {
+            KMB_PARAM_TEXT | KMB_PARAM_LABEL | KMB_PARAM_DURATION | KMB_PARAM_TIME_OF_DAY => {
                 let bytes = param.value.bytes;
                 Value::String(text(&name(), bytes.data.cast(), bytes.len)?.to_string())
             }
@@ -108,16 +110,11 @@ unsafe fn value(index: usize, param: &KmbQueryParam) -> Result<Value, Error> {
     }
 }
 
-/// Copies the values of `count` entries, in the order of the statement's placeholders. If any
-/// have labels, `sql` gets the comment that lists them.
+/// Copies the values of `count` entries, in the order of the statement's placeholders.
 ///
 /// # Safety
 /// As [`value`], for each of them.
-unsafe fn values(
-    sql: &mut String,
-    params: *const KmbQueryParam,
-    count: usize,
-) -> Result<Vec<Value>, Error> {
+unsafe fn bind(sql: &str, params: *const KmbQueryParam, count: usize) -> Result<Bound, Error> {
     // SAFETY: the caller's promise.
     let is_named = count as u64 <= 2 * limit::QUERY_PARAMS
         && unsafe { slice("params", params, count.min(1)) }
@@ -132,8 +129,10 @@ unsafe fn values(
             // SAFETY: the caller's promise.
             let value = unsafe { value(index, param)? };
             match values.last_mut() {
-                _ if param.r#type != KMB_PARAM_LABEL => values.push((value, Vec::new())),
-                Some((_, labels)) => labels.push(value),
+                _ if param.r#type != KMB_PARAM_LABEL => {
+                    values.push(Labeled::new(index, param.r#type, value)?)
+                }
+                Some(Labeled { labels, .. }) => labels.push(value),
                 None => return Err(Error::invalid("params[0] is a label, but follows no value")),
             }
             continue;
@@ -147,7 +146,7 @@ unsafe fn values(
         let name = unsafe { text(&entry, param.value.bytes.data.cast(), param.value.bytes.len)? };
         names.push(name.to_string());
     }
-    labels::bind(sql, &names, values)
+    Bound::new(sql, &names, values)
 }
 
 /// The state that a statement sees.
@@ -162,8 +161,7 @@ fn at_of(at_kind: u8, at: u64) -> Result<At, Error> {
 
 /// A statement with its parameters, copied out of the caller's memory.
 pub(crate) struct Statement {
-    sql: String,
-    params: Vec<Value>,
+    bound: Bound,
     at: At,
 }
 
@@ -177,10 +175,10 @@ impl Statement {
     ) -> Result<Statement, Error> {
         bounded("the length of sql in bytes", sql_len, limit::SQL_BYTES)?;
         // SAFETY: the caller's promise.
-        let mut sql = unsafe { text("sql", sql, sql_len)? }.to_string();
+        let sql = unsafe { text("sql", sql, sql_len)? };
         // SAFETY: the caller's promise.
-        let params = unsafe { values(&mut sql, params, param_count)? };
-        Ok(Statement { sql, params, at })
+        let bound = unsafe { bind(sql, params, param_count)? };
+        Ok(Statement { bound, at })
     }
 }
 
@@ -190,11 +188,11 @@ fn query(
     statement: Statement,
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
-        let Statement { sql, params, at } = statement;
-        let rows = match client.query(&sql, &params, at, &options).await {
+        let Statement { bound, at } = statement;
+        let rows = match client.query(&bound.sql, &bound.params, at, &options).await {
             Ok(rows) => rows,
             Err(error) => {
-                let (sql, params) = labels::for_older_server(error, &sql, &params)?;
+                let (sql, params) = bound.for_older_server(error, &client, &options).await?;
                 Box::pin(client.query(sql, params, at, &options)).await?
             }
         };

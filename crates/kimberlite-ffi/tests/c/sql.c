@@ -49,6 +49,26 @@ static void check_labels(KmbClient *client) {
   LAST(KMB_ERR_INVALID_ARGUMENT, "holds 1", kmb_client_query(client, sql, params + 1, 2, &r));
 }
 
+/* Each kind of duration and a time of day equal the notations of other SDKs. */
+static void check_notations(KmbClient *client) {
+  const KmbQueryParam params[] = {
+      {KMB_PARAM_DURATION, {.bytes = {(const uint8_t *)"PT48H", 5}}},
+      {KMB_PARAM_NANOSECONDS, {.i64 = 1500000000}},
+      {KMB_PARAM_TIME_OF_DAY, {.bytes = {(const uint8_t *)"08:30:00.25", 11}}},
+      {KMB_PARAM_DURATION, {.bytes = {(const uint8_t *)"P1M", 3}}},
+      {KMB_PARAM_TIME_OF_DAY, {.bytes = {(const uint8_t *)"noon", 4}}},
+  };
+  const char *sql = "SELECT ?1 = '2.00:00:00' AND ?2 = 'PT1.5S' AND ?2 = 1500000000 AND "
+                    "?3 = '08:30:00.250' AND ?3 >= '08:30:00.250000' AND ?3 < '09:00:00'";
+  KmbQueryResult *r = NULL;
+  int64_t is_true = 0;
+  CHECK(kmb_client_query(client, sql, params, 3, &r) == KMB_OK);
+  CHECK(kmb_query_result_get_i64(r, 0, 0, &is_true) == KMB_OK && is_true == 1);
+  kmb_query_result_free(r);
+  LAST(KMB_ERR_INVALID_ARGUMENT, "params[2]", kmb_client_query(client, sql, params + 1, 3, &r));
+  LAST(KMB_ERR_INVALID_ARGUMENT, "08:30:00", kmb_client_query(client, sql, params + 4, 1, &r));
+}
+
 static void check_parameters(KmbClient *client) {
   KmbQueryParam params[7];
   memset(params, 0xee, sizeof params);
@@ -138,6 +158,7 @@ void test_query(const Backend *backend) {
   check_parameters(client);
   check_named_parameters(client);
   check_labels(client);
+  check_notations(client);
 
   KmbQueryResult *r = query(client, "SELECT id, data FROM query_test WHERE id >= 1 ORDER BY id");
   CHECK(r->row_count == 2 && r->column_count == 2);

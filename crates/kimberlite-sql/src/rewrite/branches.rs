@@ -48,7 +48,8 @@ pub(super) fn unify(branches: &mut [&mut Operand], choice: Choice) -> Result<()>
     for branch in branches.iter_mut().filter(|branch| branch.value_type != Type::Null) {
         match target.convert(branch, choice) {
             Some(converted) => {
-                **branch = Operand { labeled: std::mem::take(&mut branch.labeled), ..converted };
+                let labeled = std::mem::take(&mut branch.labeled);
+                **branch = Operand { labeled, sources: branch.sources, ..converted };
             }
             None if choice == Choice::Ranked => {
                 let advice = "convert both to the same type; write a time as '2026-01-31'";

@@ -3,6 +3,7 @@
 use kimberlite_value::Scalar;
 
 use super::branches::{Choice, is_untyped, unify};
+use super::bytes;
 use super::call::Call;
 use super::decimals;
 use super::labels;
@@ -53,6 +54,11 @@ pub(super) fn unless(call: &mut Call<'_>) -> Result<Operand> {
         && let Some((tested, forms)) = labels::forms(value, marker)
     {
         list[0] = call!("iif", tested.infix("IN", Sql::row(forms)), "NULL", &value.sql);
+    } else if let [value, marker] = &call.arguments[..]
+        && let Some(pairs) = bytes::alternatives(value, marker)?
+    {
+        let tests = pairs.map(|[a, b]| a.sql.cast("BLOB").infix("=", b.sql.cast("BLOB")));
+        list[0] = call!("iif", Sql::balanced(&tests, "OR"), "NULL", &value.sql);
     } else if let [value, marker] = &call.arguments[..]
         && is_numeric_marker(value, marker)
     {

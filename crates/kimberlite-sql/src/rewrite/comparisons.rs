@@ -1,11 +1,13 @@
 //! Generates comparisons. BETWEEN, IN, CASE and row values are defined by their expansions, and
 //! keep their short form where that means the same.
 
+use std::borrow::Cow;
 use std::slice;
 
 use sqlite3_parser::ast::Expr;
 
 use super::branches::{Choice, sort_key, unify};
+use super::bytes;
 use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day};
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
@@ -76,6 +78,10 @@ impl<'a> Rewriter<'a> {
         } else if let Some(sql) = self.equals_labeled(left, comparison, right) {
             self.charge(sql.size())?;
             return Ok(sql);
+        } else if comparison.is_equality()
+            && let Some(pairs) = bytes::alternatives(left, right)?
+        {
+            return self.compare_each(pairs.iter().map(|[a, b]| (a, b)), comparison, ["OR", "AND"]);
         }
         let pair = self.pair(left, comparison, right)?;
         if let Some(range) = self.day_range(left, comparison, right) {
@@ -110,6 +116,18 @@ impl<'a> Rewriter<'a> {
         Ok(sql)
     }
 
+    /// Joins tests for equality with the first operator, and tests for inequality with the second.
+    fn compare_each<'o>(
+        &mut self,
+        pairs: impl Iterator<Item = (&'o Operand, &'o Operand)>,
+        comparison: Comparison,
+        operators: [&'static str; 2],
+    ) -> Result<Sql> {
+        let terms = pairs.map(|(a, b)| self.compare(a, comparison, b));
+        let operator = operators[usize::from(!matches!(comparison, Equal | Is))];
+        Ok(Sql::balanced(&terms.collect::<Result<Vec<_>>>()?, operator))
+    }
+
     fn compare_rows(
         &mut self,
         left: &Operand,
@@ -127,6 +145,7 @@ impl<'a> Rewriter<'a> {
         for (a, b) in fields() {
             let pair = self.pair(a, comparison, b)?;
             is_plain &= pair.method == Method::Direct && pair.left == a.sql && pair.right == b.sql;
+            is_plain &= !comparison.is_equality() || bytes::alternatives(a, b)?.is_none();
         }
         if is_plain || left.is_volatile() || right.is_volatile() {
             if !is_plain && fields().any(|(a, b)| a.decimal_type().or(b.decimal_type()).is_some()) {
@@ -138,11 +157,7 @@ impl<'a> Rewriter<'a> {
         let (strict, weak) = match comparison {
             Less | LessOrEqual => (Less, LessOrEqual),
             Greater | GreaterOrEqual => (Greater, GreaterOrEqual),
-            _ => {
-                let terms = fields().map(|(a, b)| self.compare(a, comparison, b));
-                let operator = if matches!(comparison, Equal | Is) { "AND" } else { "OR" };
-                return Ok(Sql::balanced(&terms.collect::<Result<Vec<_>>>()?, operator));
-            }
+            _ => return self.compare_each(fields(), comparison, ["AND", "OR"]),
         };
         let mut sql = Sql::default();
         for (a, b) in fields().rev() {
@@ -234,11 +249,18 @@ impl<'a> Rewriter<'a> {
         let (mut lists, mut terms) = (Vec::new(), Vec::new());
         let (mut pairs, mut may_join) = (Vec::new(), false);
         let mut sought = left.field.as_ref().map(|_| Vec::new());
-        for item in items {
-            let item = self.expr(item)?;
+        let mut tests = Vec::new();
+        for item in self.exprs(items)? {
             if items.len() == 1 && !item.is_constant {
                 return self.compare(&left, Equal, &item);
             }
+            match bytes::alternatives(&left, &item)? {
+                Some(all) => tests.extend(all.map(|[value, item]| (Cow::Owned(value), item))),
+                None => tests.push((Cow::Borrowed(&left), item)),
+            }
+        }
+        let count = tests.len();
+        for (value, item) in tests {
             if let Some((tested, forms)) = labels::forms(&left, &item) {
                 self.charge(tested.size() + forms.iter().map(Sql::size).sum::<usize>())?;
                 sought.iter_mut().for_each(|values| values.extend_from_slice(&forms));
@@ -247,10 +269,10 @@ impl<'a> Rewriter<'a> {
             }
             self.note_plain_string(&left, &item);
             self.note_sought_string(&left, &item);
-            let pair = self.pair(&left, Equal, &item)?;
+            let pair = self.pair(&value, Equal, &item)?;
             sought.take_if(|_| !keeps_key(&left, &pair.left));
             sought.iter_mut().for_each(|values| values.push(pair.right.clone()));
-            if items.len() <= MAX_ALTERNATIVES && !matches!(pair.method, Method::Range(_)) {
+            if count <= MAX_ALTERNATIVES && !matches!(pair.method, Method::Range(_)) {
                 pairs.push([pair.left.clone(), pair.right.clone()]);
                 may_join |= !item.is_constant;
             }
@@ -282,13 +304,13 @@ impl<'a> Rewriter<'a> {
         if let Some(values) = sought.filter(|values| !values.is_empty()) {
             self.note_seek(&mut sql, &left, &left.sql, Sought::Values(values));
         }
-        if may_join && pairs.len() == items.len() {
+        if may_join && pairs.len() == count {
             sql.meaning_mut().membership = Some(Membership { pairs, query: None });
         }
         Ok(sql)
     }
 
-    pub(super) fn in_query(&mut self, left: &Operand, query: Relation) -> Result<Sql> {
+    pub(super) fn in_query(&mut self, left: &Operand, mut query: Relation) -> Result<Sql> {
         let fields = if left.fields.is_empty() { slice::from_ref(left) } else { &left.fields };
         let (found, expected) = (query.columns.len(), fields.len());
         if found != expected {
@@ -297,11 +319,35 @@ impl<'a> Rewriter<'a> {
         }
         self.plan.has_row_in |= expected > 1;
         let stored = Vec::from_iter(query.columns.iter().map(|column| column.value.sql.clone()));
-        let mut columns = query.columns;
+        let mut columns = std::mem::take(&mut query.columns);
         columns.iter_mut().for_each(Column::convert);
         let columns =
             Vec::from_iter(columns.into_iter().map(|c| Operand { nanos: None, ..c.value }));
-        let operands = || fields.iter().zip(&columns);
+        self.in_columns(fields, &columns, &stored, &query)
+    }
+
+    /// IN for the converted `columns` of a query, whose own results are `stored`.
+    fn in_columns(
+        &mut self,
+        fields: &[Operand],
+        columns: &[Operand],
+        stored: &[Sql],
+        query: &Relation,
+    ) -> Result<Sql> {
+        let operands = || fields.iter().zip(columns);
+        for (index, (field, column)) in operands().enumerate() {
+            let Some(alternatives) = bytes::alternatives(field, column)? else { continue };
+            if query.estimate.is_volatile || fields.iter().any(Operand::is_volatile) {
+                return Err(bytes::with_random(field));
+            }
+            let (mut fields, mut columns) = (fields.to_vec(), columns.to_vec());
+            let terms = alternatives.into_iter().map(|alternative| {
+                self.charge(query.sql.size())?;
+                [fields[index], columns[index]] = alternative;
+                self.in_columns(&fields, &columns, stored, query)
+            });
+            return Ok(Sql::balanced(&terms.collect::<Result<Vec<_>>>()?, "OR"));
+        }
         let mut pairs = Vec::new();
         for (field, column) in operands() {
             let mut pair = self.pair(field, Equal, column)?;
@@ -333,11 +379,11 @@ impl<'a> Rewriter<'a> {
             let converted = sql!("SELECT {} FROM ({})", Sql::list(", ", rights), &query.sql);
             Sql::row(lefts).infix("IN", converted.subquery())
         };
-        if expected == 1 && !query.estimate.is_volatile {
+        if let ([left], false) = (fields, query.estimate.is_volatile) {
             self.charge(sql.size())?;
             let sought = Sought::Query { value: first[1].clone(), from: query.sql.subquery() };
             self.note_seek(&mut sql, left, &first[0], sought);
-            let membership = Membership { pairs: vec![first], query: Some(query.sql) };
+            let membership = Membership { pairs: vec![first], query: Some(query.sql.clone()) };
             sql.meaning_mut().membership = Some(membership);
         }
         Ok(sql)

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use kimberlite_value::{Decimal, DecimalType, Scalar, is_one_of};
+use kimberlite_value::{Decimal, DecimalType, Scalar, is_one_of, time_of_day};
 use sqlite3_parser::ast::fmt::ToTokens;
 use sqlite3_parser::ast::{
     self, Expr, Literal, Operator, Select, SortedColumn, TypeSize, UnaryOperator,
@@ -13,7 +13,7 @@ use super::decimals;
 use super::digits::{self, Digits, Site};
 use super::field_indexes::path_column;
 use super::labels;
-use super::operand::{Labeled, Operand, trees};
+use super::operand::{Labeled, Operand, Sources, trees};
 use super::state::{Column, Rewriter, Usage};
 use super::types::{Constant, Role, Type};
 use crate::errors::{Result, syntax_error};
@@ -260,10 +260,16 @@ impl<'a> Rewriter<'a> {
         let utc_offset = self.statement.utc_offsets.get(&token.parameter).copied();
         let labels = self.statement.labels.get(&token.parameter).cloned();
         let labels = labels.filter(|_| value_type != Type::Null);
-        let labeled =
-            Vec::from_iter(labels.map(|labels| Labeled { parameter: token.parameter, labels }));
+        // Only a UTC offset can follow the clock.
+        let is_ordered = |text: &String| text.get(..8).and_then(time_of_day).is_some();
+        let labeled = Vec::from_iter(labels.map(|labels| Labeled {
+            parameter: token.parameter,
+            labels,
+            is_ordered: string.as_ref().is_some_and(is_ordered),
+        }));
+        let sources = Sources { has_json: false, has_bytes: value_type == Type::Blob };
         let constant = Operand::new(sql, value_type);
-        Operand { is_constant: true, string, exact, utc_offset, labeled, ..constant }
+        Operand { is_constant: true, string, exact, utc_offset, labeled, sources, ..constant }
     }
 
     fn unary(&mut self, operator: UnaryOperator, inner: &'a Expr<'a>) -> Result<Operand> {
@@ -391,6 +397,7 @@ impl<'a> Rewriter<'a> {
             field,
             digits,
             labeled: inner.labeled,
+            sources: inner.sources,
             ..cast
         })
     }
@@ -398,12 +405,13 @@ impl<'a> Rewriter<'a> {
     fn subquery(&mut self, select: &'a Select<'a>) -> Result<Operand> {
         let query = self.select(select, Usage::Value)?;
         let value = |sql: Sql, Column { value, .. }: &Column| {
-            let Operand { declared_type, is_declared, has_text, .. } = *value;
+            let Operand { declared_type, is_declared, has_text, sources, .. } = *value;
             let result = Operand::new(sql, value.value_type).scaled_like([value]);
             let mut result = Operand {
                 declared_type,
                 is_declared,
                 has_text,
+                sources,
                 digits: value.digits.clone(),
                 labeled: value.labeled.clone(),
                 ..result

@@ -1,5 +1,6 @@
 //! Function calls and windows.
 
+use kimberlite_value::is_one_of;
 use sqlite3_parser::ast::{
     Distinctness, Expr, FrameBound, FrameMode, FunctionCallOrder, FunctionTail, Over, SortedColumn,
     Window, WindowDef,
@@ -8,7 +9,7 @@ use sqlite3_parser::ast::{
 use super::branches::sort_key;
 use super::call::{Call, FunctionSyntax};
 use super::expressions::{direction, keywords};
-use super::operand::{Operand, trees};
+use super::operand::{Operand, Sources, trees};
 use super::state::{Reference, Rewriter};
 use super::{decimals, signatures};
 use crate::errors::{Result, syntax_error};
@@ -18,7 +19,9 @@ impl<'a> Rewriter<'a> {
     /// Applies an operator or a function to its resolved arguments.
     pub(super) fn apply(&mut self, call: &mut Call<'_>) -> Result<Operand> {
         let before: usize = call.arguments.iter().map(|value| value.sql.size()).sum();
-        let result = signatures::resolve(call)?;
+        let mut sources = Sources::of(&call.arguments);
+        sources.has_json |= is_one_of(call.name, "-> ->> json_extract jsonb_extract");
+        let result = Operand { sources, ..signatures::resolve(call)? };
         // Some implementations repeat an argument.
         self.charge(result.sql.size().saturating_sub(before))?;
         Ok(result)

@@ -39,7 +39,7 @@ pub(super) fn forms(value: &Operand, item: &Operand) -> Option<(Sql, Vec<Sql>)> 
 /// Prepares an operand for a comparison in which either side may be one of these parameters.
 pub(super) fn resolved(operand: &Operand, comparison: Comparison, all: &[Labeled]) -> Operand {
     let Some(value) = strings(operand) else { return operand.clone() };
-    let sql = if comparison.is_equality() {
+    let sql = if comparison.is_equality() || all.iter().all(|it| it.is_ordered) {
         let branches = all.iter().flat_map(|it| {
             it.labels().map(|label| sql!("WHEN {} THEN {}", label, parameter(it.parameter)))
         });

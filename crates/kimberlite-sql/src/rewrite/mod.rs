@@ -9,6 +9,7 @@
 
 mod arithmetic;
 mod branches;
+mod bytes;
 mod call;
 mod choices;
 mod coercion;

@@ -39,6 +39,7 @@ pub(super) struct Operand {
     pub(super) utc_offset: Option<i32>,
     /// The parameters with labels whose value it has, at least in some rows.
     pub(super) labeled: Vec<Labeled>,
+    pub(super) sources: Sources,
     /// The collation from a COLLATE clause, and that of a column.
     pub(super) explicit_collation: Option<&'static str>,
     pub(super) column_collation: Option<&'static str>,
@@ -67,11 +68,31 @@ pub(super) struct Operand {
     pub(super) at: usize,
 }
 
+/// What an operand is computed from, at least in some rows.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Sources {
+    /// A value inside a JSON document.
+    pub(super) has_json: bool,
+    /// A blob that is a parameter or a literal.
+    pub(super) has_bytes: bool,
+}
+
+impl Sources {
+    pub(super) fn of<'a>(inputs: impl IntoIterator<Item = &'a Operand>) -> Sources {
+        inputs.into_iter().fold(Sources::default(), |all, Operand { sources, .. }| Sources {
+            has_json: all.has_json || sources.has_json,
+            has_bytes: all.has_bytes || sources.has_bytes,
+        })
+    }
+}
+
 /// A parameter, and the later parameters that are its labels.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Labeled {
     pub(super) parameter: u16,
     pub(super) labels: RangeInclusive<u16>,
+    /// Whether it is a time of day, whose strings have an order, unlike names and durations.
+    pub(super) is_ordered: bool,
 }
 
 /// The labeled parameters whose value one of the operands may have, each once.
@@ -109,9 +130,9 @@ impl Operand {
         let inputs = all.clone().filter(|_| value_type.is_open()).map(|choice| &choice.digits);
         let digits = Digits::from(inputs, write);
         let has_text = all.clone().any(|choice| choice.has_text || choice.is_text());
-        let labeled = labeled_in(all.clone());
+        let (labeled, sources) = (labeled_in(all.clone()), Sources::of(all.clone()));
         let chosen = Operand::new(sql, value_type).scaled_like(all);
-        Operand { is_declared, has_text, digits, labeled, ..chosen }
+        Operand { is_declared, has_text, digits, labeled, sources, ..chosen }
     }
 
     /// Its written form if it has one, and otherwise its value; see [`digits`].

@@ -709,6 +709,7 @@ fn recursive_columns(first: &Arm, has_digits: bool) -> Vec<Column> {
                 Operand { digits, ..Operand::new(sql, Type::Untyped).scaled_like([own]) }
             }
         };
+        let value = Operand { sources: own.sources, ..value };
         Column { value, facts: ColumnFacts::default(), ..column.clone() }
     };
     first.columns.iter().chain(&first.hidden).map(column).collect()

@@ -146,7 +146,7 @@ const SCALARS: &[Row] = &[
     row("glob hex like quote soundex subtype typeof unicode", &[Any], UNTYPED, direct),
     row("sqlite_version unistr unistr_quote", &[Any], UNTYPED, direct),
     row("char", &[Number], UNTYPED, direct),
-    row("unhex", &[Any], Is(Type::Blob), direct),
+    row("unbase64 unhex", &[Any], Is(Type::Blob), direct),
     row("zeroblob", &[Number], Is(Type::Blob), direct),
     row("date current_date", &[Any], Is(Type::Date), dates::date),
     row("datetime current_timestamp", &[Any], Derived("datetime"), dates::datetime),

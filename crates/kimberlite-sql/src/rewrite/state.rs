@@ -61,8 +61,9 @@ impl Column {
     pub(super) fn convert(&mut self) {
         self.value.open();
         if let Some(conversion) = self.conversion.take() {
-            self.value = conversion.apply(std::mem::take(&mut self.value));
-            self.value.is_converted = true;
+            let sources = self.value.sources;
+            let converted = conversion.apply(std::mem::take(&mut self.value));
+            self.value = Operand { is_converted: true, sources, ..converted };
         }
     }
 }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use kimberlite_value::is_one_of;
 use sqlite3_parser::ast::{Materialized, QualifiedName};
 
-use super::operand::Operand;
+use super::operand::{Operand, Sources};
 use super::selections::Selection;
 use super::state::{Column, Rank, Relation, Rewriter, Usage};
 use super::types::{Role, Type, Unit};
@@ -101,6 +101,7 @@ impl<'a> Rewriter<'a> {
             let has_paths = name == "data" && schema.contains("kimberlite_0");
             let value = Operand {
                 declared_type,
+                sources: Sources { has_json: schema == JSON_SCHEMA, has_bytes: false },
                 nanos: nanos_sql.map(Sql::from),
                 column_collation: Some("BINARY"),
                 table_column: Some(name),

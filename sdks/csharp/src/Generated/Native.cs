@@ -100,6 +100,18 @@ namespace Kimberlite.Client
         /// enum's name, as UTF-8 in value.bytes. It counts toward param_count.</summary>
         internal const uint ParamLabel = 66;
 
+        /// <summary>A duration in ISO 8601 with days as its largest unit, such as P1DT2H30M, in
+        /// value.bytes. It is that string, and equals every notation that the SDKs store.</summary>
+        internal const uint ParamDuration = 67;
+
+        /// <summary>A duration in value.i64. It is that integer, and equals the same strings as
+        /// KMB_PARAM_DURATION.</summary>
+        internal const uint ParamNanoseconds = 68;
+
+        /// <summary>HH:MM:SS with an optional fraction and UTC offset, in value.bytes. It is that
+        /// string, and equals every notation that the SDKs store.</summary>
+        internal const uint ParamTimeOfDay = 69;
+
         /// <summary>A string or bytes cell of KmbCells starts at heap offset value &gt;&gt;
         /// KMB_CELL_OFFSET_SHIFT; the lower bits are its length.</summary>
         internal const uint CellOffsetShift = 32;

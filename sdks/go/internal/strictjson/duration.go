@@ -2,10 +2,8 @@ package strictjson
 
 import (
 	"cmp"
-	"fmt"
 	"math/big"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -42,39 +40,4 @@ func ParseDuration(text string) (nanoseconds int64, ok bool) {
 		return total.Num().Int64(), total.IsInt() && total.Num().IsInt64()
 	}
 	return 0, false
-}
-
-// DurationNotations returns the strings with which other SDKs store a duration: that of .NET, and
-// ISO 8601 with hours or with days as its largest unit.
-func DurationNotations(duration time.Duration) []string {
-	sign, size := "", uint64(duration)
-	if duration < 0 {
-		sign, size = "-", -size
-	}
-	nanos, seconds := size%1e9, size/1e9
-	hours, minutes := seconds/3600, seconds/60%60
-	iso := func(days, hours uint64, partSign string) string {
-		part := func(number, unit string) string {
-			if number == "0" {
-				return ""
-			}
-			return partSign + number + unit
-		}
-		rest := strings.TrimRight(fmt.Sprintf("%d.%09d", seconds%60, nanos), "0")
-		clock := part(fmt.Sprint(hours), "H") + part(fmt.Sprint(minutes), "M") +
-			part(strings.TrimSuffix(rest, "."), "S")
-		text := strings.TrimSuffix(part(fmt.Sprint(days), "D")+"T"+clock, "T")
-		return "P" + cmp.Or(text, "T0S")
-	}
-	notations := []string{sign + iso(0, hours, ""), sign + iso(hours/24, hours%24, "")}
-	// Java puts the sign on each number.
-	notations = append(notations, iso(0, hours, sign))
-	if nanos%100 == 0 {
-		days := strings.TrimPrefix(fmt.Sprintf("%d.", hours/24), "0.")
-		ticks := strings.TrimSuffix(fmt.Sprintf(".%07d", nanos/100), ".0000000")
-		clock := fmt.Sprintf("%02d:%02d:%02d", hours%24, minutes, seconds%60)
-		notations = append(notations, sign+days+clock+ticks)
-	}
-	slices.Sort(notations)
-	return slices.Compact(notations)
 }

@@ -218,7 +218,12 @@ impl Params {
         let row = |(kind, value): (&u8, &u64)| {
             let kind = KmbParamType::from(*kind);
             let value = match kind {
-                KMB_PARAM_BYTES | KMB_PARAM_TEXT | KMB_PARAM_NAME | KMB_PARAM_LABEL => {
+                KMB_PARAM_BYTES
+                | KMB_PARAM_TEXT
+                | KMB_PARAM_NAME
+                | KMB_PARAM_LABEL
+                | KMB_PARAM_DURATION
+                | KMB_PARAM_TIME_OF_DAY => {
                     let length = *value as u32 as usize;
                     let start = (*value >> KMB_CELL_OFFSET_SHIFT) as usize;
                     let bytes = heap.get(start..).and_then(|rest| rest.get(..length));

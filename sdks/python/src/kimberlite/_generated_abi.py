@@ -58,6 +58,12 @@ PARAM_NAME: Final = 65
 """Not a value, but the name of the parameter that follows it, as UTF-8 in value.bytes. It counts toward param_count."""
 PARAM_LABEL: Final = 66
 """Not a value, but a string that equals the parameter before it, such as an enum's name, as UTF-8 in value.bytes. It counts toward param_count."""
+PARAM_DURATION: Final = 67
+"""A duration in ISO 8601 with days as its largest unit, such as P1DT2H30M, in value.bytes. It is that string, and equals every notation that the SDKs store."""
+PARAM_NANOSECONDS: Final = 68
+"""A duration in value.i64. It is that integer, and equals the same strings as KMB_PARAM_DURATION."""
+PARAM_TIME_OF_DAY: Final = 69
+"""HH:MM:SS with an optional fraction and UTC offset, in value.bytes. It is that string, and equals every notation that the SDKs store."""
 CELL_OFFSET_SHIFT: Final = 32
 """A string or bytes cell of KmbCells starts at heap offset value >> KMB_CELL_OFFSET_SHIFT; the lower bits are its length."""
 TIME_SECONDS_BELOW: Final = 100000000000

@@ -59,18 +59,3 @@ def format_duration(duration: timedelta) -> str:
     parts = f"{minutes // 60}H", f"{minutes % 60}M", f"{seconds}S"
     text = "".join(part for part in parts if part[:-1] != "0")
     return f"{'-' if total < 0 else ''}PT{text or '0S'}"
-
-
-def other_notations(duration: timedelta) -> list[str]:
-    """Returns what Pydantic, .NET and Java store where it differs from ``format_duration``."""
-    own, size = format_duration(duration), abs(duration)
-    sign = "-" if own[0] == "-" else ""
-    clock = (datetime.min + size % timedelta(days=1)).time().isoformat()
-    days = f"{size.days}." if size.days else ""
-    notations = [f"{sign}{days}{clock}{'0' if size.microseconds else ''}"]
-    if size.days:
-        rest = format_duration(size % timedelta(days=1))
-        notations.append(f"{sign}P{size.days}D{'' if rest == 'PT0S' else rest[1:]}")
-    if sign:
-        notations.append(re.sub(r"[\d.]+", r"-\g<0>", own[1:]))
-    return notations

@@ -12,7 +12,8 @@ from decimal import Decimal
 from typing import Any, Final, Union, cast
 
 from kimberlite._generated import InvalidArgumentError
-from kimberlite._iso_times import format_duration, other_notations
+from kimberlite._generated_abi import PARAM_DURATION, PARAM_TEXT, PARAM_TIME_OF_DAY
+from kimberlite._iso_times import format_duration
 
 _I64_END: Final = 2**63
 _NO_ZONE: Final = "has no time zone; use datetime.now(timezone.utc), or astimezone() for local time"
@@ -49,14 +50,13 @@ def plain(value: Any, name: str) -> _Plain:  # noqa: PLR0911 -- one line for eac
     raise TypeError(f"{name} is a {type(value).__name__}; {_instead(value)}")
 
 
-def labels(value: Any) -> list[str]:
-    """Returns the other strings with which events can hold a parameter's value."""
+def text_kind(value: Any) -> int:
+    """Returns the library's type for a value that ``plain`` converts to a string."""
+    if isinstance(value, enum.Enum):
+        return text_kind(value.value)
     if isinstance(value, datetime.timedelta):
-        return other_notations(value)
-    if isinstance(value, datetime.time) and value.isoformat().endswith("+00:00"):
-        # Pydantic writes UTC as Z.
-        return [value.isoformat().replace("+00:00", "Z")]
-    return []
+        return PARAM_DURATION
+    return PARAM_TIME_OF_DAY if isinstance(value, datetime.time) else PARAM_TEXT
 
 
 def _instead(value: Any) -> str:

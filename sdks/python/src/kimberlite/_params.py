@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kimberlite._generated import InvalidArgumentError, ValueType
 from kimberlite._generated_abi import (
-    PARAM_LABEL,
     PARAM_NAME,
     PARAM_TEXT,
     QUERY_PARAM_BOOLEAN,
@@ -50,13 +49,12 @@ def packed_params(params: Params) -> tuple[bytes, list[bytes]]:
 def _packed(param: Param, name: str, kept: list[bytes]) -> bytes:
     if type(param) in _PLAIN:
         return _packed_value(param, name, kept)
-    from kimberlite._param_types import labels, plain
+    from kimberlite._param_types import plain, text_kind
 
-    value = _packed_value(plain(param, name), name, kept)
-    return value + b"".join(_packed_bytes(PARAM_LABEL, one.encode(), kept) for one in labels(param))
+    return _packed_value(plain(param, name), name, kept, text_kind(param))
 
 
-def _packed_value(value: Any, name: str, kept: list[bytes]) -> bytes:
+def _packed_value(value: Any, name: str, kept: list[bytes], text_kind: int = PARAM_TEXT) -> bytes:
     if value is None:
         return QUERY_PARAM_I64.pack(ValueType.NULL, 0)
     if isinstance(value, bool):
@@ -68,7 +66,7 @@ def _packed_value(value: Any, name: str, kept: list[bytes]) -> bytes:
     if isinstance(value, float):
         return QUERY_PARAM_F64.pack(ValueType.FLOAT64, value)
     if isinstance(value, str):
-        return _packed_bytes(PARAM_TEXT, utf8(value, name), kept)
+        return _packed_bytes(text_kind, utf8(value, name), kept)
     return _packed_bytes(ValueType.BYTES, bytes(value), kept)
 
 

@@ -15,6 +15,7 @@ mod characters;
 mod compare;
 mod convert;
 mod decimals;
+mod encodings;
 #[allow(unsafe_code)]
 mod json;
 #[allow(unsafe_code)]

@@ -8,8 +8,8 @@ use rusqlite::ffi;
 
 use super::call::FunctionDefinition;
 use super::{
-    compare, convert, decimals, json, json_patch, lookups, math, percentile, text, times, variance,
-    written,
+    compare, convert, decimals, encodings, json, json_patch, lookups, math, percentile, text,
+    times, variance, written,
 };
 use crate::execution::running::QueryState;
 
@@ -81,6 +81,7 @@ pub(crate) unsafe fn register_called(
         .iter()
         .chain(decimals::FUNCTIONS)
         .chain(written::FUNCTIONS)
+        .chain(&encodings::FUNCTIONS)
         .chain(convert::CHECKS)
         .filter(|it| is_called(it.name));
     // SAFETY: see above.

@@ -144,6 +144,24 @@ final class Abi {
     static final int PARAM_LABEL = 66;
 
     /**
+     * A duration in ISO 8601 with days as its largest unit, such as P1DT2H30M, in value.bytes. It
+     * is that string, and equals every notation that the SDKs store.
+     */
+    static final int PARAM_DURATION = 67;
+
+    /**
+     * A duration in value.i64. It is that integer, and equals the same strings as
+     * KMB_PARAM_DURATION.
+     */
+    static final int PARAM_NANOSECONDS = 68;
+
+    /**
+     * HH:MM:SS with an optional fraction and UTC offset, in value.bytes. It is that string, and
+     * equals every notation that the SDKs store.
+     */
+    static final int PARAM_TIME_OF_DAY = 69;
+
+    /**
      * A string or bytes cell of KmbCells starts at heap offset value &gt;&gt;
      * KMB_CELL_OFFSET_SHIFT; the lower bits are its length.
      */

@@ -17,6 +17,7 @@ import java.time.OffsetDateTime;
 import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
+import java.time.format.DateTimeFormatter;
 import java.time.temporal.TemporalAccessor;
 import java.util.Calendar;
 import java.util.Locale;
@@ -182,6 +183,9 @@ final class JdbcParameters {
             return format(date, DAY, calendar);
         } else if (value instanceof Time time) {
             return format(time, TIME_OF_DAY, calendar);
+        } else if (value instanceof LocalTime time) {
+            // A string also works with a server that has no labels.
+            return time.format(DateTimeFormatter.ISO_LOCAL_TIME);
         } else if (value instanceof Character) {
             return value.toString();
         }

@@ -80,10 +80,6 @@ final class Params {
             if (!stored.equals(choice.name()) && choice.equals(values.constant(choice.name()))) {
                 entries.add(new Label(choice.name()));
             }
-        } else if (param instanceof Duration duration) {
-            // The label also makes SQL reject an order, which the strings do not have.
-            entries.add(duration.toString());
-            entries.add(new Label(Times.iso(duration)));
         } else {
             entries.add(param);
         }
@@ -129,6 +125,12 @@ final class Params {
         } else if (param instanceof byte[] bytes) {
             types[i] = Abi.PARAM_BYTES;
             values[i] = add(bytes);
+        } else if (param instanceof Duration duration) {
+            types[i] = Abi.PARAM_DURATION;
+            values[i] = add(Text.utf8(duration.toString(), label(i)));
+        } else if (param instanceof LocalTime time) {
+            types[i] = Abi.PARAM_TIME_OF_DAY;
+            values[i] = add(Text.utf8(DateTimeFormatter.ISO_LOCAL_TIME.format(time), label(i)));
         } else if (param instanceof Name next) {
             name = next.text();
             types[i] = Abi.PARAM_NAME;
@@ -158,8 +160,6 @@ final class Params {
             return iso(label, time.toInstant());
         } else if (param instanceof LocalDate date) {
             return date.toString();
-        } else if (param instanceof LocalTime time) {
-            return DateTimeFormatter.ISO_LOCAL_TIME.format(time);
         } else if (param instanceof Float) {
             // Widening 36.6f yields 36.599998, which does not equal the 36.6 in an event.
             return Double.valueOf(param.toString());

@@ -6,6 +6,7 @@ import static com.kimberlite.RoundTripTest.RECORDS;
 import static com.kimberlite.RoundTripTest.decode;
 import static com.kimberlite.RoundTripTest.encode;
 
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -26,7 +27,6 @@ import java.time.LocalDate;
 import java.time.LocalTime;
 import java.time.OffsetDateTime;
 import java.util.ArrayList;
-import java.util.Base64;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -50,6 +50,7 @@ class StoredValuesTest {
             String label,
             byte[] raw) {}
 
+    @SuppressWarnings("ArrayRecordComponent")
     record SampledRow(
             Tier tier,
             UUID uuid,
@@ -62,7 +63,7 @@ class StoredValuesTest {
             long count,
             double ratio,
             String label,
-            String raw) {}
+            byte[] raw) {}
 
     private static JsonObject cases() throws IOException {
         return OptionalFieldCases.fixture("stored_values");
@@ -70,6 +71,11 @@ class StoredValuesTest {
 
     private static List<Object> ids(KimberliteClient client, String sql, Object value) {
         return client.query(sql, List.of(value)).stream().map(row -> row.get(0)).toList();
+    }
+
+    private static String column(RecordComponent field) {
+        String value = field.getType() == byte[].class ? "unbase64(data ->> 'K')" : "data ->> 'K'";
+        return (value + " AS \"K\"").replace("K", field.getName());
     }
 
     /** Checks two events that differ in every field. Without a row type, it only finds them. */
@@ -83,7 +89,7 @@ class StoredValuesTest {
             RecordComponent[] fields = events.get(0).getClass().getRecordComponents();
             List<String> columns =
                     Stream.of(fields)
-                            .map(f -> "data ->> 'K' AS \"K\"".replace("K", f.getName()))
+                            .map(StoredValuesTest::column)
                             .toList();
             String read =
                     cases.get("read")
@@ -93,22 +99,20 @@ class StoredValuesTest {
                 List<Object> values = new ArrayList<>();
                 for (RecordComponent field : fields) {
                     Object value = field.getAccessor().invoke(events.get(id));
-                    values.add(
-                            value instanceof byte[] bytes
-                                    ? Base64.getEncoder().encodeToString(bytes)
-                                    : value);
+                    values.add(value);
                     String find = cases.get("find").getAsString().replace("KEY", field.getName());
                     String exclude =
                             cases.get("exclude").getAsString().replace("KEY", field.getName());
-                    value = values.get(values.size() - 1);
                     assertEquals(List.of((long) id), ids(client, find, value), find);
                     assertEquals(List.of(1L - id), ids(client, exclude, value), exclude);
                 }
                 if (rowType != null) {
-                    var row = RowMaker.constructor(rowType, rowType.getRecordComponents());
-                    assertEquals(
-                            row.newInstance(values.toArray()),
-                            client.query(read, List.of(), rowType).get(id));
+                    Record row = client.query(read, List.of(), rowType).get(id);
+                    List<Object> found = new ArrayList<>();
+                    for (RecordComponent field : rowType.getRecordComponents()) {
+                        found.add(field.getAccessor().invoke(row));
+                    }
+                    assertArrayEquals(values.toArray(), found.toArray());
                 }
             }
         }
