@@ -16,6 +16,7 @@ import (
 
 	"github.com/kimberlitedb/kimberlite-go/internal/marshaled"
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
+	"github.com/kimberlitedb/kimberlite-go/internal/strictjson"
 )
 
 // arguments are the parameters of a statement, packed for the library.
@@ -42,8 +43,8 @@ func pack(args []any) (*arguments, error) {
 		}
 		own := unwrapped(arg)
 		if err == nil && writesOtherNumber(own, value) {
-			err = errors.New("it marshals to another number than its SQL value, and events may " +
-				"hold either; pass the stored number as an int64 or a float64")
+			err = errors.New("a codec stores it as another number than its SQL value; " +
+				"pass the stored number as an int64 or a float64")
 		}
 		if err != nil {
 			unfit := failed(ErrInvalidArgument, "args[%d] is a %T: %v", i, arg, err)
@@ -134,9 +135,10 @@ func unwrapped(arg any) reflect.Value {
 }
 
 // writesOtherNumber recognizes an integer type such as cents that marshal to 19.90. It must not
-// equal both numbers, because a stored 100 could then be one dollar or a hundred.
+// equal both numbers, because a stored 100 could then be one dollar or a hundred. A type that
+// no codec stores is only a number.
 func writesOtherNumber(own reflect.Value, bound any) bool {
-	if bound == nil || !own.CanInt() && !own.CanUint() {
+	if bound == nil || !own.CanInt() && !own.CanUint() || !strictjson.IsStoredInOwnForm(own.Type()) {
 		return false
 	}
 	written, isNumber := marshaled.Scalar(own).(json.Number)

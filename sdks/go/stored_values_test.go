@@ -66,6 +66,8 @@ type (
 	// pennies are written as pounds, and plainCode as its own number.
 	pennies   int64
 	plainCode int
+	// displayed is written as pounds too, but is in no event.
+	displayed int64
 )
 
 var tiers = []string{"basic", "gold"}
@@ -109,6 +111,10 @@ func (p *pennies) UnmarshalJSON(data []byte) error {
 	*p = pennies(math.Round(pounds * 100))
 	return err
 }
+
+func (d displayed) MarshalJSON() ([]byte, error) { return pennies(d).MarshalJSON() }
+
+func (c *plainCode) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, (*int)(c)) }
 
 func (c plainCode) MarshalJSON() ([]byte, error) { return fmt.Appendf(nil, "%d.0", int(c)), nil }
 
@@ -256,6 +262,14 @@ func TestMarshaledValuesMatchBothForms(t *testing.T) {
 func TestAnIntegerThatWritesAnotherNumberIsRejected(t *testing.T) {
 	client := samples(t, `1`, `100`, `19.9`)
 	const find = "SELECT id FROM samples WHERE data ->> '$' = ?"
+	expectRows(t, client, []int{1}, find, displayed(100))
+	type priced struct {
+		Price pennies
+		Code  plainCode
+	}
+	must(kimberlite.NewEventCodec(kimberlite.EventTypes[any]{
+		Types: map[string]any{"priced": priced{}},
+	}))
 	refused[int](t, client, "another number", find, pennies(100))
 	refused[int](t, client, "another number", find, sql.Null[pennies]{V: 100, Valid: true})
 	refused[pennies](t, client, "does not fit", "SELECT data ->> '$' FROM samples")
