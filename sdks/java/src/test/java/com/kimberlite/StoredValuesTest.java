@@ -87,10 +87,7 @@ class StoredValuesTest {
             StreamId stream = client.createStream("samples", DataClass.NON_PHI);
             events.forEach(event -> client.append(stream, NewEvent.of(encode(format, event))));
             RecordComponent[] fields = events.get(0).getClass().getRecordComponents();
-            List<String> columns =
-                    Stream.of(fields)
-                            .map(StoredValuesTest::column)
-                            .toList();
+            List<String> columns = Stream.of(fields).map(StoredValuesTest::column).toList();
             String read =
                     cases.get("read")
                             .getAsString()
