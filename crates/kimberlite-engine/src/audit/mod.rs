@@ -23,4 +23,4 @@ pub(crate) use self::outcomes::AuditedCall;
 pub(crate) use self::recorder::{AuditRecorder, AuditTicket, InlineCommitter};
 pub(crate) use self::records::{RecordedFilter, StreamAccess, TypeSearch};
 pub(crate) use self::refusals::Attempt;
-pub(crate) use self::statement_records::{FINDINGS_NAME, StatementAccess};
+pub(crate) use self::statement_records::StatementAccess;

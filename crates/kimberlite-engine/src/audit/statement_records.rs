@@ -21,10 +21,8 @@ use serde_json::{Value, json};
 use super::records::{AccessTotals, MAX_SQL_BYTES, StartTerms, add_list, encode_record, recorded};
 use crate::caller::Requester;
 use crate::grants::Grants;
-use crate::sql::{ACCESS_TABLE, ALL_EVENTS, SavedView, ScannedEvents, TableRead};
+use crate::sql::{ACCESS_TABLE, ALL_EVENTS, FINDINGS_NAME, SavedView, ScannedEvents, TableRead};
 
-/// The name under which findings are encrypted.
-pub(crate) const FINDINGS_NAME: &str = "the field findings";
 /// Findings are padded to a multiple of this, which hides the length of a subject.
 const FINDINGS_BYTES: usize = 384;
 

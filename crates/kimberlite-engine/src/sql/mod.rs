@@ -31,7 +31,7 @@ pub(crate) use erasure_rows::{Attestation, Blocker, ErasureRow, ErasureSource, E
 pub(crate) use indexed_path::{DeclaredIndexes, IndexedPath};
 pub use released::*;
 pub use system_rows::{AuditedStreams, RetentionRows};
-pub(crate) use system_rows::{HoldRow, IndexRow, PolicyRow, RemovalRow, SystemRows};
+pub(crate) use system_rows::{FINDINGS_NAME, HoldRow, IndexRow, PolicyRow, RemovalRow, SystemRows};
 pub(crate) use system_tables::system_table;
 
 /// Compiles the one statement in `sql`, which may only read, and binds its parameters.

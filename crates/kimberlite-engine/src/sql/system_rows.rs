@@ -117,3 +117,6 @@ pub struct AuditedStreams {
     pub(crate) applied: Arc<AppliedState>,
     pub(crate) directory: Arc<dyn StreamDirectory>,
 }
+
+/// The name under which the findings in audit records are encrypted.
+pub(crate) const FINDINGS_NAME: &str = "the field findings";

@@ -6,8 +6,7 @@ use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::Error;
 
 use super::record::{AuditRecord, RecordKind};
-use crate::audit::FINDINGS_NAME;
-use crate::sql::AuditedStreams;
+use crate::sql::{AuditedStreams, FINDINGS_NAME};
 
 pub(super) struct Findings {
     keys: Option<KeyRing>,
