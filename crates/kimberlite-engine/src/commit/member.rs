@@ -2,6 +2,7 @@
 //! cluster stores the entries in between, so it has no thread and no method that waits.
 
 use std::collections::{HashMap, VecDeque};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
@@ -48,6 +49,12 @@ pub struct ForwardedWrite {
     pub bytes: Vec<u8>,
     job: CommitJob,
 }
+
+// Released versions of these types were unwind safe, and their jobs are private.
+impl UnwindSafe for DecidedWrites {}
+impl RefUnwindSafe for DecidedWrites {}
+impl UnwindSafe for ForwardedWrite {}
+impl RefUnwindSafe for ForwardedWrite {}
 
 impl ForwardedWrite {
     /// Answers whoever waits for it, once this member has applied it or has given up.
