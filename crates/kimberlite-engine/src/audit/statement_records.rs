@@ -23,7 +23,7 @@ use crate::caller::Requester;
 use crate::grants::Grants;
 use crate::sql::{ACCESS_TABLE, ALL_EVENTS, FINDINGS_NAME, SavedView, ScannedEvents, TableRead};
 
-/// Findings are padded to a multiple of this, which hides the length of a subject.
+/// Findings are padded to a multiple of this size before encryption, to hide a subject's length.
 const FINDINGS_BYTES: usize = 384;
 
 /// A statement whose rows or error are about to be sent.
@@ -126,7 +126,8 @@ impl AuditedStatement {
         }
     }
 
-    /// Whether its window has a closing record. The totals of one found value could identify it.
+    /// Whether the statement's window gets a closing record. A window of findings has none,
+    /// because the row count of one lookup could identify its subject.
     pub(super) fn has_totals(&self) -> bool {
         self.kind != StatementKind::Found
     }

@@ -50,7 +50,7 @@ pub struct ForwardedWrite {
     job: CommitJob,
 }
 
-// Released versions of these types were unwind safe, and their jobs are private.
+// Unwind safety is part of the public API, although a private field of a job lacks it.
 impl UnwindSafe for DecidedWrites {}
 impl RefUnwindSafe for DecidedWrites {}
 impl UnwindSafe for ForwardedWrite {}

@@ -17,7 +17,8 @@ use crate::state::{Stream, parse_block};
 /// The first byte of a key's event. The subjects of a request begin with 1.
 const KIND: u8 = 2;
 
-/// A key's block is smaller than this. The subjects of a request are padded to a multiple of it.
+/// Events with the subjects of an erasure request are padded to a multiple of this size. A key's
+/// block is smaller, so the index alone tells the two kinds of event apart.
 pub(crate) const SUBJECTS_BYTES: usize = 512;
 
 /// Returns the event for a new key.

@@ -91,7 +91,7 @@ impl Sources {
 pub(super) struct Labeled {
     pub(super) parameter: u16,
     pub(super) labels: RangeInclusive<u16>,
-    /// Whether it is a time of day, whose strings have an order, unlike names and durations.
+    /// Whether the parameter is a time of day. Its strings sort by time, so `<` can compare them.
     pub(super) is_ordered: bool,
 }
 

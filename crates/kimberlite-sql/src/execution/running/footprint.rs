@@ -86,7 +86,8 @@ struct FootprintState {
     declared: Scans,
     /// What the scan of a positional statement has passed.
     passed: Scans,
-    /// The scans that have started, if they are requested. They are findings.
+    /// The scans that the statement has started; `None` unless it has found values. They depend on
+    /// data, so the engine records them only in encrypted form.
     performed: Option<Scans>,
     is_declared: bool,
     is_taken: bool,
