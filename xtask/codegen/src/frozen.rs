@@ -10,6 +10,9 @@ use xtask::operations::Field;
 
 use super::c_abi::Abi;
 
+/// The value of an operation or function that was removed, whose number or name is never reused.
+const RETIRED: &str = "retired";
+
 /// Facts that must never change: what each is about, and how it is.
 pub fn facts(contract: &Contract, abi: &Abi) -> BTreeMap<String, String> {
     let mut facts = BTreeMap::new();
@@ -123,6 +126,7 @@ pub fn broken(version: &str, baseline: &str, facts: &BTreeMap<String, String>) -
             continue;
         };
         match facts.get(about) {
+            None if was == RETIRED => {}
             Some(is) if is == was => {}
             Some(is) => broken.push(format!("{about} was {was:?} in {version} and is {is:?} now")),
             None => broken.push(format!("{about} was {was:?} in {version} and is gone")),
@@ -253,6 +257,15 @@ mod tests {
             c.tagged_fields.push(field);
         });
         assert_eq!(grown, Vec::<String>::new());
+    }
+
+    /// A retired number may be absent, but cannot be used again.
+    #[test]
+    fn retired_numbers_stay_unused() {
+        let facts = facts_of(&contract(), &header());
+        assert!(broken("0.1", "operation 60000 = retired", &facts).is_empty());
+        let reused = broken("0.1", "operation 1 = retired", &facts);
+        assert_eq!(reused, [r#"operation 1 was "retired" in 0.1 and is "hello" now"#]);
     }
 
     /// Changing a number, reusing one, and removing an error or a field are each refused.
