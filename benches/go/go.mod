@@ -2,7 +2,7 @@ module benches
 
 go 1.23.0
 
-require github.com/kimberlitedb/kimberlite-go v0.1.1
+require github.com/kimberlitedb/kimberlite-go v0.2.0
 
 require (
 	github.com/ebitengine/purego v0.10.2 // indirect

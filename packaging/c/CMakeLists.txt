@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.12)
 project(program C)
-find_package(kimberlite-ffi 0.1 REQUIRED)
+find_package(kimberlite-ffi 0.2 REQUIRED)
 
 add_executable(program program.c)
 target_link_libraries(program PRIVATE kimberlite::ffi)

@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.14)
 project(clinic CXX)
-find_package(Kimberlite 0.1 REQUIRED)
+find_package(Kimberlite 0.2 REQUIRED)
 
 add_executable(clinic clinic.cpp)
 target_link_libraries(clinic PRIVATE Kimberlite::Kimberlite)

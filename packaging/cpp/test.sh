@@ -68,7 +68,7 @@ with_conan() {
   # cut-begin conan
   conan profile detect --exist-ok
   conan export-pkg "$prefix"
-  conan install --requires "kimberlite-cpp/[>=0.1]" -g CMakeToolchain --output-folder conan-build
+  conan install --requires "kimberlite-cpp/[>=0.2]" -g CMakeToolchain --output-folder conan-build
   cmake -S . -B conan-build -DCMAKE_TOOLCHAIN_FILE=conan_toolchain.cmake -DCMAKE_BUILD_TYPE=Release
   cmake --build conan-build
   # cut-end

@@ -4,7 +4,7 @@
 
   <groupId>com.kimberlite</groupId>
   <artifactId>kimberlite-client</artifactId>
-  <version>0.1.1</version>
+  <version>0.2.0</version>
   <name>Kimberlite client</name>
   <description>Append-only event streams with SQL, live subscriptions and proofs: embedded or against a server.</description>
   <url>https://github.com/kimberlitedb/kimberlite</url>

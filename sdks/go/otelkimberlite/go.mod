@@ -3,7 +3,7 @@ module github.com/kimberlitedb/kimberlite-go/otelkimberlite
 go 1.23.0
 
 require (
-	github.com/kimberlitedb/kimberlite-go v0.1.1
+	github.com/kimberlitedb/kimberlite-go v0.2.0
 	go.opentelemetry.io/otel v1.38.0
 	go.opentelemetry.io/otel/sdk v1.38.0
 	go.opentelemetry.io/otel/trace v1.38.0

@@ -3,7 +3,7 @@
 import { type ErrorFacts, KimberliteError } from './error-base.js';
 
 /** The package's version, which is its native addon's too. */
-export const VERSION = '0.1.1';
+export const VERSION = '0.2.0';
 
 /** The site's folder with a page for each error. */
 const ERROR_PAGES = 'https://kimberlitedb.github.io/kimberlite/errors/';

@@ -15,7 +15,7 @@ namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
 
 /// The version of this SDK, and of the library that it was made for.
-inline constexpr const char *version = "0.1.1";
+inline constexpr const char *version = "0.2.0";
 
 /// The site's folder with a page for each error.
 inline constexpr const char *error_pages = "https://kimberlitedb.github.io/kimberlite/errors/";
