@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use kimberlite_client::block_on;
-use kimberlite_engine::{Caller, Engine, EngineResponse};
+use kimberlite_engine::{Caller, Engine, TaggedResponse};
 use kimberlite_wire::{
     AppendRequest, CreateStreamRequest, DataClass, EventBatch, EventFilter, ReadFilteredRequest,
     Request, Role,
@@ -39,11 +39,6 @@ impl Session {
         Session { engine, caller: Arc::new(caller), producer: (0, 0) }
     }
 
-    /// The same session with a newer protocol version, whose reads use caches and copies.
-    pub fn speaking(self, version: u16) -> Session {
-        Session { caller: Arc::new(self.caller.speaking(version)), ..self }
-    }
-
     /// Opens a producer, as a new client would.
     pub fn connect(&mut self) -> Result<(), Failure> {
         let opened = self.call(Request::OpenProducer(Default::default()))?;
@@ -51,15 +46,15 @@ impl Session {
         Ok(())
     }
 
-    pub fn call(&self, request: Request) -> Result<EngineResponse, Failure> {
-        Ok(block_on(self.engine.handle_blocking(&self.caller, request, Bytes::new(), None, true))?)
+    pub fn call(&self, request: impl Into<Tagged<Request>>) -> Result<TaggedResponse, Failure> {
+        Ok(block_on(self.engine.execute(&self.caller, request.into(), Bytes::new(), None, true))?)
     }
 
     /// Sends requests concurrently, so that they can share a sync.
-    fn call_all(&self, requests: Vec<(Request, Bytes)>) -> Result<Vec<EngineResponse>, Failure> {
+    fn call_all(&self, requests: Vec<(Request, Bytes)>) -> Result<Vec<TaggedResponse>, Failure> {
         let is_alone = requests.len() == 1;
-        let send = |(request, payload)| {
-            self.engine.handle_blocking(&self.caller, request, payload, None, is_alone)
+        let send = |(request, payload): (Request, Bytes)| {
+            self.engine.execute(&self.caller, request.into(), payload, None, is_alone)
         };
         let sent: Vec<_> = requests.into_iter().map(send).collect();
         Ok(sent.into_iter().map(block_on).collect::<Result<_, _>>()?)

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::calls::{Call, CallResult};
 use crate::files;
-use crate::operations::{self, Field, Operation, TaggedField};
+use crate::operations::{Field, Operation, TaggedField};
 use crate::request_options::{OptionType, RequestOption};
 
 /// The whole contract.
@@ -15,7 +15,7 @@ use crate::request_options::{OptionType, RequestOption};
 #[serde(deny_unknown_fields)]
 pub struct Contract {
     pub protocol: Protocol,
-    #[serde(rename = "operation", deserialize_with = "operations::with_inherited_traits")]
+    #[serde(rename = "operation")]
     pub operations: Vec<Operation>,
     #[serde(default, rename = "tagged_field")]
     pub tagged_fields: Vec<TaggedField>,
@@ -265,7 +265,7 @@ impl Contract {
         unique("tagged field", self.tagged_fields.iter().map(|f| &f.name))?;
         for field in &self.tagged_fields {
             self.check_type(&field.kind)
-                .and_then(|()| field.check(&self.operations, self.protocol.version))
+                .and_then(|()| field.check(&self.operations))
                 .map_err(|e| format!("tagged field {}: {e}", field.name))?;
         }
         for s in &self.structs {
@@ -364,7 +364,6 @@ mod tests {
             ("routing = \"direct\"", "routing = \"anywhere\"", "anywhere"),
             ("stream_field = \"stream_id\"\n", "", "declare stream_field"),
             ("tenant_field = \"tenant_id\"", "tenant_field = \"other\"", "names other"),
-            ("since = 4\ntwin_of", "since = 5\ntwin_of", "instead of a twin"),
         ] {
             let error = rejection(old, new);
             assert!(error.contains(expected), "{old}: {error}");
@@ -377,8 +376,7 @@ mod tests {
         for (old, new, expected) in [
             ("tag = 2\n", "tag = 1\n", "duplicate tag"),
             ("tag = 2\n", "tag = 32768\n", "from 1 to 32767"),
-            ("tag = 2\nsince = 5", "tag = 2\nsince = 99", "protocol version"),
-            ("requests = [\"read\"]", "requests = [\"read_stored\"]", "is a twin"),
+            ("requests = [\"read\"]", "requests = [\"peek\"]", "is not an operation"),
             ("[\"read\"]\nrequired = true", "[\"read\"]", "must set required"),
         ] {
             let error = rejection(old, new);

@@ -2,14 +2,7 @@
 //!
 //! Comments in spec/api.toml explain each key.
 
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer, Serialize};
-
-/// The keys that a twin declares itself. It inherits all others.
-const OWN_KEYS: [&str; 6] = ["name", "number", "since", "doc", "request", "response"];
-
-/// The newest protocol version that needed twins.
-const LAST_TWIN_VERSION: u16 = 4;
+use serde::{Deserialize, Serialize};
 
 /// The highest bit of a tag on the wire marks a required field.
 const MAX_TAG: u16 = 0x7fff;
@@ -19,8 +12,6 @@ const MAX_TAG: u16 = 0x7fff;
 pub struct Operation {
     pub name: String,
     pub number: u16,
-    pub since: u16,
-    pub twin_of: Option<String>,
     pub role: String,
     #[serde(default)]
     pub auditor: Auditor,
@@ -99,7 +90,6 @@ pub struct Field {
 pub struct TaggedField {
     pub name: String,
     pub tag: u16,
-    pub since: u16,
     #[serde(rename = "type")]
     pub kind: String,
     #[serde(default)]
@@ -112,32 +102,8 @@ pub struct TaggedField {
     pub doc: String,
 }
 
-/// Deserializes the operations, and gives each twin the traits of the operation that it extends.
-pub fn with_inherited_traits<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Vec<Operation>, D::Error> {
-    let tables = Vec::<toml::Table>::deserialize(deserializer)?;
-    let complete = |table: &toml::Table| {
-        let base = table
-            .get("twin_of")
-            .and_then(|name| tables.iter().find(|other| other.get("name") == Some(name)));
-        let mut complete = base.cloned().unwrap_or_default();
-        complete.retain(|key, _| !OWN_KEYS.contains(&key));
-        complete.extend(table.clone());
-        let name = table.get("name").and_then(toml::Value::as_str).unwrap_or_default();
-        complete.try_into().map_err(|e| D::Error::custom(format!("operation {name}: {e}")))
-    };
-    tables.iter().map(complete).collect()
-}
-
 impl Operation {
     pub fn check(&self) -> Result<(), String> {
-        if self.twin_of.is_some() {
-            return match self.since {
-                ..=LAST_TWIN_VERSION => Ok(()),
-                _ => Err("add a [[tagged_field]] instead of a twin".into()),
-            };
-        }
         let has = |name: &str| self.request.iter().any(|field| field.name == name);
         for (key, declared, usual) in [
             ("stream_field", &self.stream_field, "stream_id"),
@@ -159,14 +125,9 @@ impl Operation {
 }
 
 impl TaggedField {
-    pub fn check(&self, operations: &[Operation], protocol_version: u16) -> Result<(), String> {
+    pub fn check(&self, operations: &[Operation]) -> Result<(), String> {
         if !(1..=MAX_TAG).contains(&self.tag) {
             return Err(format!("tag must be from 1 to {MAX_TAG}"));
-        }
-        if !(LAST_TWIN_VERSION + 1..=protocol_version).contains(&self.since) {
-            return Err(format!(
-                "since must be from 5 to the protocol version, {protocol_version}"
-            ));
         }
         if self.requests.is_empty() && self.responses.is_empty() && !self.errors {
             return Err("set requests, responses or errors".into());
@@ -174,11 +135,9 @@ impl TaggedField {
         if self.requests.is_empty() == self.required.is_some() {
             return Err("request fields, and only those, must set required".into());
         }
-        let is_known = |name: &&String| {
-            operations.iter().any(|known| known.name == **name && known.twin_of.is_none())
-        };
+        let is_known = |name: &&String| operations.iter().any(|known| known.name == **name);
         match self.requests.iter().chain(&self.responses).find(|name| !is_known(name)) {
-            Some(name) => Err(format!("{name} is not an operation, or is a twin")),
+            Some(name) => Err(format!("{name} is not an operation")),
             None => Ok(()),
         }
     }

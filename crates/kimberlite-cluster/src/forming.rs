@@ -127,8 +127,7 @@ fn with_consent(own: &Report, founding: Founding, answers: &[Result<Report, Erro
         Founding::Forbidden(why) => why,
         Founding::Allowed | Founding::NeedsRequest(_) => return own.clone(),
     };
-    // Earlier releases ignore the objection, but do not found unless all lists are equal.
-    Report { problem, listed: Vec::new(), ..own.clone() }
+    Report { problem, ..own.clone() }
 }
 
 fn next_step(own: &Report, answers: &[Result<Report, Error>]) -> Result<Step, Error> {
@@ -251,8 +250,6 @@ mod tests {
             let has = |kind| chosen.contains(&kind);
             let is_allowed = restored < 3 || (!has(3) && (has(1) || !has(2)));
             assert_eq!(founders.count(), usize::from(is_allowed), "{chosen:?} {restored}");
-            // Earlier releases compare only the lists.
-            assert_eq!(second.iter().all(|it| it.listed == own[0].listed), is_allowed);
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_engine::member::folder_kind;
-use kimberlite_engine::{BoxFuture, Caller, Engine, EngineResponse, TaggedResponse, without_tags};
+use kimberlite_engine::{BoxFuture, Caller, Engine, TaggedResponse};
 use kimberlite_log::FolderKind;
 use kimberlite_wire::constant::ACCEPT_LOSS;
 use kimberlite_wire::{
@@ -170,7 +170,7 @@ impl Member {
         self.node.observed().token_digest = digest;
     }
 
-    /// A member's token digest. One that reports none is assumed to match this member.
+    /// A member's token digest. One that has not reported any yet is assumed to match this member.
     pub fn token_digest(&self, member_id: u64) -> u64 {
         let observed = self.node.observed();
         let reported = observed.peers.get(&member_id).map(|peer| peer.report.token_digest);
@@ -228,24 +228,9 @@ impl Member {
         reads::catch_up(&self.node, bound).await
     }
 
-    /// [`Engine::handle`] for a cluster. CLUSTER_UNAVAILABLE says that nothing was done, and CLOSED
+    /// [`Engine::execute`] for a cluster. CLUSTER_UNAVAILABLE says that nothing was done, and CLOSED
     /// that a write may or may not take effect. After either for an append, all later appends of
-    /// this caller are refused, so that none overtakes its repetition. The payload of a
-    /// verification is the encoded list of skipped members, if there are any.
-    pub fn handle(
-        &self,
-        caller: &Arc<Caller>,
-        request: Request,
-        payload: Bytes,
-        timeout: Option<Duration>,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        without_tags(request, payload, |request, payload| {
-            self.execute(caller, request, payload, timeout)
-        })
-    }
-
-    /// [`Member::handle`] for the current protocol, like [`Engine::execute`].
-    #[doc(hidden)]
+    /// this caller are refused, so that none overtakes its repetition.
     pub fn execute(
         &self,
         caller: &Arc<Caller>,
@@ -308,7 +293,7 @@ impl Member {
     }
 
     /// The way to the leader for all writes of one client; `None` unless this member follows. Those
-    /// of a client without one go to [`Member::handle`].
+    /// of a client without one go to [`Member::execute`].
     pub fn relay(&self) -> Option<WriteRelay> {
         let _entered = self.runtime.enter();
         WriteRelay::open(&self.node)

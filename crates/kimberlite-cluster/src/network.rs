@@ -115,6 +115,11 @@ impl Links {
         }
     }
 
+    /// VERSION_MISMATCH if the shared link has found that the member's release is too old.
+    pub(crate) fn check_release(&self, member_id: u64) -> Result<(), Error> {
+        lock(&self.shared).get(&member_id).and_then(Link::version_mismatch).map_or(Ok(()), Err)
+    }
+
     pub(crate) fn diverged(&self) -> BTreeSet<u64> {
         lock(&self.diverged).clone()
     }

@@ -14,7 +14,7 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kimberlite_engine::{BoxFuture, Caller, Engine, EngineOptions, EngineResponse, Storage};
+use kimberlite_engine::{BoxFuture, Caller, Engine, EngineOptions, TaggedResponse, Storage};
 use kimberlite_wire::{
     AppendRequest, CreateStreamRequest, Error, EventBatch, ReadRequest, Request, Response, Role,
     VerifyRequest,
@@ -55,8 +55,8 @@ impl Benchmark {
         Benchmark { engine, caller }
     }
 
-    fn call(&self, request: Request) -> EngineResponse {
-        block_on(self.engine.handle(&self.caller, request, Bytes::new(), None)).unwrap()
+    fn call(&self, request: Request) -> TaggedResponse {
+        block_on(self.engine.execute(&self.caller, request.into(), Bytes::new(), None, false)).unwrap()
     }
 
     fn stream(&self, name: &str) -> u64 {
@@ -71,7 +71,7 @@ impl Benchmark {
         &self,
         stream_id: u64,
         batch: &EventBatch,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         let request = AppendRequest {
             stream_id,
             expected_offset: u64::MAX,
@@ -80,7 +80,7 @@ impl Benchmark {
             ..Default::default()
         };
         let (request, payload) = (Request::Append(request), batch.payload().clone());
-        self.engine.handle(&self.caller, request, payload, None)
+        self.engine.execute(&self.caller, request.into(), payload, None, false)
     }
 
     /// Returns the stream and the appends per second.

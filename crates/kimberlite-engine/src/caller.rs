@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_wire::{Actor, Error, ErrorCode, Origin, Role, constant};
+use kimberlite_wire::{Actor, Error, ErrorCode, Origin, Role};
 
 use crate::grants::Grants;
 
@@ -19,8 +19,6 @@ pub struct Caller {
     tenant_id: u64,
     role: Role,
     admin_of_all: bool,
-    /// 3 unless the caller states its version, because programs may parse responses themselves.
-    protocol_version: u16,
     requires_actor: bool,
     allows_removal: bool,
     grants: Option<Grants>,
@@ -65,7 +63,6 @@ impl Caller {
             tenant_id,
             role,
             admin_of_all,
-            protocol_version: constant::LEDGER_PROTOCOL_VERSION.into(),
             requires_actor: false,
             allows_removal: false,
             grants: None,
@@ -98,29 +95,6 @@ impl Caller {
 
     pub(crate) fn requester(&self) -> Requester<'_> {
         Requester::new(self.origin(), self.source.as_deref())
-    }
-
-    /// The same caller as a client of this version of the protocol. It is refused what that version
-    /// would take for damage.
-    pub fn speaking(&self, protocol_version: u16) -> Caller {
-        Caller { protocol_version, ..self.clone() }
-    }
-
-    /// The newest version of the protocol that it understands.
-    #[doc(hidden)]
-    pub fn protocol_version(&self) -> u16 {
-        self.protocol_version
-    }
-
-    /// Returns a function that replaces error codes which the caller's protocol version lacks.
-    pub(crate) fn error_translation(&self) -> Option<fn(Error) -> Error> {
-        let knows_removal = self.protocol_version >= constant::LEDGER_PROTOCOL_VERSION.into();
-        (!knows_removal).then_some(|error| match error.code {
-            ErrorCode::Removed => {
-                Error::new(ErrorCode::OffsetOutOfRange, error.detail).with_value(error.value)
-            }
-            _ => error,
-        })
     }
 
     /// The same caller, who may then read and write events only on behalf of a person.
@@ -192,14 +166,6 @@ impl Caller {
     /// What is recorded with its events.
     pub(crate) fn origin(&self) -> Origin<'_> {
         Origin::new(&self.principal, self.actor().map(|actor| &**actor))
-    }
-
-    pub(crate) fn knows_attributes(&self) -> bool {
-        self.protocol_version >= constant::ATTRIBUTES_PROTOCOL_VERSION.into()
-    }
-
-    pub(crate) fn speaks_version_4(&self) -> bool {
-        self.protocol_version >= constant::CLOCK_PROTOCOL_VERSION.into()
     }
 
     /// The name under which `_audit` records what the caller does.

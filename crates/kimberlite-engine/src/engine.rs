@@ -402,7 +402,7 @@ impl Engine {
         }
     }
 
-    /// Records that a caller was not let into its tenant, as [`Engine::handle`] records refused
+    /// Records that a caller was not let into its tenant, as [`Engine::execute`] records refused
     /// requests, and returns the error. Only PERMISSION_DENIED and AUTH_FAILED get a record.
     pub fn refuse_hello(
         &self,
@@ -413,8 +413,7 @@ impl Engine {
         self.audited(caller, Attempt::HELLO, timeout).fail(error)
     }
 
-    /// [`Engine::refuse`] for callers of [`Engine::execute`].
-    #[doc(hidden)]
+    /// Ends a request with an error of the backend, and audits it as [`Engine::execute`] would.
     pub fn reject(
         &self,
         caller: &Arc<Caller>,

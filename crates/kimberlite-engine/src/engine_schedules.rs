@@ -18,7 +18,7 @@ use crate::engine::Engine;
 use crate::options::{EngineOptions, Storage};
 use crate::response::PayloadStream;
 use crate::schedules::explore;
-use crate::untagged::EngineResponse;
+use crate::response::TaggedResponse;
 use crate::wait::block_on;
 
 /// An engine with a stream.
@@ -44,15 +44,15 @@ impl TestDatabase {
             name: "s".to_string(),
             data_class: DataClass::NonPhi.number(),
         }));
-        let Ok(EngineResponse { body: Response::CreateStream(body), .. }) = created else {
+        let Ok(TaggedResponse { body: Response::CreateStream(body), .. }) = created else {
             panic!("{created:?}");
         };
         database.stream_id = body.stream_id;
         database
     }
 
-    fn call(&self, request: Request) -> Result<EngineResponse, Error> {
-        block_on(self.engine.handle(&self.caller, request, Bytes::new(), None))
+    fn call(&self, request: Request) -> Result<TaggedResponse, Error> {
+        block_on(self.engine.execute(&self.caller, request.into(), Bytes::new(), None, false))
     }
 
     /// Appends one event, which this thread may commit, and returns its offset.
@@ -66,7 +66,7 @@ impl TestDatabase {
             ..AppendRequest::default()
         });
         let payload = batch.payload().clone();
-        match block_on(self.engine.handle_blocking(&self.caller, request, payload, None, true))?
+        match block_on(self.engine.execute(&self.caller, request.into(), payload, None, true))?
             .body
         {
             Response::Append(body) => Ok(body.first_offset),

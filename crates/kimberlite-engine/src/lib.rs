@@ -1,4 +1,4 @@
-//! Kimberlite's tenants, streams and SQL over its log, behind one call: [`Engine::handle`].
+//! Kimberlite's tenants, streams and SQL over its log, behind one call: [`Engine::execute`].
 //!
 //! Operations that write go through one queue to the thread `kimberlite-commit`, which decides on
 //! them, writes them to the log in groups, applies them and responds once they are durable. Reads
@@ -29,7 +29,6 @@ mod grants;
 #[allow(unsafe_code)]
 mod heap;
 mod ledger;
-mod may_block;
 pub mod member;
 mod options;
 mod panics;
@@ -38,7 +37,6 @@ mod pool;
 mod query;
 mod queue;
 mod read;
-mod released;
 mod removal;
 mod replica;
 mod response;
@@ -49,7 +47,6 @@ pub mod sql;
 mod state;
 mod stats;
 mod sync;
-mod untagged;
 mod wait;
 mod waiters;
 
@@ -69,16 +66,12 @@ pub use kimberlite_log::held_locks;
 pub use kimberlite_log::{JobKind, JobStatus, has_database_files};
 pub use options::{EngineOptions, Storage};
 pub use read::log_reads::BackupProgress;
-#[allow(deprecated)]
-pub use released::{Answer, Session, blocking};
 pub use removal::report_files::{ReportFile, leave_backup_report};
 pub use removal::{
     LaterChanges, LaterRule, MemberProgress, MemberReports, MemberSurvey, RemovalSettings,
     RemovalStats,
 };
-#[doc(hidden)]
-pub use response::TaggedResponse;
-pub use response::{BoxFuture, PayloadStream};
+pub use response::{BoxFuture, PayloadStream, TaggedResponse};
 #[doc(hidden)]
 pub use state::TenantFilter;
 pub use state::chains::ChainCheck;
@@ -86,6 +79,3 @@ pub use state::chains::ChainCheck;
 pub use state::chains::LedgerPrefixes;
 pub use state::{Successor, UNLISTED_BACKUPS, source_copy_name};
 pub use stats::{CommitStats, Histogram, Load, QuotaStats, WorkerGroupStats};
-pub use untagged::EngineResponse;
-#[doc(hidden)]
-pub use untagged::without_tags;

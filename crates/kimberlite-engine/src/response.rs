@@ -76,30 +76,3 @@ pub trait PayloadStream: Send {
         max_bytes: usize,
     ) -> Poll<Option<Result<Bytes, Error>>>;
 }
-
-/// Translates the errors of a response and of its payload.
-pub(crate) fn translating(
-    response: BoxFuture<'static, OperationResult>,
-    translate: fn(Error) -> Error,
-) -> BoxFuture<'static, OperationResult> {
-    Box::pin(async move {
-        let TaggedResponse { body, tags, payload } = response.await.map_err(translate)?;
-        let payload = payload.map(|inner| Box::new(TranslatedPayload { inner, translate }) as _);
-        Ok(TaggedResponse { body, tags, payload })
-    })
-}
-
-struct TranslatedPayload {
-    inner: Box<dyn PayloadStream>,
-    translate: fn(Error) -> Error,
-}
-
-impl PayloadStream for TranslatedPayload {
-    fn poll_chunk(
-        &mut self,
-        cx: &mut Context<'_>,
-        max_bytes: usize,
-    ) -> Poll<Option<Result<Bytes, Error>>> {
-        self.inner.poll_chunk(cx, max_bytes).map_err(self.translate)
-    }
-}

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use kimberlite_engine::Caller;
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, flag};
 use kimberlite_wire::{
-    Error, ErrorCode, FrameKind, HelloRequest, HelloResponse, MINIMUM_PROTOCOL_VERSION, Operation,
-    PROTOCOL_VERSION, Role, limit, older_peers,
+    Error, ErrorCode, FrameKind, HelloRequest, HelloResponse, Operation,
+    PROTOCOL_VERSION, Request, Role, Tagged, limit, versions,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -195,7 +195,7 @@ pub(crate) async fn http_caller(
     };
     let patience = Duration::from_millis(shared.limits.handshake_timeout_ms);
     let grant = authenticate(shared, &hello, peer, patience).await?;
-    let caller = grant.caller(&shared.engine, (tenant_id, PROTOCOL_VERSION), peer.ip())?;
+    let caller = grant.caller(&shared.engine, tenant_id, peer.ip())?;
     match check_tenant(shared, tenant_id, &grant.rights) {
         Ok(()) => Ok(caller),
         Err(error) => Err(shared.engine.refuse_hello(&caller, error, Some(patience)).await),
@@ -239,10 +239,10 @@ async fn read_hello(
     }
 }
 
-/// The hello states the client's version, and thus whether tagged fields follow its fixed ones.
+/// VERSION_MISMATCH if the hello requires a field that this release does not know.
 fn decode_hello(body: &[u8]) -> Result<HelloRequest, Error> {
     let hello = HelloRequest::decode(body)?;
-    older_peers::decode_request(hello.protocol_version, Operation::Hello, body, &mut Bytes::new())?;
+    Tagged::<Request>::decode(Operation::Hello, body)?;
     Ok(hello)
 }
 
@@ -273,7 +273,7 @@ pub(crate) async fn admit(
     let grant = authenticate(shared, hello, peer, bound * 3 / 4).await?;
     let permit = shared.connection_permit().ok_or_else(full)?;
     let caller =
-        grant.caller(&shared.engine, (hello.tenant_id, hello.protocol_version), peer.ip())?;
+        grant.caller(&shared.engine, hello.tenant_id, peer.ip())?;
     if let Some(cluster) = &shared.cluster {
         // The rest of the time is for the answer to arrive.
         cluster.hold_hello(hello.tenant_id, bound * 3 / 4).await?;
@@ -294,15 +294,7 @@ async fn authenticate(
     peer: SocketAddr,
     patience: Duration,
 ) -> Result<TokenGrant, Error> {
-    if hello.protocol_version < MINIMUM_PROTOCOL_VERSION {
-        let detail = format!(
-            "the client supports protocol versions up to {}, and this server ({}) versions \
-             {MINIMUM_PROTOCOL_VERSION} to {PROTOCOL_VERSION}; use releases whose versions overlap",
-            hello.protocol_version,
-            env!("CARGO_PKG_VERSION"),
-        );
-        return Err(Error::new(ErrorCode::VersionMismatch, detail));
-    }
+    versions::check_client(hello)?;
     let wait = shared.login_throttle().wait(peer.ip(), Instant::now());
     if let Some(wait) = wait {
         shared.metrics.reached(ServerLimit::AuthFailures);

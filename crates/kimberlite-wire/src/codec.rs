@@ -36,6 +36,7 @@ impl fmt::Display for DecodeError {
 impl std::error::Error for DecodeError {}
 
 /// Reads a body, field by field.
+#[derive(Clone)]
 pub struct Reader<'a> {
     rest: &'a [u8],
 }

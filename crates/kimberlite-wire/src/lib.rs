@@ -20,8 +20,6 @@ mod generated_contract;
 mod generated_messages;
 mod generated_options;
 mod generated_traits;
-#[doc(hidden)]
-pub mod older_peers;
 mod operations;
 pub mod partition;
 #[cfg(not(target_family = "wasm"))]
@@ -33,14 +31,14 @@ pub mod run_batch;
 pub mod runs;
 pub mod session;
 pub mod sha256;
-#[doc(hidden)]
-pub mod sorting;
 pub mod stored_block;
 mod tagged;
 mod tags;
 mod transaction;
 mod value;
 pub mod varint;
+#[doc(hidden)]
+pub mod versions;
 
 pub use attributes::event::{AsEvent, Attributes, NewEvent};
 pub use attributes::origin::Origin;

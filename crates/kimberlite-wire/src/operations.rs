@@ -40,6 +40,6 @@ impl crate::generated_contract::Operation {
     /// cannot ask for less than one entry of the log, which may take minutes on a slow link.
     #[doc(hidden)]
     pub const fn is_bulk_transfer(self) -> bool {
-        matches!(self, Self::ReadLog | Self::CopyLog)
+        matches!(self, Self::ReadLog)
     }
 }

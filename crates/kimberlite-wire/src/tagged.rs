@@ -1,7 +1,6 @@
 //! Requests and responses with their tagged fields.
 //!
-//! Released programs construct the message structs with literals, so new fields travel next to a
-//! struct instead of inside it.
+//! A message struct has only the fixed fields. Its tagged fields travel next to it.
 
 use crate::codec::{DecodeError, Field, Reader};
 use crate::error::Error;
@@ -35,13 +34,13 @@ impl<B> Tagged<B> {
 }
 
 impl Tagged<Request> {
-    /// Appends the body in the current protocol.
+    /// Appends the body.
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.body.encode(out);
         out.extend_from_slice(self.tags.as_bytes());
     }
 
-    /// Reads a body of the current protocol, and checks that it requires no unknown field.
+    /// Reads a body, and checks that it requires no unknown field.
     pub fn decode(operation: Operation, body: &[u8]) -> Result<Tagged<Request>, Error> {
         let reader = &mut Reader::new(body);
         let body = Request::read(operation, reader)?;
@@ -51,7 +50,7 @@ impl Tagged<Request> {
 
     /// VERSION_MISMATCH if the request requires a field that this release does not know.
     pub fn checked(self) -> Result<Tagged<Request>, Error> {
-        let operation = self.body.operation().base();
+        let operation = self.body.operation();
         let Some(tag) = self.tags.unknown_required(operation) else { return Ok(self) };
         let detail = format!(
             "{} requires the field with tag {tag}, which this server does not support; nothing \
@@ -68,13 +67,13 @@ impl Tagged<Request> {
 }
 
 impl Tagged<Response> {
-    /// Appends the body in the current protocol.
+    /// Appends the body.
     pub fn encode(&self, out: &mut Vec<u8>) {
         self.body.encode(out);
         out.extend_from_slice(self.tags.as_bytes());
     }
 
-    /// Reads a body of the current protocol.
+    /// Reads a body.
     pub fn decode(operation: Operation, body: &[u8]) -> Result<Tagged<Response>, DecodeError> {
         let reader = &mut Reader::new(body);
         let body = Response::read(operation, reader)?;

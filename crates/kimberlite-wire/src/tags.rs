@@ -74,18 +74,6 @@ impl Tags {
         }
     }
 
-    /// Removes a field, and returns its value.
-    pub(crate) fn take<T: Field>(&mut self, tag: Tag<T>) -> Option<T> {
-        let number = tag.number;
-        self.get(tag).inspect(|_| _ = self.remove(number))
-    }
-
-    /// The name of the first required field, if there is one.
-    pub fn first_required(&self) -> Option<&'static str> {
-        let (number, _) = self.fields().find(|(number, _)| number & REQUIRED != 0)?;
-        Some(known(number).map_or("a required field", |field| field.name))
-    }
-
     /// The tag of a required field that the contract does not give to this operation's request.
     pub(crate) fn unknown_required(&self, operation: Operation) -> Option<u16> {
         let is_known = |number| known(number).is_some_and(|f| f.requests.contains(&operation));

@@ -3,9 +3,8 @@
 mod reference;
 
 use kimberlite_wire::codec::DecodeError;
-use kimberlite_wire::older_peers::{LAST_UNTAGGED_VERSION, decode_request, decode_response};
 use kimberlite_wire::{
-    Actor, Column, CreditBody, ErrorBody, GoawayBody, Operation, PROTOCOL_VERSION, Request,
+    Actor, Column, CreditBody, ErrorBody, GoawayBody, Operation, Request,
     Response, StreamInfo, Tagged, Value,
 };
 
@@ -47,18 +46,16 @@ pub fn run(input: &[u8]) {
     assert_eq!(written, expected, "the codec and the specification disagree");
 }
 
-/// Whatever form a request or response arrives in, protocol 5 carries it unchanged.
-fn tagged(sent: Operation, body: &[u8]) {
-    for version in [LAST_UNTAGGED_VERSION, PROTOCOL_VERSION] {
-        if let Ok(request) = decode_request(version, sent, body, &mut Default::default()) {
-            let bytes = written(|out| request.encode(out));
-            let again = Tagged::<Request>::decode(sent.base(), &bytes).expect("a valid request");
-            assert_eq!(written(|out| again.encode(out)), bytes);
-        }
-        if let Ok(response) = decode_response(version, sent, body) {
-            let bytes = written(|out| response.encode(out));
-            assert_eq!(Tagged::<Response>::decode(sent.base(), &bytes), Ok(response));
-        }
+/// A request or response with tagged fields is encoded as it was decoded.
+fn tagged(operation: Operation, body: &[u8]) {
+    if let Ok(request) = Tagged::<Request>::decode(operation, body) {
+        let bytes = written(|out| request.encode(out));
+        let again = Tagged::<Request>::decode(operation, &bytes).expect("a valid request");
+        assert_eq!(written(|out| again.encode(out)), bytes);
+    }
+    if let Ok(response) = Tagged::<Response>::decode(operation, body) {
+        let bytes = written(|out| response.encode(out));
+        assert_eq!(Tagged::<Response>::decode(operation, &bytes), Ok(response));
     }
 }
 

@@ -85,7 +85,7 @@ impl World {
     /// Does what the session says after an input, and checks it.
     fn act(&mut self) {
         let mut actions = Vec::new();
-        while let Some(action) = self.session.poll_action() {
+        while let Some(Tagged { body: action, .. }) = self.session.poll_action() {
             assert!(actions.len() < MAX_ACTIONS, "the session never rests");
             if self.traced {
                 eprintln!("{} ms: {action:?}", self.now_ms);

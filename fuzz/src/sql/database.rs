@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 
 use bytes::{Bytes, BytesMut};
-use kimberlite_engine::{Caller, Engine, EngineOptions, EngineResponse, PayloadStream};
+use kimberlite_engine::{Caller, Engine, EngineOptions, TaggedResponse, PayloadStream};
 use kimberlite_wire::rows::RowBatch;
 use kimberlite_wire::*;
 
@@ -124,8 +124,8 @@ impl Database {
         }
     }
 
-    fn call(&self, who: usize, request: Request, payload: Bytes) -> Result<EngineResponse, Error> {
-        block_on(self.engine.handle(&self.callers[who], request, payload, None))
+    fn call(&self, who: usize, request: Request, payload: Bytes) -> Result<TaggedResponse, Error> {
+        block_on(self.engine.execute(&self.callers[who], request.into(), payload, None, false))
     }
 
     fn streams(&self, who: usize) -> Vec<StreamInfo> {

@@ -49,9 +49,7 @@ pub fn check(root: &Path, contract: &Contract) -> Result<(), String> {
             }
         }
     }
-    // Current clients send no twins; the wire crate tests their adapters.
-    let current = contract.operations.iter().filter(|o| o.twin_of.is_none());
-    for operation in current.filter(|o| !shown.contains(&o.name)) {
+    for operation in contract.operations.iter().filter(|o| !shown.contains(&o.name)) {
         let (name, call) = (&operation.name, format!(".{}(", operation.name));
         if !operation.for_operators {
             missing.push(format!("operation {name}: no scenario shows it"));

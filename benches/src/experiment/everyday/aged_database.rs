@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use kimberlite_engine::{Engine, EngineOptions, KeyRing, Storage};
 use kimberlite_log::{ColdDisk, FsDisk};
 use kimberlite_wire::{
-    DataClass, EraseRequest, EventBatch, NewEvent, PROTOCOL_VERSION, Request, SetPolicyRequest,
+    DataClass, EraseRequest, EventBatch, NewEvent, Request, SetPolicyRequest,
 };
 
 use super::service::{EVENT_TYPE, Kind, body};
@@ -69,7 +69,7 @@ impl AgedDatabase {
         let engine = Engine::open(options.with_keys(self.keys.as_ref())?)?;
         engine.ensure_tenant(TENANT)?;
         engine.enable_removal();
-        Ok(Session::new(engine).speaking(PROTOCOL_VERSION))
+        Ok(Session::new(engine))
     }
 
     pub fn data(&self) -> PathBuf {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kimberlite_client::{CallOptions, Config, HistoryReport, block_on, blocking};
 use kimberlite_engine::{Clock, CompressionSettings, Engine, EngineOptions, KeyRing, SystemClock};
 use kimberlite_proof::Signer;
-use kimberlite_wire::{EraseRequest, Request, SetDeletingPolicyRequest, SetPolicyRequest};
+use kimberlite_wire::{EraseRequest, Request, SetPolicyRequest, Tagged, tag};
 
 use crate::Failure;
 use crate::context::remove;
@@ -113,12 +113,9 @@ impl Database {
 
     /// Sets a policy, which also deletes emptied streams if they expire as a whole.
     pub fn set_policy(&self, request: SetPolicyRequest) -> Result<(), Failure> {
-        if !request.whole_stream {
-            return self.session.call(Request::SetPolicy(request)).map(drop);
-        }
-        let mut policy = Vec::new();
-        request.encode(&mut policy);
-        self.session.call(Request::SetDeletingPolicy(SetDeletingPolicyRequest { policy })).map(drop)
+        let deletes_empty = request.whole_stream;
+        let request = Tagged::from(Request::SetPolicy(request));
+        self.session.call(request.with(tag::DELETE_EMPTY, deletes_empty)).map(drop)
     }
 
     /// Erases a subject in all streams, and returns the number of its events.

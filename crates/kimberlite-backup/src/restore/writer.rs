@@ -264,7 +264,7 @@ fn has_no_streams(engine: &Engine) -> bool {
     engine.tenant_ids().into_iter().all(|tenant_id| {
         let caller = engine.caller("restore", tenant_id, Role::Reader, false);
         let request = Request::ListStreams(Default::default());
-        let response = engine.handle(&caller, request, Default::default(), None);
+        let response = engine.execute(&caller, request.into(), Default::default(), None, false);
         let body = kimberlite::core::block_on(response).map(|response| response.body);
         matches!(body, Ok(Response::ListStreams(list)) if list.streams.is_empty())
     })

@@ -23,7 +23,7 @@ fn sign(database: &Database, tenant_id: u64) -> String {
     database.0.ensure_tenant(tenant_id).unwrap();
     let caller = database.0.caller("local", tenant_id, Role::Admin, true);
     let request = Request::SignLedger(Default::default());
-    let response = database.0.handle(&caller, request, Default::default(), None);
+    let response = database.0.execute(&caller, request.into(), Default::default(), None, false);
     match kimberlite::core::block_on(response).unwrap().body {
         Response::SignLedger(signed) => signed.checkpoint,
         other => panic!("{other:?}"),

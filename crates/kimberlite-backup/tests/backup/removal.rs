@@ -40,7 +40,7 @@ impl Database {
     pub fn remove(&self, request: Request) -> Response {
         self.0.enable_removal();
         let caller = self.0.caller("local", 1, Role::Admin, true).allowing_removal(true).into();
-        let response = self.0.handle(&caller, request, Default::default(), None);
+        let response = self.0.execute(&caller, request.into(), Default::default(), None, false);
         kimberlite::core::block_on(response).unwrap().body
     }
 

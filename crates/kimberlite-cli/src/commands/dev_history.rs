@@ -136,12 +136,12 @@ pub(super) async fn create(directory: &Path, tenant: u64) -> Result<(), Error> {
             payload_crc: batch.crc(),
             ..AppendRequest::default()
         });
-        engine.handle(&acting, request, batch.payload().clone(), None).await.map(drop)
+        engine.execute(&acting, request.into(), batch.payload().clone(), None, false).await.map(drop)
     };
     let create_stream = async |name: &str, class: DataClass| {
         let request = CreateStreamRequest { name: name.into(), data_class: class.number() };
         let request = Request::CreateStream(request);
-        match engine.handle(&caller, request, Vec::new().into(), None).await?.body {
+        match engine.execute(&caller, request.into(), Vec::new().into(), None, false).await?.body {
             Response::CreateStream(created) => Ok(created.stream_id),
             _ => Err(Error::new(kimberlite::ErrorCode::Internal, "unexpected response")),
         }

@@ -68,7 +68,7 @@ impl SessionDriver {
         let output = {
             let mut calls = self.calls();
             let output = input(&mut calls, (host().now_ms)());
-            while let Some(action) = calls.session.poll_tagged() {
+            while let Some(action) = calls.session.poll_action() {
                 match calls.route(action) {
                     Routed::ToCaller(waker) => wakers.extend(waker),
                     Routed::ToDriver(Action::Dial { connection, address }) => {

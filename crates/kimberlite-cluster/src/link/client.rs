@@ -11,19 +11,20 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_wire::Error;
 use kimberlite_wire::codec::Field;
+use kimberlite_wire::{Error, ErrorCode};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::frame::{FrameReader, HELLO_ID, frame};
+use super::greeting::{self, GREETING_ID};
 use super::reply;
 use super::request::{Addressee, Request};
-use crate::environment::{Environment, lock, unavailable};
+use crate::environment::{Connection, Environment, lock, unavailable};
 
 /// A large request extends the patience at this rate. The peer is silent while it decodes the
-/// request, and an older release also while it receives and stores it.
+/// request.
 const MIN_BYTES_PER_MS: usize = 1_000;
 /// This makes pulses as frequent as heartbeats.
 const PULSES_PER_PATIENCE: u32 = 30;
@@ -74,6 +75,11 @@ impl Link {
         lock(&self.unanswered).heard_at.is_some_and(|at| at.elapsed() < bound)
     }
 
+    /// The VERSION_MISMATCH with which the last attempt to connect failed, if it did.
+    pub(crate) fn version_mismatch(&self) -> Option<Error> {
+        lock(&self.unanswered).version_mismatch.clone()
+    }
+
     pub(crate) fn has_ended(&self) -> bool {
         self.calls.is_closed()
     }
@@ -84,7 +90,7 @@ impl Link {
     }
 
     /// Queues a request before it returns. CLUSTER_UNAVAILABLE if no reply came; the request may
-    /// have arrived all the same.
+    /// have arrived all the same. VERSION_MISMATCH if the peer is too old to be sent anything.
     pub(crate) fn call<T: Field>(
         &self,
         request: Request,
@@ -118,6 +124,8 @@ struct Unanswered {
     since: Option<Instant>,
     /// The last bytes from the peer.
     heard_at: Option<Instant>,
+    /// Set while the peer is known to be too old.
+    version_mismatch: Option<Error>,
 }
 
 impl LinkTask {
@@ -139,10 +147,12 @@ impl LinkTask {
     ) {
         while let Some(first) = calls.recv().await {
             let mut next = Some(first);
-            let sent = self.connect_and_send(&mut next, &mut calls, &links).await;
-            let Err(why) = sent else { return };
-            let error = unavailable(format!("cannot reach the member at {}: {why}", self.address));
-            let sent = std::mem::take(&mut *lock(&self.unanswered)).calls.into_values();
+            let Err(error) = self.connect_and_send(&mut next, &mut calls, &links).await else {
+                return;
+            };
+            let version_mismatch = (error.code == ErrorCode::VersionMismatch).then(|| error.clone());
+            let reset = Unanswered { version_mismatch, ..Unanswered::default() };
+            let sent = std::mem::replace(&mut *lock(&self.unanswered), reset).calls.into_values();
             let unsent = next.into_iter().chain(std::iter::from_fn(|| calls.try_recv().ok()));
             for reply in sent.map(|(reply, _)| reply).chain(unsent.map(|call| call.reply)) {
                 let _ = reply.send(Err(error.clone()));
@@ -159,17 +169,40 @@ impl LinkTask {
         next: &mut Option<Call>,
         calls: &mut mpsc::UnboundedReceiver<Call>,
         links: &mpsc::WeakUnboundedSender<Call>,
-    ) -> io::Result<()> {
-        let connection = timeout(self.patience, self.environment.connect(&self.address)).await??;
-        let (reading, writing) = tokio::io::split(connection);
-        // Each connection negotiates, because the peer may have been replaced by another release.
-        let accepts_packed = watch::Sender::new(None);
-        tokio::select! {
+    ) -> Result<(), Error> {
+        let mut frames = FrameReader::default();
+        let (reading, writing) = tokio::io::split(self.connect(&mut frames).await?);
+        let ended = tokio::select! {
             biased;
-            sent = self.send(writing, next, calls, accepts_packed.subscribe()) => sent,
-            Err(error) = self.receive(reading, &accepts_packed) => Err(error),
+            sent = self.send(writing, next, calls) => sent,
+            Err(error) = self.receive(reading, frames) => Err(error),
             ended = self.supervise(links) => ended,
-        }
+        };
+        ended.map_err(|why| self.unreachable(why))
+    }
+
+    /// Each connection checks the peer's release, because another one may have replaced it.
+    async fn connect(&self, frames: &mut FrameReader) -> Result<Box<dyn Connection>, Error> {
+        let greeted = async {
+            let connecting = self.environment.connect(&self.address);
+            let mut connection = timeout(self.patience, connecting).await??;
+            let pulse = self.patience / PULSES_PER_PATIENCE;
+            let exchange = greeting::exchange(&mut connection, frames, self.to, pulse);
+            let reply = timeout(self.patience, exchange).await??;
+            io::Result::Ok((connection, reply))
+        };
+        let (connection, reply) = greeted.await.map_err(|why| self.unreachable(why))?;
+        greeting::check_reply(&reply).map_err(|error| match error.code {
+            ErrorCode::VersionMismatch => error,
+            _ => self.unreachable(error.detail),
+        })?;
+        *lock(&self.unanswered) =
+            Unanswered { heard_at: Some(Instant::now()), ..Unanswered::default() };
+        Ok(connection)
+    }
+
+    fn unreachable(&self, why: impl std::fmt::Display) -> Error {
+        unavailable(format!("cannot reach the member at {}: {why}", self.address))
     }
 
     async fn send(
@@ -177,13 +210,8 @@ impl LinkTask {
         mut connection: impl AsyncWrite + Unpin,
         next: &mut Option<Call>,
         calls: &mut mpsc::UnboundedReceiver<Call>,
-        mut accepts_packed: watch::Receiver<Option<bool>>,
     ) -> io::Result<()> {
-        let hello = Request::Hello(self.patience / PULSES_PER_PATIENCE);
-        let hello = frame(HELLO_ID, hello.bytes(), |out| hello.encode(self.to, false, out));
-        connection.write_all(&hello).await?;
-        connection.flush().await?;
-        for id in HELLO_ID + 1.. {
+        for id in GREETING_ID + 1.. {
             if next.is_none() {
                 *next = calls.recv().await;
             }
@@ -198,9 +226,7 @@ impl LinkTask {
                 unanswered.calls.insert(id, (reply, bytes));
                 unanswered.since.get_or_insert_with(Instant::now);
             }
-            let is_packed = request.is_worth_packing()
-                && accepts_packed.wait_for(Option::is_some).await.is_ok_and(|a| *a == Some(true));
-            let frame = frame(id, bytes, |out| request.encode(self.to, is_packed, out));
+            let frame = frame(id, bytes, |out| request.encode(self.to, out));
             connection.write_all(&frame).await?;
             connection.flush().await?;
         }
@@ -210,16 +236,14 @@ impl LinkTask {
     async fn receive(
         &self,
         mut connection: impl AsyncRead + Unpin,
-        accepts_packed: &watch::Sender<Option<bool>>,
+        mut frames: FrameReader,
     ) -> io::Result<Infallible> {
-        let mut frames = FrameReader::default();
         loop {
             let frame = frames.next(&mut connection).await?;
             let mut unanswered = lock(&self.unanswered);
             unanswered.heard_at = Some(Instant::now());
             let Some((id, body)) = frame else { continue };
             if id == HELLO_ID {
-                accepts_packed.send_replace(Some(reply::decode(&body).unwrap_or(false)));
                 continue;
             }
             let Some((reply, _)) = unanswered.calls.remove(&id) else {

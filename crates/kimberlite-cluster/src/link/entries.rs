@@ -6,8 +6,7 @@
 //! ```
 //!
 //! Each part of the packed form has the consecutive entries of one segment, and is verbatim if both
-//! lengths are equal. It has a checksum because unpacking recomputes those of the entries. Older
-//! releases read only the plain form.
+//! lengths are equal. It has a checksum because unpacking recomputes those of the entries.
 
 use std::borrow::Cow;
 

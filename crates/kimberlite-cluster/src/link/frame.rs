@@ -1,7 +1,7 @@
 //! Frames: `length 4 | id 8 | body`. A reply has the id of its request.
 //!
 //! A connection begins with `Request::Hello`, which has the id 0. Its reply is repeated as a pulse
-//! while a request is still arriving or being stored. Older releases reject it, once.
+//! while a request is still arriving or being stored.
 
 use std::io;
 

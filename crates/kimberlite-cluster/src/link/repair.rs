@@ -11,8 +11,7 @@ use super::request::Request;
 
 pub(crate) enum RepairRequest {
     /// Returns an `EntriesReply` with the first intact entries of the range, committed or not.
-    /// Older releases neither send nor read the flag.
-    Entries { indexes: Range<u64>, may_pack: bool },
+    Entries { indexes: Range<u64> },
     /// Continues a verification, and returns a `VerifyReply`.
     Verify { stream_id: u64, from: VerifyResponse },
 }
@@ -21,11 +20,12 @@ impl RepairRequest {
     pub(crate) fn encode(&self) -> Request {
         let mut out = Vec::new();
         match self {
-            RepairRequest::Entries { indexes, may_pack } => {
+            RepairRequest::Entries { indexes } => {
                 out.push(1);
                 indexes.start.put(&mut out);
                 indexes.end.put(&mut out);
-                may_pack.put(&mut out);
+                // Release 0.1.1 packs its reply only if this flag is set.
+                true.put(&mut out);
             }
             RepairRequest::Verify { stream_id, from } => {
                 out.push(2);
@@ -41,7 +41,6 @@ impl RepairRequest {
         match reader.required::<u8>("kind")? {
             1 => Ok(RepairRequest::Entries {
                 indexes: reader.required("start")?..reader.required("end")?,
-                may_pack: reader.field("may_pack")?,
             }),
             2 => Ok(RepairRequest::Verify {
                 stream_id: reader.required("stream_id")?,
@@ -57,19 +56,17 @@ impl RepairRequest {
 
 pub(crate) struct EntriesReply {
     pub entries: Vec<LogEntry>,
-    /// Whether the receiver accepts the packed form.
-    pub may_pack: bool,
 }
 
 impl Field for EntriesReply {
     fn put(&self, out: &mut Vec<u8>) {
-        let is_packed = self.may_pack && self.entries.iter().any(LogEntry::is_compacted);
+        let is_packed = self.entries.iter().any(LogEntry::is_compacted);
         entries::put(&self.entries, is_packed, out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<EntriesReply, DecodeError> {
         let invalid = |_| DecodeError::new("contains an invalid entry");
-        Ok(EntriesReply { entries: entries::take(reader, None).map_err(invalid)?, may_pack: true })
+        Ok(EntriesReply { entries: entries::take(reader, None).map_err(invalid)? })
     }
 }
 

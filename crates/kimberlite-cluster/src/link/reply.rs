@@ -50,21 +50,21 @@ pub(crate) struct Report {
     pub clock: ClockState,
     /// Why it should not lead or, before it is a member, why it objects to founding; or empty.
     pub problem: String,
-    /// A digest of its token hashes; 0 from releases that do not send it.
+    /// A digest of its token hashes.
     pub token_digest: u64,
-    /// An index of its log, and the space after that entry; `None` from older releases.
+    /// An index of its log, and the space after that entry; `None` before it is a member.
     pub space: Option<(u64, LogSpace)>,
     /// Whether `problem` describes an entry that it cannot replicate.
     pub is_stalled: bool,
     /// Whether it has applied compacted blocks, but not yet the records of their removal.
     pub is_incomplete: bool,
-    /// Its security settings as `name=value`; empty from older releases.
+    /// Its security settings as `name=value`.
     pub settings: Vec<String>,
     /// Whether its clock is ahead of what it can prove, as after a restart.
     pub is_clock_unproven: bool,
-    /// `None` without recent writes, and from older releases.
+    /// `None` without recent writes.
     pub latency: Option<DiskLatency>,
-    /// The position of the newest removal that it has applied; 0 from older releases.
+    /// The position of the newest removal that it has applied.
     pub last_removal: u64,
     /// Whether an operator has requested a new database on it; only before it is a member.
     pub is_init_requested: bool,
@@ -131,18 +131,18 @@ impl Field for Report {
                 _ => ClockState::Doubted,
             },
             problem: reader.required("problem")?,
-            token_digest: reader.field("token_digest")?,
-            space: reader.field::<bool>("has_space")?.then(|| take_space(reader)).transpose()?,
-            is_stalled: reader.field("is_stalled")?,
-            is_incomplete: reader.field("is_incomplete")?,
-            settings: reader.field("settings")?,
-            is_clock_unproven: reader.field("is_clock_unproven")?,
+            token_digest: reader.required("token_digest")?,
+            space: reader.required::<bool>("has_space")?.then(|| take_space(reader)).transpose()?,
+            is_stalled: reader.required("is_stalled")?,
+            is_incomplete: reader.required("is_incomplete")?,
+            settings: reader.required("settings")?,
+            is_clock_unproven: reader.required("is_clock_unproven")?,
             latency: reader
-                .field::<bool>("has_latency")?
+                .required::<bool>("has_latency")?
                 .then(|| take_latency(reader))
                 .transpose()?,
-            last_removal: reader.field("last_removal")?,
-            is_init_requested: reader.field("is_init_requested")?,
+            last_removal: reader.required("last_removal")?,
+            is_init_requested: reader.required("is_init_requested")?,
         })
     }
 }
@@ -188,7 +188,7 @@ impl Field for ReportFiles {
 
 pub(crate) struct AppendReply {
     pub response: AppendEntriesResponse<RaftTypes>,
-    /// The member's last applied entry; `None` from older releases.
+    /// The member's last applied entry.
     pub applied: Option<LogId>,
     /// Whether it is copying files, and wants no entries meanwhile.
     pub is_copying: bool,
@@ -220,8 +220,8 @@ impl Field for AppendReply {
             3 => AppendEntriesResponse::PartialSuccess(take_log_id(reader)?),
             _ => return Err(DecodeError::new("is an unknown response to entries")),
         };
-        let applied = if reader.is_empty() { None } else { take_log_id(reader)? };
-        Ok(AppendReply { response, applied, is_copying: reader.field("is_copying")? })
+        let applied = take_log_id(reader)?;
+        Ok(AppendReply { response, applied, is_copying: reader.required("is_copying")? })
     }
 }
 

@@ -42,10 +42,10 @@ pub(crate) struct Announcement {
 pub(crate) enum Request {
     /// Answered with a `Report`, also by a server that is not a member yet.
     Describe,
-    /// Returns a `Report` with newly measured space. Older releases decode it as `Describe`.
+    /// Returns a `Report` with newly measured space.
     MeasureSpace,
-    /// With the highest index that the member has acknowledged to this leader. Older releases send
-    /// no mark, and cannot send acknowledged entries again.
+    /// With the highest index that the member has acknowledged to this leader. The mark is
+    /// absent while the leader has no digest of its last applied entry.
     Append(AppendEntriesRequest<RaftTypes>, u64, Option<HistoryMark>),
     Vote(VoteRequest<RaftTypes>),
     PreVote(VoteRequest<RaftTypes>),
@@ -80,7 +80,7 @@ pub(crate) enum Request {
         position: u64,
         obsolete: Vec<String>,
     },
-    /// Asks for pulses at this interval. Returns whether the member accepts packed entries.
+    /// Asks for pulses at this interval. Each pulse is the reply `true`.
     Hello(Duration),
     /// From a member that is so far behind that it copies files.
     Files(FileRequest),
@@ -92,9 +92,20 @@ impl Request {
         128 + match self {
             Request::Append(append, ..) => append.entries.iter().map(RaftLogEntry::bytes).sum(),
             Request::Forward(write) => write.len(),
-            Request::Relay(write) => write.request.payload.len(),
+            Request::Relay(write) => write.payload.len(),
             _ => 0,
         }
+    }
+
+    /// The leader or candidate that sends it, if it is a request of Raft.
+    pub(crate) fn raft_sender(&self) -> Option<u64> {
+        let vote = match self {
+            Request::Append(append, ..) => &append.vote,
+            Request::Vote(request) | Request::PreVote(request) => &request.vote,
+            Request::TakeOver(transfer) => transfer.from_leader(),
+            _ => return None,
+        };
+        Some(vote.leader_id.voted_for)
     }
 
     /// Whether it has entries with compacted blocks.
@@ -107,7 +118,8 @@ impl Request {
         append.entries.iter().take_while(is_old).any(RaftLogEntry::is_compacted)
     }
 
-    pub(crate) fn encode(self, to: Addressee, is_packed: bool, out: &mut Vec<u8>) {
+    pub(crate) fn encode(self, to: Addressee, out: &mut Vec<u8>) {
+        let is_packed = self.is_worth_packing();
         GROUP.put(out);
         to.cluster_id.put(out);
         to.member_id.put(out);

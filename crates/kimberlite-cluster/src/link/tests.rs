@@ -15,7 +15,7 @@ use openraft::raft::{
 use super::entries;
 use super::frame::MAX_BODY_BYTES;
 use super::log_report::LogReport;
-use super::relay::{RelayReply, RelayedRequest, RelayedWrite};
+use super::relay::{RelayReply, RelayedWrite};
 use super::reply::{self, AppendReply, Report, VoteReply};
 use super::request::{Addressee, Announcement, Request};
 use crate::members::{self, MemberInfo, Membership};
@@ -55,10 +55,8 @@ fn requests() -> Vec<Request> {
         allows_removal: false,
         grants: Some(vec!["append:vitals/*".to_string()]),
         actor: None,
-        request: RelayedRequest::new(
-            ClientRequest::Append(AppendRequest::default()).into(),
-            &Bytes::from_static(b"event"),
-        ),
+        request: ClientRequest::Append(AppendRequest::default()).into(),
+        payload: Bytes::from_static(b"event"),
     };
     vec![
         Request::Describe,
@@ -97,7 +95,7 @@ fn variants(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
 
 fn encode((to, request): (Addressee, Request)) -> Vec<u8> {
     let mut bytes = Vec::new();
-    request.encode(to, false, &mut bytes);
+    request.encode(to, &mut bytes);
     bytes
 }
 

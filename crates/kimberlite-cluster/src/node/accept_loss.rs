@@ -51,7 +51,7 @@ pub(crate) async fn accept(node: Arc<Node>, caller: Arc<Caller>) -> Result<u64, 
     for id in reachable {
         match node.link(id)?.call::<bool>(Request::AcceptLoss(operator.clone())).await {
             Ok(accepted) => is_accepted |= accepted,
-            Err(error) => is_unknown |= error.code != ErrorCode::VersionMismatch,
+            Err(_) => is_unknown = true,
         }
     }
     if !is_accepted && !is_unknown {

@@ -105,10 +105,9 @@ fn responsive_voters(node: &Node, members: &Membership) -> BTreeSet<u64> {
     members.voter_ids().filter(|id| *id == node.id || observed.peers.contains_key(id)).collect()
 }
 
-/// Older releases report only whether they have had to release their reserve.
+/// A server that is not a member yet reports no space.
 fn space_of(report: &Report) -> (u64, LogSpace) {
-    let assumed = if report.has_room { LogSpace::UNLIMITED } else { LogSpace::RESERVE_ONLY };
-    report.space.unwrap_or((report.position, assumed))
+    report.space.unwrap_or((report.position, LogSpace::RESERVE_ONLY))
 }
 
 /// The spaces according to the latest reports, each of which counts for at most `max_bytes`.

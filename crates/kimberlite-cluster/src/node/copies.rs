@@ -56,7 +56,7 @@ impl<'a> PeerCopies<'a> {
         let mut detail = format!("no other member has provided entry {}", indexes.start);
         for _ in 0..self.peers.len() {
             let (address, link) = &self.peers[0];
-            let request = RepairRequest::Entries { indexes: indexes.clone(), may_pack: true };
+            let request = RepairRequest::Entries { indexes: indexes.clone() };
             let why = match link.call(request.encode()).await {
                 Ok(EntriesReply { entries, .. }) => match self.matching(entries, indexes.clone()) {
                     entries if entries.is_empty() => "it does not have this entry".to_owned(),

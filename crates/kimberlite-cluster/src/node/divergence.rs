@@ -7,10 +7,9 @@ use kimberlite_wire::Error;
 use openraft::entry::RaftEntry;
 use openraft::raft::AppendEntriesRequest;
 
-use crate::environment::unavailable;
 use crate::storage::tail::Tail;
 use crate::storage::trust::HistoryMark;
-use crate::types::{RaftTypes, log_id};
+use crate::types::RaftTypes;
 
 /// Stops the member, and returns CORRUPTION, if the message contradicts its history. `acknowledged`
 /// is the highest index that it has acknowledged to this leader.
@@ -25,12 +24,6 @@ pub(super) fn check(
     if leader.term < vote.term {
         // A deposed leader's entries may have been replaced legitimately.
         return Ok(());
-    }
-    if mark.is_none() && state.trust.is_recovering() {
-        if acknowledged > last {
-            return Err(unavailable("the leader's release cannot send lost entries again"));
-        }
-        state.trust.note_leader_log(log_id(leader.term, acknowledged));
     }
     let named = [append.prev_log_id, append.leader_commit, mark.map(|mark| mark.last)];
     let mut ids = named.into_iter().flatten().chain(append.entries.iter().map(RaftEntry::log_id));

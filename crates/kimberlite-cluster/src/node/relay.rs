@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_engine::{BoxFuture, Caller, EngineResponse, Grants, TaggedResponse, without_tags};
+use kimberlite_engine::{BoxFuture, Caller, Grants, TaggedResponse};
 use kimberlite_wire::{
-    Error, ErrorCode, ErrorReason, Request as ClientRequest, Routing, SentTwice, Tagged,
+    Error, ErrorCode, ErrorReason, Operation, Request as ClientRequest, Response, Routing, SentTwice, Tagged,
 };
 use tokio::time::sleep;
 
@@ -20,7 +20,7 @@ use super::role::MISSED_HEARTBEATS;
 use super::state::{Node, Role};
 use crate::environment::{lock, unavailable};
 use crate::link::client::Link;
-use crate::link::relay::{RelayReply, RelayedRequest, RelayedResponse, RelayedWrite};
+use crate::link::relay::{RelayReply, RelayedWrite};
 use crate::link::request::Request;
 
 /// The most identities whose writes come over one link; its peer then opens another.
@@ -53,27 +53,13 @@ impl WriteRelay {
         shared.clone().map(|(leader, link)| WriteRelay { node: node.clone(), leader, link })
     }
 
-    /// Whether a request is one for [`WriteRelay::handle`].
+    /// Whether a request is one for [`WriteRelay::execute`].
     pub fn takes(request: &ClientRequest) -> bool {
         let operation = request.operation();
         operation.sent_twice() != SentTwice::Read && operation.routing() != Routing::Member
     }
 
-    /// Has the leader do a write, with the errors of [`crate::Member::handle`].
-    pub fn handle(
-        &self,
-        caller: &Caller,
-        request: ClientRequest,
-        payload: Bytes,
-        timeout: Duration,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        without_tags(request, payload, |request, payload| {
-            self.execute(caller, request, payload, timeout)
-        })
-    }
-
-    /// [`WriteRelay::handle`] for the current protocol, like [`crate::Member::execute`].
-    #[doc(hidden)]
+    /// Has the leader do a write, with the errors of [`crate::Member::execute`].
     pub fn execute(
         &self,
         caller: &Caller,
@@ -87,9 +73,7 @@ impl WriteRelay {
                 "the leader has changed; reconnect",
             ))));
         }
-        let feature = request.tags.first_required().unwrap_or(request.body.operation().name());
-        let request = RelayedRequest::new(request, &payload);
-        let sent = request.body.operation();
+        let operation = request.body.operation();
         let write = RelayedWrite {
             principal: caller.principal().to_string(),
             tenant_id: caller.tenant_id(),
@@ -102,13 +86,13 @@ impl WriteRelay {
             source: [caller.fingerprint(), caller.peer()].map(str::to_string),
             timeout,
             request,
+            payload,
         };
-        let feature = if write.grants.is_some() { "grants" } else { feature };
         let reply = link.call(Request::Relay(Box::new(write)));
         Box::pin(async move {
             let reply = tokio::select! {
                 biased;
-                reply = reply => reply.map_or_else(|error| rejection(feature, &error), Some),
+                reply = reply => reply.map_or_else(|error| rejection(operation, error), Some),
                 () = leader_lost(&node, leader, &link) => None,
             };
             let lost = || Error::new(ErrorCode::Closed, "the leader was lost during the write");
@@ -120,7 +104,7 @@ impl WriteRelay {
                 // The leader refuses this caller's later appends on that link.
                 lock(&node.relay).take_if(|(_, shared)| shared.is(&link));
             }
-            Ok(result?.decode(sent)?.into())
+            Ok(Tagged::<Response>::decode(operation, &result?)?.into())
         })
     }
 }
@@ -138,13 +122,14 @@ async fn leader_lost(node: &Node, leader: u64, link: &Link) {
     }
 }
 
-/// The result of a write that an older leader could not decode. Any other failure of the link
-/// leaves the outcome unknown.
-fn rejection(feature: &str, error: &Error) -> Option<RelayReply> {
-    (error.reason() == ErrorReason::UnknownRelayedWrite).then(|| {
-        let detail = format!("the leader does not support {feature}; upgrade it");
-        RelayReply(Err(Error::new(ErrorCode::VersionMismatch, detail)))
-    })
+/// The result of a write that was not sent because of the leader's release, or that the leader
+/// could not decode. Any other failure of the link leaves the outcome unknown.
+fn rejection(operation: Operation, error: Error) -> Option<RelayReply> {
+    if error.reason() == ErrorReason::UnknownRelayedWrite {
+        let detail = format!("the leader does not support {}; upgrade it", operation.name());
+        return Some(RelayReply(Err(Error::new(ErrorCode::VersionMismatch, detail))));
+    }
+    (error.code == ErrorCode::VersionMismatch).then_some(RelayReply(Err(error)))
 }
 
 /// The callers whose writes have come over one link.
@@ -163,13 +148,12 @@ impl RelayedCallers {
     ) -> BoxFuture<'static, RelayReply> {
         let RelayedWrite { principal, tenant_id, role, is_admin_of_all, requires_actor, .. } =
             write;
-        let RelayedWrite { allows_removal, actor, source, timeout, request, .. } = write;
+        let RelayedWrite { allows_removal, actor, source, timeout, request, payload, .. } = write;
         if self.0.len() >= MAX_CALLERS || !WriteRelay::takes(&request.body) {
             return Box::pin(std::future::ready(RelayReply(Err(node.refusal()))));
         }
-        let (sent, knows_tags) = (request.body.operation(), request.tags.is_some());
         let grants = write.grants.as_deref().map(Grants::parse).transpose();
-        let (grants, (request, payload)) = match grants.and_then(|g| Ok((g, request.upgrade()?))) {
+        let (grants, request) = match grants.and_then(|grants| Ok((grants, request.checked()?))) {
             Ok(checked) => checked,
             Err(error) => return Box::pin(std::future::ready(RelayReply(Err(error)))),
         };
@@ -195,8 +179,11 @@ impl RelayedCallers {
             Err(error) => Box::pin(std::future::ready(Err(error))),
         };
         Box::pin(async move {
-            let response = response.await.map(|response| response.split().0);
-            RelayReply(response.map(|response| RelayedResponse::new(&response, sent, knows_tags)))
+            RelayReply(response.await.map(|response| {
+                let mut body = Vec::new();
+                response.split().0.encode(&mut body);
+                body
+            }))
         })
     }
 }

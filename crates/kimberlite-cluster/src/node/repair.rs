@@ -39,9 +39,9 @@ pub(super) async fn run(
 /// Responds to another member's `RepairRequest`.
 pub(super) async fn serve(node: &Node, body: Vec<u8>) -> Vec<u8> {
     match RepairRequest::decode(&body) {
-        Ok(RepairRequest::Entries { indexes, may_pack }) => {
+        Ok(RepairRequest::Entries { indexes }) => {
             let entries = local_entries(node, indexes).await;
-            reply::encode(entries.map(|entries| EntriesReply { entries, may_pack }))
+            reply::encode(entries.map(|entries| EntriesReply { entries }))
         }
         Ok(RepairRequest::Verify { stream_id, from }) => {
             reply::encode(verify::serve(node, stream_id, from).await)

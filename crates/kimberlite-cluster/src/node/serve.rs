@@ -24,6 +24,7 @@ use super::{
 };
 use crate::environment::{Connection, Environment, lock, unavailable};
 use crate::link::frame::{FrameReader, HELLO_ID, frame};
+use crate::link::greeting;
 use crate::link::reply::{self, AppendReply, Report, VoteReply};
 use crate::link::request::{Addressee, Announcement, Request};
 use crate::types::RaftTypes;
@@ -134,7 +135,7 @@ fn is_write(request: &Request) -> bool {
 /// Decides when to tell the peer that its requests are making progress.
 #[derive(Default)]
 struct Pulses {
-    /// `None` unless the peer has asked for pulses; an older release would close the connection.
+    /// `None` until the peer has asked for pulses.
     ticks: Option<Interval>,
     /// Whether a part of a request has arrived since the last pulse.
     has_progress: bool,
@@ -194,6 +195,12 @@ fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Resul
     {
         let tail = node.tail.lock();
         tail.ended.clone().filter(|_| tail.trust.integrity.is_diverged).map_or(Ok(()), Err)?;
+    }
+    if let Request::Announce(from) = &request {
+        greeting::check_release(&from.info)?;
+    }
+    if let Some(sender) = request.raft_sender() {
+        node.links.check_release(sender)?;
     }
     check_election(node, &request)?;
     if let Request::Append(append, acknowledged, mark) = &request {

@@ -14,8 +14,8 @@ use crate::environment::{run_blocking, unavailable};
 use crate::link::repair::{RepairRequest, VerifyReply};
 use crate::link::request::Request;
 
-/// Fails if this member's copy is valid and another member's is not. Members that are unreachable,
-/// far behind or of an older release are skipped, so that `verify` works with a minority down.
+/// Fails if this member's copy is valid and another member's is not. Members that are unreachable
+/// or far behind are skipped, so that `verify` works with a minority down.
 /// Returns each of them as `address: reason`.
 pub(crate) async fn verify_peers(
     node: Arc<Node>,

@@ -70,9 +70,9 @@ impl Connection {
                 let response = match relay {
                     Some(relay) => {
                         trace::count("relayed writes");
-                        relay.handle(&caller, request, payload, Duration::from_secs(3_600)).await?
+                        relay.execute(&caller, request.into(), payload, Duration::from_secs(3_600)).await?
                     }
-                    None => member.handle(&caller, request, payload, None).await?,
+                    None => member.execute(&caller, request.into(), payload, None).await?,
                 };
                 let (mut stream, mut bytes) = (response.payload, Vec::new());
                 while let Some(stream) = &mut stream

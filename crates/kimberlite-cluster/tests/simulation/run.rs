@@ -91,7 +91,7 @@ fn fill_single_node(world: &World) {
     engine.ensure_tenant(TENANT).unwrap();
     let caller = engine.caller("writer", TENANT, Role::Writer, false);
     let call = |request, payload| {
-        in_real_time(engine.handle(&caller, request, payload, None)).unwrap().body
+        in_real_time(engine.execute(&caller, request.into(), payload, None, false)).unwrap().body
     };
     let (name, class) = STREAMS[0];
     let create = CreateStreamRequest { name: name.to_string(), data_class: class.number() };
@@ -239,7 +239,7 @@ fn check_audit(world: &World) {
     let caller = engine.caller("examiner", TENANT, Role::Admin, true);
     let sql = "SELECT group_concat(text) FROM _audit".to_string();
     let request = Request::Query(QueryRequest { sql, ..QueryRequest::default() });
-    let response = in_real_time(engine.handle(&caller, request, Default::default(), None));
+    let response = in_real_time(engine.execute(&caller, request.into(), Default::default(), None, false));
     let (mut rows, mut payload) = (response.unwrap().payload.unwrap(), Vec::new());
     while let Some(chunk) = in_real_time(poll_fn(|cx| rows.poll_chunk(cx, 1 << 20))) {
         payload.extend_from_slice(&chunk.unwrap());

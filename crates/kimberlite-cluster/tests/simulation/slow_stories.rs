@@ -67,7 +67,7 @@ pub fn a_leader_behind_a_slow_link_stays(world: &mut World, [leader, follower, _
     let caller = server.member.engine().caller("writer", TENANT, Role::Writer, false);
     let relay = server.member.relay().unwrap();
     let written = server.runtime.spawn(async move {
-        relay.handle(&caller, request, payload, Duration::from_secs(3_600)).await.map(drop)
+        relay.execute(&caller, request.into(), payload, Duration::from_secs(3_600)).await.map(drop)
     });
     wait(world, "the write ends", |_| written.is_finished());
     written.now_or_never().unwrap().unwrap().unwrap();

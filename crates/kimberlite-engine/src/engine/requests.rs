@@ -19,13 +19,24 @@ use crate::query;
 use crate::queue::{Deadline, Heartbeat, ReaderChange, RetentionChange};
 use crate::read;
 use crate::removal;
-use crate::response::{BoxFuture, TaggedResponse, ready, translating};
+use crate::response::{BoxFuture, TaggedResponse, ready};
 use crate::sync::lock;
 
 impl Engine {
-    /// [`Engine::handle_blocking`] for the current protocol: the request is not a twin, and both
-    /// it and the response may have tagged fields.
-    #[doc(hidden)]
+    /// Runs the operation that the request asks for; `payload` holds the events of an append.
+    ///
+    /// Appends and other writes are queued before this returns, so that the order of calls is the
+    /// order of appends. The calling thread hashes a large append first.
+    ///
+    /// `timeout` bounds waiting and queries. A write that has not begun by then is not made
+    /// (TIMEOUT); one that has begun is waited for. Dropping the future cancels reads and queries,
+    /// but not a write, which is under way.
+    ///
+    /// `may_block` lets the engine block this thread for an append: the thread then commits it by
+    /// itself if it is small and no other request waits, which saves waking two threads. Such a
+    /// call exceeds its deadline by as long as the disk takes. If the disk was slow before, the
+    /// commit thread waits for it instead. The future's first poll does the same for the audit
+    /// record of a read.
     pub fn execute(
         &self,
         caller: &Arc<Caller>,
@@ -35,10 +46,7 @@ impl Engine {
         may_block: bool,
     ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         let attempt = Attempt::of(&request.body);
-        let mut response = self.dispatch(caller, request, payload, timeout, may_block);
-        if let Some(translate) = caller.error_translation() {
-            response = translating(response, translate);
-        }
+        let response = self.dispatch(caller, request, payload, timeout, may_block);
         // A read-only database refuses every write, whoever asks for it.
         if self.inner.is_read_only && attempt.operation.sent_twice() != SentTwice::Read {
             return response;
@@ -298,16 +306,6 @@ impl Engine {
             }
             Request::Hello(_) => {
                 ready(Err(Error::protocol("hello opens a connection; it is not an operation here")))
-            }
-            Request::ReadStored(_)
-            | Request::FollowRetained(_)
-            | Request::FollowWith(_)
-            | Request::ClaimWith(_)
-            | Request::CommitChecked(_)
-            | Request::SetDeletingPolicy(_)
-            | Request::CopyLog(_) => {
-                let detail = format!("the twin {} was not upgraded", operation.name());
-                ready(Err(Error::new(ErrorCode::Internal, detail)))
             }
         }
     }

@@ -61,7 +61,7 @@ pub(crate) async fn prove(
         let ticket = deadline.bound("the audit record of a proof", ticket).await?;
         ticket.add(offsets.start, offsets.end);
     }
-    let payload = block_payload(reads, stream, offsets, &caller);
+    let payload = block_payload(reads, stream, offsets);
     Ok(TaggedResponse::streaming(Response::Prove(body), payload))
 }
 

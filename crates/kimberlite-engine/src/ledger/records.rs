@@ -43,7 +43,7 @@ pub(crate) fn read_ledger(
     };
     let page = ReadRequest { from_offset, max_bytes, max_events: u64::MAX, ..Default::default() };
     let range = read_range(&stream, &reads.loader, position, &page)?;
-    let payload = block_payload(&reads, stream, from_offset..range.end_offset, caller);
+    let payload = block_payload(&reads, stream, from_offset..range.end_offset);
     Ok(TaggedResponse::streaming(body(range.next_offset), payload))
 }
 

@@ -4,11 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::blocks::{BlockLoader, UnsentBytes};
-use crate::caller::Caller;
 use crate::errors;
 use crate::state::{CachedPage, Stream};
 
@@ -20,8 +18,6 @@ pub(super) struct BlockCursor {
     pub(super) cached_page: CachedPage,
     /// An offset in the next block to load.
     next: u64,
-    /// Whether the receiver can read blocks with attributes.
-    knows_attributes: bool,
     /// What remains of blocks that exceed a chunk. They are validated before any part is sent.
     unsent: UnsentBytes,
     /// Their first offset. They end at `next`.
@@ -41,14 +37,12 @@ impl BlockCursor {
         stream: Arc<Stream>,
         loader: BlockLoader,
         from_offset: u64,
-        caller: &Caller,
     ) -> BlockCursor {
         BlockCursor {
             stream,
             loader,
             cached_page: None,
             next: from_offset,
-            knows_attributes: caller.knows_attributes(),
             unsent_from: from_offset,
             erased: Vec::new(),
             unsent: UnsentBytes::default(),
@@ -98,7 +92,7 @@ impl BlockCursor {
         let mut end_offset = last.end_offset();
         self.unsent_from = first.first_offset;
         self.erased = self.stream.erased(first.first_offset..end_offset);
-        let mut bytes = match self.loader.load_checked(&self.stream, &blocks) {
+        let bytes = match self.loader.load_checked(&self.stream, &blocks) {
             // The intact blocks before the damage are returned first.
             Err(error) if error.code == ErrorCode::Corruption && blocks.len() > 1 => {
                 end_offset = first.end_offset();
@@ -106,13 +100,6 @@ impl BlockCursor {
             }
             bytes => bytes?,
         };
-        if let Some((at, offset)) = self.first_too_new(&bytes) {
-            if at == 0 {
-                return Err(self.too_new(offset));
-            }
-            bytes.truncate(at);
-            end_offset = offset;
-        }
         self.erased.retain_mut(|range| {
             range.end = range.end.min(end_offset);
             range.start < range.end
@@ -125,29 +112,5 @@ impl BlockCursor {
     fn next_unsent(&mut self, max_bytes: usize) -> Result<BlockChunk, Error> {
         let bytes = self.unsent.take(&self.loader, &self.stream, max_bytes)?;
         Ok(BlockChunk { bytes, end_offset: self.next })
-    }
-
-    /// Where in these bytes the first block begins that the receiver cannot read, and its offset.
-    fn first_too_new(&self, blocks: &[u8]) -> Option<(usize, u64)> {
-        if self.knows_attributes {
-            return None;
-        }
-        let mut at = 0;
-        loop {
-            let header = BlockHeader::decode(blocks.get(at..)?).ok()?;
-            if header.has_attributes() {
-                return Some((at, header.first_offset));
-            }
-            at += header.block_len();
-        }
-    }
-
-    fn too_new(&self, offset: u64) -> Error {
-        let detail = format!(
-            "stream {} has events with attributes at offset {offset}, which this client is \
-             too old to read; upgrade its SDK, or read them by SQL",
-            self.stream.identity.stream_id
-        );
-        Error::new(ErrorCode::VersionMismatch, detail)
     }
 }

@@ -74,10 +74,8 @@ pub(crate) async fn read_events(
     }
     let next_offset = range.next_offset;
     let body = Response::Read(ReadResponse { next_offset, position });
-    // Older clients verify chains without `from_disk`.
-    let may_cache = !tags.or_default(tag::FROM_DISK) && caller.speaks_version_4();
-    let loader = if may_cache { &reads.cached_loader } else { &reads.loader };
-    let mut cursor = BlockCursor::new(stream, loader.clone(), request.from_offset, &caller);
+    let loader = if tags.or_default(tag::FROM_DISK) { &reads.loader } else { &reads.cached_loader };
+    let mut cursor = BlockCursor::new(stream, loader.clone(), request.from_offset);
     cursor.cached_page =
         range.page.filter(|page| page.holds(request.stream_id, request.from_offset));
     let (end, applied) = (range.end_offset, reads.applied.clone());
@@ -90,9 +88,8 @@ pub(crate) fn block_payload(
     reads: &ReadPath,
     stream: Arc<Stream>,
     offsets: Range<u64>,
-    caller: &Caller,
 ) -> Box<dyn PayloadStream> {
-    let cursor = BlockCursor::new(stream, reads.loader.clone(), offsets.start, caller);
+    let cursor = BlockCursor::new(stream, reads.loader.clone(), offsets.start);
     let applied = reads.applied.clone();
     Box::new(ReadPayload { cursor, end: offsets.end, applied, has_sent: false })
 }

@@ -1,4 +1,4 @@
-//! The operations `read_log` and `copy_log`: the log's applied entries, for backups and repairs.
+//! The operation `read_log`: the log's applied entries, for backups and repairs.
 //! They never contain removed events, even before compaction.
 
 use std::collections::BTreeSet;
@@ -22,10 +22,10 @@ use crate::state::Catalogue;
 /// About how much is encoded at a time, unless an entry is longer.
 const RUN_BYTES: usize = 256 << 10;
 
-fn outdated(state: &str, risk: &str) -> Error {
+fn unprotected(state: &str, risk: &str) -> Error {
     let detail = format!(
-        "the database {state}, and a backup program that uses read_log would {risk}. Upgrade the \
-         kimberlite CLI, or use copy_log"
+        "the database {state}, and a backup program that does not protect its copy would {risk}. \
+         Set protects_copy in read_log, or call copy_log"
     );
     Error::new(ErrorCode::VersionMismatch, detail)
 }
@@ -44,7 +44,7 @@ pub(crate) async fn read_log(
     reads.loader.later_removals.check_all()?;
     let protects_copy = tags.or_default(tag::PROTECTS_COPY);
     if !protects_copy && is_encrypted {
-        return Err(outdated("is encrypted", "copy it in plaintext"));
+        return Err(unprotected("is encrypted", "copy it in plaintext"));
     }
     let ReadLogRequest { from_index, max_bytes, wait_ms } = request;
     if from_index == 0 {
@@ -85,7 +85,7 @@ pub(crate) async fn read_log(
     // The backup asks for the records of what was redacted, which must be visible by then.
     reads.wait_for_position(last_removal, &mut deadline).await?;
     if !protects_copy && last_removal > 0 {
-        return Err(outdated("has removed events", "restore them"));
+        return Err(unprotected("has removed events", "restore them"));
     }
     // Only a backup waits, and only after it has stored what it got: its other reads run ahead of
     // its writes, which may fail.

@@ -42,7 +42,7 @@ pub(crate) async fn subscribe(
         ticket = Some(deadline.bound("the audit record of a subscription", record).await?);
     }
     let body = Response::Subscribe(SubscribeResponse { next_offset, position });
-    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset, &caller);
+    let cursor = BlockCursor::new(stream, reads.loader.clone(), request.from_offset);
     let (waiter, recording, held) = (WaiterId::default(), None, Bytes::new());
     let payload = Subscription {
         reads,

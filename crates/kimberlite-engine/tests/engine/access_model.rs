@@ -9,11 +9,11 @@ use kimberlite_engine::{
 };
 use kimberlite_log::{FaultyDisk, LogEntry, RestoredLog, visit_intact_entries};
 use kimberlite_wire::block::BlockView;
-use kimberlite_wire::runs::RunView;
 use kimberlite_wire::*;
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
+use crate::follow_small_blocks::runs_in;
 use crate::support::*;
 
 const STREAMS: [&str; 3] = ["Visits", "labs", "back\\slash"];
@@ -112,20 +112,16 @@ impl History {
 
     /// Notes the blocks or runs in `bytes`; see [`Subscriber::from_offset`].
     fn note_payload(&mut self, name: &str, mut bytes: &[u8], from_offset: Option<u64>) {
+        let Some(from_offset) = from_offset else {
+            for run in runs_in(bytes) {
+                run.offsets().for_each(|offset| self.note(name, run.place.stream_id, offset, true));
+            }
+            return;
+        };
         while !bytes.is_empty() {
-            let (stream_id, offsets, len): (_, Vec<u64>, _) = if from_offset.is_some() {
-                let (block, len) = BlockView::parse(bytes).unwrap().unwrap();
-                (
-                    block.header.stream_id,
-                    (block.header.first_offset..block.end_offset()).collect(),
-                    len,
-                )
-            } else {
-                let (run, len) = RunView::parse(bytes).unwrap().unwrap();
-                (run.place.stream_id, run.offsets().collect(), len)
-            };
-            for offset in offsets {
-                self.note(name, stream_id, offset, Some(offset) >= from_offset);
+            let (block, len) = BlockView::parse(bytes).unwrap().unwrap();
+            for offset in block.header.first_offset..block.end_offset() {
+                self.note(name, block.header.stream_id, offset, offset >= from_offset);
             }
             bytes = &bytes[len..];
         }

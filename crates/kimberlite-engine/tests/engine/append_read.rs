@@ -223,7 +223,7 @@ fn reads_wait_for_a_position() {
     request.min_position = u64::MAX;
     let timeout = std::time::Duration::from_millis(30);
     let started = std::time::Instant::now();
-    let late = engine.handle(&writer.caller, Request::Read(request), Bytes::new(), Some(timeout));
+    let late = engine.execute(&writer.caller, Request::Read(request).into(), Bytes::new(), Some(timeout), false);
     assert_eq!(code(block_on(late)), ErrorCode::Timeout);
     assert!(started.elapsed() >= timeout);
 }
@@ -294,4 +294,21 @@ fn threads_share_a_database_in_memory() {
         late.join().unwrap()
     });
     assert_eq!(refused, Some(ErrorCode::Closed));
+}
+
+/// Readers get a block without the number under which the log stores its writer.
+#[test]
+fn blocks_are_sent_without_their_writer_number() {
+    let engine = memory();
+    let writer = writer(&engine);
+    let stream_id = writer.stream("s");
+    writer.append(stream_id, &[b"a"]).unwrap();
+    for chunk_bytes in [1, 61, 1 << 18] {
+        let request = ReadRequest { stream_id, max_events: 1, ..Default::default() };
+        let payload = writer.call(Request::Read(request)).unwrap().payload.unwrap();
+        let block = drain(payload, chunk_bytes).unwrap();
+        assert_eq!((block.len(), &block[56..64], parse(&block).len()), (136, &[0; 8][..], 1));
+    }
+    let written_by = writer.query("SELECT written_by FROM s").unwrap();
+    assert_eq!(written_by, [[Value::String("writer".into())]]);
 }

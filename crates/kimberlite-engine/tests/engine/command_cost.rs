@@ -180,7 +180,7 @@ fn excerpts_notice_damage_and_erasure() {
 fn the_block_cache_serves_only_reads() {
     let folder = tempfile::tempdir().unwrap();
     let client = root(&ledger::signing(counted(folder.path(), 64 << 20)));
-    let caller = client.caller.allowing_removal(true).speaking(PROTOCOL_VERSION);
+    let caller = client.caller.allowing_removal(true);
     let client = Client { caller: Arc::new(caller), ..client };
     client.engine.enable_removal();
     client.engine.set_block_cache_bytes(146_000);
@@ -207,15 +207,10 @@ fn the_block_cache_serves_only_reads() {
     let stream = client.stream("account");
     append(&client, stream, &[NewEvent::new("<event>").subject("s")]);
     damage(&disk, "<event>");
-    let [old, client] = [3, PROTOCOL_VERSION]
-        .map(|version| Client { caller: client.caller.speaking(version).into(), ..client.clone() });
     let request = ReadRequest { stream_id: stream, max_events: 1, ..Default::default() };
-    assert_eq!(client.read(request.clone()).unwrap().1.len(), 1);
+    assert_eq!(client.read(request).unwrap().1.len(), 1);
     assert!(!client.verify(stream).is_ok_and(|verified| verified.valid));
-    assert_eq!(code(old.read(ReadRequest { max_events: 9, ..request })), ErrorCode::Corruption);
-    let stored = ReadStoredRequest { stream_id: stream, max_events: 9, ..Default::default() };
-    let payload = client.call(Request::ReadStored(stored)).unwrap().payload.unwrap();
-    assert_eq!(code(drain(payload, 1 << 18)), ErrorCode::Corruption);
+    assert_eq!(code(client.read_from_disk(stream, 0)), ErrorCode::Corruption);
 }
 
 /// Listing the block of the previous command takes no read either.
@@ -301,7 +296,6 @@ fn repeated_reads_fill_the_block_cache() {
     (0..5).for_each(|n| _ = client.append(stream, &[&[n]]).unwrap());
     client.engine.close();
     let client = writer(&counted(folder.path(), 1 << 16));
-    let client = Client { caller: client.caller.speaking(PROTOCOL_VERSION).into(), ..client };
     client.engine.set_block_cache_bytes(1 << 20);
     let reads = [0; 3].map(|_| work_of(|| assert_eq!(client.data(stream).len(), 5)).reads);
     assert!(reads[0] > 0 && reads[2] == 0, "{reads:?}");

@@ -21,8 +21,6 @@ struct CatchUp {
 }
 
 fn catch_up(client: &Client, from: u64, filter: &EventFilter) -> CatchUp {
-    let client =
-        Client { caller: client.caller.speaking(PROTOCOL_VERSION).into(), ..client.clone() };
     let (mut place, upto) = (Place::before(from), client.engine.position());
     let request = FollowRequest { from: place, filter: filter.clone(), ..Default::default() };
     let mut payload = client.call(Request::Follow(request)).unwrap().payload.unwrap();
@@ -50,7 +48,7 @@ fn accounts(client: &Client, count: usize, class: DataClass) -> Vec<u64> {
         client.start(Request::CreateStream(request), Default::default())
     };
     let id_of = |started| match block_on(started) {
-        Ok::<_, Error>(kimberlite_engine::EngineResponse {
+        Ok::<_, Error>(kimberlite_engine::TaggedResponse {
             body: Response::CreateStream(new),
             ..
         }) => new.stream_id,

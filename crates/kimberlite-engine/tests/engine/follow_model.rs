@@ -13,6 +13,7 @@ use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
+use crate::follow_small_blocks::runs_in;
 use crate::support::{ANY, Client, block_on, client, next_chunk, rounds};
 
 const STREAMS: [(&str, DataClass); 4] = [
@@ -338,17 +339,27 @@ impl Follower {
 
     fn add(&mut self, chunk: &[u8]) {
         self.unparsed.extend_from_slice(chunk);
-        while let Some((run, len)) = RunView::parse(&self.unparsed).unwrap() {
+        let mut len = 0;
+        loop {
+            let end = len + RunView::min_len(&self.unparsed[len..]).unwrap();
+            if end > self.unparsed.len() {
+                break;
+            }
+            len = end;
+        }
+        let complete = Vec::from_iter(self.unparsed.drain(..len));
+        for run in runs_in(&complete) {
             let text = |attribute, at| {
                 let value = run.attributes.column(attribute).and_then(|mut column| column.nth(at));
                 String::from_utf8(value.unwrap_or_default().to_vec()).unwrap()
             };
             for (at, (offset, data)) in run.offsets().zip(run.events.iter()).enumerate() {
+                let source = run.source().unwrap();
                 self.events.push(Followed {
                     place: Place { offset, ..run.place },
-                    stream: run.stream.into(),
-                    written_by: run.origin.written_by.into(),
-                    acting_for: run.origin.acting_for.into(),
+                    stream: source.stream.into(),
+                    written_by: source.origin.written_by.into(),
+                    acting_for: source.origin.acting_for.into(),
                     event_type: text(Attribute::Type, at),
                     subject: text(Attribute::Subject, at),
                     data: (data.len(), data.last().copied()),
@@ -358,7 +369,6 @@ impl Follower {
                 assert!(run.place >= self.progress);
                 self.progress = run.place;
             }
-            self.unparsed.drain(..len);
         }
     }
 

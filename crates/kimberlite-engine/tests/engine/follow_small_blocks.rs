@@ -68,36 +68,29 @@ pub fn runs_in(mut chunk: &[u8]) -> Vec<RawRun<'_>> {
     runs
 }
 
-/// Also checks that versions 3 and 4 of the protocol get the same runs, and only 4 gets batches.
+/// The events of a subscription up to a position, and the error that came before it, if any.
 pub fn receive(
     client: &Client,
-    request: Request,
+    request: impl Into<Tagged<Request>>,
     upto: u64,
 ) -> (Vec<ModelEvent>, Option<ErrorCode>) {
-    let [old, new] = [3, 4].map(|version| {
-        let client = Client { caller: client.caller.speaking(version).into(), ..client.clone() };
-        let mut payload = client.call(request.clone()).unwrap().payload.unwrap();
-        let (mut found, mut origins) = (Vec::new(), Vec::new());
-        loop {
-            let chunk = match next_chunk(&mut *payload, 1 << 20).unwrap() {
-                Ok(chunk) => chunk,
-                Err(error) => return (found, Some(error.code), origins),
-            };
-            assert!(version == 4 || !RunBatch::is_at(&chunk));
-            for run in runs_in(&chunk) {
-                for (offset, data) in run.offsets().zip(run.events.iter()) {
-                    let stream = run.source().unwrap().stream.into();
-                    found.push((Place { offset, ..run.place }, stream, data.to_vec()));
-                    origins.push((run.texts.to_vec(), run.timestamp_ns));
-                }
-                if run.place.position > upto {
-                    return (found, None, origins);
-                }
+    let mut payload = client.call(request).unwrap().payload.unwrap();
+    let mut found = Vec::new();
+    loop {
+        let chunk = match next_chunk(&mut *payload, 1 << 20).unwrap() {
+            Ok(chunk) => chunk,
+            Err(error) => return (found, Some(error.code)),
+        };
+        for run in runs_in(&chunk) {
+            for (offset, data) in run.offsets().zip(run.events.iter()) {
+                let stream = run.source().unwrap().stream.into();
+                found.push((Place { offset, ..run.place }, stream, data.to_vec()));
+            }
+            if run.place.position > upto {
+                return (found, None);
             }
         }
-    });
-    assert!(old == new);
-    (new.0, new.1)
+    }
 }
 
 /// Whatever share of the log a subscription wants, it gets exactly its events. Damage ends it at
@@ -147,7 +140,7 @@ fn scans_respect_removals() {
         assert_eq!(follow(&site, Place::default(), "", upto), (vec![], Some(ErrorCode::Removed)));
         assert_eq!(follow(&site, Place::default(), "s-4", upto).1, None);
         assert!(
-            receive(&site, Request::FollowRetained(Default::default()), upto)
+            receive(&site, skipping_expired(Default::default()), upto)
                 == (events.clone(), None)
         );
         site.compact();

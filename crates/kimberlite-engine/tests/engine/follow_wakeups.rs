@@ -36,7 +36,7 @@ impl Sleeper {
         sleeper
     }
 
-    pub fn open(client: &Client, request: Request) -> Sleeper {
+    pub fn open(client: &Client, request: impl Into<Tagged<Request>>) -> Sleeper {
         let payload = client.call(request).unwrap().payload.unwrap();
         Sleeper { payload, woken: Arc::default(), place: Place::default() }
     }

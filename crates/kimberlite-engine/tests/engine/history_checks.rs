@@ -1,8 +1,8 @@
 //! The evidence with which subscriptions resume.
 
-use kimberlite_wire::runs::RunView;
 use kimberlite_wire::*;
 
+use crate::follow_small_blocks::runs_in;
 use crate::removal::site::*;
 use crate::support::*;
 
@@ -21,12 +21,12 @@ fn evidence_outlives_removals() {
         let follow = Request::Follow(FollowRequest { stream_id, ..Default::default() });
         let (mut payload, mut events) = (site.call(follow).unwrap().payload.unwrap(), 0);
         while events < 8 {
-            let (chunk, mut at) = (next_chunk(&mut *payload, 1 << 20).unwrap().unwrap(), 0);
-            while let Some((run, len)) = RunView::parse(&chunk[at..]).unwrap() {
+            let chunk = next_chunk(&mut *payload, 1 << 20).unwrap().unwrap();
+            for run in runs_in(&chunk) {
                 let position = if stream_id == 0 { run.place.position } else { 0 };
                 let offset = run.place.offset + u64::from(run.events.count());
                 evidence.push((Place { position, offset, ..run.place }, run.timestamp_ns));
-                (at, events) = (at + len, events + run.events.count());
+                events += run.events.count();
             }
         }
     }
@@ -109,8 +109,8 @@ fn a_saved_place_must_match_the_log() {
     let check_all = || {
         let follow = |(position, stream_id, offset)| {
             let from = Place { position, stream_id, offset };
-            let request = FollowRetainedRequest { from, ..Default::default() };
-            site.call(Request::FollowRetained(request)).map(drop).map_err(|error| error.code)
+            let request = FollowRequest { from, ..Default::default() };
+            site.call(skipping_expired(request)).map(drop).map_err(|error| error.code)
         };
         let next = site.engine.position() + 1;
         let bounds = [(at, other, 0), (at, s, ANY), (at, ANY, ANY), (0, s, 3), (next, 0, 0)];
@@ -147,15 +147,11 @@ fn a_commit_from_another_history_is_rejected() {
     let copy = Site::open(original.disk.duplicate(), START_NS + 1_000_000_000, None);
     let [seen, _] = [&original, &copy].map(|site| site.append(s, &[b"x"]).unwrap());
     let place = Place { position: seen.position, stream_id: s, offset: 1 };
-    let commit = Request::CommitChecked(CommitCheckedRequest {
-        name: "r".into(),
-        owner: 7,
-        place,
-        release: false,
-        seen_position: seen.position,
-        seen_timestamp_ns: seen.timestamp_ns,
-    });
+    let commit = CommitReaderRequest { name: "r".into(), owner: 7, place, release: false };
+    let commit = Tagged::from(Request::CommitReader(commit))
+        .with(tag::SEEN_POSITION, seen.position)
+        .with(tag::SEEN_TIMESTAMP_NS, seen.timestamp_ns);
     assert_eq!(code(copy.call(commit.clone()).map(drop)), ErrorCode::OffsetOutOfRange);
-    assert!(matches!(original.call(commit).unwrap().body, Response::CommitChecked(_)));
+    assert!(matches!(original.call(commit).unwrap().body, Response::CommitReader(_)));
     assert_eq!([claim(&original), claim(&copy)], [place, Place::default()]);
 }

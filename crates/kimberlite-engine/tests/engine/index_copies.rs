@@ -18,15 +18,39 @@ use crate::state::names;
 use crate::support::*;
 
 fn open_site(disk: FaultyDisk, now_ns: u64) -> Site {
-    let mut site = Site::open(disk, now_ns, None);
-    site.officer.caller = Arc::new(site.caller.speaking(PROTOCOL_VERSION));
+    let site = Site::open(disk, now_ns, None);
     site.engine.configure_index_copies(None).unwrap();
     site
 }
 
-/// The same caller with a protocol version whose reads use only the log.
-fn from_log(site: &Site) -> Client {
-    Client { caller: Arc::new(site.caller.speaking(3)), ..site.officer.clone() }
+/// An event as the log stores it.
+struct StoredEvent {
+    offset: u64,
+    event_type: String,
+    subject: String,
+    /// The commit time, and the data and attributes as [`received`] shows them.
+    shown: [String; 2],
+}
+
+/// A stream's first retained offset, and its events from there on, without using any copy.
+fn from_log(site: &Site, stream_id: u64) -> (u64, Vec<StoredEvent>) {
+    let first = site.read_from_disk(stream_id, 0).map_or_else(|expired| expired.value, |_| 0);
+    let mut events = Vec::new();
+    for block in blocks(&site.read_from_disk(stream_id, first).unwrap()) {
+        for (index, data) in block.events().enumerate() {
+            let value = |attribute| {
+                block.attributes().column(attribute).map_or(&[][..], |mut c| c.nth(index).unwrap())
+            };
+            let content = format!("{data:?} {:?}", Attribute::ALL.map(value));
+            events.push(StoredEvent {
+                offset: block.header.first_offset + index as u64,
+                event_type: lossy(value(Attribute::Type)),
+                subject: lossy(value(Attribute::Subject)),
+                shown: [block.header.timestamp_ns.to_string(), content],
+            });
+        }
+    }
+    (first, events)
 }
 
 fn by_subjects(stream_id: u64, subjects: &[&str]) -> Request {
@@ -149,7 +173,8 @@ fn reads_are_the_same_with_and_without_copies() {
 }
 
 fn compare_reads(site: &Site, stream_id: u64, subjects: [String; 2]) {
-    let ([a, b], log) = (subjects.each_ref().map(String::as_str), from_log(site));
+    let [a, b] = subjects.each_ref().map(String::as_str);
+    let (first, stored) = from_log(site, stream_id);
     let backwards = |filter, max_events| {
         let (before_offset, skip_expired) = (u64::MAX, true);
         Request::ReadBackwards(ReadBackwardsRequest {
@@ -161,20 +186,28 @@ fn compare_reads(site: &Site, stream_id: u64, subjects: [String; 2]) {
             ..Default::default()
         })
     };
-    for request in [
-        by_subjects(stream_id, &[a]),
-        by_subjects(stream_id, &[a, b]),
-        backwards(filter(&["a"], &[b]), 3),
-        backwards(filter(&[], &[]), 20),
-    ] {
-        let found =
-            [&site.officer, &log].map(|it| received(it, request.clone()).map_err(|e| e.code));
-        assert_eq!(found[0], found[1], "{request:?}");
+    let compare = |request: Request, matches: &dyn Fn(&StoredEvent) -> bool, newest: usize| {
+        let mut expected = Vec::from_iter(stored.iter().filter(|event| matches(event)));
+        expected.drain(..expected.len().saturating_sub(newest));
+        let found = received(site, request.clone()).unwrap();
+        assert_eq!(found.len(), expected.len(), "{request:?}");
+        for ((offset, shown), event) in found.iter().zip(expected) {
+            let [time, content] = &event.shown;
+            assert_eq!(*offset, event.offset, "{request:?}");
+            assert!(shown.contains(time) && shown.ends_with(content), "{request:?}: {shown}");
+        }
+    };
+    for subjects in [&[a][..], &[a, b]] {
+        let mut request = by_subjects(stream_id, subjects);
+        if let Request::ReadFiltered(read) = &mut request {
+            read.from_offset = first;
+        }
+        compare(request, &|event| subjects.contains(&event.subject.as_str()), usize::MAX);
     }
+    compare(backwards(filter(&["a"], &[b]), 3), &|it| it.event_type == "a" && it.subject == b, 3);
+    compare(backwards(filter(&[], &[]), 20), &|_| true, 20);
     let from = site.info(stream_id).unwrap().next_offset.saturating_sub(20);
-    let blocks =
-        [&site.officer, &log].map(|it| it.raw_read(stream_id, from, 5000).map_err(|e| e.code));
-    assert_eq!(blocks[0], blocks[1]);
+    assert_eq!(site.raw_read(stream_id, from, 5000), site.read_from_disk(stream_id, from));
 }
 
 /// Reads take nothing from a segment whose events are copied, but the checks see its damage.
@@ -197,11 +230,8 @@ fn only_ordinary_reads_use_copies() {
     assert_eq!(received(&site, by_subjects(shared, &["s/7"])), Ok(expected));
     assert_eq!(site.data(own), [b"<own>"]);
     assert!(site.engine.damage().places().is_empty());
-    assert_eq!(
-        code(received(&from_log(&site), by_subjects(shared, &["s/7"]))),
-        ErrorCode::Corruption
-    );
-    assert_eq!(code(from_log(&site).raw_read(own, 0, 5000)), ErrorCode::Corruption);
+    assert_eq!(code(site.read_from_disk(shared, 0)), ErrorCode::Corruption);
+    assert_eq!(code(site.read_from_disk(own, 0)), ErrorCode::Corruption);
     assert_eq!(code(site.proof(own, 0, 0)), ErrorCode::Corruption);
     assert!(!site.verify(own).unwrap().valid && !site.verify(shared).unwrap().valid);
 }
@@ -322,7 +352,6 @@ fn the_fixture_opens() {
     unpack(fixture.as_ref(), folder.path());
     let options = EngineOptions::folder(folder.path());
     let admin = root(&Engine::open(EngineOptions { read_only: true, ..options.clone() }).unwrap());
-    let admin = Client { caller: Arc::new(admin.caller.speaking(PROTOCOL_VERSION)), ..admin };
     let stream = admin.id_of("accounts").unwrap();
     assert_eq!(received(&admin, by_subjects(stream, &["s/7"])).unwrap().len(), 5);
     assert!(admin.engine.has_index_copies() && admin.verify(stream).unwrap().valid);

@@ -37,7 +37,6 @@ mod ledger_recovery;
 mod matrix;
 mod misplaced;
 mod model;
-mod old_clients;
 mod query;
 mod query_audit;
 mod query_threads;

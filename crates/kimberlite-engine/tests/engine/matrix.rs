@@ -3,7 +3,7 @@
 //! the contract, so that a mistake there shows.
 
 use bytes::Bytes;
-use kimberlite_engine::{Engine, EngineResponse};
+use kimberlite_engine::{Engine, TaggedResponse};
 use kimberlite_wire::*;
 
 use crate::support::*;
@@ -28,11 +28,10 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 53] = [
+const OPERATIONS: [(Operation, Role); 47] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
-    (Operation::ReadStored, Role::Reader),
     (Operation::Subscribe, Role::Reader),
     (Operation::Query, Role::Reader),
     (Operation::Verify, Role::Reader),
@@ -52,11 +51,8 @@ const OPERATIONS: [(Operation, Role); 53] = [
     (Operation::Follow, Role::Reader),
     (Operation::ClaimReader, Role::Reader),
     (Operation::CommitReader, Role::Reader),
-    (Operation::CommitChecked, Role::Reader),
     (Operation::ListReaders, Role::Reader),
     (Operation::DeleteReader, Role::Reader),
-    (Operation::FollowWith, Role::Reader),
-    (Operation::ClaimWith, Role::Reader),
     (Operation::GroupHeartbeat, Role::Reader),
     (Operation::DescribeGroup, Role::Reader),
     (Operation::ResolveParked, Role::Reader),
@@ -72,12 +68,10 @@ const OPERATIONS: [(Operation, Role); 53] = [
     (Operation::SettleErasure, Role::Admin),
     (Operation::Expire, Role::Admin),
     (Operation::DeleteStream, Role::Admin),
-    (Operation::SetDeletingPolicy, Role::Admin),
     (Operation::RemovalStatus, Role::Admin),
     (Operation::PendingReaders, Role::Admin),
     (Operation::ClockStatus, Role::Admin),
     (Operation::ConfirmClock, Role::Admin),
-    (Operation::FollowRetained, Role::Reader),
     (Operation::ListTenants, Role::Admin),
     (Operation::TenantUsage, Role::Admin),
     (Operation::CreateTenant, Role::Admin),
@@ -85,13 +79,12 @@ const OPERATIONS: [(Operation, Role); 53] = [
 ];
 
 /// The operations about the whole database.
-const FOR_OPERATORS: [Operation; 8] = [
+const FOR_OPERATORS: [Operation; 7] = [
     Operation::MoveTenant,
     Operation::SetQuota,
     Operation::CopyRemovals,
     Operation::ReportBackup,
     Operation::ReadLog,
-    Operation::CopyLog,
     Operation::ClusterStatus,
     Operation::ChangeCluster,
 ];
@@ -162,11 +155,6 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
             payload_crc: events(["x"]).crc(),
             ..Default::default()
         }),
-        Operation::ReadStored => Request::ReadStored(ReadStoredRequest {
-            stream_id,
-            max_events: 1,
-            ..Default::default()
-        }),
         Operation::Read => {
             Request::Read(ReadRequest { stream_id, max_events: 1, ..Default::default() })
         }
@@ -222,9 +210,6 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         Operation::DeleteTenant => {
             Request::DeleteTenant(DeleteTenantRequest { tenant_id: other_tenant })
         }
-        Operation::CopyLog => {
-            Request::CopyLog(CopyLogRequest { from_index: 1, ..Default::default() })
-        }
         Operation::ReadLog => {
             Request::ReadLog(ReadLogRequest { from_index: 1, ..Default::default() })
         }
@@ -266,20 +251,11 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         Operation::ClaimReader => {
             Request::ClaimReader(ClaimReaderRequest { name, owner: 1, ..Default::default() })
         }
-        Operation::CommitChecked => {
-            Request::CommitChecked(CommitCheckedRequest { name, owner: 1, ..Default::default() })
-        }
         Operation::CommitReader => {
             Request::CommitReader(CommitReaderRequest { name, owner: 1, ..Default::default() })
         }
         Operation::ListReaders => Request::ListReaders(ListReadersRequest {}),
         Operation::DeleteReader => Request::DeleteReader(DeleteReaderRequest { name }),
-        Operation::FollowWith => {
-            Request::FollowWith(FollowWithRequest { stream_id, ..Default::default() })
-        }
-        Operation::ClaimWith => {
-            Request::ClaimWith(ClaimWithRequest { name, owner: 1, ..Default::default() })
-        }
         Operation::GroupHeartbeat => {
             Request::GroupHeartbeat(GroupHeartbeatRequest { name, worker: 1, ..Default::default() })
         }
@@ -293,9 +269,6 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         Operation::RewindReader => {
             Request::RewindReader(RewindReaderRequest { name, to_position: 0 })
         }
-        Operation::FollowRetained => {
-            Request::FollowRetained(FollowRetainedRequest { stream_id, ..Default::default() })
-        }
         Operation::Erase => {
             Request::Erase(EraseRequest { reference: name, stream_id, ..Default::default() })
         }
@@ -305,7 +278,6 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         Operation::DeleteStream => {
             Request::DeleteStream(DeleteStreamRequest { stream_id, dry_run: false })
         }
-        Operation::SetDeletingPolicy => Request::SetDeletingPolicy(Default::default()),
         Operation::Expire => Request::Expire(ExpireRequest::default()),
         Operation::PendingReaders => {
             Request::PendingReaders(PendingReadersRequest { reference: "r".into() })
@@ -364,7 +336,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         ConfirmClock => InvalidArgument,
         // No role includes allow_removal.
         SetPolicy | ReleaseHold | Erase | SettleErasure | Expire => PermissionDenied,
-        DeleteStream | SetDeletingPolicy => PermissionDenied,
+        DeleteStream => PermissionDenied,
         PlaceHold if target != Target::Own => StreamNotFound,
         // Names that begin with an underscore are reserved.
         CreateStream if target == Target::Audit => InvalidArgument,
@@ -372,16 +344,15 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         Verify | StreamInfo if target == Target::Audit && role == Role::Admin => Ok,
         Verify | StreamInfo if target == Target::Audit => PermissionDenied,
         Append | Read | Subscribe | Verify | StreamInfo if target != Target::Own => StreamNotFound,
-        AppendIf | Transact | ReadFiltered | ReadBackwards | Follow | FollowRetained
-        | FollowWith
+        AppendIf | Transact | ReadFiltered | ReadBackwards | Follow
             if target != Target::Own =>
         {
             StreamNotFound
         }
         Prove | ReadLedger if target == Target::Audit => PermissionDenied,
-        Prove | CheckHistory | ReadStored if target != Target::Own => StreamNotFound,
+        Prove | CheckHistory if target != Target::Own => StreamNotFound,
         // Nobody has claimed it.
-        CommitReader | CommitChecked => ReaderTaken,
+        CommitReader => ReaderTaken,
         DescribeGroup | ResolveParked | RewindReader => InvalidArgument,
         Query if target == Target::Others => QuerySyntax,
         Query if target == Target::Audit && role < Role::Admin => PermissionDenied,
@@ -399,10 +370,10 @@ fn outcome(client: &Client, request: Request) -> ErrorCode {
     let follows = request.operation().is_endless() && !streams;
     match block_on(client.start(request, payload)) {
         Err(error) => error.code,
-        Ok(EngineResponse { payload: Some(mut payload), .. }) if follows => {
+        Ok(TaggedResponse { payload: Some(mut payload), .. }) if follows => {
             next_chunk(&mut *payload, 1 << 18).unwrap().map_or_else(|e| e.code, |_| ErrorCode::Ok)
         }
-        Ok(EngineResponse { payload: Some(payload), .. }) if !streams => {
+        Ok(TaggedResponse { payload: Some(payload), .. }) if !streams => {
             drain(payload, 1 << 18).map_or_else(|error| error.code, |_| ErrorCode::Ok)
         }
         Ok(_) => ErrorCode::Ok,
@@ -449,12 +420,12 @@ fn every_combination_has_the_expected_result() {
 #[test]
 fn require_actor_covers_access_and_removal() {
     use Operation::*;
-    let reads = [Read, ReadStored, ReadFiltered, ReadBackwards, Query, Prove, ReadLog, CopyLog];
-    let follows = [Subscribe, Follow, FollowRetained, FollowWith];
-    let claims = [ClaimReader, ClaimWith, GroupHeartbeat];
+    let reads = [Read, ReadFiltered, ReadBackwards, Query, Prove, ReadLog];
+    let follows = [Subscribe, Follow];
+    let claims = [ClaimReader, GroupHeartbeat];
     let writes = [Append, AppendIf, Transact];
     let removals = [Erase, SettleErasure, Expire, DeleteStream, DeleteTenant, MoveTenant];
-    let rules = [SetPolicy, SetDeletingPolicy, ReleaseHold, ConfirmClock];
+    let rules = [SetPolicy, ReleaseHold, ConfirmClock];
     let covered = [&reads[..], &follows, &claims, &writes, &removals, &rules].concat();
     for operation in OPERATIONS.map(|(operation, _)| operation).into_iter().chain(FOR_OPERATORS) {
         let database = database_for(operation);
@@ -470,8 +441,7 @@ fn require_actor_covers_access_and_removal() {
 /// The record of a denial has the streams that the request names, in whichever field.
 #[test]
 fn denials_are_audited_with_their_streams() {
-    let (stream_id, mut policy) = (7, Vec::new());
-    SetPolicyRequest { stream_id, ..Default::default() }.encode(&mut policy);
+    let stream_id = 7;
     let transact = |ids: &[u64]| {
         let append = |id: &u64| StreamAppend { stream_id: *id, ..Default::default() };
         let appends = ids.iter().map(append).collect();
@@ -480,7 +450,7 @@ fn denials_are_audited_with_their_streams() {
     let place = Place { stream_id, ..Place::default() };
     let one = ("stream_id", serde_json::json!(7));
     for (request, (field, expected)) in [
-        (Request::SetDeletingPolicy(SetDeletingPolicyRequest { policy }), one.clone()),
+        (Request::SetPolicy(SetPolicyRequest { stream_id, ..Default::default() }), one.clone()),
         (
             Request::ResolveParked(ResolveParkedRequest { stream_id, ..Default::default() }),
             one.clone(),
@@ -587,10 +557,7 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let added = auditor.audited().split_off(before);
                     let reads = matches!(
                         operation,
-                        Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | Verify
-                    ) || matches!(
-                        operation,
-                        Prove | FollowRetained | FollowWith | ReadStored
+                        Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | Verify | Prove
                     );
                     let health = target == Target::Own && class == DataClass::Phi;
                     let wanted = usize::from((succeeded && reads && health) || is_refused);

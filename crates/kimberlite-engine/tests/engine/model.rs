@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kimberlite_engine::{BoxFuture, Engine, EngineOptions, EngineResponse, Storage};
+use kimberlite_engine::{BoxFuture, Engine, EngineOptions, TaggedResponse, Storage};
 use kimberlite_log::{Disk, MemoryDisk};
 use kimberlite_wire::*;
 use proptest::prelude::*;
@@ -135,7 +135,7 @@ impl Model {
 /// The first offset, or the error.
 type AppendResult = Result<u64, ErrorCode>;
 /// An append that was started, and the result that it must have.
-type StartedAppend = (BoxFuture<'static, Result<EngineResponse, Error>>, AppendResult);
+type StartedAppend = (BoxFuture<'static, Result<TaggedResponse, Error>>, AppendResult);
 
 fn settle(in_flight: &mut Vec<StartedAppend>) {
     for (response, expected) in in_flight.drain(..) {

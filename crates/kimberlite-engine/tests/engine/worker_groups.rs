@@ -86,14 +86,10 @@ fn rewind(client: &Client, name: &str, to_position: u64) -> Result<RewindReaderR
     call!(client, RewindReader, RewindReaderRequest { name: name.into(), to_position })
 }
 
-fn following(partitions: &[u32], filter: EventFilter) -> Request {
-    let partitions = partitions.to_vec();
-    Request::FollowWith(FollowWithRequest {
-        partition_count: 4,
-        partitions,
-        filter,
-        ..Default::default()
-    })
+fn following(partitions: &[u32], filter: EventFilter) -> Tagged<Request> {
+    Tagged::from(Request::Follow(FollowRequest { filter, ..Default::default() }))
+        .with(tag::PARTITION_COUNT, 4)
+        .with(tag::PARTITIONS, partitions.to_vec())
 }
 
 /// A subscription gets exactly its partitions, from single events and from blocks that mix
@@ -240,16 +236,11 @@ fn invalid_requests_are_rejected() {
     let beat = |change: fn(&mut GroupHeartbeatRequest)| {
         let mut request = idle();
         change(&mut request);
-        Request::GroupHeartbeat(request)
+        Tagged::from(Request::GroupHeartbeat(request))
     };
     let claim = |name: &str, removal_notices| {
         let name = name.to_string();
-        Request::ClaimWith(ClaimWithRequest {
-            name,
-            owner: 1,
-            removal_notices,
-            ..Default::default()
-        })
+        claiming(ClaimReaderRequest { name, owner: 1, ..Default::default() }, removal_notices)
     };
     client.call(claim("r", true)).unwrap();
     client
@@ -277,7 +268,7 @@ fn invalid_requests_are_rejected() {
             "error_type",
         ),
         (following(&[4], EventFilter::default()), "partition_count is 4"),
-        (Request::ResolveParked(offsets), "need a stream"),
+        (Request::ResolveParked(offsets).into(), "need a stream"),
     ] {
         let error = client.call(request).unwrap_err();
         assert!(error.detail.contains(detail), "{error}");

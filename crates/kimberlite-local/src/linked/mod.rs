@@ -66,7 +66,6 @@ impl LinkedDatabase {
             tracing::warn!(%error, "due events could not be expired after opening");
         }
         let caller = engine.caller(LOCAL_PRINCIPAL, tenant_id, Role::Admin, true);
-        let caller = caller.speaking(kimberlite_wire::PROTOCOL_VERSION);
         let identity =
             DatabaseIdentity { log_id: engine.log_id(), principal: LOCAL_PRINCIPAL.into() };
         let database = LinkedDatabase {

@@ -48,11 +48,11 @@ impl TokenGrant {
     pub(crate) fn caller(
         &self,
         engine: &Engine,
-        (tenant_id, protocol_version): (u64, u16),
+        tenant_id: u64,
         peer: IpAddr,
     ) -> Result<Arc<Caller>, Error> {
         let source = (&self.fingerprint[..], peer);
-        self.rights.caller(engine, (tenant_id, protocol_version), source)
+        self.rights.caller(engine, tenant_id, source)
     }
 }
 

@@ -57,13 +57,12 @@ impl Rights {
     pub(super) fn caller(
         &self,
         engine: &Engine,
-        (tenant_id, protocol_version): (u64, u16),
+        tenant_id: u64,
         (fingerprint, peer): (&str, IpAddr),
     ) -> Result<Arc<Caller>, Error> {
         let caller = engine
             .caller(&self.principal, tenant_id, self.role, self.admin_of_all)
             .connected_with(fingerprint, &peer.to_canonical().to_string())
-            .speaking(protocol_version)
             .requiring_actor(self.requires_actor)
             .allowing_removal(self.allows_removal)
             .restricted_to(self.grants.clone());

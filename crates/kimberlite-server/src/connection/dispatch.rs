@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kimberlite_wire::codec::Reader;
 use kimberlite_wire::frame::{Frame, FrameHeader, flag};
 use kimberlite_wire::{
-    Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, Tagged, limit, older_peers,
+    Actor, CreditBody, Error, ErrorCode, FrameKind, Operation, Request, Tagged, limit,
 };
 
 use super::execution::{self, Submission, memory_exhausted, overloaded, shutting_down, usable};
@@ -150,7 +150,7 @@ impl Connection {
     }
 
     /// Starts a request, or returns why it was refused.
-    fn start_request(&mut self, mut frame: Frame) -> Result<(), Error> {
+    fn start_request(&mut self, frame: Frame) -> Result<(), Error> {
         let number = frame.header.operation;
         let operation = Operation::from_number(number).ok_or_else(|| {
             Error::protocol(format!("this server does not support operation {number}"))
@@ -161,15 +161,14 @@ impl Connection {
         if operation == Operation::Hello {
             return Err(Error::protocol("hello was sent twice; send it only once per connection"));
         }
-        if !operation.has_events() && !operation.has_optional_payload() && !frame.payload.is_empty()
+        if !operation.has_events() && !frame.payload.is_empty()
         {
             let name = operation.name();
             return Err(Error::protocol(format!("a {name} request takes no payload")));
         }
         let permit = self.request_permit(operation)?;
         let bytes = frame.body.len() + frame.payload.len();
-        let version = self.caller.protocol_version();
-        let (actor, request) = decode_request(version, operation, &mut frame)?;
+        let (actor, request) = decode_request(operation, &frame)?;
         let reservation = self
             .budget
             .request(bytes)
@@ -234,14 +233,13 @@ impl Connection {
 
 /// A request, and the person whom it names.
 fn decode_request(
-    version: u16,
     operation: Operation,
-    frame: &mut Frame,
+    frame: &Frame,
 ) -> Result<(Option<Actor>, Tagged<Request>), Error> {
     let reader = &mut Reader::new(&frame.body);
     let actor = frame.header.has(flag::ACTOR).then(|| reader.required("actor")).transpose()?;
     let body = reader.take(reader.len())?;
-    Ok((actor, older_peers::decode_request(version, operation, body, &mut frame.payload)?))
+    Ok((actor, Tagged::<Request>::decode(operation, body)?))
 }
 
 /// The error for requests that arrive after a member has asked the client to go elsewhere.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use kimberlite_engine::PayloadStream;
 use kimberlite_wire::frame::flag;
 use kimberlite_wire::{
-    Error, ErrorCode, FrameKind, Operation, Response, Tagged, limit, older_peers,
+    Error, ErrorCode, FrameKind, Operation, Response, Tagged, limit,
 };
 
 use super::payload_source::{PayloadSource, panic_error};
@@ -44,10 +44,7 @@ impl FetchLimit<'_> {
 #[derive(Clone, Copy)]
 pub(super) struct FrameTarget {
     pub(super) request_id: u64,
-    /// The operation as the client sent it, which may be a twin.
     pub(super) operation: Operation,
-    /// The client's protocol version.
-    pub(super) version: u16,
 }
 
 /// The result of one step.
@@ -186,7 +183,7 @@ impl ResponseStream {
         let kind = FrameKind::Response;
         outbound.frame(kind, flags, to.operation.number(), to.request_id, payload, |out| {
             if let Some(body) = body {
-                older_peers::encode_response(to.version, to.operation, &body, out);
+                body.encode(out);
             }
         });
     }

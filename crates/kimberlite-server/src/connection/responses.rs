@@ -7,7 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use kimberlite_engine::TaggedResponse;
 use kimberlite_wire::frame::flag;
-use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation, older_peers};
+use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation};
 
 use super::inflight::{InflightRequest, RequestState};
 use super::payload_source::panic_error;
@@ -88,9 +88,7 @@ impl Connection {
             let InflightRequest { request_id: id, operation, started, .. } = entry;
             self.shared.metrics.answered(operation, started.elapsed());
             let (kind, number) = (FrameKind::Response, operation.number());
-            self.outbound.frame(kind, flag::END, number, id, Bytes::new(), |out| {
-                older_peers::encode_response(self.caller.protocol_version(), operation, &body, out);
-            });
+            self.outbound.frame(kind, flag::END, number, id, Bytes::new(), |out| body.encode(out));
         }
     }
 
@@ -145,7 +143,7 @@ impl Connection {
             let Some((entry, waker)) = self.inflight.get_mut(slot) else { continue };
             let RequestState::Streaming(streaming) = &mut entry.state else { continue };
             let (request_id, operation) = (entry.request_id, entry.operation);
-            let to = FrameTarget { request_id, operation, version: self.caller.protocol_version() };
+            let to = FrameTarget { request_id, operation };
             let mut cx = Context::from_waker(waker);
             any = true;
             let mut limit = FetchLimit {

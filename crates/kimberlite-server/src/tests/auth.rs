@@ -27,7 +27,7 @@ fn the_welcome_names_the_principal() {
         let mut raw = RawClient::connect(server.local_addr());
         let welcome = raw.hello(tenant, text).unwrap();
         assert_eq!((welcome.principal.as_str(), welcome.role), (name, role.number()));
-        assert_eq!(welcome.protocol_version, 1);
+        assert_eq!(welcome.protocol_version, kimberlite_wire::PROTOCOL_VERSION);
         assert_eq!(u64::from(welcome.max_request_bytes), limit::REQUEST_FRAME_BYTES);
         assert_eq!(u64::from(welcome.initial_credit_bytes), limit::INITIAL_CREDIT_BYTES);
         assert_eq!(welcome.log_id, server.engine().log_id());

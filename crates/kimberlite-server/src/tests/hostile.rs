@@ -199,20 +199,6 @@ fn slow_handshakes_time_out() {
     assert!(start.elapsed() >= Duration::from_millis(200));
 }
 
-/// The error for an unsupported version names the versions of both sides.
-#[test]
-fn versions_are_negotiated() {
-    let (server, _) = Stub::server(|_| {});
-    let with_version = |protocol_version| {
-        let mut raw = RawClient::connect(server.local_addr());
-        let Request::Hello(request) = hello(1, TOKEN) else { unreachable!() };
-        raw.call(&Request::Hello(HelloRequest { protocol_version, ..request }))
-    };
-    assert_error(with_version(0), ErrorCode::VersionMismatch, "up to 0");
-    assert_error(with_version(0), ErrorCode::VersionMismatch, "versions 1 to 5");
-    with_version(9).unwrap();
-}
-
 /// A TLS client of a server without TLS gets an alert.
 #[test]
 fn tls_without_tls_gets_an_alert() {

@@ -42,7 +42,7 @@ fn reconnect_and_append(address: SocketAddr, client: u64, connections: usize) ->
     let mut last = 0;
     for connection in 0..connections {
         let hello = Request::Hello(HelloRequest {
-            protocol_version: 1,
+            protocol_version: kimberlite_wire::PROTOCOL_VERSION,
             tenant_id: 1,
             auth_token: token(client, connection),
             client_name: "n".repeat(128),

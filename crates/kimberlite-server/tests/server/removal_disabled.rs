@@ -24,7 +24,7 @@ fn officer() -> String {
 
 fn set_expiry(server: SocketAddr, expire_after_ms: u64) {
     let hello = kimberlite_wire::HelloRequest {
-        protocol_version: 3,
+        protocol_version: kimberlite_wire::PROTOCOL_VERSION,
         tenant_id: 1,
         auth_token: "officer".into(),
         ..Default::default()

@@ -1,10 +1,10 @@
-//! What clients of each protocol version get when a message has more than its fixed fields.
+//! Which clients a server accepts, and what it does with fields and operations that it lacks.
 
 use kimberlite_server::{Server, ServerConfig};
 use kimberlite_wire::frame::{encode_frame_head, flag};
 use kimberlite_wire::*;
 
-use crate::common::{ANY, RawClient, assert_error, error_of};
+use crate::common::{RawClient, assert_error, error_of};
 
 const TOKEN: &str = "secret";
 
@@ -52,23 +52,46 @@ fn unknown_fields_are_ignored_unless_required() {
     assert_error(refused, ErrorCode::VersionMismatch, "tag 30000");
 }
 
-/// `repeated` is a trailer in protocol 4, and a tagged field since then.
+/// Clients before release 0.1.1 are told to upgrade, also if they speak the current protocol.
+/// Other programs may have any version.
 #[test]
-fn responses_have_the_form_of_the_connection() {
+fn unsupported_clients_are_told_to_upgrade() {
     let server = Server::start(ServerConfig::development(TOKEN)).unwrap();
-    let stream_id = RawClient::open(server.local_addr(), 1, TOKEN).create_stream("visits");
-    let events = EventBatch::from_events([NewEvent::new("x").event_id("e1")]).unwrap();
-    let append = Request::AppendIf(AppendIfRequest {
-        appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
-        idempotent: true,
-        count: 1,
-        payload_crc: events.crc(),
-        ..AppendIfRequest::default()
-    });
-    for (version, expected) in [(4, &[0][..]), (4, &[1]), (5, &[14, 0, 1, 0, 0, 0, 1])] {
-        let mut client = connect(&server, version);
-        let body = call(&mut client, append.clone().into(), events.payload()).unwrap();
-        let response = Response::decode(Operation::AppendIf, &body).unwrap();
-        assert_eq!(response.trailer(&body).unwrap(), expected, "version {version}");
+    let greet = |protocol_version, name: &str, version: &str| {
+        let hello = HelloRequest {
+            protocol_version,
+            tenant_id: 1,
+            auth_token: TOKEN.into(),
+            client_name: name.into(),
+            client_version: version.into(),
+        };
+        call(&mut RawClient::connect(server.local_addr()), Request::Hello(hello).into(), &[])
+    };
+    for (protocol, name) in [(0, ""), (1, "kimberlite-go"), (4, "other"), (5, "kimberlite-cli")] {
+        let error = greet(protocol, name, "0.1.0").unwrap_err();
+        assert_eq!((error.code, error.is_retryable()), (ErrorCode::VersionMismatch, false));
+        assert!(error.detail.contains("upgrade the client to Kimberlite 0.1.1"), "{error}");
     }
+    for (protocol, name, version) in
+        [(5, "kimberlite-cli", "0.1.1"), (5, "other", "0.1.0"), (5, "", ""), (9, "other", "v7")]
+    {
+        let welcome = HelloResponse::decode(&greet(protocol, name, version).unwrap()).unwrap();
+        assert_eq!(welcome.protocol_version, PROTOCOL_VERSION);
+    }
+}
+
+/// The forms that members of release 0.1.1 relay are rejected if a client sends them.
+#[test]
+fn retired_request_forms_are_rejected() {
+    let server = Server::start(ServerConfig::development(TOKEN)).unwrap();
+    let mut client = connect(&server, PROTOCOL_VERSION);
+    for number in [36, 38, 45, 46, 47, 48, 81] {
+        let mut frame = Vec::new();
+        encode_frame_head(FrameKind::Request, 0, number, 7, 0, &[], 0, &mut frame);
+        client.send_bytes(&frame);
+        let error = error_of(&client.receive().expect("a response"));
+        assert!(error.detail.contains(&format!("does not support operation {number}")), "{error}");
+    }
+    let expire = Request::Expire(ExpireRequest::default()).into();
+    assert_error(call(&mut client, expire, &[0; 8]), ErrorCode::Protocol, "takes no payload");
 }

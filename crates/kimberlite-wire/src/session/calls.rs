@@ -58,8 +58,6 @@ pub(super) enum CallOwner {
 pub(super) struct CallState {
     pub(super) request: Request,
     pub(super) tags: Tags,
-    /// The operation in its last frame, which for an older server may be a twin.
-    pub(super) sent_as: Operation,
     pub(super) actor: Option<Arc<Actor>>,
     pub(super) stream: Option<Arc<NamedStream>>,
     /// The generation of the name cache in which it was last sent.
@@ -106,7 +104,6 @@ impl CallState {
             ..CollectedPayload::default()
         };
         CallState {
-            sent_as: call.request.operation(),
             request: call.request,
             tags,
             actor: None,

@@ -8,12 +8,9 @@ use super::types::CallId;
 use super::util::IdMap;
 use crate::codec::Field;
 use crate::error::Error;
-use crate::events::PackedEvents;
 use crate::frame::{FRAME_HEADER_BYTES, FrameDecoder, FrameHeader, encode_frame, flag};
-use crate::generated_contract::constant::{ATTRIBUTES_PROTOCOL_VERSION, CLOCK_PROTOCOL_VERSION};
-use crate::generated_contract::{ErrorCode, FrameKind, Operation, limit};
+use crate::generated_contract::{FrameKind, limit};
 use crate::generated_messages::{Actor, CreditBody, Request};
-use crate::older_peers::{self, LAST_UNTAGGED_VERSION, UntaggedRequest};
 use crate::tags::Tags;
 
 /// Payloads up to this length are copied into the buffer of the frame, which is cheaper than
@@ -102,8 +99,6 @@ pub(super) struct Connection {
     unconfirmed_bytes: u64,
     pub(super) initial_credit: u64,
     pub(super) max_request_bytes: u64,
-    /// The version of the protocol on it.
-    pub(super) version: u16,
     /// Whether a request was ever answered, which proves that the connection works.
     pub(super) answered: bool,
 }
@@ -136,7 +131,6 @@ impl Connection {
             unconfirmed_bytes: 0,
             initial_credit: limit::INITIAL_CREDIT_BYTES,
             max_request_bytes: limit::REQUEST_FRAME_BYTES,
-            version: 0,
             answered: false,
         }
     }
@@ -158,8 +152,7 @@ impl Connection {
         self.phase == ConnectionPhase::Draining && self.requests.is_empty()
     }
 
-    /// Writes a request, and returns its number and the operation as which it was sent.
-    /// LIMIT_EXCEEDED if it is too long for the server, and VERSION_MISMATCH if that is too old.
+    /// Writes a request, and returns its number. LIMIT_EXCEEDED if it is too long for the server.
     pub(super) fn send_request(
         &mut self,
         request: &Request,
@@ -167,19 +160,7 @@ impl Connection {
         actor: Option<&Actor>,
         payload: &Bytes,
         timeout_ms: u32,
-    ) -> Result<(u64, Operation), Error> {
-        let untagged: UntaggedRequest<'_>;
-        let (request, tags, payload, unsupported) = if self.version > LAST_UNTAGGED_VERSION {
-            (request, tags.as_bytes(), payload, None)
-        } else {
-            untagged = older_peers::downgrade_request(self.version, request, tags, payload);
-            (&*untagged.body, &[][..], &untagged.payload, untagged.unsupported)
-        };
-        if let Some(what) = unsupported.or(too_new_for(self.version, request, actor, payload)) {
-            let detail =
-                format!("this server is too old for {what}; nothing was done: upgrade the server");
-            return Err(Error::new(ErrorCode::VersionMismatch, detail));
-        }
+    ) -> Result<u64, Error> {
         let request_id = self.next_request;
         let header = FrameHeader {
             operation: request.operation().number(),
@@ -193,7 +174,7 @@ impl Connection {
         encode_frame(&header, &mut self.tail, |out| {
             actor.into_iter().for_each(|actor| actor.put(out));
             request.encode(out);
-            out.extend_from_slice(tags);
+            out.extend_from_slice(tags.as_bytes());
         });
         let len = (self.tail.len() - start - FRAME_HEADER_BYTES + payload.len()) as u64;
         if len > self.max_request_bytes {
@@ -209,7 +190,7 @@ impl Connection {
         self.unconfirmed.push_back((request_id, len));
         self.unconfirmed_bytes += len;
         self.next_request += 1;
-        Ok((request_id, request.operation()))
+        Ok(request_id)
     }
 
     pub(super) fn send_cancel(&mut self, request_id: u64) {
@@ -327,32 +308,6 @@ impl Connection {
             self.abandoned += 1;
             self.send_cancel(request_id);
         }
-    }
-}
-
-/// The part of a request that a server of this version would misread or not know.
-fn too_new_for(
-    version: u16,
-    request: &Request,
-    actor: Option<&Actor>,
-    payload: &[u8],
-) -> Option<&'static str> {
-    let operation = request.operation();
-    match request {
-        // A connection has no version until its hello is answered.
-        _ if operation.since() > version.max(1) => Some(operation.name()),
-        _ if version >= CLOCK_PROTOCOL_VERSION.into() => None,
-        Request::AppendIf(write) if !write.is_transaction && !write.unchanged.is_empty() => {
-            Some("read_position")
-        }
-        _ if version >= ATTRIBUTES_PROTOCOL_VERSION.into() => None,
-        _ if actor.is_some() => Some("acting_for"),
-        Request::Append(append)
-            if !PackedEvents::split_body(payload, append.count).1.is_empty() =>
-        {
-            Some("events with attributes")
-        }
-        _ => None,
     }
 }
 

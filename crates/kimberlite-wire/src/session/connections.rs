@@ -8,8 +8,9 @@ use super::leadership::MemberRole;
 use super::types::{Action, Answer, CallId, ConnectionId};
 use super::util::sorted;
 use crate::error::Error;
-use crate::generated_contract::{ErrorCode, MINIMUM_PROTOCOL_VERSION, PROTOCOL_VERSION, limit};
+use crate::generated_contract::{ErrorCode, PROTOCOL_VERSION, limit};
 use crate::generated_messages::{HelloRequest, HelloResponse, Request, Response};
+use crate::versions;
 
 /// If an address does not answer, the next one is dialled as well after this long.
 const STAGGER_MS: u64 = 300;
@@ -167,7 +168,6 @@ impl Session {
         };
         let (address, waited_ms) = (conn.address, now_ms.saturating_sub(conn.hello_sent_ms));
         conn.phase = ConnectionPhase::Ready;
-        conn.version = welcome.protocol_version;
         conn.is_to_member = welcome.members.len() > 1;
         conn.initial_credit = u64::from(welcome.initial_credit_bytes);
         conn.max_request_bytes = match welcome.max_request_bytes {
@@ -227,15 +227,7 @@ impl Session {
     }
 
     fn check_welcome(&self, id: ConnectionId, welcome: &HelloResponse) -> Result<(), Error> {
-        let version = welcome.protocol_version;
-        if !(MINIMUM_PROTOCOL_VERSION..=PROTOCOL_VERSION).contains(&version) {
-            let detail = format!(
-                "The server {} speaks protocol version {version}; this client speaks \
-                 {MINIMUM_PROTOCOL_VERSION} to {PROTOCOL_VERSION}.",
-                welcome.server_version
-            );
-            return Err(Error::new(ErrorCode::VersionMismatch, detail));
-        }
+        versions::check_server(welcome)?;
         match self.log_id {
             Some(known) if known != welcome.log_id => {
                 let address = self.connections.get(&id).map_or(0, |conn| conn.address);

@@ -20,7 +20,6 @@ mod name_cache;
 mod named_stream;
 mod payload;
 mod receive;
-mod released;
 mod response_check;
 mod send;
 mod token_offers;
@@ -30,7 +29,6 @@ mod util;
 pub use name_cache::NameCache;
 pub use named_stream::NamedStream;
 pub use payload::CollectedPayload;
-pub use released::*;
 pub use types::{Action, Answer, Call, CallId, CallKind, ConnectionId, SessionConfig};
 
 use std::collections::{BTreeSet, VecDeque};
@@ -50,7 +48,6 @@ use self::util::{IdMap, Random};
 use crate::error::Error;
 use crate::generated_contract::ErrorCode;
 use crate::generated_messages::{Actor, HelloResponse, Response};
-use crate::older_peers;
 use crate::producer::ProducerTable;
 use crate::tagged::Tagged;
 
@@ -346,20 +343,8 @@ impl Session {
         self.advance(now_ms);
     }
 
-    /// The next action for the driver. A response's [trailer](Response::trailer) is its payload.
-    pub fn poll_action(&mut self) -> Option<Action> {
-        let Tagged { body: mut action, tags } = self.poll_tagged()?;
-        if let Action::Done { result: Ok(answer), .. } = &mut action {
-            let mut trailer = Vec::new();
-            older_peers::put_trailer(answer.body.operation(), &tags, &mut trailer);
-            answer.payload.extend((!trailer.is_empty()).then(|| trailer.into()));
-        }
-        Some(action)
-    }
-
     /// The next action for the driver, with the tagged fields of the response that it carries.
-    #[doc(hidden)]
-    pub fn poll_tagged(&mut self) -> Option<Tagged<Action>> {
+    pub fn poll_action(&mut self) -> Option<Tagged<Action>> {
         // Writing comes first, so that the server can work while the driver handles the rest.
         while let Some(id) = self.unsent.pop_first() {
             let pieces = self.connections.get_mut(&id).map(Connection::take_output);

@@ -51,7 +51,7 @@ impl CollectedPayload {
 }
 
 /// The length of the block with which a payload begins; 0 if its header is incomplete or invalid.
-pub(super) fn first_block_bytes(payload: &[Bytes]) -> u64 {
+fn first_block_bytes(payload: &[Bytes]) -> u64 {
     let bytes = payload.iter().flatten().copied();
     let header: Vec<u8> = bytes.take(BLOCK_HEADER_BYTES).collect();
     BlockHeader::decode(&header).map_or(0, |header| header.block_len() as u64)

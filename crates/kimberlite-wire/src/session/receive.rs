@@ -11,7 +11,6 @@ use crate::error::Error;
 use crate::frame::{Frame, flag};
 use crate::generated_contract::{ErrorCode, FrameKind, Operation};
 use crate::generated_messages::{ErrorBody, GoawayBody, HelloResponse, Response};
-use crate::older_peers;
 use crate::tagged::Tagged;
 
 impl Session {
@@ -184,7 +183,7 @@ impl Session {
             return Ok(());
         };
         let operation = call.request.operation();
-        if frame.header.operation != call.sent_as.number() {
+        if frame.header.operation != operation.number() {
             let detail = format!(
                 "the response to {} names operation {}",
                 operation.name(),
@@ -193,12 +192,7 @@ impl Session {
             return self.invalid_response(id, Error::protocol(detail));
         }
         if !call.answered && call.body.is_none() {
-            let version = self.connections.get(&connection).map_or(0, |conn| conn.version);
-            let decoded = match operation.is_twin() {
-                // A program that sends a twin itself expects that twin's response.
-                true => Response::decode(operation, &frame.body).map(Tagged::from),
-                false => older_peers::decode_response(version, call.sent_as, &frame.body),
-            };
+            let decoded = Tagged::<Response>::decode(operation, &frame.body);
             let Tagged { body, tags } = match decoded {
                 Ok(response) => response,
                 Err(e) => return self.invalid_response(id, e.into()),

@@ -25,9 +25,6 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
         (Request::Read(request), Response::Read(body)) => {
             check_end("read", request.from_offset, body.next_offset)
         }
-        (Request::ReadStored(request), Response::ReadStored(body)) => {
-            check_end("read_stored", request.from_offset, body.next_offset)
-        }
         (Request::Subscribe(request), Response::Subscribe(body)) => {
             check_end("subscribe", request.from_offset, body.next_offset)
         }

@@ -178,15 +178,14 @@ impl Session {
         }
         let actor = call.actor.as_deref();
         let sent = conn.send_request(&call.request, &call.tags, actor, &call.bytes, timeout_ms);
-        let (request_id, sent_as) = match sent {
-            Ok(sent) => sent,
+        let request_id = match sent {
+            Ok(request_id) => request_id,
             Err(e) => {
                 self.fail(id, e);
                 return false;
             }
         };
         call.stage = CallStage::Sent { connection, request_id };
-        call.sent_as = sent_as;
         call.generation = self.names.generation;
         // How many bytes of payload the server may send before the first credit frame.
         call.credit_left = call.request.credit_bytes().unwrap_or(conn.initial_credit);

@@ -13,7 +13,7 @@ use kimberlite_wire::frame::{FrameDecoder, encode_frame_head, flag};
 use kimberlite_wire::rows::{RowBatch, RowBatchBuilder};
 use kimberlite_wire::*;
 
-const RELEASE: &str = "0.1";
+const RELEASE: &str = "0.2";
 
 fn folder() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../test-fixtures/golden")

@@ -23,7 +23,7 @@ fn connected() -> (Session, ConnectionId) {
     };
     let mut session = Session::new(config, 0);
     session.connect(1_000_000, 0);
-    let Some(Action::Dial { connection, .. }) = session.poll_action() else { panic!("no dial") };
+    let Some(Action::Dial { connection, .. }) = session.poll_action().map(|it| it.body) else { panic!("no dial") };
     session.connected(connection, 0);
     let welcome = HelloResponse {
         protocol_version: PROTOCOL_VERSION,
@@ -74,7 +74,7 @@ fn dropped_after_ms(payload_bytes: usize) -> u64 {
     session.call(call, 0);
     let mut now_ms = 0;
     loop {
-        while let Some(action) = session.poll_action() {
+        while let Some(Tagged { body: action, .. }) = session.poll_action() {
             if action == (Action::Drop { connection }) {
                 return now_ms;
             }

@@ -7,7 +7,6 @@ mod frames;
 mod golden;
 mod keepalive;
 mod messages;
-mod older_peers;
 mod packed_events;
 mod producer_numbers;
 mod protocol_page;
@@ -17,6 +16,7 @@ mod simulation;
 mod stored_blocks;
 mod stream_names;
 mod tagged_fields;
+mod versions;
 
 /// The number of random cases: KIMBERLITE_ROUNDS if set, else `long` with KIMBERLITE_LONG=1.
 /// These tests are the first to run, so they do not wait for kimberlite-testbed to compile.

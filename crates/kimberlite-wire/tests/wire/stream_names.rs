@@ -36,7 +36,7 @@ impl Script {
     }
 
     fn run(&mut self) {
-        while let Some(action) = self.session.poll_action() {
+        while let Some(Tagged { body: action, .. }) = self.session.poll_action() {
             match action {
                 Action::Dial { connection, .. } => self.session.connected(connection, 0),
                 Action::Send { connection, pieces } => self.receive(connection, &pieces.concat()),
@@ -57,7 +57,7 @@ impl Script {
             let request = Request::decode(operation, &frame.body).unwrap();
             self.requests.push((connection, frame.header, request));
             if operation == Operation::Hello {
-                let hello = HelloResponse { protocol_version: 2, ..Default::default() };
+                let hello = HelloResponse { protocol_version: kimberlite_wire::PROTOCOL_VERSION, ..Default::default() };
                 self.respond(self.requests.len() - 1, Response::Hello(hello));
             }
         }

@@ -82,7 +82,7 @@ const BATCH_WRITES_FROM: usize = 4;
 impl DriverState {
     fn perform(&mut self, driver: &Arc<SessionDriver>) -> DeferredWork {
         let mut deferred = DeferredWork::default();
-        while let Some(action) = self.calls.session.poll_tagged() {
+        while let Some(action) = self.calls.session.poll_action() {
             match self.calls.route(action) {
                 Routed::ToCaller(waker) => deferred.wakers.extend(waker),
                 Routed::ToDriver(Action::Dial { connection, address }) => {

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use kimberlite_engine::EngineResponse;
-use kimberlite_wire::runs::RunView;
+use kimberlite_engine::TaggedResponse;
+use kimberlite_wire::run_batch::RunBatch;
+use kimberlite_wire::runs::{RawRun, RunView};
 use kimberlite_wire::*;
 use tokio::task::JoinSet;
 use tokio::time::{Duration, timeout};
@@ -62,7 +63,7 @@ async fn insist(clients: &Clients, request: Request, payload: Bytes) -> Response
 }
 
 /// The part of a response's payload that is available at once.
-pub fn ready_payload(response: &mut EngineResponse) -> Result<Vec<u8>, Error> {
+pub fn ready_payload(response: &mut TaggedResponse) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
     while let Some(stream) = &mut response.payload
         && let Some(Some(chunk)) = poll_fn(|cx| stream.poll_chunk(cx, 1 << 20)).now_or_never()
@@ -258,15 +259,13 @@ impl RemovalClients {
             else {
                 continue;
             };
-            let mut rest = &payload[..];
-            while let Some((run, len)) = RunView::parse(rest).unwrap() {
+            for run in runs_in(&payload) {
                 let (events, mut model) = (run.offsets().zip(run.events.iter()), self.model());
                 for seen in sightings((run.place.stream_id, position), events, run.attributes) {
                     assert!(model.delivered.insert(seen.key), "a reader got an event twice");
                     place = Place { offset: seen.key.1 + 1, ..run.place };
                     model.sightings.push(seen);
                 }
-                rest = &rest[len..];
             }
             let (name, owner) = (claim.name.clone(), claim.owner);
             let commit = CommitReaderRequest { name, owner, place, release: false };
@@ -289,13 +288,29 @@ impl RemovalClients {
     }
 }
 
+/// The complete runs of a subscription's payload, including those in batches.
+fn runs_in(mut payload: &[u8]) -> Vec<RawRun<'_>> {
+    let mut runs = Vec::new();
+    while let Some((first, rest)) = payload.split_at_checked(RunView::min_len(payload).unwrap()) {
+        if RunBatch::is_at(first) {
+            let mut batch = RunBatch::parse(first).unwrap();
+            runs.extend(std::iter::from_fn(|| batch.next_run().unwrap()));
+        } else {
+            runs.push(RawRun::parse(first).unwrap().unwrap().0);
+        }
+        payload = rest;
+    }
+    runs
+}
+
 /// The position of a new subscription, and what it delivers at once.
 async fn poll_runs(Server { member, runtime, .. }: Server, from: Place) -> Option<(u64, Vec<u8>)> {
     let polled = runtime.spawn(async move {
         let caller = member.engine().caller("writer", TENANT, Role::Admin, true);
-        let request = Request::FollowRetained(FollowRetainedRequest { from, ..Default::default() });
-        let mut response = member.handle(&caller, request, Bytes::new(), None).await?;
-        let Response::FollowRetained(body) = response.body.clone() else { panic!("no follow") };
+        let request = Request::Follow(FollowRequest { from, ..Default::default() });
+        let request = Tagged::from(request).with(tag::SKIP_EXPIRED, true);
+        let mut response = member.execute(&caller, request, Bytes::new(), None).await?;
+        let Response::Follow(body) = response.body.clone() else { panic!("no follow") };
         Ok((body.position, ready_payload(&mut response)?))
     });
     let result = timeout(Duration::from_millis(ELECTION_MS), polled).await.ok()?.ok()?;

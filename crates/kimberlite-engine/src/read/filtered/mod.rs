@@ -155,7 +155,7 @@ pub(crate) fn follow(
     (merge.skips_expired, merge.subscriber) = (skips_expired, Some(subscriber));
     let mut writer =
         RunWriter::new(request.filter, RunBounds { events: u64::MAX, bytes: u64::MAX });
-    writer.may_batch = caller.speaks_version_4();
+    writer.may_batch = true;
     writer.partitions = partitions;
     let body = Response::Follow(FollowResponse { next_offset, position });
     let payload = RunsPayload::new(reads, caller, merge, writer);

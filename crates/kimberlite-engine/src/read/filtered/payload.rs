@@ -189,9 +189,7 @@ impl RunsPayload {
             result = self.merge.step(&self.reads, &self.writer.filter, limits, &mut self.blocks);
             self.taken_blocks = self.taken_blocks.saturating_add(self.blocks.queue.len());
             if self.is_read() {
-                let ReadPath { loader, cached_loader, .. } = &*self.reads;
-                let loader = if self.caller.speaks_version_4() { cached_loader } else { loader };
-                excerpts::narrow(loader, &self.writer, &mut self.blocks);
+                excerpts::narrow(&self.reads.cached_loader, &self.writer, &mut self.blocks);
             }
         }
         let mut recipe = self.recipe();

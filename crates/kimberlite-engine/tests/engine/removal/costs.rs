@@ -52,14 +52,8 @@ fn notices_skip_unrelated_deletions() {
     }
     let bytes = |prefix: &str| {
         let filter = EventFilter::default().stream_prefix(prefix);
-        let request = FollowWithRequest {
-            filter,
-            removal_notices: true,
-            skip_expired: true,
-            ..Default::default()
-        };
-        let mut sleeper =
-            crate::follow_wakeups::Sleeper::open(&officer, Request::FollowWith(request));
+        let request = with_notices(FollowRequest { filter, ..Default::default() });
+        let mut sleeper = crate::follow_wakeups::Sleeper::open(&officer, request);
         work_of(|| sleeper.visit_runs(|_| ()).unwrap()).read_bytes + disk.take_query_bytes()
     };
     let (unrelated, related) = (bytes("orders"), bytes("cart-"));

@@ -13,9 +13,7 @@ use crate::state::{names, on, segments_only};
 use crate::support::*;
 
 fn set_deleting(site: &Site, request: SetPolicyRequest) -> Result<(), Error> {
-    let mut policy = Vec::new();
-    request.encode(&mut policy);
-    call!(site, SetDeletingPolicy, SetDeletingPolicyRequest { policy }).map(drop)
+    site.call(Tagged::from(Request::SetPolicy(request)).with(tag::DELETE_EMPTY, true)).map(drop)
 }
 
 fn streams(site: &Site) -> String {
@@ -114,7 +112,7 @@ fn views_and_own_periods_keep_empty_streams() {
     site.pass_hours(2);
     for dry_run in [true, false] {
         let request = Request::Expire(ExpireRequest { dry_run, deleted_tenant: 0 });
-        assert_eq!(site.call(request).unwrap().take_trailer().unwrap()[..], 2_u64.to_le_bytes());
+        assert_eq!(site.call(request).unwrap().tags.get(tag::DELETED_STREAMS), Some(2));
     }
     assert_eq!(streams(&site), "Viewed kept");
     assert_eq!(code(site.delete_stream(viewed)), InvalidArgument);
@@ -179,8 +177,8 @@ fn subscribers_learn_of_a_deletion() {
     let site = Site::new(1);
     let cart = site.stream("cart");
     let position = site.append(cart, &[b"a", b"b"]).unwrap().position;
-    let follow = |site: &Site, request| Sleeper::open(site, Request::FollowWith(request));
-    let mut single = follow(&site, FollowWithRequest { stream_id: cart, ..Default::default() });
+    let follow = |site: &Site, request| Sleeper::open(site, Request::Follow(request));
+    let mut single = follow(&site, FollowRequest { stream_id: cart, ..Default::default() });
     single.visit_runs(|_| {}).unwrap();
     set_deleting(&site, expiring("", 1)).unwrap();
     site.pass_hours(2);
@@ -188,20 +186,20 @@ fn subscribers_learn_of_a_deletion() {
     assert!(single.is_woken());
     assert_eq!(single.visit_runs(|_| {}), Err(StreamNotFound));
     for site in reopened(&site) {
-        let from = |offset| FollowWithRequest {
+        let from = |offset| FollowRequest {
             from: Place { position, stream_id: cart, offset },
             ..Default::default()
         };
         let filter = EventFilter::default().stream_prefix("other");
         for (request, expected) in [
-            (FollowWithRequest::default(), Err(Removed)),
+            (FollowRequest::default(), Err(Removed)),
             (from(1), Err(Removed)),
             (from(2), Ok(())),
-            (FollowWithRequest { skip_expired: true, ..from(1) }, Ok(())),
-            (FollowWithRequest { filter, ..from(1) }, Ok(())),
+            (FollowRequest { filter, ..from(1) }, Ok(())),
         ] {
             assert_eq!(follow(&site, request).visit_runs(|_| {}), expected);
         }
+        assert_eq!(Sleeper::open(&site, skipping_expired(from(1))).visit_runs(|_| {}), Ok(()));
     }
 }
 

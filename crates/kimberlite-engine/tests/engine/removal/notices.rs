@@ -15,8 +15,8 @@ use crate::support::*;
 /// A place, with the data if it is a notice's.
 type Item = (Place, Option<String>);
 
-fn with_notices() -> FollowWithRequest {
-    FollowWithRequest { removal_notices: true, skip_expired: true, ..Default::default() }
+fn everything() -> Tagged<Request> {
+    with_notices(FollowRequest::default())
 }
 
 struct Follower {
@@ -26,9 +26,10 @@ struct Follower {
 }
 
 impl Follower {
-    fn new(client: &Client, request: FollowWithRequest) -> Follower {
-        let place = (request.stream_id == 0).then_some(request.from);
-        Follower { sleeper: Sleeper::open(client, Request::FollowWith(request)), place }
+    fn new(client: &Client, request: Tagged<Request>) -> Follower {
+        let Request::Follow(follow) = &request.body else { panic!("not a subscription") };
+        let place = (follow.stream_id == 0).then_some(follow.from);
+        Follower { sleeper: Sleeper::open(client, request), place }
     }
 
     /// Everything that has been committed. No run may precede an earlier run or progress marker.
@@ -68,7 +69,7 @@ fn notices_are_selected_by_stream() {
     let [visits, bills] = ["visits", "bills"].map(|name| site.stream(name));
     site.visit(visits, "a b a a");
     site.visit(bills, "b a");
-    let mut live = Follower::new(&site, with_notices());
+    let mut live = Follower::new(&site, everything());
     assert_eq!(live.take().len(), 6);
     site.erase(as_r(of_subject("a"))).unwrap();
     assert!(live.sleeper.is_woken());
@@ -84,22 +85,22 @@ fn notices_are_selected_by_stream() {
     assert_eq!(notices(live.take()), all);
 
     let replay = |client: &Client, request| notices(Follower::new(client, request).take());
-    let filtered = |filter| replay(&site, FollowWithRequest { filter, ..with_notices() });
+    let filtered = |filter| replay(&site, with_notices(FollowRequest { filter, ..Default::default() }));
     assert_eq!(filtered(EventFilter::default().event_type("other").subject("c")), all);
     assert_eq!(filtered(EventFilter::default().stream_prefix("BI")), all[1..]);
     assert!(filtered(EventFilter::default().data_class(DataClass::Deidentified)).is_empty());
-    let partition = FollowWithRequest { partition_count: 8, partitions: vec![3], ..with_notices() };
+    let partition = everything().with(tag::PARTITION_COUNT, 8).with(tag::PARTITIONS, vec![3]);
     assert_eq!(replay(&site, partition), all);
     let from = Place { offset: 2, ..Place::default() };
-    let at_the_end = FollowWithRequest { stream_id: bills, from, ..with_notices() };
+    let at_the_end = with_notices(FollowRequest { stream_id: bills, from, ..Default::default() });
     assert_eq!(replay(&site, at_the_end), all[1..]);
     let grants = Grants::parse(&["read:visits", "append:bills"]).unwrap();
     let caller = Arc::new(site.caller.restricted_to(Some(grants)));
-    assert_eq!(replay(&Client { caller, ..site.officer.clone() }, with_notices()), all[..1]);
-    let unasked = FollowWithRequest { removal_notices: false, ..with_notices() };
+    assert_eq!(replay(&Client { caller, ..site.officer.clone() }, everything()), all[..1]);
+    let unasked = skipping_expired(FollowRequest::default());
     assert!(replay(&site, unasked).is_empty());
     site.create_tenant(2).unwrap();
-    assert!(replay(&client(&site.engine, "other", 2, Role::Reader), with_notices()).is_empty());
+    assert!(replay(&client(&site.engine, "other", 2, Role::Reader), everything()).is_empty());
 }
 
 /// The live sequence has every removed range once. Replays repeat it from any place, whether they
@@ -109,7 +110,7 @@ fn replays_repeat_the_live_order() {
     for (seed, count) in (0..u64::from(rounds(2, 20))).zip([5, 80].into_iter().cycle()) {
         let (site, mut random) = (Site::new(seed), Random(seed));
         let streams = Vec::from_iter((0..count).map(|n| site.stream(&format!("s{n}"))));
-        let (mut follower, mut live) = (Follower::new(&site, with_notices()), Vec::new());
+        let (mut follower, mut live) = (Follower::new(&site, everything()), Vec::new());
         for _ in 0..600 {
             let subject = format!("p{}", random.below(20));
             match random.below(50) {
@@ -133,7 +134,7 @@ fn replays_repeat_the_live_order() {
 
 fn check_replays(site: &Site, live: &[Item], random: &mut Random) {
     let replay = |stream_id, from| {
-        Follower::new(site, FollowWithRequest { stream_id, from, ..with_notices() }).take()
+        Follower::new(site, with_notices(FollowRequest { stream_id, from, ..Default::default() })).take()
     };
     assert!(replay(0, Place::default()) == live);
     let notices = Vec::from_iter((0..live.len()).filter(|at| live[*at].1.is_some()));
@@ -162,7 +163,7 @@ fn a_restore_repeats_the_notice() {
     site.erase(as_r(of_subject("a"))).unwrap();
     for (restored, reference) in copies {
         reapply(&site, &restored, !reference.is_empty());
-        let found = notices(Follower::new(&restored, with_notices()).take());
+        let found = notices(Follower::new(&restored, everything()).take());
         assert_eq!(found, [notice("erased", "[[0,1]]", reference, ("visits", visits))]);
     }
 }
@@ -178,13 +179,13 @@ fn readers_block_a_request() {
     let readers = [("all", "", true), ("v", "v", true), ("x", "x", true), ("plain", "", false)];
     for (name, prefix, removal_notices) in readers {
         let (name, filter) = (name.into(), EventFilter::default().stream_prefix(prefix));
-        let claim = ClaimWithRequest { name, owner: 1, from_position: 0, filter, removal_notices };
-        call!(site, ClaimWith, claim).unwrap();
+        let claim = ClaimReaderRequest { name, owner: 1, from_position: 0, filter };
+        site.call(claiming(claim, removal_notices)).unwrap();
     }
     site.erase(as_r(of_subject("a"))).unwrap();
     for site in reopened(&site) {
         site.compact();
-        let first = Follower::new(&site, with_notices()).take()[4].0;
+        let first = Follower::new(&site, everything()).take()[4].0;
         let commit_both = |place| {
             for name in ["all", "v"] {
                 let commit =
@@ -225,7 +226,7 @@ fn every_partition_must_pass_a_notice() {
     let owned = heartbeat(Vec::new());
     site.erase(as_r(of_subject("a"))).unwrap();
     site.compact();
-    let place = Place { offset: 1, ..Follower::new(&site, with_notices()).take()[1].0 };
+    let place = Place { offset: 1, ..Follower::new(&site, everything()).take()[1].0 };
     for lease in owned {
         assert_eq!(blockers(&site), "reader g");
         heartbeat(vec![PartitionLease { place, ..lease }]);
@@ -245,13 +246,7 @@ fn a_notified_reader_cannot_narrow() {
         let (client, filter) =
             (granted(site, grants), EventFilter::default().stream_prefix(prefix));
         let (name, removal_notices) = ("r".into(), true);
-        let claim = ClaimWithRequest {
-            name,
-            owner: 1,
-            from_position: 0,
-            filter: filter.clone(),
-            removal_notices,
-        };
+        let claim = ClaimReaderRequest { name, owner: 1, from_position: 0, filter: filter.clone() };
         let name = "g".into();
         let join = GroupHeartbeatRequest {
             name,
@@ -260,9 +255,9 @@ fn a_notified_reader_cannot_narrow() {
             removal_notices,
             ..Default::default()
         };
-        let refusal = |request| client.call(request).err().map(|error| error.code);
-        let of_reader = refusal(Request::ClaimWith(claim));
-        assert_eq!(refusal(Request::GroupHeartbeat(join)), of_reader);
+        let refusal = |request: Tagged<Request>| client.call(request).err().map(|error| error.code);
+        let of_reader = refusal(claiming(claim, removal_notices));
+        assert_eq!(refusal(Request::GroupHeartbeat(join).into()), of_reader);
         of_reader
     };
     let site = Site::new(1);
@@ -291,14 +286,9 @@ fn notices_outlive_their_stream() {
     let site = Site::new(1);
     let cart = site.stream("cart");
     site.visit(cart, "a");
-    let claim = ClaimWithRequest {
-        name: "copy".into(),
-        owner: 1,
-        removal_notices: true,
-        ..Default::default()
-    };
-    call!(site, ClaimWith, claim).unwrap();
-    let mut single = Follower::new(&site, FollowWithRequest { stream_id: cart, ..with_notices() });
+    let claim = ClaimReaderRequest { name: "copy".into(), owner: 1, ..Default::default() };
+    site.call(claiming(claim, true)).unwrap();
+    let mut single = Follower::new(&site, with_notices(FollowRequest { stream_id: cart, ..Default::default() }));
     single.take();
     site.erase(as_r(of_subject("a"))).unwrap();
     site.delete_stream(cart).unwrap();
@@ -308,10 +298,10 @@ fn notices_outlive_their_stream() {
     let all = [("erased", "r"), ("expired", "")]
         .map(|(kind, r)| notice(kind, "[[0,1]]", r, ("cart", cart)));
     for site in reopened(&site) {
-        assert_eq!(notices(Follower::new(&site, with_notices()).take()), all);
+        assert_eq!(notices(Follower::new(&site, everything()).take()), all);
         assert!(blockers(&site).starts_with("reader copy"));
         let caller = Arc::new(site.caller.restricted_to(Some(Grants::parse(&["read:x"]).unwrap())));
         let other = Client { caller, ..site.officer.clone() };
-        assert!(Follower::new(&other, with_notices()).take().is_empty());
+        assert!(Follower::new(&other, everything()).take().is_empty());
     }
 }

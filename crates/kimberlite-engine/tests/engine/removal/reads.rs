@@ -24,30 +24,24 @@ fn erasure_during_a_transfer() {
     assert_eq!(site.engine.damage().met(), 0);
 }
 
-/// Old clients get an error that they know, at the start of a response and within it.
+/// Readers get REMOVED, at the start of a response and within it.
 #[test]
 fn expiry_overtakes_readers() {
     let site = Site::new(1);
     let stream = site.stream("s");
     site.visit(stream, "a b");
-    let old = Client { caller: Arc::new(site.caller.speaking(2)), ..site.officer.clone() };
-    let readers = [(&site.officer, ErrorCode::Removed), (&old, ErrorCode::OffsetOutOfRange)];
-    let open = readers.map(|(reader, _)| {
-        let follower = reader.call(Request::Follow(FollowRequest::default())).unwrap();
-        [reader.subscribe(stream, 0).unwrap(), follower.payload.unwrap()]
-    });
+    let follower = site.call(Request::Follow(FollowRequest::default())).unwrap();
+    let payloads = [site.subscribe(stream, 0).unwrap(), follower.payload.unwrap()];
     site.policy(expiring("", 1));
     site.pass_hours(1);
     site.expire().unwrap();
-    for ((reader, expected), payloads) in readers.into_iter().zip(open) {
-        let results = payloads.map(|payload| drain(payload, 1_000)).into_iter();
-        for error in results.chain([reader.raw_read(stream, 0, 1_000)]).map(Result::unwrap_err) {
-            assert_eq!((error.code, error.number, error.value), (expected, expected.number(), 2));
-            assert!(error.detail.contains("stream \"s\" has expired"), "{error}");
-        }
+    let results = payloads.map(|payload| drain(payload, 1_000)).into_iter();
+    for error in results.chain([site.raw_read(stream, 0, 1_000)]).map(Result::unwrap_err) {
+        assert_eq!((error.code, error.value), (ErrorCode::Removed, 2));
+        assert!(error.detail.contains("stream \"s\" has expired"), "{error}");
     }
     let backup = ReadLogRequest { from_index: 1, ..Default::default() };
-    assert_eq!(code(old.call(Request::ReadLog(backup))), ErrorCode::VersionMismatch);
+    assert_eq!(code(site.call(Request::ReadLog(backup))), ErrorCode::VersionMismatch);
 }
 
 fn append_if(
@@ -126,13 +120,13 @@ fn read_only_processes_serve_no_removed_events() {
                 max_events: 1,
                 ..Default::default()
             };
-            let log = CopyLogRequest { from_index: 1, ..Default::default() };
+            let log = ReadLogRequest { from_index: 1, ..Default::default() };
             [
                 copy.query("SELECT data FROM s WHERE id = 3").map(drop),
                 copy.query("SELECT data FROM _events").map(drop),
                 copy.raw_read(stream, 0, 1_000).map(drop),
                 copy.runs(Request::ReadBackwards(backwards)).map(drop),
-                copy.call(Request::CopyLog(log)).map(drop),
+                copy.call(Tagged::from(Request::ReadLog(log)).with(tag::PROTECTS_COPY, true)).map(drop),
             ]
         };
         for _ in 0..fills {

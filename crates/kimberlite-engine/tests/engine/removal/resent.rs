@@ -1,14 +1,12 @@
 //! A removal that the client resends reports the work of all its attempts.
 
-use bytes::Bytes;
 use kimberlite_wire::*;
 
 use super::requests::as_r;
 use super::site::*;
-use crate::support::*;
 
 fn send(site: &Site, request: Request, start: u64) -> Response {
-    block_on(site.start(request, Bytes::copy_from_slice(&start.to_le_bytes()))).unwrap().body
+    site.call(Tagged::from(request).with(tag::START_POSITION, start)).unwrap().body
 }
 
 #[test]
@@ -42,11 +40,4 @@ fn an_expiry_reports_what_its_first_attempt_removed() {
         site.compact();
     }
     assert_eq!(site.expire().unwrap().expired, 0);
-}
-
-#[test]
-fn a_malformed_start_is_rejected() {
-    let site = Site::new(1);
-    let call = site.start(Request::Erase(of_subject("a")), Bytes::from_static(b"short"));
-    assert_eq!(block_on(call).err().map(|error| error.code), Some(ErrorCode::Protocol));
 }

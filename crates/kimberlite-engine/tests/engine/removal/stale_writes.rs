@@ -136,13 +136,12 @@ fn read_position_detects_erasures() {
         let batch = EventBatch::from_events(&[message("b")][..]).unwrap();
         let request = AppendIfRequest {
             appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
-            unchanged: vec![StreamOffset { stream_id: 0, offset: position }],
             count: 1,
             payload_crc: batch.crc(),
             ..Default::default()
         };
-        let response = block_on(site.start(Request::AppendIf(request), batch.payload().clone()));
-        response.map(drop).map_err(|error| error.code)
+        let request = Tagged::from(Request::AppendIf(request)).with(tag::READ_POSITION, position);
+        block_on(site.start(request, batch.payload().clone())).map(drop).map_err(|error| error.code)
     };
     site.visit(erased, "a");
     let before = site.engine.position();

@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use kimberlite_engine::{
-    BoxFuture, Caller, Clock, Engine, EngineOptions, EngineResponse, PayloadStream, Storage,
+    BoxFuture, Caller, Clock, Engine, EngineOptions, TaggedResponse, PayloadStream, Storage,
 };
 use kimberlite_testbed::{TIMEOUT, test_size, wait_until};
 use kimberlite_wire::block::BlockView;
@@ -150,6 +150,21 @@ pub fn key(producer_id: u64, sequence: u64, acked_below: u64) -> ProducerKey {
     ProducerKey { producer_id, sequence, acked_below }
 }
 
+/// A `follow` that skips expired events.
+pub fn skipping_expired(request: FollowRequest) -> Tagged<Request> {
+    Tagged::from(Request::Follow(request)).with(tag::SKIP_EXPIRED, true)
+}
+
+/// A `follow` that also skips expired events, and asks for removal notices.
+pub fn with_notices(request: FollowRequest) -> Tagged<Request> {
+    skipping_expired(request).with(tag::REMOVAL_NOTICES, true)
+}
+
+/// A claim whose owner may handle removal notices.
+pub fn claiming(request: ClaimReaderRequest, removal_notices: bool) -> Tagged<Request> {
+    Tagged::from(Request::ClaimReader(request)).with(tag::REMOVAL_NOTICES, removal_notices)
+}
+
 macro_rules! response {
     ($result:expr, $kind:ident) => {
         match $result?.body {
@@ -162,13 +177,13 @@ macro_rules! response {
 impl Client {
     pub fn start(
         &self,
-        request: Request,
+        request: impl Into<Tagged<Request>>,
         payload: Bytes,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
-        self.engine.handle_blocking(&self.caller, request, payload, Some(TIMEOUT), self.may_block)
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
+        self.engine.execute(&self.caller, request.into(), payload, Some(TIMEOUT), self.may_block)
     }
 
-    pub fn call(&self, request: Request) -> Result<EngineResponse, Error> {
+    pub fn call(&self, request: impl Into<Tagged<Request>>) -> Result<TaggedResponse, Error> {
         block_on(self.start(request, Bytes::new()))
     }
 
@@ -192,7 +207,7 @@ impl Client {
         expected_offset: u64,
         batch: &EventBatch,
         key: ProducerKey,
-    ) -> BoxFuture<'static, Result<EngineResponse, Error>> {
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>> {
         let request = AppendRequest {
             stream_id,
             expected_offset,
@@ -232,6 +247,13 @@ impl Client {
         let Response::Read(body) = response.body else { panic!("another response") };
         let bytes = drain(response.payload.expect("blocks"), 1 << 18)?;
         Ok((body, parse(&bytes)))
+    }
+
+    /// The blocks from an offset on, as the log stores them.
+    pub fn read_from_disk(&self, stream_id: u64, from_offset: u64) -> Result<Vec<u8>, Error> {
+        let read = ReadRequest { stream_id, from_offset, max_events: ANY, ..Default::default() };
+        let request = Tagged::from(Request::Read(read)).with(tag::FROM_DISK, true);
+        drain(self.call(request)?.payload.expect("blocks"), 1 << 18)
     }
 
     /// Everything from an offset on, page after page, trimmed.
@@ -296,7 +318,7 @@ impl Client {
 
     pub fn ask_within(&self, request: QueryRequest, timeout: Duration) -> Result<Rows, Error> {
         let (Client { engine, caller, may_block }, request) = (self, Request::Query(request));
-        let call = engine.handle_blocking(caller, request, Bytes::new(), Some(timeout), *may_block);
+        let call = engine.execute(caller, request.into(), Bytes::new(), Some(timeout), *may_block);
         let response = block_on(call)?;
         let Response::Query(body) = response.body else { panic!("another response") };
         let mut bytes = Bytes::from(drain(response.payload.expect("rows"), 1 << 18)?);

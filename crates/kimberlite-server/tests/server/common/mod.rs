@@ -63,7 +63,7 @@ impl RawClient<TcpStream> {
 /// A hello as an SDK sends it.
 pub fn hello(tenant_id: u64, token: &str) -> Request {
     Request::Hello(HelloRequest {
-        protocol_version: 1,
+        protocol_version: kimberlite_wire::PROTOCOL_VERSION,
         tenant_id,
         auth_token: token.to_string(),
         client_name: "raw".to_string(),

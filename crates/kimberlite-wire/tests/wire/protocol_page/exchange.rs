@@ -194,16 +194,16 @@ fn hello() -> Vec<Step> {
         tenant_id: 1,
         auth_token: "secret".into(),
         client_name: "example".into(),
-        client_version: "0.1.0".into(),
+        client_version: "0.2.0".into(),
     };
     let mut asked =
         vec![number(2, "protocol_version", PROTOCOL_VERSION.into()), number(8, "tenant_id", 1)];
     asked.extend(text("auth_token", "secret"));
     asked.extend(text("client_name", "example"));
-    asked.extend(text("client_version", "0.1.0"));
+    asked.extend(text("client_version", "0.2.0"));
     let welcome = HelloResponse {
         protocol_version: PROTOCOL_VERSION,
-        server_version: "0.1.0".into(),
+        server_version: "0.2.0".into(),
         log_id: *b"0123456789abcdef",
         principal: "alice".into(),
         role: Role::Writer.number(),
@@ -214,7 +214,7 @@ fn hello() -> Vec<Step> {
         position: 41,
     };
     let mut told = vec![number(2, "protocol_version", PROTOCOL_VERSION.into())];
-    told.extend(text("server_version", "0.1.0"));
+    told.extend(text("server_version", "0.2.0"));
     told.push(note(16, "log_id"));
     told.extend(text("principal", "alice"));
     told.push(note(1, "role: Writer"));

@@ -150,7 +150,7 @@ impl ClusterWorld {
     }
 
     fn act(&mut self) {
-        while let Some(action) = self.session.poll_action() {
+        while let Some(Tagged { body: action, .. }) = self.session.poll_action() {
             match action {
                 Action::Dial { connection, address } => self.dial(connection, address),
                 Action::Send { connection, pieces } => {

@@ -218,7 +218,7 @@ impl MemberSide {
 
     fn welcome(&mut self, cluster: &Cluster) {
         let welcome = HelloResponse {
-            protocol_version: 1,
+            protocol_version: kimberlite_wire::PROTOCOL_VERSION,
             log_id: [7; 16],
             leader: cluster.other_leader(self.member),
             members: cluster.names.clone(),

@@ -202,7 +202,7 @@ impl ServerSide {
         }
         self.welcomed = true;
         let welcome = HelloResponse {
-            protocol_version: 1,
+            protocol_version: kimberlite_wire::PROTOCOL_VERSION,
             log_id: self.log_id,
             leader: self.leader.clone(),
             max_request_bytes: 17 << 20,

@@ -45,9 +45,9 @@ fn engine() {
     grants(&mut table, &caller);
     engine.close();
     chains(&mut table);
-    table.refused("Engine::handle", "a closed engine", ErrorCode::Closed, &["closed"], || {
+    table.refused("Engine::execute", "a closed engine", ErrorCode::Closed, &["closed"], || {
         let request = Request::ListTenants(ListTenantsRequest {});
-        block_on(engine.handle(&caller, request, Bytes::new(), None)).map(drop)
+        block_on(engine.execute(&caller, request.into(), Bytes::new(), None, false)).map(drop)
     });
     let own = "takes what the committer itself has given, or any error and any time";
     table.refused("Caller::acting_for", "nobody", ErrorCode::InvalidArgument, &["user"], || {
@@ -64,7 +64,8 @@ fn engine() {
         },
     );
     table.finish(&[
-        ("EngineResponse::with_trailer", "takes any bytes"),
+        ("TaggedResponse::new", "takes any response"),
+        ("TaggedResponse::streaming", "takes any response and any payload"),
         ("Caller::allowing_removal", "takes both values"),
         ("member::MemberCommitter::set_outdated_member", own),
         ("Caller::may", "takes every operation"),
@@ -74,7 +75,6 @@ fn engine() {
         ("Caller::requiring_actor", "takes both values"),
         ("Caller::restricted_to", "takes grants, which were validated"),
         ("Grants::combine", "takes grants, which were validated"),
-        ("Caller::speaking", "compares every number"),
         ("member::ForwardedWrite::finish", own),
         ("member::MemberCommitter::abandon", own),
         ("member::MemberCommitter::close", own),
@@ -226,10 +226,10 @@ fn opening(t: &mut Table, engine: &Engine) {
             )))
         },
     );
-    t.refused("Engine::refuse", "no such tenant", invalid, &["no actor"], || {
+    t.refused("Engine::reject", "no such tenant", invalid, &["no actor"], || {
         let caller = engine.caller("", 77, Role::None, false);
         let request = Request::ListTenants(Default::default());
-        block_on(engine.refuse(&caller, &request, Error::invalid("no actor"), None)).map(drop)
+        block_on(engine.reject(&caller, &request, Error::invalid("no actor"), None)).map(drop)
     });
     let missing = Path::new("/no such folder");
     t.holds("Engine::record_options", "no such directory", || {
@@ -255,7 +255,7 @@ fn requests(t: &mut Table, engine: &Engine, caller: &Arc<Caller>) {
     use ErrorCode::*;
     let create = CreateStreamRequest { name: "s".into(), data_class: 1 };
     let create = Request::CreateStream(create);
-    let answer = block_on(engine.handle(caller, create, Bytes::new(), None)).expect("a stream");
+    let answer = block_on(engine.execute(caller, create.into(), Bytes::new(), None, false)).expect("a stream");
     let Response::CreateStream(CreateStreamResponse { stream_id, .. }) = answer.body else {
         panic!("another answer");
     };
@@ -387,34 +387,34 @@ fn requests(t: &mut Table, engine: &Engine, caller: &Arc<Caller>) {
         let input = format!("{} with {input}", request.operation().name());
         for timeout in [None, Some(Duration::MAX)] {
             let (request, payload) = (request.clone(), payload.clone());
-            t.refused("Engine::handle", &input, code, words, || {
-                block_on(engine.handle(caller, request, payload, timeout)).map(drop)
+            t.refused("Engine::execute", &input, code, words, || {
+                block_on(engine.execute(caller, request.into(), payload, timeout, false)).map(drop)
             });
         }
     }
     let nobody = engine.caller("", 9, Role::None, false);
-    t.refused("Engine::handle", "another tenant", TenantNotFound, &["9"], || {
+    t.refused("Engine::execute", "another tenant", TenantNotFound, &["9"], || {
         let request = Request::OpenProducer(OpenProducerRequest {});
-        block_on(engine.handle(&nobody, request, Bytes::new(), None)).map(drop)
+        block_on(engine.execute(&nobody, request.into(), Bytes::new(), None, false)).map(drop)
     });
-    t.refused("Engine::handle", "no role", PermissionDenied, &["Writer", "has None"], || {
+    t.refused("Engine::execute", "no role", PermissionDenied, &["Writer", "has None"], || {
         let nobody = engine.caller("bob", 1, Role::None, false);
         let request = Request::OpenProducer(OpenProducerRequest {});
-        block_on(engine.handle(&nobody, request, Bytes::new(), None)).map(drop)
+        block_on(engine.execute(&nobody, request.into(), Bytes::new(), None, false)).map(drop)
     });
-    t.refused("Engine::handle_blocking", "another tenant", TenantNotFound, &["9"], || {
+    t.refused("Engine::execute", "another tenant", TenantNotFound, &["9"], || {
         let request = Request::OpenProducer(OpenProducerRequest {});
-        block_on(engine.handle_blocking(&nobody, request, Bytes::new(), None, true)).map(drop)
+        block_on(engine.execute(&nobody, request.into(), Bytes::new(), None, true)).map(drop)
     });
     let words = ["read_log", "all tenants"];
     t.refused("Caller::check_admin_of_all", "one tenant's admin", PermissionDenied, &words, || {
         let admin = engine.caller("ann", 1, Role::Admin, false);
         admin.check_admin_of_all(kimberlite_wire::Operation::ReadLog)
     });
-    t.holds("Engine::handle", "the largest numbers of a list, which its limit bounds", || {
+    t.holds("Engine::execute", "the largest numbers of a list, which its limit bounds", || {
         let request = ListStreamsRequest { after_stream_id: u64::MAX, max_streams: u32::MAX };
         let request = Request::ListStreams(request);
-        block_on(engine.handle(caller, request, Bytes::new(), None)).is_ok()
+        block_on(engine.execute(caller, request.into(), Bytes::new(), None, false)).is_ok()
     });
 }
 
@@ -422,9 +422,9 @@ fn requests(t: &mut Table, engine: &Engine, caller: &Arc<Caller>) {
 fn statements(t: &mut Table, engine: &Engine, caller: &Arc<Caller>) {
     let mut query = |code, words: &[&str], sql: &str| {
         let request = QueryRequest { sql: sql.into(), ..QueryRequest::default() };
-        t.refused("Engine::handle", sql, code, words, || {
+        t.refused("Engine::execute", sql, code, words, || {
             let request = Request::Query(request);
-            block_on(engine.handle(caller, request, Bytes::new(), None)).map(drop)
+            block_on(engine.execute(caller, request.into(), Bytes::new(), None, false)).map(drop)
         });
     };
     query(ErrorCode::QuerySyntax, &["nope"], "SELECT nope FROM s");

@@ -72,9 +72,6 @@ pub fn of_wire(t: &mut Table) {
             stream.address(&mut stream.lookup()?, 1)
         },
     );
-    t.holds("Response::trailer", "a truncated body", || {
-        kimberlite_wire::Response::AppendIf(Default::default()).trailer(&[1]).is_none()
-    });
     t.holds("runs::RunView::peek", "a short header", || RunView::peek(&[0; 8]).is_none());
     t.holds("runs::RunView::check_header", "noise", || RunView::check_header(&[255; 99]).is_err());
     let batch = EventBatch::from_events(["a", "b"]).expect("fits");

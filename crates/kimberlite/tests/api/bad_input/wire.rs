@@ -109,8 +109,6 @@ fn messages(table: &mut Table) {
         EventFilter: [1; 7], "stream_prefix";
         FollowRequest: [1; 7], "stream_id";
         FollowResponse: [1; 7], "next_offset";
-        FollowRetainedRequest: [1; 7], "stream_id";
-        FollowRetainedResponse: [1; 7], "next_offset";
         EraseRequest: [1; 7], "reference";
         EraseResponse: [1; 7], "erased";
         PendingReadersRequest: [1; 7], "reference";
@@ -131,8 +129,6 @@ fn messages(table: &mut Table) {
         SettleErasureResponse: [1; 7], "calls";
         DeleteStreamRequest: [1; 7], "stream_id";
         DeleteStreamResponse: [1; 7], "position";
-        SetDeletingPolicyRequest: [1; 7], "policy";
-        SetDeletingPolicyResponse: [1; 7], "result";
         ExpireRequest: [1; 7], "deleted_tenant";
         ExpireResponse: [1; 7], "expired";
         RemovalStatusRequest: [1; 7], "reference";
@@ -153,14 +149,6 @@ fn messages(table: &mut Table) {
         ReleaseHoldResponse: [1; 7], "position";
         SetPolicyRequest: [1; 7], "stream_id";
         SetPolicyResponse: [1; 7], "streams";
-        ReadStoredRequest: [1; 7], "stream_id";
-        ReadStoredResponse: [1; 7], "next_offset";
-        CommitCheckedRequest: [1; 7], "name";
-        CommitCheckedResponse: [1; 7], "position";
-        FollowWithRequest: [1; 7], "stream_id";
-        FollowWithResponse: [1; 7], "next_offset";
-        ClaimWithRequest: [1; 7], "name";
-        ClaimWithResponse: [1; 7], "place";
         GroupHeartbeatRequest: [1; 7], "name";
         GroupHeartbeatResponse: [1; 7], "group_id";
         DescribeGroupRequest: [1; 7], "name";
@@ -230,8 +218,6 @@ fn messages(table: &mut Table) {
         SignLedgerResponse: [1; 7], "checkpoint";
         QueryRequest: [1; 7], "sql";
         QueryResponse: [1; 7], "columns";
-        CopyLogRequest: [1; 9], "max_bytes";
-        CopyLogResponse: [1; 17], "position";
         ReadLogRequest: [1; 9], "max_bytes";
         ReadLogResponse: [1; 17], "position";
         ReadRequest: [1; 33], "min_position";
@@ -698,7 +684,7 @@ fn session(addresses: &[&str]) -> Session {
 
 fn done(session: &mut Session, wanted: CallId) -> Option<Error> {
     let mut found = None;
-    while let Some(action) = session.poll_action() {
+    while let Some(Tagged { body: action, .. }) = session.poll_action() {
         match action {
             Action::Done { call, result } if call == wanted => found = result.err(),
             _ => {}

@@ -110,13 +110,9 @@ impl World {
             let place = Place::before(self.node.engine.position() + 1);
             self.insist(|node| {
                 let (name, owner) = ("search-index".to_string(), 1);
-                let claim = ClaimWithRequest {
-                    name: name.clone(),
-                    owner,
-                    removal_notices: true,
-                    ..Default::default()
-                };
-                call!(node, ClaimWith, claim)?;
+                let claim = ClaimReaderRequest { name: name.clone(), owner, ..Default::default() };
+                let claim = Tagged::from(Request::ClaimReader(claim));
+                node.execute(claim.with(tag::REMOVAL_NOTICES, true))?;
                 call!(node, CommitReader, CommitReaderRequest { name, owner, place, release: true })
             });
         }
