@@ -1451,8 +1451,7 @@ typedef struct {
   size_t traceparent_len;
   /**
    * Fails the append with KMB_ERR_REMOVED if any of the stream's events were erased after this
-   * position. Pass that of the first page from which the new events are derived. With a server
-   * before protocol version 4, the append fails with KMB_ERR_VERSION_MISMATCH.
+   * position. Pass that of the first page from which the new events are derived.
    */
   uint64_t read_position;
   /**

@@ -3,7 +3,7 @@
 /// The highest protocol version that this code speaks.
 pub const PROTOCOL_VERSION: u16 = 5;
 /// The lowest protocol version that this code speaks.
-pub const MINIMUM_PROTOCOL_VERSION: u16 = 1;
+pub const MINIMUM_PROTOCOL_VERSION: u16 = 5;
 /// The port of an address that names none.
 pub const DEFAULT_PORT: u16 = 5432;
 /// The version of the C ABI.
@@ -137,16 +137,8 @@ pub mod constant {
     pub const BLOCK_FLAG_ATTRIBUTES: u8 = 1;
     /// Readers skip unknown attribute fields below this number, and reject a block with any other unknown field.
     pub const FIRST_REQUIRED_FIELD: u8 = 128;
-    /// The first version of the protocol with attributes, actors, transactions, filters and named readers.
-    pub const ATTRIBUTES_PROTOCOL_VERSION: u8 = 2;
-    /// The first version of the protocol with the operations from `sign_ledger` on.
-    pub const LEDGER_PROTOCOL_VERSION: u8 = 3;
     /// Subscriptions leave one in this many of a server's request slots, rounded up, to other requests.
     pub const SUBSCRIPTION_RESERVE_DIVISOR: usize = 64;
-    /// The first version of the protocol with the operations after `follow_retained`.
-    pub const CLOCK_PROTOCOL_VERSION: u8 = 4;
-    /// The first version of the protocol with tagged fields.
-    pub const TAGGED_PROTOCOL_VERSION: u8 = 5;
     /// Set in the tag of a request field that the server must honor.
     pub const REQUIRED_TAG_BIT: u32 = 32768;
     /// The default number of partitions of a new worker group.
@@ -1881,12 +1873,8 @@ pub enum Operation {
     Expire = 34,
     /// Reports whether each member has deleted removed events from disk. Auditors may also call it.
     RemovalStatus = 35,
-    /// Like `read_log`, but also supports encrypted databases and removals.
-    CopyLog = 36,
     /// Reads the removal records of all tenants, for a backup. Requires the admin role on all tenants.
     CopyRemovals = 37,
-    /// Like `follow`, but skips expired events instead of failing with REMOVED.
-    FollowRetained = 38,
     /// Compares the responding server's clock with the log. Auditors may also call it.
     ClockStatus = 39,
     /// Confirms the leader's clock. Accepting a jump needs the admin role on all tenants, and ending a suspension needs `allow_removal`.
@@ -1899,14 +1887,6 @@ pub enum Operation {
     DescribePermissions = 43,
     /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
     SettleErasure = 44,
-    /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
-    ReadStored = 45,
-    /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
-    CommitChecked = 46,
-    /// Like `follow`, with more options.
-    FollowWith = 47,
-    /// Like `claim_reader`, with more options.
-    ClaimWith = 48,
     /// Joins a worker group or renews a worker's lease, stores the worker's progress, and returns its partitions.
     GroupHeartbeat = 49,
     /// Reports on a worker group or named reader. Served by the leader, because only it tracks leases.
@@ -1919,8 +1899,6 @@ pub enum Operation {
     WaitForReader = 53,
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream = 80,
-    /// Like `set_policy`, for a policy that also deletes the streams that it has emptied.
-    SetDeletingPolicy = 81,
     /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
     PendingReaders = 60,
     /// Creates, replaces or drops a view.
@@ -1952,7 +1930,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 62] = [
+    pub const ALL: [Operation; 55] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1988,26 +1966,19 @@ impl Operation {
         Operation::Erase,
         Operation::Expire,
         Operation::RemovalStatus,
-        Operation::CopyLog,
         Operation::CopyRemovals,
-        Operation::FollowRetained,
         Operation::ClockStatus,
         Operation::ConfirmClock,
         Operation::CheckHistory,
         Operation::ReportBackup,
         Operation::DescribePermissions,
         Operation::SettleErasure,
-        Operation::ReadStored,
-        Operation::CommitChecked,
-        Operation::FollowWith,
-        Operation::ClaimWith,
         Operation::GroupHeartbeat,
         Operation::DescribeGroup,
         Operation::ResolveParked,
         Operation::RewindReader,
         Operation::WaitForReader,
         Operation::DeleteStream,
-        Operation::SetDeletingPolicy,
         Operation::PendingReaders,
         Operation::SetView,
         Operation::SetQuota,
@@ -2055,26 +2026,19 @@ impl Operation {
             33 => Some(Operation::Erase),
             34 => Some(Operation::Expire),
             35 => Some(Operation::RemovalStatus),
-            36 => Some(Operation::CopyLog),
             37 => Some(Operation::CopyRemovals),
-            38 => Some(Operation::FollowRetained),
             39 => Some(Operation::ClockStatus),
             40 => Some(Operation::ConfirmClock),
             41 => Some(Operation::CheckHistory),
             42 => Some(Operation::ReportBackup),
             43 => Some(Operation::DescribePermissions),
             44 => Some(Operation::SettleErasure),
-            45 => Some(Operation::ReadStored),
-            46 => Some(Operation::CommitChecked),
-            47 => Some(Operation::FollowWith),
-            48 => Some(Operation::ClaimWith),
             49 => Some(Operation::GroupHeartbeat),
             50 => Some(Operation::DescribeGroup),
             51 => Some(Operation::ResolveParked),
             52 => Some(Operation::RewindReader),
             53 => Some(Operation::WaitForReader),
             80 => Some(Operation::DeleteStream),
-            81 => Some(Operation::SetDeletingPolicy),
             60 => Some(Operation::PendingReaders),
             70 => Some(Operation::SetView),
             71 => Some(Operation::SetQuota),
@@ -2129,26 +2093,19 @@ impl Operation {
             Operation::Erase => "erase",
             Operation::Expire => "expire",
             Operation::RemovalStatus => "removal_status",
-            Operation::CopyLog => "copy_log",
             Operation::CopyRemovals => "copy_removals",
-            Operation::FollowRetained => "follow_retained",
             Operation::ClockStatus => "clock_status",
             Operation::ConfirmClock => "confirm_clock",
             Operation::CheckHistory => "check_history",
             Operation::ReportBackup => "report_backup",
             Operation::DescribePermissions => "describe_permissions",
             Operation::SettleErasure => "settle_erasure",
-            Operation::ReadStored => "read_stored",
-            Operation::CommitChecked => "commit_checked",
-            Operation::FollowWith => "follow_with",
-            Operation::ClaimWith => "claim_with",
             Operation::GroupHeartbeat => "group_heartbeat",
             Operation::DescribeGroup => "describe_group",
             Operation::ResolveParked => "resolve_parked",
             Operation::RewindReader => "rewind_reader",
             Operation::WaitForReader => "wait_for_reader",
             Operation::DeleteStream => "delete_stream",
-            Operation::SetDeletingPolicy => "set_deleting_policy",
             Operation::PendingReaders => "pending_readers",
             Operation::SetView => "set_view",
             Operation::SetQuota => "set_quota",
@@ -2197,26 +2154,19 @@ impl Operation {
             Operation::Erase => Role::Admin,
             Operation::Expire => Role::Admin,
             Operation::RemovalStatus => Role::Admin,
-            Operation::CopyLog => Role::Admin,
             Operation::CopyRemovals => Role::Admin,
-            Operation::FollowRetained => Role::Reader,
             Operation::ClockStatus => Role::Admin,
             Operation::ConfirmClock => Role::Admin,
             Operation::CheckHistory => Role::Reader,
             Operation::ReportBackup => Role::Admin,
             Operation::DescribePermissions => Role::Reader,
             Operation::SettleErasure => Role::Admin,
-            Operation::ReadStored => Role::Reader,
-            Operation::CommitChecked => Role::Reader,
-            Operation::FollowWith => Role::Reader,
-            Operation::ClaimWith => Role::Reader,
             Operation::GroupHeartbeat => Role::Reader,
             Operation::DescribeGroup => Role::Reader,
             Operation::ResolveParked => Role::Reader,
             Operation::RewindReader => Role::Reader,
             Operation::WaitForReader => Role::Reader,
             Operation::DeleteStream => Role::Admin,
-            Operation::SetDeletingPolicy => Role::Admin,
             Operation::PendingReaders => Role::Admin,
             Operation::SetView => Role::Admin,
             Operation::SetQuota => Role::Admin,
@@ -2265,26 +2215,19 @@ impl Operation {
             Operation::Erase => SentTwice::Same,
             Operation::Expire => SentTwice::Same,
             Operation::RemovalStatus => SentTwice::Read,
-            Operation::CopyLog => SentTwice::Read,
             Operation::CopyRemovals => SentTwice::Read,
-            Operation::FollowRetained => SentTwice::Read,
             Operation::ClockStatus => SentTwice::Read,
             Operation::ConfirmClock => SentTwice::Same,
             Operation::CheckHistory => SentTwice::Read,
             Operation::ReportBackup => SentTwice::Same,
             Operation::DescribePermissions => SentTwice::Read,
             Operation::SettleErasure => SentTwice::Same,
-            Operation::ReadStored => SentTwice::Read,
-            Operation::CommitChecked => SentTwice::Same,
-            Operation::FollowWith => SentTwice::Read,
-            Operation::ClaimWith => SentTwice::Same,
             Operation::GroupHeartbeat => SentTwice::Same,
             Operation::DescribeGroup => SentTwice::Same,
             Operation::ResolveParked => SentTwice::Same,
             Operation::RewindReader => SentTwice::Same,
             Operation::WaitForReader => SentTwice::Read,
             Operation::DeleteStream => SentTwice::Same,
-            Operation::SetDeletingPolicy => SentTwice::Same,
             Operation::PendingReaders => SentTwice::Read,
             Operation::SetView => SentTwice::Same,
             Operation::SetQuota => SentTwice::Same,

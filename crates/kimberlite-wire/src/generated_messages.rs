@@ -1460,7 +1460,7 @@ pub struct ErrorBody {
     pub value: u64,
     /// For a retryable error, how long to wait before retrying.
     pub retry_after_ms: u32,
-    /// True if the request is known to have changed nothing, although the error code does not guarantee that. False if unspecified, for example by a server that predates this field.
+    /// True if the request is known to have changed nothing, although the error code does not guarantee that.
     pub no_effect: bool,
 }
 
@@ -1474,7 +1474,7 @@ impl ErrorBody {
         self.no_effect.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ErrorBody, DecodeError> {
         ErrorBody::read(&mut Reader::new(body))
@@ -1514,7 +1514,7 @@ impl CreditBody {
         self.bytes.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CreditBody, DecodeError> {
         CreditBody::read(&mut Reader::new(body))
@@ -1551,7 +1551,7 @@ impl GoawayBody {
         self.reason.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<GoawayBody, DecodeError> {
         GoawayBody::read(&mut Reader::new(body))
@@ -1597,7 +1597,7 @@ impl HelloRequest {
         self.client_version.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<HelloRequest, DecodeError> {
         HelloRequest::read(&mut Reader::new(body))
@@ -1692,7 +1692,7 @@ impl CreateStreamRequest {
         self.data_class.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CreateStreamRequest, DecodeError> {
         CreateStreamRequest::read(&mut Reader::new(body))
@@ -1771,7 +1771,7 @@ impl AppendRequest {
         self.payload_crc.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<AppendRequest, DecodeError> {
         AppendRequest::read(&mut Reader::new(body))
@@ -1856,7 +1856,7 @@ impl ReadRequest {
         self.stale.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadRequest, DecodeError> {
         ReadRequest::read(&mut Reader::new(body))
@@ -1923,7 +1923,7 @@ impl SubscribeRequest {
         self.credit_bytes.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SubscribeRequest, DecodeError> {
         SubscribeRequest::read(&mut Reader::new(body))
@@ -1996,7 +1996,7 @@ impl QueryRequest {
         self.stale.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<QueryRequest, DecodeError> {
         QueryRequest::read(&mut Reader::new(body))
@@ -2057,7 +2057,7 @@ impl VerifyRequest {
         self.stream_id.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<VerifyRequest, DecodeError> {
         VerifyRequest::read(&mut Reader::new(body))
@@ -2126,7 +2126,7 @@ impl ListStreamsRequest {
         self.max_streams.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListStreamsRequest, DecodeError> {
         ListStreamsRequest::read(&mut Reader::new(body))
@@ -2190,7 +2190,7 @@ impl StreamInfoRequest {
         self.name.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<StreamInfoRequest, DecodeError> {
         StreamInfoRequest::read(&mut Reader::new(body))
@@ -2239,7 +2239,7 @@ impl OpenProducerRequest {
     /// Appends the body's bytes to `out`.
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<OpenProducerRequest, DecodeError> {
         OpenProducerRequest::read(&mut Reader::new(body))
@@ -2293,7 +2293,7 @@ impl CreateTenantRequest {
         self.tenant_id.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CreateTenantRequest, DecodeError> {
         CreateTenantRequest::read(&mut Reader::new(body))
@@ -2347,7 +2347,7 @@ impl DeleteTenantRequest {
         self.tenant_id.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteTenantRequest, DecodeError> {
         DeleteTenantRequest::read(&mut Reader::new(body))
@@ -2390,7 +2390,7 @@ impl ListTenantsRequest {
     /// Appends the body's bytes to `out`.
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListTenantsRequest, DecodeError> {
         ListTenantsRequest::read(&mut Reader::new(body))
@@ -2450,7 +2450,7 @@ impl ReadLogRequest {
         self.wait_ms.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadLogRequest, DecodeError> {
         ReadLogRequest::read(&mut Reader::new(body))
@@ -2503,7 +2503,7 @@ impl ClusterStatusRequest {
     /// Appends the body's bytes to `out`.
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClusterStatusRequest, DecodeError> {
         ClusterStatusRequest::read(&mut Reader::new(body))
@@ -2572,7 +2572,7 @@ impl ChangeClusterRequest {
         self.member.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ChangeClusterRequest, DecodeError> {
         ChangeClusterRequest::read(&mut Reader::new(body))
@@ -2641,7 +2641,7 @@ impl TransactRequest {
         self.payload_crc.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<TransactRequest, DecodeError> {
         TransactRequest::read(&mut Reader::new(body))
@@ -2725,7 +2725,7 @@ impl ReadFilteredRequest {
         self.stale.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadFilteredRequest, DecodeError> {
         ReadFilteredRequest::read(&mut Reader::new(body))
@@ -2796,7 +2796,7 @@ impl FollowRequest {
         self.credit_bytes.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<FollowRequest, DecodeError> {
         FollowRequest::read(&mut Reader::new(body))
@@ -2864,7 +2864,7 @@ impl ClaimReaderRequest {
         self.filter.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClaimReaderRequest, DecodeError> {
         ClaimReaderRequest::read(&mut Reader::new(body))
@@ -2932,7 +2932,7 @@ impl CommitReaderRequest {
         self.release.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CommitReaderRequest, DecodeError> {
         CommitReaderRequest::read(&mut Reader::new(body))
@@ -2980,7 +2980,7 @@ impl ListReadersRequest {
     /// Appends the body's bytes to `out`.
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ListReadersRequest, DecodeError> {
         ListReadersRequest::read(&mut Reader::new(body))
@@ -3034,7 +3034,7 @@ impl DeleteReaderRequest {
         self.name.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteReaderRequest, DecodeError> {
         DeleteReaderRequest::read(&mut Reader::new(body))
@@ -3103,7 +3103,7 @@ impl ReadBackwardsRequest {
         self.skip_expired.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadBackwardsRequest, DecodeError> {
         ReadBackwardsRequest::read(&mut Reader::new(body))
@@ -3169,7 +3169,7 @@ impl CheckReaderRequest {
         self.owner.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CheckReaderRequest, DecodeError> {
         CheckReaderRequest::read(&mut Reader::new(body))
@@ -3244,7 +3244,7 @@ impl AppendIfRequest {
         self.payload_crc.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<AppendIfRequest, DecodeError> {
         AppendIfRequest::read(&mut Reader::new(body))
@@ -3316,7 +3316,7 @@ impl SignLedgerRequest {
         self.tree_size.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SignLedgerRequest, DecodeError> {
         SignLedgerRequest::read(&mut Reader::new(body))
@@ -3383,7 +3383,7 @@ impl ProveRequest {
         self.tree_size.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ProveRequest, DecodeError> {
         ProveRequest::read(&mut Reader::new(body))
@@ -3475,7 +3475,7 @@ impl ReadLedgerRequest {
         self.audit.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReadLedgerRequest, DecodeError> {
         ReadLedgerRequest::read(&mut Reader::new(body))
@@ -3566,7 +3566,7 @@ impl SetPolicyRequest {
         self.is_merge.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetPolicyRequest, DecodeError> {
         SetPolicyRequest::read(&mut Reader::new(body))
@@ -3647,7 +3647,7 @@ impl PlaceHoldRequest {
         self.subject.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<PlaceHoldRequest, DecodeError> {
         PlaceHoldRequest::read(&mut Reader::new(body))
@@ -3705,7 +3705,7 @@ impl ReleaseHoldRequest {
         self.name.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReleaseHoldRequest, DecodeError> {
         ReleaseHoldRequest::read(&mut Reader::new(body))
@@ -3774,7 +3774,7 @@ impl EraseRequest {
         self.dry_run.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<EraseRequest, DecodeError> {
         EraseRequest::read(&mut Reader::new(body))
@@ -3878,7 +3878,7 @@ impl ExpireRequest {
         self.dry_run.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ExpireRequest, DecodeError> {
         ExpireRequest::read(&mut Reader::new(body))
@@ -3958,7 +3958,7 @@ impl RemovalStatusRequest {
         self.compact.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<RemovalStatusRequest, DecodeError> {
         RemovalStatusRequest::read(&mut Reader::new(body))
@@ -4018,82 +4018,6 @@ impl RemovalStatusResponse {
     }
 }
 
-/// Like `read_log`, but also supports encrypted databases and removals.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CopyLogRequest {
-    /// As in `read_log`.
-    pub from_index: u64,
-    /// As in `read_log`.
-    pub max_bytes: u64,
-    /// As in `read_log`.
-    pub wait_ms: u64,
-}
-
-impl CopyLogRequest {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.from_index.put(out);
-        self.max_bytes.put(out);
-        self.wait_ms.put(out);
-    }
-
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<CopyLogRequest, DecodeError> {
-        CopyLogRequest::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<CopyLogRequest, DecodeError> {
-        Ok(CopyLogRequest {
-            from_index: reader.field("from_index")?,
-            max_bytes: reader.field("max_bytes")?,
-            wait_ms: reader.field("wait_ms")?,
-        })
-    }
-}
-
-/// The answer to [`CopyLogRequest`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CopyLogResponse {
-    /// The identity of the database.
-    pub log_id: [u8; 16],
-    /// The newest position that the server has applied.
-    pub position: u64,
-    /// Whether the server encrypts its data directory. The entries are returned decrypted.
-    pub is_encrypted: bool,
-    /// The position of the newest removal after the entries were read; 0 if there is none.
-    pub last_removal: u64,
-    /// The entries contain no events that were removed at or before this position.
-    pub compacted_through: u64,
-}
-
-impl CopyLogResponse {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.log_id.put(out);
-        self.position.put(out);
-        self.is_encrypted.put(out);
-        self.last_removal.put(out);
-        self.compacted_through.put(out);
-    }
-
-    /// Reads a body. Every field must be there; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<CopyLogResponse, DecodeError> {
-        CopyLogResponse::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<CopyLogResponse, DecodeError> {
-        Ok(CopyLogResponse {
-            log_id: reader.required("log_id")?,
-            position: reader.required("position")?,
-            is_encrypted: reader.required("is_encrypted")?,
-            last_removal: reader.required("last_removal")?,
-            compacted_through: reader.required("compacted_through")?,
-        })
-    }
-}
-
 /// Reads the removal records of all tenants, for a backup. Requires the admin role on all tenants.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CopyRemovalsRequest {
@@ -4107,7 +4031,7 @@ impl CopyRemovalsRequest {
         self.after_position.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CopyRemovalsRequest, DecodeError> {
         CopyRemovalsRequest::read(&mut Reader::new(body))
@@ -4142,74 +4066,6 @@ impl CopyRemovalsResponse {
     }
 }
 
-/// Like `follow`, but skips expired events instead of failing with REMOVED.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct FollowRetainedRequest {
-    /// As in `follow`.
-    pub stream_id: u64,
-    /// As in `follow`.
-    pub from: Place,
-    /// As in `follow`.
-    pub filter: EventFilter,
-    /// As in `follow`.
-    pub credit_bytes: u32,
-}
-
-impl FollowRetainedRequest {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.stream_id.put(out);
-        self.from.put(out);
-        self.filter.put(out);
-        self.credit_bytes.put(out);
-    }
-
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<FollowRetainedRequest, DecodeError> {
-        FollowRetainedRequest::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<FollowRetainedRequest, DecodeError> {
-        Ok(FollowRetainedRequest {
-            stream_id: reader.field("stream_id")?,
-            from: reader.field("from")?,
-            filter: reader.field("filter")?,
-            credit_bytes: reader.field("credit_bytes")?,
-        })
-    }
-}
-
-/// The answer to [`FollowRetainedRequest`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct FollowRetainedResponse {
-    /// As in `follow`.
-    pub next_offset: u64,
-    /// As in `follow`.
-    pub position: u64,
-}
-
-impl FollowRetainedResponse {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.next_offset.put(out);
-        self.position.put(out);
-    }
-
-    /// Reads a body. Every field must be there; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<FollowRetainedResponse, DecodeError> {
-        FollowRetainedResponse::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<FollowRetainedResponse, DecodeError> {
-        Ok(FollowRetainedResponse {
-            next_offset: reader.required("next_offset")?,
-            position: reader.required("position")?,
-        })
-    }
-}
-
 /// Compares the responding server's clock with the log. Auditors may also call it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClockStatusRequest {}
@@ -4218,7 +4074,7 @@ impl ClockStatusRequest {
     /// Appends the body's bytes to `out`.
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ClockStatusRequest, DecodeError> {
         ClockStatusRequest::read(&mut Reader::new(body))
@@ -4280,7 +4136,7 @@ impl ConfirmClockRequest {
         self.date.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ConfirmClockRequest, DecodeError> {
         ConfirmClockRequest::read(&mut Reader::new(body))
@@ -4340,7 +4196,7 @@ impl CheckHistoryRequest {
         self.last_timestamp_ns.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<CheckHistoryRequest, DecodeError> {
         CheckHistoryRequest::read(&mut Reader::new(body))
@@ -4398,7 +4254,7 @@ impl ReportBackupRequest {
         self.backup.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ReportBackupRequest, DecodeError> {
         ReportBackupRequest::read(&mut Reader::new(body))
@@ -4441,7 +4297,7 @@ impl DescribePermissionsRequest {
     /// Appends the body's bytes to `out`.
     pub fn encode(&self, _out: &mut Vec<u8>) {}
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DescribePermissionsRequest, DecodeError> {
         DescribePermissionsRequest::read(&mut Reader::new(body))
@@ -4514,7 +4370,7 @@ impl SettleErasureRequest {
         self.reason.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SettleErasureRequest, DecodeError> {
         SettleErasureRequest::read(&mut Reader::new(body))
@@ -4554,308 +4410,6 @@ impl SettleErasureResponse {
         Ok(SettleErasureResponse {
             calls: reader.required("calls")?,
             kept: reader.required("kept")?,
-        })
-    }
-}
-
-/// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ReadStoredRequest {
-    /// The stream.
-    pub stream_id: u64,
-    /// The first offset to read; at most the stream's next offset.
-    pub from_offset: u64,
-    /// The maximum number of events; at least 1.
-    pub max_events: u64,
-    /// The approximate maximum size; 0 for the limit. The first event may exceed it.
-    pub max_bytes: u64,
-    /// The response reflects at least this position.
-    pub min_position: u64,
-    /// Allows any member to respond, possibly with stale data.
-    pub stale: bool,
-}
-
-impl ReadStoredRequest {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.stream_id.put(out);
-        self.from_offset.put(out);
-        self.max_events.put(out);
-        self.max_bytes.put(out);
-        self.min_position.put(out);
-        self.stale.put(out);
-    }
-
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<ReadStoredRequest, DecodeError> {
-        ReadStoredRequest::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<ReadStoredRequest, DecodeError> {
-        Ok(ReadStoredRequest {
-            stream_id: reader.field("stream_id")?,
-            from_offset: reader.field("from_offset")?,
-            max_events: reader.field("max_events")?,
-            max_bytes: reader.field("max_bytes")?,
-            min_position: reader.field("min_position")?,
-            stale: reader.field("stale")?,
-        })
-    }
-}
-
-/// The answer to [`ReadStoredRequest`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ReadStoredResponse {
-    /// The stream's next offset when it was read.
-    pub next_offset: u64,
-    /// The position that the response reflects.
-    pub position: u64,
-}
-
-impl ReadStoredResponse {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.next_offset.put(out);
-        self.position.put(out);
-    }
-
-    /// Reads a body. Every field must be there; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<ReadStoredResponse, DecodeError> {
-        ReadStoredResponse::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<ReadStoredResponse, DecodeError> {
-        Ok(ReadStoredResponse {
-            next_offset: reader.required("next_offset")?,
-            position: reader.required("position")?,
-        })
-    }
-}
-
-/// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CommitCheckedRequest {
-    /// The reader.
-    pub name: String,
-    /// The number from claim_reader.
-    pub owner: u64,
-    /// Where the reader resumes; ignored if it precedes the current place.
-    pub place: Place,
-    /// Releases the lease, so that the next owner need not wait.
-    pub release: bool,
-    /// The position of the newest entry that the owner has seen.
-    pub seen_position: u64,
-    /// That entry's commit time; 0 skips the check.
-    pub seen_timestamp_ns: u64,
-}
-
-impl CommitCheckedRequest {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.name.put(out);
-        self.owner.put(out);
-        self.place.put(out);
-        self.release.put(out);
-        self.seen_position.put(out);
-        self.seen_timestamp_ns.put(out);
-    }
-
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<CommitCheckedRequest, DecodeError> {
-        CommitCheckedRequest::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<CommitCheckedRequest, DecodeError> {
-        Ok(CommitCheckedRequest {
-            name: reader.field("name")?,
-            owner: reader.field("owner")?,
-            place: reader.field("place")?,
-            release: reader.field("release")?,
-            seen_position: reader.field("seen_position")?,
-            seen_timestamp_ns: reader.field("seen_timestamp_ns")?,
-        })
-    }
-}
-
-/// The answer to [`CommitCheckedRequest`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct CommitCheckedResponse {
-    /// A position at which the commit is in effect.
-    pub position: u64,
-}
-
-impl CommitCheckedResponse {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.position.put(out);
-    }
-
-    /// Reads a body. Every field must be there; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<CommitCheckedResponse, DecodeError> {
-        CommitCheckedResponse::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<CommitCheckedResponse, DecodeError> {
-        Ok(CommitCheckedResponse { position: reader.required("position")? })
-    }
-}
-
-/// Like `follow`, with more options.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct FollowWithRequest {
-    /// As in `follow`.
-    pub stream_id: u64,
-    /// As in `follow`.
-    pub from: Place,
-    /// As in `follow`.
-    pub filter: EventFilter,
-    /// As in `follow`.
-    pub credit_bytes: u32,
-    /// Skips expired events instead of failing with REMOVED.
-    pub skip_expired: bool,
-    /// Also sends removal notices, whatever the partitions.
-    pub removal_notices: bool,
-    /// The number of partitions that events are divided into; 0 for no division.
-    pub partition_count: u32,
-    /// The partitions to send, each less than partition_count.
-    pub partitions: Vec<u32>,
-}
-
-impl FollowWithRequest {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.stream_id.put(out);
-        self.from.put(out);
-        self.filter.put(out);
-        self.credit_bytes.put(out);
-        self.skip_expired.put(out);
-        self.removal_notices.put(out);
-        self.partition_count.put(out);
-        self.partitions.put(out);
-    }
-
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<FollowWithRequest, DecodeError> {
-        FollowWithRequest::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<FollowWithRequest, DecodeError> {
-        Ok(FollowWithRequest {
-            stream_id: reader.field("stream_id")?,
-            from: reader.field("from")?,
-            filter: reader.field("filter")?,
-            credit_bytes: reader.field("credit_bytes")?,
-            skip_expired: reader.field("skip_expired")?,
-            removal_notices: reader.field("removal_notices")?,
-            partition_count: reader.field("partition_count")?,
-            partitions: reader.field("partitions")?,
-        })
-    }
-}
-
-/// The answer to [`FollowWithRequest`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct FollowWithResponse {
-    /// As in `follow`.
-    pub next_offset: u64,
-    /// As in `follow`.
-    pub position: u64,
-}
-
-impl FollowWithResponse {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.next_offset.put(out);
-        self.position.put(out);
-    }
-
-    /// Reads a body. Every field must be there; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<FollowWithResponse, DecodeError> {
-        FollowWithResponse::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<FollowWithResponse, DecodeError> {
-        Ok(FollowWithResponse {
-            next_offset: reader.required("next_offset")?,
-            position: reader.required("position")?,
-        })
-    }
-}
-
-/// Like `claim_reader`, with more options.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ClaimWithRequest {
-    /// As in `claim_reader`.
-    pub name: String,
-    /// As in `claim_reader`.
-    pub owner: u64,
-    /// As in `claim_reader`.
-    pub from_position: u64,
-    /// As in `claim_reader`.
-    pub filter: EventFilter,
-    /// Whether the owner handles removal notices. Once set, every later claim must set it.
-    pub removal_notices: bool,
-}
-
-impl ClaimWithRequest {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.name.put(out);
-        self.owner.put(out);
-        self.from_position.put(out);
-        self.filter.put(out);
-        self.removal_notices.put(out);
-    }
-
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<ClaimWithRequest, DecodeError> {
-        ClaimWithRequest::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<ClaimWithRequest, DecodeError> {
-        Ok(ClaimWithRequest {
-            name: reader.field("name")?,
-            owner: reader.field("owner")?,
-            from_position: reader.field("from_position")?,
-            filter: reader.field("filter")?,
-            removal_notices: reader.field("removal_notices")?,
-        })
-    }
-}
-
-/// The answer to [`ClaimWithRequest`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ClaimWithResponse {
-    /// As in `claim_reader`.
-    pub place: Place,
-    /// As in `claim_reader`.
-    pub position: u64,
-}
-
-impl ClaimWithResponse {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.place.put(out);
-        self.position.put(out);
-    }
-
-    /// Reads a body. Every field must be there; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<ClaimWithResponse, DecodeError> {
-        ClaimWithResponse::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<ClaimWithResponse, DecodeError> {
-        Ok(ClaimWithResponse {
-            place: reader.required("place")?,
-            position: reader.required("position")?,
         })
     }
 }
@@ -4906,7 +4460,7 @@ impl GroupHeartbeatRequest {
         self.seen_timestamp_ns.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<GroupHeartbeatRequest, DecodeError> {
         GroupHeartbeatRequest::read(&mut Reader::new(body))
@@ -4993,7 +4547,7 @@ impl DescribeGroupRequest {
         self.name.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DescribeGroupRequest, DecodeError> {
         DescribeGroupRequest::read(&mut Reader::new(body))
@@ -5072,7 +4626,7 @@ impl ResolveParkedRequest {
         self.discard.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<ResolveParkedRequest, DecodeError> {
         ResolveParkedRequest::read(&mut Reader::new(body))
@@ -5134,7 +4688,7 @@ impl RewindReaderRequest {
         self.to_position.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<RewindReaderRequest, DecodeError> {
         RewindReaderRequest::read(&mut Reader::new(body))
@@ -5194,7 +4748,7 @@ impl WaitForReaderRequest {
         self.last_removal.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<WaitForReaderRequest, DecodeError> {
         WaitForReaderRequest::read(&mut Reader::new(body))
@@ -5260,7 +4814,7 @@ impl DeleteStreamRequest {
         self.dry_run.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<DeleteStreamRequest, DecodeError> {
         DeleteStreamRequest::read(&mut Reader::new(body))
@@ -5304,54 +4858,6 @@ impl DeleteStreamResponse {
     }
 }
 
-/// Like `set_policy`, for a policy that also deletes the streams that it has emptied.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct SetDeletingPolicyRequest {
-    /// The body of a `set_policy` request with an expiry period.
-    pub policy: Vec<u8>,
-}
-
-impl SetDeletingPolicyRequest {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.policy.put(out);
-    }
-
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<SetDeletingPolicyRequest, DecodeError> {
-        SetDeletingPolicyRequest::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<SetDeletingPolicyRequest, DecodeError> {
-        Ok(SetDeletingPolicyRequest { policy: reader.field("policy")? })
-    }
-}
-
-/// The answer to [`SetDeletingPolicyRequest`].
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct SetDeletingPolicyResponse {
-    /// The body of a `set_policy` response.
-    pub result: Vec<u8>,
-}
-
-impl SetDeletingPolicyResponse {
-    /// Appends the body's bytes to `out`.
-    pub fn encode(&self, out: &mut Vec<u8>) {
-        self.result.put(out);
-    }
-
-    /// Reads a body. Every field must be there; bytes
-    /// after the last field are ignored.
-    pub fn decode(body: &[u8]) -> Result<SetDeletingPolicyResponse, DecodeError> {
-        SetDeletingPolicyResponse::read(&mut Reader::new(body))
-    }
-
-    fn read(reader: &mut Reader<'_>) -> Result<SetDeletingPolicyResponse, DecodeError> {
-        Ok(SetDeletingPolicyResponse { result: reader.required("result")? })
-    }
-}
-
 /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PendingReadersRequest {
@@ -5365,7 +4871,7 @@ impl PendingReadersRequest {
         self.reference.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<PendingReadersRequest, DecodeError> {
         PendingReadersRequest::read(&mut Reader::new(body))
@@ -5422,7 +4928,7 @@ impl SetViewRequest {
         self.replace.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetViewRequest, DecodeError> {
         SetViewRequest::read(&mut Reader::new(body))
@@ -5484,7 +4990,7 @@ impl SetQuotaRequest {
         self.quota_bytes.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetQuotaRequest, DecodeError> {
         SetQuotaRequest::read(&mut Reader::new(body))
@@ -5541,7 +5047,7 @@ impl TenantUsageRequest {
         self.tenant_id.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<TenantUsageRequest, DecodeError> {
         TenantUsageRequest::read(&mut Reader::new(body))
@@ -5605,7 +5111,7 @@ impl SetIndexRequest {
         self.is_dropped.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetIndexRequest, DecodeError> {
         SetIndexRequest::read(&mut Reader::new(body))
@@ -5669,7 +5175,7 @@ impl SetAppendRuleRequest {
         self.require_subject.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<SetAppendRuleRequest, DecodeError> {
         SetAppendRuleRequest::read(&mut Reader::new(body))
@@ -5742,7 +5248,7 @@ impl MoveTenantRequest {
         self.source_checkpoint.put(out);
     }
 
-    /// Reads a body. Fields that an older peer did not send take their default; bytes
+    /// Reads a body. Missing fields at its end take their default; bytes
     /// after the last field are ignored.
     pub fn decode(body: &[u8]) -> Result<MoveTenantRequest, DecodeError> {
         MoveTenantRequest::read(&mut Reader::new(body))
@@ -5867,12 +5373,8 @@ pub enum Request {
     Expire(ExpireRequest),
     /// Reports whether each member has deleted removed events from disk. Auditors may also call it.
     RemovalStatus(RemovalStatusRequest),
-    /// Like `read_log`, but also supports encrypted databases and removals.
-    CopyLog(CopyLogRequest),
     /// Reads the removal records of all tenants, for a backup. Requires the admin role on all tenants.
     CopyRemovals(CopyRemovalsRequest),
-    /// Like `follow`, but skips expired events instead of failing with REMOVED.
-    FollowRetained(FollowRetainedRequest),
     /// Compares the responding server's clock with the log. Auditors may also call it.
     ClockStatus(ClockStatusRequest),
     /// Confirms the leader's clock. Accepting a jump needs the admin role on all tenants, and ending a suspension needs `allow_removal`.
@@ -5885,14 +5387,6 @@ pub enum Request {
     DescribePermissions(DescribePermissionsRequest),
     /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
     SettleErasure(SettleErasureRequest),
-    /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
-    ReadStored(ReadStoredRequest),
-    /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
-    CommitChecked(CommitCheckedRequest),
-    /// Like `follow`, with more options.
-    FollowWith(FollowWithRequest),
-    /// Like `claim_reader`, with more options.
-    ClaimWith(ClaimWithRequest),
     /// Joins a worker group or renews a worker's lease, stores the worker's progress, and returns its partitions.
     GroupHeartbeat(GroupHeartbeatRequest),
     /// Reports on a worker group or named reader. Served by the leader, because only it tracks leases.
@@ -5905,8 +5399,6 @@ pub enum Request {
     WaitForReader(WaitForReaderRequest),
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream(DeleteStreamRequest),
-    /// Like `set_policy`, for a policy that also deletes the streams that it has emptied.
-    SetDeletingPolicy(SetDeletingPolicyRequest),
     /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
     PendingReaders(PendingReadersRequest),
     /// Creates, replaces or drops a view.
@@ -5962,26 +5454,19 @@ impl Request {
             Request::Erase(_) => Operation::Erase,
             Request::Expire(_) => Operation::Expire,
             Request::RemovalStatus(_) => Operation::RemovalStatus,
-            Request::CopyLog(_) => Operation::CopyLog,
             Request::CopyRemovals(_) => Operation::CopyRemovals,
-            Request::FollowRetained(_) => Operation::FollowRetained,
             Request::ClockStatus(_) => Operation::ClockStatus,
             Request::ConfirmClock(_) => Operation::ConfirmClock,
             Request::CheckHistory(_) => Operation::CheckHistory,
             Request::ReportBackup(_) => Operation::ReportBackup,
             Request::DescribePermissions(_) => Operation::DescribePermissions,
             Request::SettleErasure(_) => Operation::SettleErasure,
-            Request::ReadStored(_) => Operation::ReadStored,
-            Request::CommitChecked(_) => Operation::CommitChecked,
-            Request::FollowWith(_) => Operation::FollowWith,
-            Request::ClaimWith(_) => Operation::ClaimWith,
             Request::GroupHeartbeat(_) => Operation::GroupHeartbeat,
             Request::DescribeGroup(_) => Operation::DescribeGroup,
             Request::ResolveParked(_) => Operation::ResolveParked,
             Request::RewindReader(_) => Operation::RewindReader,
             Request::WaitForReader(_) => Operation::WaitForReader,
             Request::DeleteStream(_) => Operation::DeleteStream,
-            Request::SetDeletingPolicy(_) => Operation::SetDeletingPolicy,
             Request::PendingReaders(_) => Operation::PendingReaders,
             Request::SetView(_) => Operation::SetView,
             Request::SetQuota(_) => Operation::SetQuota,
@@ -6030,26 +5515,19 @@ impl Request {
             Request::Erase(body) => body.encode(out),
             Request::Expire(body) => body.encode(out),
             Request::RemovalStatus(body) => body.encode(out),
-            Request::CopyLog(body) => body.encode(out),
             Request::CopyRemovals(body) => body.encode(out),
-            Request::FollowRetained(body) => body.encode(out),
             Request::ClockStatus(body) => body.encode(out),
             Request::ConfirmClock(body) => body.encode(out),
             Request::CheckHistory(body) => body.encode(out),
             Request::ReportBackup(body) => body.encode(out),
             Request::DescribePermissions(body) => body.encode(out),
             Request::SettleErasure(body) => body.encode(out),
-            Request::ReadStored(body) => body.encode(out),
-            Request::CommitChecked(body) => body.encode(out),
-            Request::FollowWith(body) => body.encode(out),
-            Request::ClaimWith(body) => body.encode(out),
             Request::GroupHeartbeat(body) => body.encode(out),
             Request::DescribeGroup(body) => body.encode(out),
             Request::ResolveParked(body) => body.encode(out),
             Request::RewindReader(body) => body.encode(out),
             Request::WaitForReader(body) => body.encode(out),
             Request::DeleteStream(body) => body.encode(out),
-            Request::SetDeletingPolicy(body) => body.encode(out),
             Request::PendingReaders(body) => body.encode(out),
             Request::SetView(body) => body.encode(out),
             Request::SetQuota(body) => body.encode(out),
@@ -6073,7 +5551,6 @@ impl Request {
             Operation::ReadLog
             | Operation::ClusterStatus
             | Operation::ChangeCluster
-            | Operation::CopyLog
             | Operation::CopyRemovals
             | Operation::ReportBackup
             | Operation::MoveTenant
@@ -6116,11 +5593,7 @@ impl Request {
             Operation::Erase => Request::Erase(EraseRequest::read(reader)?),
             Operation::Expire => Request::Expire(ExpireRequest::read(reader)?),
             Operation::RemovalStatus => Request::RemovalStatus(RemovalStatusRequest::read(reader)?),
-            Operation::CopyLog => Request::CopyLog(CopyLogRequest::read(reader)?),
             Operation::CopyRemovals => Request::CopyRemovals(CopyRemovalsRequest::read(reader)?),
-            Operation::FollowRetained => {
-                Request::FollowRetained(FollowRetainedRequest::read(reader)?)
-            }
             Operation::ClockStatus => Request::ClockStatus(ClockStatusRequest::read(reader)?),
             Operation::ConfirmClock => Request::ConfirmClock(ConfirmClockRequest::read(reader)?),
             Operation::CheckHistory => Request::CheckHistory(CheckHistoryRequest::read(reader)?),
@@ -6129,10 +5602,6 @@ impl Request {
                 Request::DescribePermissions(DescribePermissionsRequest::read(reader)?)
             }
             Operation::SettleErasure => Request::SettleErasure(SettleErasureRequest::read(reader)?),
-            Operation::ReadStored => Request::ReadStored(ReadStoredRequest::read(reader)?),
-            Operation::CommitChecked => Request::CommitChecked(CommitCheckedRequest::read(reader)?),
-            Operation::FollowWith => Request::FollowWith(FollowWithRequest::read(reader)?),
-            Operation::ClaimWith => Request::ClaimWith(ClaimWithRequest::read(reader)?),
             Operation::GroupHeartbeat => {
                 Request::GroupHeartbeat(GroupHeartbeatRequest::read(reader)?)
             }
@@ -6141,9 +5610,6 @@ impl Request {
             Operation::RewindReader => Request::RewindReader(RewindReaderRequest::read(reader)?),
             Operation::WaitForReader => Request::WaitForReader(WaitForReaderRequest::read(reader)?),
             Operation::DeleteStream => Request::DeleteStream(DeleteStreamRequest::read(reader)?),
-            Operation::SetDeletingPolicy => {
-                Request::SetDeletingPolicy(SetDeletingPolicyRequest::read(reader)?)
-            }
             Operation::PendingReaders => {
                 Request::PendingReaders(PendingReadersRequest::read(reader)?)
             }
@@ -6230,12 +5696,8 @@ pub enum Response {
     Expire(ExpireResponse),
     /// Reports whether each member has deleted removed events from disk. Auditors may also call it.
     RemovalStatus(RemovalStatusResponse),
-    /// Like `read_log`, but also supports encrypted databases and removals.
-    CopyLog(CopyLogResponse),
     /// Reads the removal records of all tenants, for a backup. Requires the admin role on all tenants.
     CopyRemovals(CopyRemovalsResponse),
-    /// Like `follow`, but skips expired events instead of failing with REMOVED.
-    FollowRetained(FollowRetainedResponse),
     /// Compares the responding server's clock with the log. Auditors may also call it.
     ClockStatus(ClockStatusResponse),
     /// Confirms the leader's clock. Accepting a jump needs the admin role on all tenants, and ending a suspension needs `allow_removal`.
@@ -6248,14 +5710,6 @@ pub enum Response {
     DescribePermissions(DescribePermissionsResponse),
     /// Clears a request's `interrupted` and `unknown` blockers on the caller's word. Needs `allow_removal`.
     SettleErasure(SettleErasureResponse),
-    /// Like `read`, but bypasses the server's block cache, so that verification sees the stored bytes.
-    ReadStored(ReadStoredResponse),
-    /// Like `commit_reader`, but fails with OFFSET_OUT_OF_RANGE if the log lacks an entry that the owner has seen.
-    CommitChecked(CommitCheckedResponse),
-    /// Like `follow`, with more options.
-    FollowWith(FollowWithResponse),
-    /// Like `claim_reader`, with more options.
-    ClaimWith(ClaimWithResponse),
     /// Joins a worker group or renews a worker's lease, stores the worker's progress, and returns its partitions.
     GroupHeartbeat(GroupHeartbeatResponse),
     /// Reports on a worker group or named reader. Served by the leader, because only it tracks leases.
@@ -6268,8 +5722,6 @@ pub enum Response {
     WaitForReader(WaitForReaderResponse),
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream(DeleteStreamResponse),
-    /// Like `set_policy`, for a policy that also deletes the streams that it has emptied.
-    SetDeletingPolicy(SetDeletingPolicyResponse),
     /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
     PendingReaders(PendingReadersResponse),
     /// Creates, replaces or drops a view.
@@ -6325,26 +5777,19 @@ impl Response {
             Response::Erase(_) => Operation::Erase,
             Response::Expire(_) => Operation::Expire,
             Response::RemovalStatus(_) => Operation::RemovalStatus,
-            Response::CopyLog(_) => Operation::CopyLog,
             Response::CopyRemovals(_) => Operation::CopyRemovals,
-            Response::FollowRetained(_) => Operation::FollowRetained,
             Response::ClockStatus(_) => Operation::ClockStatus,
             Response::ConfirmClock(_) => Operation::ConfirmClock,
             Response::CheckHistory(_) => Operation::CheckHistory,
             Response::ReportBackup(_) => Operation::ReportBackup,
             Response::DescribePermissions(_) => Operation::DescribePermissions,
             Response::SettleErasure(_) => Operation::SettleErasure,
-            Response::ReadStored(_) => Operation::ReadStored,
-            Response::CommitChecked(_) => Operation::CommitChecked,
-            Response::FollowWith(_) => Operation::FollowWith,
-            Response::ClaimWith(_) => Operation::ClaimWith,
             Response::GroupHeartbeat(_) => Operation::GroupHeartbeat,
             Response::DescribeGroup(_) => Operation::DescribeGroup,
             Response::ResolveParked(_) => Operation::ResolveParked,
             Response::RewindReader(_) => Operation::RewindReader,
             Response::WaitForReader(_) => Operation::WaitForReader,
             Response::DeleteStream(_) => Operation::DeleteStream,
-            Response::SetDeletingPolicy(_) => Operation::SetDeletingPolicy,
             Response::PendingReaders(_) => Operation::PendingReaders,
             Response::SetView(_) => Operation::SetView,
             Response::SetQuota(_) => Operation::SetQuota,
@@ -6393,26 +5838,19 @@ impl Response {
             Response::Erase(body) => body.encode(out),
             Response::Expire(body) => body.encode(out),
             Response::RemovalStatus(body) => body.encode(out),
-            Response::CopyLog(body) => body.encode(out),
             Response::CopyRemovals(body) => body.encode(out),
-            Response::FollowRetained(body) => body.encode(out),
             Response::ClockStatus(body) => body.encode(out),
             Response::ConfirmClock(body) => body.encode(out),
             Response::CheckHistory(body) => body.encode(out),
             Response::ReportBackup(body) => body.encode(out),
             Response::DescribePermissions(body) => body.encode(out),
             Response::SettleErasure(body) => body.encode(out),
-            Response::ReadStored(body) => body.encode(out),
-            Response::CommitChecked(body) => body.encode(out),
-            Response::FollowWith(body) => body.encode(out),
-            Response::ClaimWith(body) => body.encode(out),
             Response::GroupHeartbeat(body) => body.encode(out),
             Response::DescribeGroup(body) => body.encode(out),
             Response::ResolveParked(body) => body.encode(out),
             Response::RewindReader(body) => body.encode(out),
             Response::WaitForReader(body) => body.encode(out),
             Response::DeleteStream(body) => body.encode(out),
-            Response::SetDeletingPolicy(body) => body.encode(out),
             Response::PendingReaders(body) => body.encode(out),
             Response::SetView(body) => body.encode(out),
             Response::SetQuota(body) => body.encode(out),
@@ -6436,7 +5874,6 @@ impl Response {
             Operation::ReadLog
             | Operation::ClusterStatus
             | Operation::ChangeCluster
-            | Operation::CopyLog
             | Operation::CopyRemovals
             | Operation::ReportBackup
             | Operation::MoveTenant
@@ -6487,11 +5924,7 @@ impl Response {
             Operation::RemovalStatus => {
                 Response::RemovalStatus(RemovalStatusResponse::read(reader)?)
             }
-            Operation::CopyLog => Response::CopyLog(CopyLogResponse::read(reader)?),
             Operation::CopyRemovals => Response::CopyRemovals(CopyRemovalsResponse::read(reader)?),
-            Operation::FollowRetained => {
-                Response::FollowRetained(FollowRetainedResponse::read(reader)?)
-            }
             Operation::ClockStatus => Response::ClockStatus(ClockStatusResponse::read(reader)?),
             Operation::ConfirmClock => Response::ConfirmClock(ConfirmClockResponse::read(reader)?),
             Operation::CheckHistory => Response::CheckHistory(CheckHistoryResponse::read(reader)?),
@@ -6502,12 +5935,6 @@ impl Response {
             Operation::SettleErasure => {
                 Response::SettleErasure(SettleErasureResponse::read(reader)?)
             }
-            Operation::ReadStored => Response::ReadStored(ReadStoredResponse::read(reader)?),
-            Operation::CommitChecked => {
-                Response::CommitChecked(CommitCheckedResponse::read(reader)?)
-            }
-            Operation::FollowWith => Response::FollowWith(FollowWithResponse::read(reader)?),
-            Operation::ClaimWith => Response::ClaimWith(ClaimWithResponse::read(reader)?),
             Operation::GroupHeartbeat => {
                 Response::GroupHeartbeat(GroupHeartbeatResponse::read(reader)?)
             }
@@ -6522,9 +5949,6 @@ impl Response {
                 Response::WaitForReader(WaitForReaderResponse::read(reader)?)
             }
             Operation::DeleteStream => Response::DeleteStream(DeleteStreamResponse::read(reader)?),
-            Operation::SetDeletingPolicy => {
-                Response::SetDeletingPolicy(SetDeletingPolicyResponse::read(reader)?)
-            }
             Operation::PendingReaders => {
                 Response::PendingReaders(PendingReadersResponse::read(reader)?)
             }

@@ -15,21 +15,12 @@ impl Operation {
 
     /// Whether its payload is a finite sequence of blocks, of which any prefix is useful.
     pub const fn returns_blocks(self) -> bool {
-        matches!(
-            self,
-            Operation::Read | Operation::Prove | Operation::ReadLedger | Operation::ReadStored
-        )
+        matches!(self, Operation::Read | Operation::Prove | Operation::ReadLedger)
     }
 
     /// Whether its response continues until it is cancelled.
     pub const fn is_endless(self) -> bool {
-        matches!(
-            self,
-            Operation::Subscribe
-                | Operation::Follow
-                | Operation::FollowRetained
-                | Operation::FollowWith
-        )
+        matches!(self, Operation::Subscribe | Operation::Follow)
     }
 
     /// Whether its response may have a payload.
@@ -46,10 +37,6 @@ impl Operation {
                 | Operation::ReadBackwards
                 | Operation::Prove
                 | Operation::ReadLedger
-                | Operation::CopyLog
-                | Operation::FollowRetained
-                | Operation::ReadStored
-                | Operation::FollowWith
         )
     }
 
@@ -75,16 +62,10 @@ impl Operation {
                 | Operation::ReleaseHold
                 | Operation::Erase
                 | Operation::Expire
-                | Operation::CopyLog
-                | Operation::FollowRetained
                 | Operation::ConfirmClock
                 | Operation::SettleErasure
-                | Operation::ReadStored
-                | Operation::FollowWith
-                | Operation::ClaimWith
                 | Operation::GroupHeartbeat
                 | Operation::DeleteStream
-                | Operation::SetDeletingPolicy
                 | Operation::MoveTenant
         )
     }
@@ -94,11 +75,7 @@ impl Operation {
     pub const fn removes(self) -> bool {
         matches!(
             self,
-            Operation::SetPolicy
-                | Operation::Erase
-                | Operation::Expire
-                | Operation::DeleteStream
-                | Operation::SetDeletingPolicy
+            Operation::SetPolicy | Operation::Erase | Operation::Expire | Operation::DeleteStream
         )
     }
 
@@ -159,26 +136,19 @@ impl Operation {
             Operation::Erase => Auditor::No,
             Operation::Expire => Auditor::No,
             Operation::RemovalStatus => Auditor::Trail,
-            Operation::CopyLog => Auditor::No,
             Operation::CopyRemovals => Auditor::No,
-            Operation::FollowRetained => Auditor::No,
             Operation::ClockStatus => Auditor::Trail,
             Operation::ConfirmClock => Auditor::No,
             Operation::CheckHistory => Auditor::No,
             Operation::ReportBackup => Auditor::No,
             Operation::DescribePermissions => Auditor::Trail,
             Operation::SettleErasure => Auditor::No,
-            Operation::ReadStored => Auditor::No,
-            Operation::CommitChecked => Auditor::No,
-            Operation::FollowWith => Auditor::No,
-            Operation::ClaimWith => Auditor::No,
             Operation::GroupHeartbeat => Auditor::No,
             Operation::DescribeGroup => Auditor::Listing,
             Operation::ResolveParked => Auditor::No,
             Operation::RewindReader => Auditor::No,
             Operation::WaitForReader => Auditor::No,
             Operation::DeleteStream => Auditor::No,
-            Operation::SetDeletingPolicy => Auditor::No,
             Operation::PendingReaders => Auditor::Trail,
             Operation::SetView => Auditor::No,
             Operation::SetQuota => Auditor::No,
@@ -228,26 +198,19 @@ impl Operation {
             Operation::Erase => Grant::Unrestricted,
             Operation::Expire => Grant::Unrestricted,
             Operation::RemovalStatus => Grant::Unrestricted,
-            Operation::CopyLog => Grant::Unrestricted,
             Operation::CopyRemovals => Grant::Unrestricted,
-            Operation::FollowRetained => Grant::Read,
             Operation::ClockStatus => Grant::Unrestricted,
             Operation::ConfirmClock => Grant::Unrestricted,
             Operation::CheckHistory => Grant::Read,
             Operation::ReportBackup => Grant::Unrestricted,
             Operation::DescribePermissions => Grant::Any,
             Operation::SettleErasure => Grant::Unrestricted,
-            Operation::ReadStored => Grant::Read,
-            Operation::CommitChecked => Grant::Read,
-            Operation::FollowWith => Grant::Read,
-            Operation::ClaimWith => Grant::Read,
             Operation::GroupHeartbeat => Grant::Read,
             Operation::DescribeGroup => Grant::Read,
             Operation::ResolveParked => Grant::Read,
             Operation::RewindReader => Grant::Read,
             Operation::WaitForReader => Grant::Read,
             Operation::DeleteStream => Grant::Unrestricted,
-            Operation::SetDeletingPolicy => Grant::Unrestricted,
             Operation::PendingReaders => Grant::Unrestricted,
             Operation::SetView => Grant::Unrestricted,
             Operation::SetQuota => Grant::Unrestricted,
@@ -297,26 +260,19 @@ impl Operation {
             Operation::Erase => Routing::CatchUp,
             Operation::Expire => Routing::CatchUp,
             Operation::RemovalStatus => Routing::CatchUp,
-            Operation::CopyLog => Routing::CatchUp,
             Operation::CopyRemovals => Routing::CatchUp,
-            Operation::FollowRetained => Routing::CatchUp,
             Operation::ClockStatus => Routing::CatchUp,
             Operation::ConfirmClock => Routing::CatchUp,
             Operation::CheckHistory => Routing::CatchUp,
             Operation::ReportBackup => Routing::CatchUp,
             Operation::DescribePermissions => Routing::CatchUp,
             Operation::SettleErasure => Routing::CatchUp,
-            Operation::ReadStored => Routing::CatchUp,
-            Operation::CommitChecked => Routing::Direct,
-            Operation::FollowWith => Routing::CatchUp,
-            Operation::ClaimWith => Routing::Direct,
             Operation::GroupHeartbeat => Routing::Direct,
             Operation::DescribeGroup => Routing::Direct,
             Operation::ResolveParked => Routing::Direct,
             Operation::RewindReader => Routing::Direct,
             Operation::WaitForReader => Routing::Direct,
             Operation::DeleteStream => Routing::CatchUp,
-            Operation::SetDeletingPolicy => Routing::CatchUp,
             Operation::PendingReaders => Routing::CatchUp,
             Operation::SetView => Routing::CatchUp,
             Operation::SetQuota => Routing::CatchUp,
@@ -327,94 +283,10 @@ impl Operation {
         }
     }
 
-    /// The protocol version that added it.
-    #[doc(hidden)]
-    pub const fn since(self) -> u16 {
-        match self {
-            Operation::Hello => 1,
-            Operation::CreateStream => 1,
-            Operation::Append => 1,
-            Operation::Read => 1,
-            Operation::Subscribe => 1,
-            Operation::Query => 1,
-            Operation::Verify => 1,
-            Operation::ListStreams => 1,
-            Operation::StreamInfo => 1,
-            Operation::OpenProducer => 1,
-            Operation::CreateTenant => 1,
-            Operation::DeleteTenant => 1,
-            Operation::ListTenants => 1,
-            Operation::ReadLog => 1,
-            Operation::ClusterStatus => 1,
-            Operation::ChangeCluster => 1,
-            Operation::Transact => 2,
-            Operation::ReadFiltered => 2,
-            Operation::Follow => 2,
-            Operation::ClaimReader => 2,
-            Operation::CommitReader => 2,
-            Operation::ListReaders => 2,
-            Operation::DeleteReader => 2,
-            Operation::ReadBackwards => 2,
-            Operation::CheckReader => 2,
-            Operation::AppendIf => 2,
-            Operation::SignLedger => 3,
-            Operation::Prove => 3,
-            Operation::ReadLedger => 3,
-            Operation::SetPolicy => 3,
-            Operation::PlaceHold => 3,
-            Operation::ReleaseHold => 3,
-            Operation::Erase => 3,
-            Operation::Expire => 3,
-            Operation::RemovalStatus => 3,
-            Operation::CopyLog => 3,
-            Operation::CopyRemovals => 3,
-            Operation::FollowRetained => 3,
-            Operation::ClockStatus => 4,
-            Operation::ConfirmClock => 4,
-            Operation::CheckHistory => 4,
-            Operation::ReportBackup => 4,
-            Operation::DescribePermissions => 4,
-            Operation::SettleErasure => 4,
-            Operation::ReadStored => 4,
-            Operation::CommitChecked => 4,
-            Operation::FollowWith => 4,
-            Operation::ClaimWith => 4,
-            Operation::GroupHeartbeat => 4,
-            Operation::DescribeGroup => 4,
-            Operation::ResolveParked => 4,
-            Operation::RewindReader => 4,
-            Operation::WaitForReader => 5,
-            Operation::DeleteStream => 4,
-            Operation::SetDeletingPolicy => 4,
-            Operation::PendingReaders => 4,
-            Operation::SetView => 4,
-            Operation::SetQuota => 4,
-            Operation::TenantUsage => 4,
-            Operation::SetIndex => 5,
-            Operation::SetAppendRule => 5,
-            Operation::MoveTenant => 5,
-        }
-    }
-
-    /// The operation that a twin extends, or else itself.
-    #[doc(hidden)]
-    pub const fn base(self) -> Operation {
-        match self {
-            Operation::CopyLog => Operation::ReadLog,
-            Operation::FollowRetained => Operation::Follow,
-            Operation::ReadStored => Operation::Read,
-            Operation::CommitChecked => Operation::CommitReader,
-            Operation::FollowWith => Operation::Follow,
-            Operation::ClaimWith => Operation::ClaimReader,
-            Operation::SetDeletingPolicy => Operation::SetPolicy,
-            other => other,
-        }
-    }
-
     /// Its name in the audit record of a successful access.
     #[doc(hidden)]
     pub const fn audit_name(self) -> &'static str {
-        match self.base() {
+        match self {
             Operation::ReadFiltered => "read",
             Operation::ReadBackwards => "read",
             other => other.name(),
@@ -439,10 +311,7 @@ impl Request {
             Request::SetPolicy(body) => body.stream_id,
             Request::PlaceHold(body) => body.stream_id,
             Request::Erase(body) => body.stream_id,
-            Request::FollowRetained(body) => body.stream_id,
             Request::CheckHistory(body) => body.place.stream_id,
-            Request::ReadStored(body) => body.stream_id,
-            Request::FollowWith(body) => body.stream_id,
             Request::ResolveParked(body) => body.stream_id,
             Request::DeleteStream(body) => body.stream_id,
             Request::AppendIf(body) => body.stream_id(),
@@ -460,9 +329,6 @@ impl Request {
             Request::Follow(body) => Some(&mut body.stream_id),
             Request::ReadBackwards(body) => Some(&mut body.stream_id),
             Request::Prove(body) => Some(&mut body.stream_id),
-            Request::FollowRetained(body) => Some(&mut body.stream_id),
-            Request::ReadStored(body) => Some(&mut body.stream_id),
-            Request::FollowWith(body) => Some(&mut body.stream_id),
             Request::AppendIf(body) => body.stream_id_mut(),
             _ => None,
         }
@@ -500,7 +366,6 @@ impl Request {
             Request::Query(body) => body.stale,
             Request::ReadFiltered(body) => body.stale,
             Request::ReadBackwards(body) => body.stale,
-            Request::ReadStored(body) => body.stale,
 
             _ => false,
         }
@@ -509,7 +374,6 @@ impl Request {
     /// The position that a member must have applied before it checks the request's history.
     pub const fn seen_position(&self) -> u64 {
         match self {
-            Request::CommitChecked(body) => body.seen_position,
             Request::GroupHeartbeat(body) => body.seen_position,
 
             _ => 0,
@@ -521,8 +385,6 @@ impl Request {
         let bytes = match self {
             Request::Subscribe(body) => body.credit_bytes,
             Request::Follow(body) => body.credit_bytes,
-            Request::FollowRetained(body) => body.credit_bytes,
-            Request::FollowWith(body) => body.credit_bytes,
 
             _ => 0,
         };

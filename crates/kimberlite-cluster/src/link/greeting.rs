@@ -81,3 +81,85 @@ impl Field for ReportHead {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use kimberlite_engine::BoxFuture;
+    use tokio::io::DuplexStream;
+
+    use super::*;
+    use crate::environment::{Connection, Environment, lock};
+    use crate::link::client::Link;
+
+    /// A member of some format, which counts the requests that follow a greeting.
+    #[derive(Clone, Debug, Default)]
+    struct MockPeer {
+        format: Arc<Mutex<u16>>,
+        requests: Arc<Mutex<usize>>,
+    }
+
+    impl MockPeer {
+        async fn serve(self, mut connection: DuplexStream) {
+            let mut frames = FrameReader::default();
+            while let Ok(next) = frames.next(&mut connection).await {
+                let Some((id, body)) = next else { continue };
+                let body = match Request::decode(&body).unwrap().1 {
+                    // The first releases do not know it.
+                    Request::Hello(_) => reply::encode::<bool>(Err(Error::protocol("unknown"))),
+                    Request::Describe => {
+                        let info = MemberInfo {
+                            address: "db2:5433".into(),
+                            release: "0.1.0".into(),
+                            format: *lock(&self.format),
+                            ..MemberInfo::default()
+                        };
+                        let (log_id, cluster_id) = Default::default();
+                        reply::encode(Ok(ReportHead { member_id: 2, log_id, cluster_id, info }))
+                    }
+                    _ => {
+                        *lock(&self.requests) += 1;
+                        reply::encode(Ok(7u64))
+                    }
+                };
+                connection.write_all(&frame(id, 0, |out| out.extend(body))).await.unwrap();
+            }
+        }
+    }
+
+    impl Environment for MockPeer {
+        fn connect(&self, _: &str) -> BoxFuture<'static, io::Result<Box<dyn Connection>>> {
+            let (near, far) = tokio::io::duplex(4_096);
+            tokio::spawn(self.clone().serve(far));
+            Box::pin(async { Ok(Box::new(near) as _) })
+        }
+
+        fn accept(&self) -> BoxFuture<'_, Option<Box<dyn Connection>>> {
+            Box::pin(async { None })
+        }
+
+        fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) {
+            work();
+        }
+    }
+
+    /// A member below format 5 gets no request, and the same link works once it is upgraded.
+    #[tokio::test(start_paused = true)]
+    async fn a_link_rejects_an_unsupported_member_until_it_is_upgraded() {
+        let peer = MockPeer::default();
+        let patience = Duration::from_secs(3);
+        let link = Link::new(Arc::new(peer.clone()), "db2:5433", Addressee::default(), patience);
+        for format in 1..=4 {
+            *lock(&peer.format) = format;
+            let error = link.call::<u64>(Request::Term).await.unwrap_err();
+            assert_eq!((error.code, error.is_retryable()), (ErrorCode::VersionMismatch, false));
+            assert!(error.detail.contains("db2:5433 runs Kimberlite 0.1.0"), "{error}");
+            assert!(error.detail.contains("stop all members, upgrade them"), "{error}");
+            assert_eq!((link.version_mismatch(), *lock(&peer.requests)), (Some(error), 0));
+        }
+        *lock(&peer.format) = 5;
+        assert_eq!(link.call::<u64>(Request::Term).await, Ok(7));
+        assert_eq!((link.version_mismatch(), *lock(&peer.requests)), (None, 1));
+    }
+}

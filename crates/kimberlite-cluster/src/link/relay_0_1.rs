@@ -66,3 +66,71 @@ fn take_twin(
     let tags = Tags::decode(fields.take_bytes()?)?;
     Ok((Tagged { body, tags }, Bytes::copy_from_slice(reader.take_bytes()?)))
 }
+
+#[cfg(test)]
+mod tests {
+    use kimberlite_wire::*;
+
+    use super::*;
+    use crate::link::relay::take_relayed;
+
+    /// Writes that a follower of commit 0767c815 sent to its leader: a name and the bytes.
+    const RECORDED: &str = include_str!("../../../../test-fixtures/relayed-by-0.1.1.txt");
+
+    fn relayed(name: &str) -> RequestAndPayload {
+        let hex = RECORDED.lines().find_map(|line| line.strip_prefix(name)).unwrap().trim();
+        let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+        let bytes = Vec::from_iter((0..hex.len()).step_by(2).map(byte));
+        let write = take_relayed(&mut Reader::new(&bytes)).unwrap();
+        assert_eq!((write.allows_removal, &write.source[1][..]), (true, "127.0.0.1"));
+        (write.request, write.payload)
+    }
+
+    /// The leader gets each request exactly as the client sent it to the follower.
+    #[test]
+    fn recorded_writes_become_the_clients_requests() {
+        let name = || "n1".to_string();
+        let claim = ClaimReaderRequest { name: name(), owner: 1, ..Default::default() };
+        let claim = Tagged::from(Request::ClaimReader(claim)).with(tag::REMOVAL_NOTICES, true);
+        assert_eq!(relayed("claim"), (claim, Bytes::new()));
+
+        let place = Place { position: 30, stream_id: 2, offset: 1 };
+        let commit = CommitReaderRequest { name: name(), owner: 1, place, release: false };
+        let commit = Tagged::from(Request::CommitReader(commit))
+            .with(tag::SEEN_POSITION, 30)
+            .with(tag::SEEN_TIMESTAMP_NS, 0x18f8_18c2_4c10_d565);
+        assert_eq!(relayed("commit"), (commit, Bytes::new()));
+
+        let policy = SetPolicyRequest {
+            prefix: name(),
+            expire_after_ms: 1,
+            whole_stream: true,
+            ..Default::default()
+        };
+        let policy = Tagged::from(Request::SetPolicy(policy)).with(tag::DELETE_EMPTY, true);
+        assert_eq!(relayed("policy"), (policy, Bytes::new()));
+
+        let started = |request| Tagged::from(request).with(tag::START_POSITION, 30);
+        let erase =
+            EraseRequest { reference: name(), stream_id: 2, offsets: vec![0], ..Default::default() };
+        let erase = started(Request::Erase(erase)).with(tag::CALL_TOKEN, 8);
+        assert_eq!(relayed("erase"), (erase, Bytes::new()));
+
+        let erase = EraseRequest { reference: "n1s".into(), dry_run: true, ..Default::default() };
+        let erase = started(Request::Erase(erase)).with(tag::SUBJECTS, vec!["p".into()]);
+        assert_eq!(relayed("needs_tags"), (erase, Bytes::new()));
+
+        let expire = started(Request::Expire(Default::default())).with(tag::CALL_TOKEN, 9);
+        assert_eq!(relayed("expire"), (expire, Bytes::new()));
+
+        let events = EventBatch::from_events(["x"]).unwrap();
+        let append = AppendIfRequest {
+            appends: vec![StreamAppend { stream_id: 2, expected_offset: u64::MAX, count: 1 }],
+            count: 1,
+            payload_crc: events.crc(),
+            ..Default::default()
+        };
+        let append = Tagged::from(Request::AppendIf(append)).with(tag::READ_POSITION, 30);
+        assert_eq!(relayed("append_if"), (append, events.payload().clone()));
+    }
+}
