@@ -129,7 +129,7 @@ impl Source {
             "{}. This run has refilled it up to position {position}; find out what deleted them",
             gap.detail
         );
-        Err(Error { detail, ..gap })
+        Err(gap.with_detail(detail))
     }
 
     /// The position that the backup with this name has reported to the database, or 0.

@@ -236,7 +236,8 @@ mod tests {
         assert_eq!(of(ErrorCode::Corruption), exit::NOT_VERIFIED);
         assert_eq!(of(ErrorCode::Storage), exit::FAILED);
         let key = kimberlite::AppendKey { producer_id: 1, sequence: 1 };
-        let cut = Error { outcome_unknown: Some(key), ..Error::new(ErrorCode::Timeout, "") };
+        let mut cut = Error::new(ErrorCode::Timeout, "");
+        cut.outcome_unknown = Some(key);
         assert_eq!(Failure::from(cut).code(), exit::UNKNOWN_OUTCOME);
         assert_eq!(Failure::Signal(Signal::Terminate).code(), 143);
     }

@@ -76,7 +76,7 @@ impl Transaction {
             }
             Err(error) => {
                 let detail = format!("append {}: {}", self.parts.appends.len(), error.detail);
-                self.error.get_or_insert(Error { detail, ..error });
+                self.error.get_or_insert(error.with_detail(detail));
             }
         }
         self

@@ -198,8 +198,10 @@ impl PendingReload {
         let failure = (!parts.is_empty()).then_some(AdminAct::ReloadFailed(parts));
         let wait = self.reloader.publish(&lock(newest).1, failure);
         wait();
-        let join =
-            |a: Error, b: Error| Error { detail: format!("{}; {}", a.detail, b.detail), ..a };
+        let join = |first: Error, next: Error| {
+            let detail = format!("{}; {}", first.detail, next.detail);
+            first.with_detail(detail)
+        };
         if let Some(error) = errors.into_iter().reduce(join) {
             shared.metrics.failed_reloads.add(1);
             return Err(error);

@@ -451,7 +451,7 @@ fn close_within(
 fn closed_cleanly(engine: &Engine) -> Result<(), Error> {
     engine.close_error().map_or(Ok(()), |error| {
         let detail = format!("the log was not closed cleanly: {}", error.detail);
-        Err(Error { detail, ..error })
+        Err(error.with_detail(detail))
     })
 }
 
@@ -461,7 +461,7 @@ fn open_alone(config: &ServerSettings, options: EngineOptions) -> Result<Engine,
         let place = config.data_dir.display();
         let detail =
             if config.memory { error.detail } else { format!("{place}: {}", error.detail) };
-        Error { detail, ..error }
+        error.with_detail(detail)
     })?;
     if engine.is_new() && !config.memory {
         let folder = config.data_dir.display();

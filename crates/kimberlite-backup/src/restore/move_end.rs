@@ -31,7 +31,7 @@ pub async fn finish_move(
     })?;
     let at_successor = |error: Error| {
         let detail = format!("the successor at {}: {}", record.addresses, error.detail);
-        Error { detail, ..error }
+        error.with_detail(detail)
     };
     let config = Config { addresses: vec![record.addresses.clone()], ..successor.config.clone() };
     let connected = successor.connect(config.tenant(tenant_id)).await.map_err(at_successor)?;

@@ -232,7 +232,7 @@ fn explain(mut error: Error, names: &[(StreamId, &str)]) -> Failure {
         return error.into();
     }
     if let Some((_, name)) = names.iter().find(|(id, _)| error.stream_id() == Some(id.0)) {
-        error.detail = error.detail_with_stream_name(name);
+        error = error.with_context(format_args!("conflict in stream {name:?}"));
     }
     Failure::from(error).during("nothing was appended")
 }

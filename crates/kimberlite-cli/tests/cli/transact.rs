@@ -15,7 +15,11 @@ fn all_or_nothing() {
         home.ok(&["append", "a=b", "x", "--create", "non-phi"]);
         let appends = "--append stock -1 --append orders o --append STOCK -2 --create non-phi";
         for (condition, code, words) in [
-            ("--unchanged a=b=0", 6, &["nothing was appended", "stream \"a=b\" is 1"][..]),
+            (
+                "--unchanged a=b=0",
+                6,
+                &["nothing was appended", "in stream \"a=b\": ", " is 1;"][..],
+            ),
             ("--expected-offset orders=3", 6, &["stream \"orders\" is 0"]),
             ("--unchanged missing=0", 3, &["missing"]),
             ("--expected-offset stock=0 --expected-offset Stock=0", 2, &["two expected"]),

@@ -77,7 +77,7 @@ async fn send(
         0 => String::new(),
         trail => prove(client, StreamId(trail), body.audit_offset, call).await.map_err(|e| {
             let detail = format!("the erasure is complete, but its proof failed: {}", e.detail);
-            Error { detail, ..e }
+            e.with_detail(detail)
         })?,
     };
     let named = |(subject, SubjectFinding { events, is_unmatched, similar })| SubjectMatch {

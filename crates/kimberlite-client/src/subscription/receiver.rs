@@ -234,8 +234,9 @@ impl SubscriptionReceiver {
                         Ok(()) => continue,
                         Err(e) => return Poll::Ready(Err(e)),
                     },
-                    Poll::Ready(Err(e)) if self.may_lag(&e) => {
-                        self.resume(&Error { retry_after_ms: LAGGING_PAUSE_MS, ..e });
+                    Poll::Ready(Err(mut e)) if self.may_lag(&e) => {
+                        e.retry_after_ms = LAGGING_PAUSE_MS;
+                        self.resume(&e);
                         continue;
                     }
                     Poll::Ready(Err(e)) => {

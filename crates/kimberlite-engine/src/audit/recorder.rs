@@ -557,7 +557,7 @@ fn not_recorded(error: Error) -> Error {
                 "the audit record of this access could not be written, so no PHI was returned: {}",
                 error.detail
             );
-            Error { detail, ..error }
+            error.with_detail(detail)
         }
     }
 }

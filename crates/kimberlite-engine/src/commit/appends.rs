@@ -65,7 +65,10 @@ impl CommitGroup<'_> {
         let Transaction { request, appends, unchanged } = transaction;
         let (mut first_offsets, mut refusals) = (Vec::new(), Vec::new());
         let mut note = |checked: Result<(), Error>, is_beyond: bool| {
-            refusals.extend(checked.err().map(|error| Error { no_effect: is_beyond, ..error }));
+            if let Err(mut error) = checked {
+                error.no_effect = is_beyond;
+                refusals.push(error);
+            }
         };
         for append in appends {
             let next_offset = self.next_offset(request, append.stream_id)?;

@@ -271,8 +271,9 @@ impl MemberCommitter {
             if forwarding::encode(&job.operation).is_some() {
                 self.waiting.push_front(job);
             } else {
-                let outcome_unknown = job.operation.append_key();
-                self.fail(job, Error { outcome_unknown, ..Error::new(ErrorCode::Closed, why) });
+                let mut error = Error::new(ErrorCode::Closed, why);
+                error.outcome_unknown = job.operation.append_key();
+                self.fail(job, error);
             }
         }
     }

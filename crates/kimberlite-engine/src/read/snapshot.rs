@@ -586,9 +586,7 @@ impl EventTable for StreamSnapshot {
             Ok(())
         });
         loaded.map_err(|error| match error.code {
-            ErrorCode::Corruption => {
-                Error { detail: format!("stream {:?}: {}", self.name(), error.detail), ..error }
-            }
+            ErrorCode::Corruption => error.with_context(format_args!("stream {:?}", self.name())),
             _ => error,
         })
     }

@@ -241,8 +241,11 @@ impl Task {
             Ok(Some(Response::Append(done))) => Ok(Some(done)),
             Ok(_) => Ok(None),
             Err(error) if error.code == ErrorCode::Timeout => Err(self.deadline.error(ACTIVITY)),
-            // Earlier batches may have committed.
-            Err(error) => Err(Error { no_effect: false, ..error }),
+            Err(mut error) => {
+                // Earlier batches may have committed.
+                error.no_effect = false;
+                Err(error)
+            }
         }
     }
 
@@ -256,7 +259,7 @@ impl Task {
         self.run(move |_| path.compact_now()).await.map_err(|error| {
             let detail =
                 format!("the events are unreadable, but still in the files: {}", error.detail);
-            Error { detail, ..error }
+            error.with_detail(detail)
         })
     }
 }

@@ -56,7 +56,7 @@ pub(crate) fn check(name: &str) -> Result<(), Error> {
 
 /// Validates the argument `streams`: a stream's name, or a prefix followed by `*`.
 pub(crate) fn check_pattern(streams: &str) -> Result<(), Error> {
-    let named = |error: Error| Error { detail: format!("streams: {}", error.detail), ..error };
+    let named = |error: Error| error.with_context("streams");
     if streams == "*" { Ok(()) } else { check(streams).map_err(named) }
 }
 

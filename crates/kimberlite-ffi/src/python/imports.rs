@@ -140,7 +140,7 @@ impl Batch {
             Some(name) => format!("{name}, line {number}: {}", error.detail),
             None => format!("event {number} of the source: {}", error.detail),
         };
-        Error { detail, ..error }
+        error.with_detail(detail)
     }
 
     async fn import(&mut self, client: &Client, call: &CallOptions) -> Result<Vec<u8>, Error> {

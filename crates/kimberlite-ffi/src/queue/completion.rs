@@ -174,7 +174,9 @@ mod tests {
     /// A failure never comes out as KMB_OK, even if its error has the number 0.
     #[test]
     fn a_failure_is_never_ok() {
-        let numberless = Error { code: ErrorCode::Ok, number: 0, ..Error::invalid("no number") };
+        let mut numberless = Error::invalid("no number");
+        numberless.code = ErrorCode::Ok;
+        numberless.number = 0;
         let mut detail = std::ptr::null_mut();
         assert_eq!(report(&raw mut detail, || Err(numberless.clone())), KMB_ERR_INTERNAL);
         // SAFETY: `report` gave it, and it is freed once.

@@ -20,5 +20,5 @@ pub(super) fn load_keys(
         EmbeddedAddress::PrivateMemory | EmbeddedAddress::SharedMemory(_) => {}
     }
     let keys = source.read().and_then(|text| Signer::parse_list(&text));
-    keys.map(Some).map_err(|e| Error { detail: format!("signing_key_file: {}", e.detail), ..e })
+    keys.map(Some).map_err(|e| e.with_context("signing_key_file"))
 }

@@ -50,10 +50,8 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
         Some(file) if !args.token_stdin => {
             let file = file.display();
             let remedy = "remove that last section and create the token again";
-            Error {
-                detail: format!("{}; its hash is already in {file}: {remedy}", error.detail),
-                ..error
-            }
+            let detail = format!("{}; its hash is already in {file}: {remedy}", error.detail);
+            error.with_detail(detail)
         }
         _ => error,
     })

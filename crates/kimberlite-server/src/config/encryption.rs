@@ -68,5 +68,5 @@ impl EncryptionConfig {
 }
 
 fn in_section(error: Error) -> Error {
-    Error { detail: format!("[encryption]: {}", error.detail), ..error }
+    error.with_context("[encryption]")
 }

@@ -46,5 +46,5 @@ impl SigningConfig {
 }
 
 fn in_section(error: Error) -> Error {
-    Error { detail: format!("[signing]: {}", error.detail), ..error }
+    error.with_context("[signing]")
 }

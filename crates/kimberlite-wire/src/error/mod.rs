@@ -1,16 +1,13 @@
 //! The error type of every layer.
 
+mod encoding;
 mod reason;
 
 use std::fmt;
+use std::num::NonZeroU64;
 
 use crate::codec::DecodeError;
-use crate::generated_contract::ErrorCode;
-use crate::generated_messages::ErrorBody;
-
-/// Precedes the stream id in the detail of a conflict. `Error` stores the id there, because programs
-/// construct it with literals, and so do protocol versions before 5.
-const STREAM_MARKER: &str = " of stream ";
+use crate::generated_contract::{ErrorCode, ErrorReason};
 
 /// Settles an append whose outcome is unknown: append the same events again with this key. They are
 /// never appended twice, and the result is that of the one append.
@@ -25,6 +22,7 @@ pub struct AppendKey {
 /// An error: its code, and a detail that says what was wrong and what to do. It never contains a
 /// token, event data or the value of a parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Error {
     /// What went wrong; `Unknown` for a number that this version does not know.
     pub code: ErrorCode,
@@ -35,15 +33,21 @@ pub struct Error {
     /// Depends on the code: the actual next offset, the position in a statement, or the bound; else
     /// 0.
     pub value: u64,
-    /// For retryable errors, how long to wait before the next attempt; 0 if unspecified. Other
-    /// errors store their [`Error::reason`] here.
+    /// For retryable errors, how long to wait before the next attempt; 0 if unspecified.
     pub retry_after_ms: u32,
     /// The request certainly changed nothing, although the code alone, such as STORAGE, leaves that
     /// open.
     pub no_effect: bool,
     /// The key of an append that was sent and whose outcome is unknown.
     pub outcome_unknown: Option<AppendKey>,
+    /// Private, because it must belong to the code.
+    reason: ErrorReason,
+    /// Stream ids start at 1, so the `Option` takes no space.
+    stream_id: Option<NonZeroU64>,
 }
+
+// Hot paths return `Result<_, Error>` by value.
+const _: () = assert!(size_of::<Error>() <= 80);
 
 impl Error {
     /// An error with a detail. The code `Ok` is a bug of the caller and becomes INTERNAL.
@@ -60,7 +64,21 @@ impl Error {
             retry_after_ms: 0,
             no_effect: false,
             outcome_unknown: None,
+            reason: ErrorReason::Unspecified,
+            stream_id: None,
         }
+    }
+
+    /// Replaces the detail, and keeps everything else.
+    pub fn with_detail(mut self, detail: impl Into<String>) -> Error {
+        self.detail = detail.into();
+        self
+    }
+
+    /// Puts "`context`: " before the detail, and keeps everything else.
+    pub fn with_context(self, context: impl fmt::Display) -> Error {
+        let detail = format!("{context}: {}", self.detail);
+        self.with_detail(detail)
     }
 
     /// Sets the value.
@@ -95,39 +113,27 @@ impl Error {
         self.code.is_retryable()
     }
 
+    /// How long to wait before the next attempt; 0 if unspecified.
+    pub const fn retry_delay_ms(&self) -> u32 {
+        self.retry_after_ms
+    }
+
     /// The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT.
     pub fn stream_id(&self) -> Option<u64> {
-        if !matches!(self.code, ErrorCode::OffsetMismatch | ErrorCode::EventIdConflict) {
-            return None;
+        self.stream_id.map(NonZeroU64::get)
+    }
+
+    /// Sets the stream, unless the code has none.
+    fn with_stream_id(mut self, stream_id: u64) -> Error {
+        if matches!(self.code, ErrorCode::OffsetMismatch | ErrorCode::EventIdConflict) {
+            self.stream_id = NonZeroU64::new(stream_id);
         }
-        let (detail, marker) = (self.detail.as_bytes(), STREAM_MARKER.as_bytes());
-        let start = detail.windows(marker.len()).position(|bytes| bytes == marker)? + marker.len();
-        let mut digits = detail.iter().skip(start).take_while(|byte| byte.is_ascii_digit());
-        let id = digits.try_fold(0u64, |id, d| id.checked_mul(10)?.checked_add((d - b'0').into()));
-        id.filter(|id| *id != 0)
+        self
     }
 
-    /// Makes [`Error::stream_id`] return this id, whatever the detail says.
-    fn set_stream_id(&mut self, stream_id: u64) {
-        if self.stream_id() != Some(stream_id) {
-            self.detail = format!("conflict{STREAM_MARKER}{stream_id}: {}", self.detail);
-        }
-    }
-
-    /// The detail, with this name in place of the [`Error::stream_id`] if there is one.
-    pub fn detail_with_stream_name(&self, name: &str) -> String {
-        let Some(id) = self.stream_id() else { return self.detail.clone() };
-        self.detail.replacen(
-            &format!("{STREAM_MARKER}{id}"),
-            &format!("{STREAM_MARKER}{name:?}"),
-            1,
-        )
-    }
-
-    /// An error with a [`Error::stream_id`]. Its detail is "`what` of stream N `rest`", so `what`
-    /// must not contain user text.
+    /// An error with a [`Error::stream_id`]. Its detail is "`what` of stream N `rest`".
     pub fn conflict(code: ErrorCode, what: &str, stream_id: u64, rest: &str) -> Error {
-        Error::new(code, format!("{what}{STREAM_MARKER}{stream_id} {rest}"))
+        Error::new(code, format!("{what} of stream {stream_id} {rest}")).with_stream_id(stream_id)
     }
 
     /// INVALID_ARGUMENT.
@@ -152,34 +158,6 @@ impl Error {
 
     pub(crate) fn option_out_of_range(name: &str, value: u64, minimum: u64, maximum: u64) -> Error {
         Error::invalid(format!("option {name} is {value}; it must be from {minimum} to {maximum}"))
-    }
-
-    /// The body of the frame that carries it.
-    pub fn to_body(&self) -> ErrorBody {
-        ErrorBody {
-            code: self.number,
-            detail: self.detail.clone(),
-            value: self.value,
-            retry_after_ms: self.retry_after_ms,
-            no_effect: self.no_effect,
-        }
-    }
-
-    /// The error in a frame; PROTOCOL if its code is 0.
-    pub fn from_body(body: ErrorBody) -> Error {
-        if body.code == ErrorCode::Ok.number() {
-            return Error::protocol("the server sent an error with code 0");
-        }
-        let code = ErrorCode::from_number(body.code).unwrap_or(ErrorCode::Unknown);
-        Error {
-            code,
-            number: body.code,
-            detail: body.detail,
-            value: body.value,
-            retry_after_ms: body.retry_after_ms,
-            no_effect: body.no_effect,
-            outcome_unknown: None,
-        }
     }
 }
 

@@ -158,7 +158,7 @@ impl<S, E: Serialize + DeserializeOwned> AnyPart for AggregatePart<'_, S, E> {
         for (event, attributes) in page.events_with_attributes() {
             let decoded = codec.decode(event, attributes.event_type).map_err(|error| {
                 let error = Error::from(error);
-                Error { detail: format!("stream {}: {}", self.stream, error.detail), ..error }
+                error.with_context(format_args!("stream {}", self.stream))
             })?;
             decoded.into_iter().for_each(|value| evolve(&mut self.state, value));
         }

@@ -13,9 +13,8 @@ use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::frame::{Frame, FrameDecoder, encode_frame_head, flag};
 use kimberlite_wire::{
-    AppendRequest, AppendResponse, CreateStreamRequest, CreditBody, DataClass, Error, ErrorBody,
-    ErrorCode, EventBatch, FrameKind, HelloRequest, HelloResponse, Operation, ReadRequest, Request,
-    Response,
+    AppendRequest, AppendResponse, CreateStreamRequest, CreditBody, DataClass, Error, ErrorCode,
+    EventBatch, FrameKind, HelloRequest, HelloResponse, Operation, ReadRequest, Request, Response,
 };
 
 /// The expected offset of an append that accepts any.
@@ -297,7 +296,7 @@ impl<S: Stream> RawClient<S> {
 /// The error in an error frame.
 pub fn error_of(frame: &Frame) -> Error {
     assert!(frame.header.has(flag::ERROR | flag::END), "{frame:?}");
-    Error::from_body(ErrorBody::decode(&frame.body).unwrap())
+    Error::decode(&frame.body).unwrap()
 }
 
 /// The events in consecutive blocks, from an offset on.

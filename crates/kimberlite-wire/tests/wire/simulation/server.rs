@@ -336,7 +336,7 @@ pub fn response_header(
 pub fn error_frame(request_id: u64, error: &Error) -> Vec<u8> {
     let mut out = Vec::new();
     let header = response_header(request_id, 0, flag::ERROR | flag::END, 0);
-    encode_frame(&header, &mut out, |out| error.to_body().encode(out));
+    encode_frame(&header, &mut out, |out| error.encode(out));
     out
 }
 

@@ -322,8 +322,11 @@ fn messages(table: &mut Table) {
         Error::invalid("").with_reason(ErrorReason::ReadOnly) == Error::invalid("")
     });
     table.holds("Error::decode", "a truncated body", || Error::decode(&[1; 5]).is_err());
-    table.holds("Error::detail_with_stream_name", "a code without a stream", || {
-        Error::invalid("end of stream 2").detail_with_stream_name("s") == "end of stream 2"
+    table.holds("Error::with_detail", "an empty detail", || {
+        Error::invalid("x").with_value(2).with_detail("") == Error::invalid("").with_value(2)
+    });
+    table.holds("Error::with_context", "an empty detail", || {
+        Error::invalid("").with_value(2).with_context("x") == Error::invalid("x: ").with_value(2)
     });
     table.holds("Attributes::check", "a control character", || {
         let attributes = kimberlite_wire::Attributes::from_stored(|_| b"\n");
