@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use clap::Parser;
-use kimberlite_server::{Purpose, ServerConfig, ServerSettings, TEMPLATE, Tenants};
+use kimberlite_server::{Purpose, ServerConfig, TEMPLATE, Tenants};
 use kimberlite_wire::{Error, Role};
 
 use crate::INJECTED;
@@ -50,7 +50,12 @@ fn toml(text: &str) {
         Ok(config) => config,
         Err(e) => return refused(&e, text),
     };
-    let written = toml::to_string(&config).expect("a configuration can be written");
+    let mut table = toml::Table::try_from(&config).expect("a configuration can be written");
+    // A file may have this section only with a key.
+    if config.encryption == ServerConfig::default().encryption {
+        table.remove("encryption");
+    }
+    let written = table.to_string();
     let again = ServerConfig::from_toml(&written).expect("and what was written be read");
     assert_eq!(again, config, "a configuration changes when it is written and read:\n{written}");
     match check(&config) {
@@ -63,9 +68,8 @@ fn flags(text: &str) {
     let words = std::iter::once("kimberlite-server").chain(text.lines());
     // Of the file that --config names nothing is read: TOML has its own part.
     let Ok(args::CommandLine { args, .. }) = Parser::try_parse_from(words) else { return };
-    let mut config = ServerSettings::from(WITH_TOKEN.clone());
+    let mut config = WITH_TOKEN.clone();
     args.apply(&mut config);
-    let config = config.base;
     // Fuzzed host names and paths must not be looked up. A reload resolves no address and opens
     // only certificates.
     if config.tls.is_none() && config.cluster.members.is_empty() {

@@ -16,7 +16,7 @@ use kimberlite::{Config, DataClass, ErrorCode};
 use kimberlite_backup::{MoveOptions, MoveProgress, MoveStage, move_tenant};
 use kimberlite_crypto::KeySource;
 use kimberlite_proof::Signer;
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -109,12 +109,14 @@ fn event() -> Vec<u8> {
 
 fn serve(directory: &Path) -> Outcome<Server> {
     let (data_dir, tenants) = (directory.to_owned(), vec![1, TENANT]);
-    let config =
-        ServerConfig { memory: false, data_dir, tenants, ..ServerConfig::development(TOKEN) };
-    let mut settings = ServerSettings::from(config);
-    (settings.removal.enabled, settings.removal_tokens) = (true, settings.tokens.clone());
+    let mut settings = ServerConfig::development(TOKEN).with_data_dir(data_dir);
+    settings.tenants = tenants;
+    settings.removal.enabled = true;
+    for token in &mut settings.tokens {
+        token.allow_removal = true;
+    }
     settings.signing.key_file = directory.with_extension("key");
-    Ok(Server::start_with(settings)?)
+    Ok(Server::start(settings)?)
 }
 
 fn connect(server: &Server, tenant_id: u64) -> Outcome<Client> {

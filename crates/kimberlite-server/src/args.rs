@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Parser, Subcommand};
-use kimberlite_server::{LogFormat, ServerSettings, TlsConfig};
+use kimberlite_server::{LogFormat, ServerConfig, TlsConfig};
 
 /// The Kimberlite server.
 ///
@@ -236,7 +236,7 @@ fn log_format(text: &str) -> Result<LogFormat, String> {
 
 impl Args {
     /// Applies the flags to a configuration, except for the development token.
-    pub(crate) fn apply(&self, config: &mut ServerSettings) {
+    pub(crate) fn apply(&self, config: &mut ServerConfig) {
         if !self.listen.is_empty() {
             config.listen = self.listen.clone();
         }

@@ -15,8 +15,8 @@ use kimberlite_wire::{Error, ErrorCode, Request, Response, Tagged};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::config::{ServerSettings, TokenConfig};
-use crate::security_settings::{self, describe_oidc, describe_token, digest};
+use crate::config::ServerConfig;
+use crate::security_settings::{self, config_digest, token_digest};
 
 /// How long a hello waits for a leader, in election timeouts. Clients go on at once when there is
 /// one, whereas a refusal makes them pause.
@@ -45,7 +45,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Blocks until the server is a member. `clients` is where it listens for clients.
     pub(crate) fn start(
-        config: &ServerSettings,
+        config: &ServerConfig,
         engine: EngineOptions,
         tls: LinkTls,
         clients: SocketAddr,
@@ -83,25 +83,14 @@ impl Cluster {
     }
 
     /// Takes the tokens and tenants of a configuration.
-    pub(crate) fn configure(&self, config: &ServerSettings) {
-        let tenants = config.tenants_from_start();
-        // Earlier releases compare the configuration digest, so its input must not change: options
-        // at their defaults add nothing, and the hashes have a separate digest.
-        let describe = |token: &TokenConfig| describe_token(config, token);
-        let oidc = describe_oidc(config);
-        let tokens: BTreeSet<String> = config.tokens.iter().map(describe).chain(oidc).collect();
-        let deletions = if self.allows_deletions { "" } else { " no deletions" };
-        let removal = if self.member.engine().is_removal_enabled() { " removal" } else { "" };
-        let identify = |token: &TokenConfig| (describe(token), token.hash.fingerprint());
-        let hashes: BTreeSet<_> = config.tokens.iter().map(identify).collect();
-        // The order of the signing keys does not matter to verifiers.
-        let keys = String::from_iter(BTreeSet::from_iter(self.member.engine().public_keys()));
-        self.member.set_token_digest(digest(&format!("{hashes:?}{keys}")));
-        self.member
-            .set_config_digest(digest(&format!("{tenants:?} {tokens:?}{deletions}{removal}")));
-        let settings = security_settings::reloadable(config, self.member.engine());
+    pub(crate) fn configure(&self, config: &ServerConfig) {
+        let engine = self.member.engine();
+        self.member.set_token_digest(token_digest(config, engine.public_keys()));
+        let allows_removal = engine.is_removal_enabled();
+        self.member.set_config_digest(config_digest(config, self.allows_deletions, allows_removal));
+        let settings = security_settings::reloadable(config, engine);
         self.member.set_security_settings(&settings);
-        self.tenants.send_replace(tenants);
+        self.tenants.send_replace(config.tenants_from_start());
     }
 
     /// Whether a request goes to the leader over its connection's relay. A deletion that this
@@ -227,7 +216,7 @@ fn with_token_digests(mut response: TaggedResponse, member: &Member) -> TaggedRe
     response
 }
 
-fn client_address(config: &ServerSettings, clients: SocketAddr) -> Result<String, Error> {
+fn client_address(config: &ServerConfig, clients: SocketAddr) -> Result<String, Error> {
     let cluster = &config.cluster;
     if !cluster.client_address.is_empty() {
         return Ok(cluster.client_address.clone());

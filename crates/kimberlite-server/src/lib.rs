@@ -72,8 +72,8 @@ pub use config::{
     AdminConfig, AuditConfig, CacheConfig, ClusterConfig, CompressionConfig, CompressionMode,
     ConfigText, ConsoleConfig, EncryptionConfig, HttpConfig, IndexConfig, IndexCopies,
     LimitsConfig, LogConfig, LogFormat, OidcConfig, Purpose, QueryConfig, RemovalConfig,
-    ResourcesConfig, ServerConfig, ServerSettings, SigningConfig, StorageConfig, SuccessorConfig,
-    TEMPLATE, TlsConfig, TokenConfig, parse_expiry, parse_role,
+    ResourcesConfig, ServerConfig, SigningConfig, StorageConfig, SuccessorConfig, TEMPLATE,
+    TlsConfig, TokenConfig, parse_expiry, parse_role,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

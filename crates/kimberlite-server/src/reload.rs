@@ -14,7 +14,7 @@ use kimberlite_proof::Signer;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::auth::oidc::provider::Provider;
-use crate::config::{ClusterConfig, OidcConfig, ServerSettings, tls};
+use crate::config::{ClusterConfig, OidcConfig, ServerConfig, tls};
 use crate::config_audit::ConfigAudit;
 use crate::state::SharedState;
 
@@ -34,10 +34,10 @@ pub(crate) enum ReloadScope {
 #[derive(Debug)]
 pub(crate) struct Reloader {
     shared: Arc<SharedState>,
-    started_with: ServerSettings,
+    started_with: ServerConfig,
     audit: ConfigAudit,
     /// The number of the newest reload, and the access rules in force.
-    newest: Mutex<(u64, ServerSettings)>,
+    newest: Mutex<(u64, ServerConfig)>,
     /// The numbers of the reloads whose keys are in use.
     signing: Mutex<u64>,
     encryption: Mutex<u64>,
@@ -48,14 +48,14 @@ pub(crate) struct PendingReload {
     reloader: Arc<Reloader>,
     number: u64,
     scope: ReloadScope,
-    config: ServerSettings,
+    config: ServerConfig,
     results: Vec<PartResult>,
 }
 
 impl Reloader {
     pub(crate) fn new(
         shared: &Arc<SharedState>,
-        config: &ServerSettings,
+        config: &ServerConfig,
         audit: ConfigAudit,
     ) -> Arc<Reloader> {
         Arc::new(Reloader {
@@ -69,7 +69,7 @@ impl Reloader {
     }
 
     /// The configuration of the last reload, without the parts that it has rejected.
-    pub(crate) fn in_force(&self) -> ServerSettings {
+    pub(crate) fn in_force(&self) -> ServerConfig {
         lock(&self.newest).1.clone()
     }
 
@@ -84,7 +84,7 @@ impl Reloader {
     /// Applies everything but the keys.
     pub(crate) fn begin(
         self: &Arc<Reloader>,
-        config: &ServerSettings,
+        config: &ServerConfig,
         scope: ReloadScope,
         member: Option<&MemberThread>,
         create_tenants: impl FnOnce() -> Result<(), Error>,
@@ -116,7 +116,7 @@ impl Reloader {
 
     /// Tokens, rules and revocations apply even if a provider's files are unusable. A new provider
     /// cannot be verified then, so it is removed from `config`.
-    fn replace_tokens(&self, config: &mut ServerSettings) -> Result<(), Error> {
+    fn replace_tokens(&self, config: &mut ServerConfig) -> Result<(), Error> {
         let old = self.shared.tokens();
         let (providers, result) = Provider::load_all(config, &old.providers);
         let is_loaded = |name: &str| providers.iter().any(|provider| provider.name == name);
@@ -132,7 +132,7 @@ impl Reloader {
         result
     }
 
-    fn replace_tls(&self, config: &ServerSettings) -> Result<(), Error> {
+    fn replace_tls(&self, config: &ServerConfig) -> Result<(), Error> {
         if config.tls.is_some() != self.started_with.tls.is_some() {
             return Err(Error::invalid(
                 "[tls] was added or removed; restart the server to apply this",
@@ -148,11 +148,7 @@ impl Reloader {
         Ok(())
     }
 
-    fn replace_link_tls(
-        &self,
-        config: &ServerSettings,
-        member: &MemberThread,
-    ) -> Result<(), Error> {
+    fn replace_link_tls(&self, config: &ServerConfig, member: &MemberThread) -> Result<(), Error> {
         // The address stays as it was started, so the certificate must still name that.
         let address = self.started_with.cluster.address.clone();
         let links = ClusterConfig { address, ..config.cluster.clone() };
@@ -165,11 +161,7 @@ impl Reloader {
 
     /// Tells the other members and the audit trail what is in force. The caller holds `newest`,
     /// which keeps the records in order. Returns a function that waits for them.
-    fn publish(
-        &self,
-        config: &ServerSettings,
-        occasion: Option<AdminAct>,
-    ) -> impl FnOnce() + use<> {
+    fn publish(&self, config: &ServerConfig, occasion: Option<AdminAct>) -> impl FnOnce() + use<> {
         if let Some(cluster) = &self.shared.cluster {
             cluster.configure(config);
             cluster.member.set_reload_failed(!self.shared.reloads.failing_parts().is_empty());

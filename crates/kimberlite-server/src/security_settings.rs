@@ -1,5 +1,9 @@
 //! The security settings that all members of a cluster should share. Encryption keys and
 //! certificates may differ, and the member itself reports whether it is encrypted.
+//!
+//! Members compare these values and digests across versions during a rolling upgrade, so the hashed
+//! text must not change. It formats only standard types with `Debug`, and an option at its default
+//! adds nothing.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +11,11 @@ use kimberlite_crypto::{MAX_PEM_BYTES, read_small_file};
 use kimberlite_engine::{Engine, Grants};
 use kimberlite_wire::block::content_hash;
 
-use crate::config::{ServerSettings, TokenConfig};
+use crate::config::{ServerConfig, TokenConfig};
+use crate::token::Tenants;
 
 /// The settings that only a restart changes.
-pub(crate) fn fixed(config: &ServerSettings) -> Vec<(&'static str, String)> {
+pub(crate) fn fixed(config: &ServerConfig) -> Vec<(&'static str, String)> {
     vec![
         ("allow_delete_tenant", switch(config.allow_delete_tenant)),
         ("allow_plaintext", switch(config.allow_plaintext)),
@@ -26,8 +31,7 @@ pub(crate) fn fixed(config: &ServerSettings) -> Vec<(&'static str, String)> {
 }
 
 /// The settings that a reload applies.
-pub(crate) fn reloadable(config: &ServerSettings, engine: &Engine) -> Vec<(&'static str, String)> {
-    let token = |token| format!("{} {}", describe_token(config, token), token.hash.fingerprint());
+pub(crate) fn reloadable(config: &ServerConfig, engine: &Engine) -> Vec<(&'static str, String)> {
     let client_ca = config.tls.as_ref().and_then(|tls| tls.client_ca_file.as_ref());
     // Line endings differ between platforms.
     let authorities = client_ca.map(|file| {
@@ -39,29 +43,60 @@ pub(crate) fn reloadable(config: &ServerSettings, engine: &Engine) -> Vec<(&'sta
         ("signing", summarize(engine.public_keys())),
         ("successor", summarize(engine.successors())),
         ("tls.client_ca_file", summarize(authorities)),
-        ("token", summarize(config.tokens.iter().map(token))),
+        ("token", summarize_tokens(config)),
     ]
 }
 
-/// Earlier releases compare a digest of this text, so options at their defaults add nothing.
-pub(crate) fn describe_token(config: &ServerSettings, token: &TokenConfig) -> String {
+/// A digest of the tenants and of who may do what, without the tokens' hashes.
+pub(crate) fn config_digest(
+    config: &ServerConfig,
+    allows_deletions: bool,
+    allows_removal: bool,
+) -> u64 {
+    let tenants = config.tenants_from_start();
+    let holders: BTreeSet<String> =
+        config.tokens.iter().map(describe_token).chain(describe_oidc(config)).collect();
+    let deletions = if allows_deletions { "" } else { " no deletions" };
+    let removal = if allows_removal { " removal" } else { "" };
+    digest(&format!("{tenants:?} {holders:?}{deletions}{removal}"))
+}
+
+/// A digest of the tokens with their hashes, and of the public signing keys.
+pub(crate) fn token_digest(config: &ServerConfig, public_keys: Vec<String>) -> u64 {
+    let identify = |token: &TokenConfig| (describe_token(token), token.hash.fingerprint());
+    let hashes: BTreeSet<(String, String)> = config.tokens.iter().map(identify).collect();
+    // The order of the signing keys does not matter to verifiers.
+    let keys = String::from_iter(BTreeSet::from_iter(public_keys));
+    digest(&format!("{hashes:?}{keys}"))
+}
+
+fn summarize_tokens(config: &ServerConfig) -> String {
+    let identify = |token| format!("{} {}", describe_token(token), token.hash.fingerprint());
+    summarize(config.tokens.iter().map(identify))
+}
+
+fn describe_token(token: &TokenConfig) -> String {
+    let tenants = match &token.tenants {
+        Tenants::All => "All".to_string(),
+        Tenants::Some(list) => format!("Some({list:?})"),
+    };
     let actor = if token.require_actor { " require_actor" } else { "" };
-    let removal = if config.allows_removal(token) { " allow_removal" } else { "" };
-    let restrictions = match (token.grants().map(Grants::to_strings), token.expires_s()) {
+    let removal = if token.allow_removal { " allow_removal" } else { "" };
+    let restrictions = match (token.grants.as_ref().map(Grants::to_strings), token.expires_s()) {
         (None, None) => String::new(),
         both => format!(" {both:?}"),
     };
-    format!("{:?}{actor}{removal}{restrictions}", (&token.name, token.role, &token.tenants))
+    format!("({:?}, {}, {tenants}){actor}{removal}{restrictions}", token.name, token.role.name())
 }
 
-pub(crate) fn describe_oidc(config: &ServerSettings) -> Option<String> {
+fn describe_oidc(config: &ServerConfig) -> Option<String> {
     let described = config.providers().map(|(name, oidc)| {
         format!("{name}{}", serde_json::to_string(&oidc.shared_part()).unwrap_or_default())
     });
     Some(String::from_iter(described)).filter(|text| !text.is_empty())
 }
 
-pub(crate) fn digest(text: &str) -> u64 {
+fn digest(text: &str) -> u64 {
     let hash = content_hash(text.as_bytes());
     u64::from_le_bytes(std::array::from_fn(|at| hash[at]))
 }

@@ -17,9 +17,7 @@ use crate::admin::http;
 use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
 use crate::config::addresses::Endpoint;
-use crate::config::{
-    ClusterConfig, Problems, ResourcesConfig, ServerConfig, ServerSettings, addresses,
-};
+use crate::config::{ClusterConfig, Problems, ResourcesConfig, ServerConfig, addresses};
 use crate::config_audit::ConfigAudit;
 use crate::console::Console;
 use crate::http_api::HttpApi;
@@ -43,7 +41,7 @@ const RESTART_GRACE: Duration = Duration::from_millis(200);
 pub struct Server {
     pub(crate) shared: Arc<SharedState>,
     /// The configuration at startup, to find changes that a reload does not apply.
-    started_with: ServerSettings,
+    started_with: ServerConfig,
     reloader: Arc<Reloader>,
     console: Option<Arc<Console>>,
     addresses: Vec<SocketAddr>,
@@ -62,26 +60,18 @@ impl Server {
     /// fails with CLUSTER_UNAVAILABLE. INVALID_ARGUMENT names the wrong option or the address that cannot be
     /// bound, STORAGE the problem with the data directory.
     pub fn start(config: ServerConfig) -> Result<Server, Error> {
-        Server::start_with(config.into())
-    }
-
-    /// [`Server::start`] with the complete configuration.
-    pub fn start_with(config: ServerSettings) -> Result<Server, Error> {
         Server::start_at(config, None)
     }
 
     /// Creates the database of a single server, or lets the members of a new cluster create theirs.
     /// STORAGE if the data directory has a database, or if the marker says that it had one.
-    pub fn init(config: &ServerSettings) -> Result<(), Error> {
+    pub fn init(config: &ServerConfig) -> Result<(), Error> {
         config.check()?;
         config.init(options_with_keys(&config.sized())?)
     }
 
     /// `bound` has the client and admin addresses of a server that this one replaces.
-    fn start_at(
-        config: ServerSettings,
-        bound: Option<[Vec<Endpoint>; 2]>,
-    ) -> Result<Server, Error> {
+    fn start_at(config: ServerConfig, bound: Option<[Vec<Endpoint>; 2]>) -> Result<Server, Error> {
         let mut problems = Problems::default();
         config.find_problems(&mut problems);
         let [endpoints, admin_endpoints] = bound.unwrap_or_else(|| {
@@ -241,20 +231,25 @@ impl Server {
     /// other settings of the last reload.
     #[doc(hidden)]
     pub fn restart(mut self) -> Result<Server, Error> {
-        let mut config = self.reloader.in_force();
+        let reloaded = self.reloader.in_force();
         let old = &self.started_with;
-        // These options need a restart by the operator, who may not have prepared it yet.
-        config.base = ServerConfig {
-            tokens: config.base.tokens,
-            tenants: config.base.tenants,
-            tls: config.base.tls,
+        // The other options need a restart by the operator, who may not have prepared it yet.
+        let config = ServerConfig {
+            tokens: reloaded.tokens,
+            oidc: reloaded.oidc,
+            oidc_providers: reloaded.oidc_providers,
+            tenants: reloaded.tenants,
+            tls: reloaded.tls,
+            encryption: reloaded.encryption,
+            signing: reloaded.signing,
+            successors: reloaded.successors,
             cluster: ClusterConfig {
-                certificate_file: config.base.cluster.certificate_file,
-                key_file: config.base.cluster.key_file,
-                ca_file: config.base.cluster.ca_file,
+                certificate_file: reloaded.cluster.certificate_file,
+                key_file: reloaded.cluster.key_file,
+                ca_file: reloaded.cluster.ca_file,
                 ..old.cluster.clone()
             },
-            ..old.base.clone()
+            ..old.clone()
         };
         let bound = [("listen", &self.addresses), ("admin.listen", &self.admin_addresses)]
             .map(|(option, all)| all.iter().map(|at| Endpoint::bound(option, *at)).collect());
@@ -326,21 +321,16 @@ impl Server {
     /// Connections whose token was removed or grants something else now are closed. An invalid
     /// configuration changes nothing. If certificates or keys are unusable, the previous ones stay
     /// in use, everything else is applied, and the error names them.
-    pub fn reload(&self, config: &ServerConfig) -> Result<(), Error> {
-        self.reload_with(&config.clone().into()).map(drop)
-    }
-
-    /// [`Server::reload`] with the complete configuration. Returns the changed options that need a
-    /// restart.
-    pub fn reload_with(&self, config: &ServerSettings) -> Result<Vec<String>, Error> {
+    /// Returns the changed options that need a restart.
+    pub fn reload(&self, config: &ServerConfig) -> Result<Vec<String>, Error> {
         self.begin_reload(config, ReloadScope::Everything)?.finish()
     }
 
-    /// [`Server::reload_with`] without waiting for the keys, whose commands may hang. Unless this
+    /// [`Server::reload`] without waiting for the keys, whose commands may hang. Unless this
     /// returns an error, another thread applies them and passes the result to `done`.
     pub fn start_reload(
         &self,
-        config: &ServerSettings,
+        config: &ServerConfig,
         done: impl FnOnce(Result<Vec<String>, Error>) + Send + 'static,
     ) -> Result<(), Error> {
         self.finish_in_background(self.begin_reload(config, ReloadScope::Everything)?, done)
@@ -350,7 +340,7 @@ impl Server {
     /// It applies rotated certificates and keys, but does not count as a successful reload.
     pub fn start_file_reload(
         &self,
-        last_valid: &ServerSettings,
+        last_valid: &ServerConfig,
         done: impl FnOnce(Result<Vec<String>, Error>) + Send + 'static,
     ) -> Result<(), Error> {
         self.finish_in_background(self.begin_reload(last_valid, ReloadScope::Files)?, done)
@@ -370,7 +360,7 @@ impl Server {
 
     fn begin_reload(
         &self,
-        config: &ServerSettings,
+        config: &ServerConfig,
         scope: ReloadScope,
     ) -> Result<PendingReload, Error> {
         config.check().inspect_err(|_| self.note_failed_reload())?;
@@ -381,13 +371,6 @@ impl Server {
         let create_tenants =
             || if member.is_some() { Ok(()) } else { ensure_tenants(self.engine(), config) };
         Ok(self.reloader.begin(config, scope, member, create_tenants))
-    }
-
-    /// The options of this configuration that have changed since startup but that a reload does not
-    /// apply, each with its section.
-    pub fn changes_left_out(&self, config: &ServerConfig) -> Vec<String> {
-        ServerSettings { base: config.clone(), ..self.started_with.clone() }
-            .differences(&self.started_with)
     }
 }
 
@@ -456,7 +439,7 @@ fn closed_cleanly(engine: &Engine) -> Result<(), Error> {
 }
 
 /// Opens the database of a single node, with the configured tenants.
-fn open_alone(config: &ServerSettings, options: EngineOptions) -> Result<Engine, Error> {
+fn open_alone(config: &ServerConfig, options: EngineOptions) -> Result<Engine, Error> {
     let engine = Engine::open(options).map_err(|error| {
         let place = config.data_dir.display();
         let detail =
@@ -488,7 +471,7 @@ fn log_notes(config: &ServerConfig) {
     }
 }
 
-fn options_with_keys(config: &ServerSettings) -> Result<EngineOptions, Error> {
+fn options_with_keys(config: &ServerConfig) -> Result<EngineOptions, Error> {
     let index_cache_bytes = config.cache.index_bytes;
     let options = EngineOptions { index_cache_bytes, ..engine_options(config) };
     let options = options.with_keys(config.encryption.load(config)?.as_ref())?;

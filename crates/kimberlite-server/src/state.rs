@@ -17,7 +17,7 @@ use crate::budget::{BufferMemory, RequestMemory};
 use crate::cluster::Cluster;
 use crate::config::tls::{CertificateFile, TlsSettings};
 use crate::config::validity::CertificateValidity;
-use crate::config::{LimitsConfig, ServerSettings, tls};
+use crate::config::{LimitsConfig, ServerConfig, tls};
 use crate::metrics::Metrics;
 use crate::net::threads::IoThreads;
 use crate::process::descriptor_limit;
@@ -106,7 +106,7 @@ impl std::fmt::Debug for SharedState {
 
 impl Credentials {
     /// Reads the files. INVALID_ARGUMENT names the one that is unusable.
-    pub(crate) fn load(config: &ServerSettings) -> Result<Credentials, Error> {
+    pub(crate) fn load(config: &ServerConfig) -> Result<Credentials, Error> {
         let tls = config.tls.as_ref().map(tls::load).transpose()?;
         let (providers, loaded) = Provider::load_all(config, &[]);
         loaded?;
@@ -123,7 +123,7 @@ impl Credentials {
 impl SharedState {
     /// Expects a valid configuration.
     pub(crate) fn new(
-        config: &ServerSettings,
+        config: &ServerConfig,
         engine: Engine,
         cluster: Option<Cluster>,
         credentials: Credentials,

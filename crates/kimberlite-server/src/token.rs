@@ -5,9 +5,7 @@
 //! would let strangers waste the server's time.
 
 use std::fmt;
-use std::time::SystemTime;
 
-use kimberlite_engine::Grants;
 use kimberlite_wire::sha256::Sha256;
 use kimberlite_wire::{Error, ErrorCode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -46,10 +44,6 @@ pub struct TokenHash {
     digest: [u8; 32],
     /// Whether it was parsed, and so is the same after a restart.
     is_stored: bool,
-    /// The restrictions of its section. The released `TokenConfig` cannot gain fields, and keeping
-    /// them here ensures that no copy of an entry is valid without them.
-    pub(crate) grants: Option<Grants>,
-    pub(crate) expires: Option<SystemTime>,
 }
 
 impl PartialEq for TokenHash {
@@ -75,13 +69,7 @@ impl TokenHash {
         }
         let mut salt = [0; SALT_BYTES];
         fill_random(&mut salt)?;
-        Ok(TokenHash {
-            salt,
-            digest: digest(&salt, token),
-            is_stored: false,
-            grants: None,
-            expires: None,
-        })
+        Ok(TokenHash { salt, digest: digest(&salt, token), is_stored: false })
     }
 
     /// Whether this is the hash of `token`. The time does not depend on where they differ.
@@ -100,13 +88,7 @@ impl TokenHash {
     pub fn parse(text: &str) -> Result<TokenHash, Error> {
         let parsed = text.strip_prefix(SCHEME).and_then(|rest| {
             let (salt, digest) = rest.split_once(':')?;
-            Some(TokenHash {
-                salt: unhex(salt)?,
-                digest: unhex(digest)?,
-                is_stored: true,
-                grants: None,
-                expires: None,
-            })
+            Some(TokenHash { salt: unhex(salt)?, digest: unhex(digest)?, is_stored: true })
         });
         // The text is not repeated: it may be the token itself.
         parsed.ok_or_else(|| {

@@ -61,14 +61,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let start = || -> Result<_, Box<dyn Error>> {
         let data_dir = directory.path().join("data");
-        let ServerConfig { listen, tokens, tenants, .. } = ServerConfig::development(TOKEN);
-        let server = Server::start(ServerConfig {
-            data_dir,
-            listen,
-            tokens,
-            tenants,
-            ..Default::default()
-        })?;
+        let server = Server::start(ServerConfig::development(TOKEN).with_data_dir(data_dir))?;
         let client = Client::connect(Config::new([server.local_addr().to_string()]).token(TOKEN))?;
         Ok((server, client))
     };

@@ -8,7 +8,7 @@ use kimberlite::{Client, Config, Error, Role};
 use kimberlite_backup::RestorePoint::{Latest, Position, Time};
 use kimberlite_backup::*;
 use kimberlite_proof::Signer;
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::{Request, Response};
 
@@ -230,10 +230,9 @@ fn a_refilled_generation_keeps_a_request_open() {
 fn a_continuous_backup_reports_its_position() {
     let place = Place::new();
     let development = ServerConfig::development("secret");
-    let config = ServerConfig { memory: false, data_dir: place.path("db"), ..development };
-    let mut settings = ServerSettings::from(config);
+    let mut settings = development.with_data_dir(place.path("db"));
     settings.removal.enabled = true;
-    let (server, store) = (Server::start_with(settings).unwrap(), place.store());
+    let (server, store) = (Server::start(settings).unwrap(), place.store());
     let options = BackupOptions { interval: std::time::Duration::from_millis(1), ..small() };
     let connect = async || {
         let config = Config::new([server.local_addr().to_string()]).token("secret");

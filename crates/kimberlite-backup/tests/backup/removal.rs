@@ -235,7 +235,7 @@ fn new_copies_lack_removed_events() {
     for is_served in [false, true] {
         let place = Place::new();
         let (stream_id, data_dir) = (Database::open(&place.path("db")).1, place.path("db"));
-        let config = ServerConfig { memory: false, data_dir, ..ServerConfig::development("token") };
+        let config = ServerConfig::development("token").with_data_dir(data_dir);
         let server = Server::start(config).unwrap();
         let database = Database(server.engine().clone(), stream_id);
         database.visit(&["old"]);
@@ -358,7 +358,7 @@ fn a_continuous_backup_races_compaction() {
     for is_served in [false, true] {
         let (place, rounds) = (Place::new(), test_size(2, 12));
         let (stream_id, data_dir) = (Database::open(&place.path("db")).1, place.path("db"));
-        let config = ServerConfig { memory: false, data_dir, ..ServerConfig::development("token") };
+        let config = ServerConfig::development("token").with_data_dir(data_dir);
         let server = Server::start(config).unwrap();
         let (database, stored) = (Database(server.engine().clone(), stream_id), AtomicU64::new(0));
         let (sender, finished) = tokio::sync::oneshot::channel::<()>();

@@ -16,7 +16,9 @@ use crate::common::*;
 fn serve(place: &Place, folder: &str, address: &str) -> Server {
     let (data_dir, listen) = (place.path(folder), vec![address.to_owned()]);
     let development = ServerConfig::development("secret");
-    Server::start(ServerConfig { memory: false, data_dir, listen, ..development }).unwrap()
+    let mut config = development.with_data_dir(data_dir);
+    config.listen = listen;
+    Server::start(config).unwrap()
 }
 
 async fn connect(server: &Server) -> (Client, StreamId, Source) {

@@ -105,7 +105,7 @@ fn an_incomplete_database_is_reported() {
     assert_refused(place.back_up("db"), Corruption, "ledger records");
     place.copy("db", "served");
     let data_dir = place.path("served");
-    let config = ServerConfig { memory: false, data_dir, ..ServerConfig::development("token") };
+    let config = ServerConfig::development("token").with_data_dir(data_dir);
     let server = Server::start(config).unwrap();
     let served = block_on(async {
         let config = Config::new([server.local_addr().to_string()]).token("token");

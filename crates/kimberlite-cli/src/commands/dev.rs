@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use kimberlite::{Config, ErrorReason, Role};
-use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, new_token};
+use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig, new_token};
 
 use super::{dev_cluster, dev_demo, dev_history};
 use crate::failure::{CliResult, Failure, exit};
@@ -103,7 +103,7 @@ fn start_single(args: &Args, config: ServerConfig) -> CliResult<Server> {
         return Err(Failure::new(exit::CONFLICT, message)
             .hint("use the original --members, or another --data-dir"));
     }
-    Server::start_with(settings(args, config)).map_err(|e| match e.reason() {
+    Server::start(config).map_err(|e| match e.reason() {
         ErrorReason::InsecureListener => beyond_loopback(&args.listen),
         ErrorReason::AddressInUse => Failure::from(e).hint(
             "stop the program that uses the port, or use --listen 127.0.0.1:0 for a free one",
@@ -126,8 +126,7 @@ async fn start_members(
     let configs = dev_cluster::configs(&config, first, count.into())?;
     // The other members copy the first one's database.
     create_history(args, &configs[0]).await?;
-    let configs = configs.into_iter().map(|config| settings(args, config));
-    let servers = dev_cluster::start(configs.collect()).await?;
+    let servers = dev_cluster::start(configs).await?;
     let client = Config::new(addresses(&servers)).tenant(args.tenant).token(token);
     dev_cluster::wait_until_formed(client).await?;
     Ok(servers)
@@ -182,25 +181,17 @@ fn beyond_loopback(listen: &str) -> Failure {
 }
 
 fn config(args: &Args, folder: &DataFolder, token: &str) -> CliResult<ServerConfig> {
-    let token = TokenConfig::new("development", Role::Admin, Tenants::All, token)?;
-    Ok(ServerConfig {
-        listen: vec![args.listen.clone()],
-        data_dir: folder.path().to_path_buf(),
-        tenants: vec![args.tenant],
-        tokens: vec![token],
-        ..ServerConfig::default()
-    })
-}
-
-fn settings(args: &Args, config: ServerConfig) -> ServerSettings {
-    let mut settings = ServerSettings::from(config);
-    settings.console.enabled = true;
-    settings.http.enabled = true;
-    if args.allow_removal || args.demo {
-        settings.removal.enabled = true;
-        settings.removal_tokens = settings.tokens.clone();
-    }
-    settings
+    let allows_removal = args.allow_removal || args.demo;
+    let mut token = TokenConfig::new("development", Role::Admin, Tenants::All, token)?;
+    token.allow_removal = allows_removal;
+    let mut config = ServerConfig::default().with_data_dir(folder.path());
+    config.listen = vec![args.listen.clone()];
+    config.tenants = vec![args.tenant];
+    config.tokens = vec![token];
+    config.console.enabled = true;
+    config.http.enabled = true;
+    config.removal.enabled = allows_removal;
+    Ok(config)
 }
 
 /// The folder of the database.

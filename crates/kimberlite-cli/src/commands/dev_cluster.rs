@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use kimberlite::{Client, Config, Error, MemberStatus};
-use kimberlite_server::{ClusterConfig, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
 use crate::failure::{CliResult, Failure, exit};
@@ -57,7 +57,10 @@ pub(super) fn configs(
         replace_file(&cluster.certificate_file, &certificate)?;
         replace_file(&cluster.key_file, &key)?;
         let (listen, data_dir) = (vec![clients.to_string()], own.join("data"));
-        configs.push(ServerConfig { listen, data_dir, cluster, ..single.clone() });
+        let mut config = single.clone().with_data_dir(data_dir);
+        config.listen = listen;
+        config.cluster = cluster;
+        configs.push(config);
     }
     Ok(configs)
 }
@@ -147,12 +150,12 @@ fn replace_file(path: &Path, text: &str) -> CliResult<()> {
 
 /// Starts all members at once, because each waits for the others. After a failure the command
 /// ends, and with it the threads that still wait.
-pub(super) async fn start(configs: Vec<ServerSettings>) -> CliResult<Vec<Server>> {
+pub(super) async fn start(configs: Vec<ServerConfig>) -> CliResult<Vec<Server>> {
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
     for (index, config) in configs.into_iter().enumerate() {
         let sender = sender.clone();
         // Nobody receives after another member has failed.
-        let start = move || drop(sender.send((index, Server::start_with(config))));
+        let start = move || drop(sender.send((index, Server::start(config))));
         std::thread::Builder::new()
             .spawn(start)
             .map_err(|e| Failure::failed(format!("cannot start a thread: {e}")))?;

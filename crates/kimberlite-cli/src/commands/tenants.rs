@@ -11,7 +11,7 @@ use kimberlite_backup::{
 };
 use kimberlite_crypto::KeySource;
 use kimberlite_proof::MoveStep;
-use kimberlite_server::ServerSettings;
+use kimberlite_server::ServerConfig;
 
 use super::removal_progress::{conclude, status};
 use crate::backup_keys::encryption;
@@ -264,7 +264,7 @@ fn check_stays(connection: &ConnectionOptions, moving: u64) -> CliResult<()> {
 /// The sources of the new database's signing keys and data keys.
 fn new_keys(args: &MoveArgs) -> CliResult<(KeySource, Option<KeySource>)> {
     if let Some(file) = &args.new_config {
-        let settings = ServerSettings::from_file(file);
+        let settings = ServerConfig::from_file(file);
         let keys = settings.and_then(|it| it.check_as_successor(args.moving, &args.directory));
         return keys.map_err(|e| Failure::usage(e.detail).during("--new-config"));
     }

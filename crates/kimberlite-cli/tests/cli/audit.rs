@@ -1,7 +1,7 @@
 //! The command `audit`.
 
 use kimberlite_proof::Signer;
-use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
+use kimberlite_server::{Server, ServerConfig, TokenHash};
 
 use crate::common::{Home, TOKEN, failed, json_lines, words};
 
@@ -182,9 +182,9 @@ fn successful_commands_are_never_denied() {
     for (role, options, expected) in tokens {
         let hash = TokenHash::of("own").unwrap();
         let entry = format!("name = 'own'\nrole = '{role}'\ntenants = [1]\nhash = '{hash}'");
-        let own = ServerSettings::from_toml(&format!("[[token]]\n{entry}\n{options}")).unwrap();
+        let own = ServerConfig::from_toml(&format!("[[token]]\n{entry}\n{options}")).unwrap();
         let mut config = ServerConfig::development(TOKEN);
-        config.tokens.extend(own.base.tokens);
+        config.tokens.extend(own.tokens);
         let server = Server::start(config).unwrap();
         let key = Signer::key_file("clinic", &[1; 32]).unwrap();
         server.engine().set_signing_keys(Signer::parse_list(&key).unwrap());

@@ -234,7 +234,8 @@ fn a_copy_that_ends_early_is_no_success() {
     assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
     assert!(!ran.out.contains("first"), "{ran:?}");
     let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
-    let config = ServerConfig { memory: false, data_dir, read_only: true, ..development };
+    let mut config = development.with_data_dir(data_dir);
+    config.read_only = true;
     let server = Server::start(config).unwrap();
     let ran = Home::of(&server).run(&["backup", "backup"]);
     assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
@@ -255,7 +256,8 @@ fn a_copy_that_ends_early_is_no_success() {
 #[test]
 fn a_follower_ends_with_its_database() {
     let listen = vec![reserve_address().unwrap()];
-    let config = ServerConfig { listen, ..ServerConfig::development(TOKEN) };
+    let mut config = ServerConfig::development(TOKEN);
+    config.listen = listen;
     let first = Server::start(config.clone()).unwrap();
     let home = Home::of(&first);
     // Connecting, which must succeed, gets only a third of the timeout.
@@ -322,7 +324,10 @@ fn member(home: &Home, members: &Addresses, number: usize) -> Server {
     let (data_dir, development) =
         (home.path(&format!("member-{number}")), ServerConfig::development(TOKEN));
     let listen = vec![clients];
-    Server::start(ServerConfig { memory: false, data_dir, listen, cluster, ..development }).unwrap()
+    let mut config = development.with_data_dir(data_dir);
+    config.listen = listen;
+    config.cluster = cluster;
+    Server::start(config).unwrap()
 }
 
 /// Starts all three, and makes them the home's address.

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
 use kimberlite::ErrorCode;
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::wait_until;
 
 use crate::backup::visits;
@@ -28,10 +28,9 @@ fn an_encrypted_server_is_backed_up_restored_and_repaired() {
     let mut home = Home::new();
     ok(&home, "key new data.keys");
     ok(&home, "key new backup.keys");
-    let (mut settings, development) = (ServerSettings::default(), ServerConfig::development(TOKEN));
-    settings.base = ServerConfig { memory: false, data_dir: home.path("db"), ..development };
+    let mut settings = ServerConfig::development(TOKEN).with_data_dir(home.path("db"));
     settings.encryption.key_file = home.path("data.keys");
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     home.address = server.local_addr().to_string();
     ok(&home, "append visits first --create phi");
     let expected = visits(&home, &home.address);

@@ -78,7 +78,7 @@ impl Drop for Minio {
 fn a_locked_bucket_holds_a_backup() {
     let mut home = Home::new();
     let (minio, development) = (Minio::start(&home), ServerConfig::development(TOKEN));
-    let config = ServerConfig { memory: false, data_dir: home.path("db"), ..development };
+    let config = development.with_data_dir(home.path("db"));
     let server = Server::start(config).unwrap();
     home.address = server.local_addr().to_string();
     let run = |args: &[&str]| ran(minio.command(&home, args).output().unwrap());
@@ -128,7 +128,7 @@ fn a_locked_bucket_holds_a_backup() {
 #[test]
 #[ignore = "needs MinIO and curl"]
 fn a_locked_bucket_holds_encrypted_generations() {
-    let server = Server::start_with(with_removal(ServerConfig::development(TOKEN))).unwrap();
+    let server = Server::start(with_removal(ServerConfig::development(TOKEN))).unwrap();
     let (home, client, to) = (Home::of(&server), client(&server), "s3://backups/clinic");
     let (minio, stream) = (Minio::start(&home), client.create_stream("visits", DataClass::Phi));
     let keyed = |args: &[&str]| minio.command(&home, &[args, &["--key-file", "keys"]].concat());

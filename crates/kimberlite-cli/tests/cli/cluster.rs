@@ -167,14 +167,11 @@ fn a_member_is_added_and_removed() {
         ca_file: home.path("db/ca.pem"),
         ..ClusterConfig::default()
     };
-    let fourth = Server::start(ServerConfig {
-        listen: vec!["127.0.0.1:0".to_string()],
-        data_dir: home.path("fourth"),
-        tokens: vec![TokenConfig::new("other", Role::Admin, Tenants::All, TOKEN).unwrap()],
-        cluster,
-        ..ServerConfig::default()
-    })
-    .unwrap();
+    let mut config = ServerConfig::default().with_data_dir(home.path("fourth"));
+    config.listen = vec!["127.0.0.1:0".to_string()];
+    config.tokens = vec![TokenConfig::new("other", Role::Admin, Tenants::All, TOKEN).unwrap()];
+    config.cluster = cluster;
+    let fourth = Server::start(config).unwrap();
     assert!(change(&home, &["add", &address]).contains("is a member"));
     members_when(&home, |members| {
         members.iter().any(|member| member["address"] == *address && member["role"] == "follower")

@@ -6,9 +6,7 @@ use kimberlite::Role;
 use kimberlite_log::{
     EntryDraft, EntryKind, FsDisk, LogEntry, LogIntegrity, LogOptions, MemberLog, segment_file,
 };
-use kimberlite_server::{
-    ClusterConfig, Server, ServerConfig, ServerSettings, Tenants, TokenConfig,
-};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig, Tenants, TokenConfig};
 use kimberlite_testbed::{reserve_address, wait_for, wait_until, wait_until_free};
 
 use crate::common::{Home, TOKEN};
@@ -29,20 +27,21 @@ impl Cluster {
         let members = [(); 3].map(|()| reserve_address().unwrap());
         let token =
             |name, role, secret| TokenConfig::new(name, role, Tenants::All, secret).unwrap();
-        let configs = [0, 1, 2].map(|number| ServerConfig {
-            listen: vec![reserve_address().unwrap()],
-            data_dir: home.path(&format!("m{number}")),
-            memory: false,
-            tokens: vec![token("admin", Role::Admin, TOKEN), token("ann", Role::Auditor, "ann")],
-            cluster: ClusterConfig {
+        let configs = [0, 1, 2].map(|number| {
+            let mut config =
+                ServerConfig::development(TOKEN).with_data_dir(home.path(&format!("m{number}")));
+            config.listen = vec![reserve_address().unwrap()];
+            config.tokens =
+                vec![token("admin", Role::Admin, TOKEN), token("ann", Role::Auditor, "ann")];
+            config.cluster = ClusterConfig {
                 members: members.to_vec(),
                 address: members[number].clone(),
                 certificate_file: home.path("member.pem"),
                 key_file: home.path("member.key"),
                 ca_file: home.path("member.pem"),
                 ..ClusterConfig::default()
-            },
-            ..ServerConfig::development(TOKEN)
+            };
+            config
         });
         home.address = configs[0].listen[0].clone();
         let mut cluster = Cluster { servers: [None, None, None], configs, home };
@@ -162,7 +161,7 @@ fn differing_security_settings_are_reported() {
     assert!(!warnings(&cluster.home).contains("security settings"));
     cluster.servers[2] = None;
     cluster.home.ok(&["key", "new", "keys"]);
-    let mut settings = ServerSettings::from(cluster.configs[2].clone());
+    let mut settings = cluster.configs[2].clone();
     settings.data_dir = cluster.home.path("replacement");
     settings.encryption.key_file = cluster.home.path("keys");
     settings.removal.enabled = true;
@@ -170,7 +169,7 @@ fn differing_security_settings_are_reported() {
     settings.tokens.pop();
     wait_until_free(&settings.cluster.address).unwrap();
     wait_until_free(&settings.listen[0]).unwrap();
-    let replacement = Server::start_with(settings).unwrap();
+    let replacement = Server::start(settings).unwrap();
     let expected = ["encryption is on", "removal.enabled is on", "window_ms is 5", "token is"];
     wait_until("the differences are reported", || {
         let found = warnings(&cluster.home);

@@ -278,10 +278,8 @@ fn tls() {
         key_file: home.path("server.key"),
         client_ca_file: None,
     };
-    let config = kimberlite_server::ServerConfig {
-        tls: Some(tls),
-        ..kimberlite_server::ServerConfig::development(crate::common::TOKEN)
-    };
+    let mut config = kimberlite_server::ServerConfig::development(crate::common::TOKEN);
+    config.tls = Some(tls);
     let server = kimberlite_server::Server::start(config).expect("a server starts");
     let address = format!("tls://localhost:{}", server.local_addr().port());
     let home = Home { address, ..home };

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Output, Stdio};
 
 use kimberlite::Config;
 use kimberlite::blocking::Client;
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 use tempfile::TempDir;
 
 /// The token of the test servers.
@@ -206,8 +206,10 @@ pub fn words(line: &str) -> Vec<&str> {
 }
 
 /// A server's settings with removal enabled, and allowed for all of its tokens.
-pub fn with_removal(config: ServerConfig) -> ServerSettings {
-    let mut settings = ServerSettings::from(config);
-    (settings.removal.enabled, settings.removal_tokens) = (true, settings.tokens.clone());
+pub fn with_removal(mut settings: ServerConfig) -> ServerConfig {
+    settings.removal.enabled = true;
+    for token in &mut settings.tokens {
+        token.allow_removal = true;
+    }
     settings
 }

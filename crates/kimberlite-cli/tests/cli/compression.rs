@@ -1,6 +1,6 @@
 //! Compression by the command `compress`, by an embedded database and by a server.
 
-use kimberlite_server::{CompressionMode, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{CompressionMode, Server, ServerConfig};
 use kimberlite_testbed::wait_until;
 
 use crate::common::{Home, TOKEN, exists, failed, has_residue, words};
@@ -71,10 +71,9 @@ fn a_server_compresses_in_the_background() {
     let home = loaded("&compression=false");
     let start = |mode| {
         let development = ServerConfig::development(TOKEN);
-        let config = ServerConfig { memory: false, data_dir: home.path("db"), ..development };
-        let mut settings = ServerSettings::from(config);
+        let mut settings = development.with_data_dir(home.path("db"));
         (settings.compression.mode, settings.compression.after_hours) = (mode, 0);
-        Server::start_with(settings).unwrap()
+        Server::start(settings).unwrap()
     };
     let server = start(CompressionMode::Auto);
     assert!(!server.engine().compactor().is_compression_enabled());

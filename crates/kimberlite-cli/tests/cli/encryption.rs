@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use kimberlite::blocking::Client;
 use kimberlite::{Config, DataClass, Error, ErrorCode, NewEvent};
 use kimberlite_log::{KeyRing, open_directory, segment_file};
-use kimberlite_server::{Purpose, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Purpose, Server, ServerConfig};
 use kimberlite_testbed::wait_until;
 use memchr::memmem;
 
@@ -147,11 +147,11 @@ fn clients_of_a_directory_agree() {
     first.close().unwrap();
 }
 
-fn settings(home: &Home, encryption: &str, purpose: Purpose) -> Result<ServerSettings, Error> {
+fn settings(home: &Home, encryption: &str, purpose: Purpose) -> Result<ServerConfig, Error> {
     let general = "listen = '127.0.0.1:0'\ndata_dir = 'db'\n[admin]\nlisten = ['127.0.0.1:0']";
     let section = if encryption.is_empty() { "" } else { "[encryption]" };
     home.write("server.toml", format!("{general}\n{section}\n{encryption}"));
-    ServerSettings::assemble(Some(&home.path("server.toml")), purpose, |settings| {
+    ServerConfig::assemble(Some(&home.path("server.toml")), purpose, |settings| {
         (settings.tokens, settings.tenants) = (ServerConfig::development(TOKEN).tokens, vec![1]);
         Vec::new()
     })
@@ -171,7 +171,10 @@ fn a_rotation_leaves_no_erased_events() {
         let mut home = Home::new();
         let settings = |home: &Home| {
             let mut settings = settings(home, "key_file = 'keys'", Purpose::Check).unwrap();
-            (settings.removal.enabled, settings.removal_tokens) = (true, settings.tokens.clone());
+            settings.removal.enabled = true;
+            for token in &mut settings.tokens {
+                token.allow_removal = true;
+            }
             settings
         };
         let is_stored = |home: &Home| {
@@ -182,7 +185,7 @@ fn a_rotation_leaves_no_erased_events() {
             memmem::find(&content, MARKERS[1].as_bytes()).is_some()
         };
         write_keys(&home, "keys", "1");
-        let mut server = Some(Server::start_with(settings(&home)).unwrap());
+        let mut server = Some(Server::start(settings(&home)).unwrap());
         home.address = server.as_ref().unwrap().local_addr().to_string();
         home.ok(&["append", "visits", MARKERS[1], "--create=phi", "--subject=patient/7"]);
         home.ok(&["erase", "--subject=patient/7", "--reference=r1", "--yes"]);
@@ -190,8 +193,8 @@ fn a_rotation_leaves_no_erased_events() {
         assert!(is_stored(&home), "{way}");
         write_keys(&home, "keys", "21");
         match &server {
-            Some(server) => drop(server.reload_with(&settings(&home)).unwrap()),
-            None if way == "restart" => server = Some(Server::start_with(settings(&home)).unwrap()),
+            Some(server) => drop(server.reload(&settings(&home)).unwrap()),
+            None if way == "restart" => server = Some(Server::start(settings(&home)).unwrap()),
             None => drop(home.ok(&["key", "convert", "db", "--key-file=keys"])),
         }
         wait_until("the rotation", || states(&home, "keys") == ["current", "unused", "unused"]);
@@ -207,11 +210,11 @@ fn a_server_converts_and_rotates() {
     let slow = "key_file = 'keys'\nbytes_per_second = 100000";
     plant_markers(connect(&home, None).unwrap());
     write_keys(&home, "keys", "1p");
-    let server = Server::start_with(settings(&home, slow, Purpose::Check).unwrap()).unwrap();
+    let server = Server::start(settings(&home, slow, Purpose::Check).unwrap()).unwrap();
     home.address = server.local_addr().to_string();
     let reload = |names: &str, encryption: &str| {
         write_keys(&home, "keys", names);
-        server.reload_with(&settings(&home, encryption, Purpose::Reload)?)
+        server.reload(&settings(&home, encryption, Purpose::Reload)?)
     };
     assert_eq!(reload("1p", fast), Ok(Vec::new()));
     wait_until("the conversion", || !is_pending(&server, "plaintext"));

@@ -1,6 +1,6 @@
 //! An import does not bring back events that were exported from its database and then erased.
 
-use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
+use kimberlite_server::{Server, ServerConfig, TokenHash};
 
 use crate::common::{Home, TOKEN, failed, has_residue, json_lines, with_removal, words};
 
@@ -111,8 +111,8 @@ fn a_token_that_can_only_append_is_checked() {
          grants = ['create,append:copy']",
         TokenHash::of("loader").unwrap()
     );
-    settings.base.tokens.extend(ServerSettings::from_toml(&entry).unwrap().base.tokens);
-    let server = Server::start_with(settings).unwrap();
+    settings.tokens.extend(ServerConfig::from_toml(&entry).unwrap().tokens);
+    let server = Server::start(settings).unwrap();
     let home = exported(Home::of(&server));
     let import = || home.run(&words("import copy n --create phi --token loader"));
     run(&home, ERASE);

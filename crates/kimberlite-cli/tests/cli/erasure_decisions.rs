@@ -139,8 +139,8 @@ fn subjects_can_be_combined_with_offsets() {
 fn now_waits_only_for_the_database() {
     let home = Home::new();
     let data_dir = home.path("db");
-    let config = ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) };
-    let server = Server::start_with(with_removal(config)).unwrap();
+    let config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
+    let server = Server::start(with_removal(config)).unwrap();
     let home = filled(Home { address: server.local_addr().to_string(), ..home });
     append(&home, "rare-subject", "visit");
     let follow = "follow --reader archive --removal-notices -f raw -l";
@@ -158,13 +158,13 @@ fn now_waits_only_for_the_database() {
 fn now_does_not_wait_while_removal_is_disabled() {
     let home = Home::new();
     let data_dir = home.path("db");
-    let config = ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) };
+    let config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
     let home = filled(Home { address: "embedded:db?allow_removal=true".into(), ..home });
     home.ok(&words("follow --reader archive --removal-notices -f raw -l 3"));
     assert_eq!(run(&home, "erase --subject p7 --reference r1 --yes").code, 0);
     let mut settings = with_removal(config);
     settings.removal.enabled = false;
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     let home = Home { address: server.local_addr().to_string(), ..home };
     home.ok(&words("readers delete archive"));
     failed(&run(&home, "removals status r1 --now"), 5, &["while removal is enabled"]);
@@ -205,7 +205,7 @@ fn as_older_server(server: SocketAddr) -> String {
 /// An older server erases one subject, but never part of several.
 #[test]
 fn an_older_server_erases_only_one_subject() {
-    let server = Server::start_with(with_removal(ServerConfig::development(TOKEN))).unwrap();
+    let server = Server::start(with_removal(ServerConfig::development(TOKEN))).unwrap();
     let home = filled(Home { address: as_older_server(server.local_addr()), ..Home::new() });
     let several = run(&home, "erase --subject p7 --subject lab7 --reference r1 --yes");
     failed(&several, 1, &["upgrade all servers"]);

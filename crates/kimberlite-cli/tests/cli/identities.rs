@@ -1,6 +1,6 @@
 //! Two patients never share a subject, and one patient never gets two, within and across imports.
 
-use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
+use kimberlite_server::{Server, ServerConfig, TokenHash};
 use serde_json::json;
 
 use crate::common::{CommandResult, Home, TOKEN, client, failed, has_residue, server, words};
@@ -258,7 +258,7 @@ fn restricted_tokens() {
             "[[token]]\nname = '{name}'\nrole = 'writer'\ntenants = [1]\nhash = '{hash}'\n\
              grants = ['create,append:s*'{more}]"
         );
-        config.tokens.extend(ServerSettings::from_toml(&entry).unwrap().base.tokens);
+        config.tokens.extend(ServerConfig::from_toml(&entry).unwrap().tokens);
     }
     let server = Server::start(config).unwrap();
     let (home, text) = (Home::of(&server), hl7(&["7^^^NORTH"]));

@@ -1,6 +1,6 @@
 //! The setting for copies of events in the index, in an embedded database and in a server.
 
-use kimberlite_server::{IndexCopies, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{IndexCopies, Server, ServerConfig};
 use kimberlite_testbed::wait_until;
 
 use crate::common::{Home, TOKEN, exists, failed, words};
@@ -19,10 +19,9 @@ fn the_directory_remembers_the_setting() {
 
     let start = |copies| {
         let development = ServerConfig::development(TOKEN);
-        let config = ServerConfig { memory: false, data_dir: home.path("db"), ..development };
-        let mut settings = ServerSettings::from(config);
+        let mut settings = development.with_data_dir(home.path("db"));
         settings.index.copies = copies;
-        Server::start_with(settings).unwrap()
+        Server::start(settings).unwrap()
     };
     assert!(!start(IndexCopies::Auto).engine().has_index_copies());
     let server = start(IndexCopies::On);

@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, ChildStdout};
 
 use chrono::DateTime;
-use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
+use kimberlite_server::{Server, ServerConfig, TokenHash};
 use kimberlite_testbed::wait_until;
 use serde_json::{Value, json};
 
@@ -90,10 +90,10 @@ fn rejected(outcome: Result<Value, String>, words: &str) {
 fn clinic(role: &str, options: &str) -> (Server, Home) {
     let hash = TokenHash::of("own").unwrap();
     let entry = format!("name = 'own'\nrole = '{role}'\ntenants = [1]\nhash = '{hash}'");
-    let own = ServerSettings::from_toml(&format!("[[token]]\n{entry}\n{options}")).unwrap();
+    let own = ServerConfig::from_toml(&format!("[[token]]\n{entry}\n{options}")).unwrap();
     let mut settings = with_removal(ServerConfig::development(TOKEN));
-    settings.base.tokens.extend(own.base.tokens);
-    let server = Server::start_with(settings).unwrap();
+    settings.tokens.extend(own.tokens);
+    let server = Server::start(settings).unwrap();
     let home = Home::of(&server);
     home.ok(&words(r#"append visits {"reason":"asthma"} --create phi --subject p7"#));
     home.ok(&words(r#"append prices {"cost":12} --create non-phi --subject p7"#));

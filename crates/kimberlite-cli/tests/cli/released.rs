@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use flate2::read::GzDecoder;
 use kimberlite::blocking::Client;
 use kimberlite::{EventFilter, SubscribeOptions};
-use kimberlite_server::{ClusterConfig, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use kimberlite_testbed::{TIMEOUT, wait_until};
 use kimberlite_wire::frame::{Frame, FrameDecoder, FrameHeader, encode_frame_head, flag};
 use kimberlite_wire::runs::RunView;
@@ -66,12 +66,12 @@ fn numbers(home: &Home, sql: &str) -> Vec<Value> {
 /// home has the file `keys`.
 fn serve(home: &mut Home, cluster: ClusterConfig) -> Server {
     let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
-    let config = ServerConfig { memory: false, data_dir, cluster, ..development };
-    let mut settings = ServerSettings::from(config);
+    let mut settings = development.with_data_dir(data_dir);
+    settings.cluster = cluster;
     if home.path("keys").exists() {
         settings.encryption.key_file = home.path("keys");
     }
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     // The fixtures eventually become older than a server accepts without confirmation.
     server.engine().confirm_clock();
     home.address = server.local_addr().to_string();

@@ -327,13 +327,9 @@ fn commands_work_after_an_expiry() {
 #[test] // slow
 fn a_server_reports_pending_removals() {
     let home = Home::new();
-    let config = ServerConfig {
-        memory: false,
-        data_dir: home.path("db"),
-        tenants: vec![1, 2],
-        ..ServerConfig::development(TOKEN)
-    };
-    let server = Server::start_with(with_removal(config)).unwrap();
+    let mut config = ServerConfig::development(TOKEN).with_data_dir(home.path("db"));
+    config.tenants = vec![1, 2];
+    let server = Server::start(with_removal(config)).unwrap();
     let home = imported(Home { address: server.local_addr().to_string(), ..home });
     succeeds(&home, "append notes secret-c --create phi --tenant 2");
     let before = server.engine().position();
@@ -370,7 +366,7 @@ fn a_server_reports_pending_removals() {
 fn an_unreadable_state_is_unknown() {
     let mut config = ServerConfig::development(TOKEN);
     config.tokens[0].require_actor = true;
-    let server = Server::start_with(with_removal(config)).unwrap();
+    let server = Server::start(with_removal(config)).unwrap();
     let home = Home::of(&server);
     home.write("visits.csv", VISITS);
     succeeds(&home, &format!("{IMPORT} --acting-for ann"));

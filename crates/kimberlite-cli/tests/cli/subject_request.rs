@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kimberlite::{DataClass, IssueProofOptions, NewEvent, StreamId};
 use kimberlite_proof::Signer;
-use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
+use kimberlite_server::{Server, ServerConfig, TokenHash};
 use serde_json::{Value, json};
 
 use crate::common::{CommandResult, Home, TOKEN, client, exists, failed, json_lines, words};
@@ -31,9 +31,9 @@ fn clinic() -> Home {
 pub fn signing_server(role: &str, options: &str) -> (Server, Home) {
     let hash = TokenHash::of("own").unwrap();
     let entry = format!("name = 'own'\nrole = '{role}'\ntenants = [1]\nhash = '{hash}'");
-    let own = ServerSettings::from_toml(&format!("[[token]]\n{entry}\n{options}")).unwrap();
+    let own = ServerConfig::from_toml(&format!("[[token]]\n{entry}\n{options}")).unwrap();
     let mut config = ServerConfig::development(TOKEN);
-    config.tokens.extend(own.base.tokens);
+    config.tokens.extend(own.tokens);
     let server = Server::start(config).unwrap();
     let key = Signer::key_file("clinic", &[1; 32]).unwrap();
     server.engine().set_signing_keys(Signer::parse_list(&key).unwrap());

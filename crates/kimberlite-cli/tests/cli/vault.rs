@@ -4,7 +4,7 @@ use std::fs::File;
 use std::process::{Child, Command};
 
 use kimberlite::ErrorCode;
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::{reserve_address, wait_until};
 
 use crate::common::{Home, TOKEN, ran};
@@ -49,30 +49,32 @@ fn keys_come_from_vault() {
     wait_until("Vault starts", || shell("vault token lookup").output().unwrap().status.success());
     run(include_str!("../../../../examples/cli/vault.sh"));
 
-    let mut settings = ServerSettings::from_file(&home.path("kimberlite.toml")).unwrap();
-    let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
-    settings.base = ServerConfig { memory: false, data_dir, ..development };
+    let mut settings = ServerConfig::from_file(&home.path("kimberlite.toml")).unwrap();
+    let development = ServerConfig::development(TOKEN);
+    settings.listen = development.listen;
+    settings.tokens = development.tokens;
+    settings.data_dir = home.path("db");
     settings
         .encryption
         .key_command
         .splice(..0, ["env".to_owned()].into_iter().chain(environment.clone()));
-    let server = Server::start_with(settings.clone()).unwrap();
+    let server = Server::start(settings.clone()).unwrap();
     home.address = server.local_addr().to_string();
     home.ok(&["append", "visits", "check-up", "--create", "phi"]);
 
     run("vault write -force -field=ciphertext transit/datakey/wrapped/kimberlite > new.key");
     home.write("wrapped.keys", [home.file("new.key"), home.file("wrapped.keys")].join(&b'\n'));
-    server.reload_with(&settings).unwrap();
+    server.reload(&settings).unwrap();
     home.write("wrapped.keys", home.file("new.key"));
-    wait_until("the old key is unused", || server.reload_with(&settings).is_ok());
+    wait_until("the old key is unused", || server.reload(&settings).is_ok());
     drop(server);
-    let server = Server::start_with(settings.clone()).unwrap();
+    let server = Server::start(settings.clone()).unwrap();
     home.address = server.local_addr().to_string();
 
     run("vault operator seal");
-    assert_eq!(server.reload_with(&settings).unwrap_err().code, ErrorCode::KeyUnavailable);
+    assert_eq!(server.reload(&settings).unwrap_err().code, ErrorCode::KeyUnavailable);
     assert!(home.ok(&["read", "visits"]).contains("check-up"));
     drop(server);
-    let error = Server::start_with(settings).unwrap_err();
+    let error = Server::start(settings).unwrap_err();
     assert!(error.code == ErrorCode::KeyUnavailable && error.detail.contains("sealed"), "{error}");
 }

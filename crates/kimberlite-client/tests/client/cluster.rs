@@ -58,8 +58,8 @@ fn a_released_folder_becomes_the_first_member() {
         for config in &cluster.configs {
             assert_eq!(heads(&config.data_dir), before, "{state}");
         }
-        let alone =
-            ServerConfig { cluster: ClusterConfig::default(), ..cluster.configs[1].clone() };
+        let mut alone = cluster.configs[1].clone();
+        alone.cluster = ClusterConfig::default();
         assert!(Server::start(alone).unwrap_err().detail.contains("cluster member"));
     }
 }
@@ -183,25 +183,28 @@ fn strangers_and_copies_do_not_join() {
     cluster.servers[2] = None;
     let own = cluster.configs[2].clone();
     let refusal = |config| Server::start(config).map(drop).unwrap_err().detail;
-    let elsewhere = ServerConfig { data_dir: cluster.folder.path().join("new"), ..own.clone() };
+    let elsewhere = own.clone().with_data_dir(cluster.folder.path().join("new"));
 
     let other = cluster.identity("stranger");
     let ClusterConfig { members, address, ca_file, .. } = own.cluster.clone();
     let mut links =
         ClusterConfig { members, address, form_timeout_ms: 500, ca_file, ..other.clone() };
-    let detail = refusal(ServerConfig { cluster: links.clone(), ..elsewhere.clone() });
+    let mut changed = elsewhere.clone();
+    changed.cluster = links.clone();
+    let detail = refusal(changed);
     assert!(detail.contains("other members would reject cluster.certificate_file"), "{detail}");
     // It trusts the members, but they do not trust it.
     let both = [&own.cluster.ca_file, &other.ca_file].map(|file| std::fs::read(file).unwrap());
     links.ca_file = cluster.folder.path().join("both.pem");
     std::fs::write(&links.ca_file, both.concat()).unwrap();
-    let detail = refusal(ServerConfig { cluster: links, ..elsewhere.clone() });
+    let mut changed = elsewhere.clone();
+    changed.cluster = links;
+    let detail = refusal(changed);
     assert!(detail.contains("no cluster formed within 500 ms"), "{detail}");
 
-    drop(
-        Server::start(ServerConfig { cluster: ClusterConfig::default(), ..elsewhere.clone() })
-            .unwrap(),
-    );
+    let mut alone = elsewhere.clone();
+    alone.cluster = ClusterConfig::default();
+    drop(Server::start(alone).unwrap());
     let detail = refusal(elsewhere);
     assert!(detail.contains("a server joins with an empty directory"), "{detail}");
 
@@ -209,7 +212,8 @@ fn strangers_and_copies_do_not_join() {
         address: kimberlite_testbed::reserve_address().unwrap(),
         ..own.cluster.clone()
     };
-    let moved = ServerConfig { cluster: links, ..own.clone() };
+    let mut moved = own.clone();
+    moved.cluster = links;
     let check = |config: &ServerConfig| {
         let given = |checked: &mut ServerConfig| {
             *checked = config.clone();
@@ -230,7 +234,9 @@ fn strangers_and_copies_do_not_join() {
 fn a_member_of_a_twin_cluster_is_not_added() {
     let mut cluster = Cluster::prepare();
     let [own, twin] = [0, 1].map(|number| cluster.configs[number].clone());
-    drop(Server::start(ServerConfig { cluster: ClusterConfig::default(), ..own.clone() }).unwrap());
+    let mut changed = own.clone();
+    changed.cluster = ClusterConfig::default();
+    drop(Server::start(changed).unwrap());
     copy_folder(&own.data_dir, &twin.data_dir);
     cluster.configs.truncate(2);
     for config in &mut cluster.configs {
@@ -290,7 +296,7 @@ fn an_older_copy_of_a_member_stops() {
     append(&client, id, 0..5);
     wait_until_stored(&config.data_dir, 5);
     cluster.servers[number] = None;
-    let older = Server::start(ServerConfig { data_dir: copy, ..config }).unwrap();
+    let older = Server::start(config.with_data_dir(copy)).unwrap();
     let failure = wait_for("the member's end", || older.failure());
     assert!(failure.detail.contains("its directory is an older copy"), "{failure}");
     append(&client, id, 5..10);

@@ -46,13 +46,10 @@ fn a_client_reloads_its_tls_files() {
             options = options.tls_client_cert(cert, key);
             tls.client_ca_file = Some(own.certificate_file.clone());
         }
-        let config = ServerConfig {
-            listen: vec![address.clone()],
-            memory: false,
-            data_dir: directory.path().join("data"),
-            tls: Some(tls),
-            ..ServerConfig::development(TOKEN)
-        };
+        let mut config =
+            ServerConfig::development(TOKEN).with_data_dir(directory.path().join("data"));
+        config.listen = vec![address.clone()];
+        config.tls = Some(tls);
         let start = || {
             wait_until_free(&address).unwrap();
             Server::start(config.clone()).unwrap()
@@ -83,7 +80,9 @@ fn a_leader_steps_down_when_its_certificate_expires() {
     let leader = cluster.leader();
     let (server, config) = (cluster.servers[leader].as_ref().unwrap(), &cluster.configs[leader]);
     let tls = Some(certify(cluster.folder.path(), "expiring", Duration::from_secs(3)));
-    server.reload(&ServerConfig { tls, ..config.clone() }).unwrap();
+    let mut changed = config.clone();
+    changed.tls = tls;
+    server.reload(&changed).unwrap();
     let other = trusting(&cluster.configs[(leader + 1) % 3].listen[0], &valid);
     let client = Client::connect(other).unwrap();
     wait_for("another leader", || {
@@ -103,8 +102,9 @@ fn a_leader_steps_down_when_its_certificate_expires() {
 #[test] // slow
 fn digests_cover_token_hashes() {
     let [old, new] = ["old", "new"].map(|secret| {
-        let token = TokenConfig::new("ward", Role::Reader, Tenants::All, secret).unwrap();
-        TokenConfig { hash: TokenHash::parse(&token.hash.to_string()).unwrap(), ..token }
+        let mut token = TokenConfig::new("ward", Role::Reader, Tenants::All, secret).unwrap();
+        token.hash = TokenHash::parse(&token.hash.to_string()).unwrap();
+        token
     });
     let cluster = Cluster::start();
     let client = cluster.client(0);
@@ -136,7 +136,9 @@ fn the_status_shows_a_failed_reload() {
         members.retain(|member| member.problem.contains("failed to reload"));
         Some(Vec::from_iter(members.into_iter().map(|member| member.address)))
     };
-    server.reload(&ServerConfig { tenants: vec![0], ..config.clone() }).unwrap_err();
+    let mut changed = config.clone();
+    changed.tenants = vec![0];
+    server.reload(&changed).unwrap_err();
     wait_until("the failure", || failing() == Some(vec![config.cluster.address.clone()]));
     server.reload(config).unwrap();
     wait_until("the recovery", || failing() == Some(Vec::new()));

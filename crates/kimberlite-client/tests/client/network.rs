@@ -257,7 +257,9 @@ fn a_stopped_append_tells_its_key() {
 fn a_lost_server_is_unavailable() {
     // No other test may take the port after the shutdown.
     let listen = vec![reserve_address().expect("a port")];
-    let server = Server::start(ServerConfig { listen, ..ServerConfig::development(TOKEN) });
+    let mut config = ServerConfig::development(TOKEN);
+    config.listen = listen;
+    let server = Server::start(config);
     let server = server.expect("a server starts");
     let client = Client::connect(config(&server).timeout_ms(LONG_MS)).expect("connects");
     let s = stream(&client, "s");
@@ -329,11 +331,7 @@ fn cuts_lose_and_duplicate_nothing() {
 
 /// A server with its database in this folder.
 fn server_in(folder: &Path) -> Server {
-    let config = ServerConfig {
-        memory: false,
-        data_dir: folder.to_path_buf(),
-        ..ServerConfig::development(TOKEN)
-    };
+    let config = ServerConfig::development(TOKEN).with_data_dir(folder.to_path_buf());
     Server::start(config).expect("a server starts")
 }
 

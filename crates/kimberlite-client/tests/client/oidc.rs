@@ -7,7 +7,7 @@ use std::time::{Instant, UNIX_EPOCH};
 use kimberlite_client::ErrorCode::{AuthFailed, PermissionDenied};
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{DataClass, Error};
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::{OutputLines, wait_for, wait_until};
 use serde_json::{Value, json};
 
@@ -85,17 +85,20 @@ impl Provider {
         self.call("token", request).as_str().unwrap().to_string()
     }
 
-    fn settings(&self, options: &str) -> ServerSettings {
+    fn settings(&self, options: &str) -> ServerConfig {
         let issuer = &self.issuer;
         let text =
             format!("[oidc]\nissuer = {issuer}\naudience = 'urn:kimberlite'\n{options}\n{RULES}");
-        let mut settings = ServerSettings::from_toml(&text).unwrap();
-        settings.base = ServerConfig::development(TOKEN);
+        let mut settings = ServerConfig::from_toml(&text).unwrap();
+        let development = ServerConfig::development(TOKEN);
+        settings.listen = development.listen;
+        settings.tokens = development.tokens;
+        settings.memory = true;
         settings
     }
 
     fn server(&self, options: &str) -> Server {
-        Server::start_with(self.settings(options)).unwrap()
+        Server::start(self.settings(options)).unwrap()
     }
 }
 
@@ -278,7 +281,7 @@ fn keys_rotate_and_outlive_an_outage() {
     let new = provider.token(json!({}));
     let error = login(&server, &new).unwrap_err();
     assert!(error.is_retryable() && error.detail.contains("cannot fetch"), "{error}");
-    server.reload_with(&provider.settings("")).unwrap();
+    server.reload(&provider.settings("")).unwrap();
     login(&server, &old).unwrap();
     provider.call("setOffline", false);
     login(&server, &new).unwrap();
@@ -325,7 +328,7 @@ fn subscriptions_survive_only_with_renewal() {
     assert_eq!(wait_for("the expiry", || expiring.next(None).err()).code, AuthFailed);
     assert_eq!(append(&client, id, 1), Ok(1));
     assert_eq!(receive(&renewed, 2), expected(0..2));
-    server.reload_with(&provider.settings("leeway_ms = 0\nrevoked = ['Ann']")).unwrap();
+    server.reload(&provider.settings("leeway_ms = 0\nrevoked = ['Ann']")).unwrap();
     assert!(renewed.next(None).unwrap_err().detail.contains("oidc.revoked"));
 }
 
@@ -347,7 +350,7 @@ fn keys_are_fetched_over_tls() {
 fn settings_are_validated() {
     let valid = "[oidc]\nissuer = 'https://example.org'\naudience = 'db'\nalgorithms = ['ES256']\n\
                  [[oidc.rule]]\nclaims = { a = 'b' }\nrole = 'reader'\ntenants = [1]";
-    let check = |text: &str| ServerSettings::from_toml(text)?.check();
+    let check = |text: &str| ServerConfig::from_toml(text)?.check();
     check(valid).unwrap();
     for (from, to, words) in [
         ("https", "http", "oidc.issuer"),

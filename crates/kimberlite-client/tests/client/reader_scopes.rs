@@ -5,7 +5,7 @@ use kimberlite_client::{
     Config, DataClass, Error, ErrorCode, ErrorReason, EventFilter, ExpectedOffset,
     RewindReaderOptions, StreamId, SubscribeOptions,
 };
-use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenHash};
+use kimberlite_server::{Server, ServerConfig, TokenHash};
 use kimberlite_testbed::{TIMEOUT, wait_for};
 
 use crate::common::*;
@@ -126,7 +126,7 @@ fn with_grants(grants: &str) -> ServerConfig {
          grants = [{grants}]"
     );
     let mut config = ServerConfig::development(TOKEN);
-    config.tokens.extend(ServerSettings::from_toml(&section).unwrap().base.tokens);
+    config.tokens.extend(ServerConfig::from_toml(&section).unwrap().tokens);
     config
 }
 

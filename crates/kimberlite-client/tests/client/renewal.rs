@@ -6,7 +6,7 @@ use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::{
     At, Config, ConnectOptions, ErrorCode, EventFilter, ExpectedOffset, StreamId,
 };
-use kimberlite_server::{Server, ServerConfig, ServerSettings, TokenConfig, TokenHash};
+use kimberlite_server::{Server, ServerConfig, TokenConfig, TokenHash};
 
 use crate::common::cluster::Cluster;
 use crate::common::{NONE, TOKEN, config, connect, events, expected, stream, texts};
@@ -19,7 +19,7 @@ fn section(token: &str, options: &str) -> String {
 }
 
 pub fn entry(token: &str, options: &str) -> TokenConfig {
-    ServerSettings::from_toml(&section(token, options)).unwrap().tokens[0].clone()
+    ServerConfig::from_toml(&section(token, options)).unwrap().tokens[0].clone()
 }
 
 fn expiring_in(span: Duration) -> String {
@@ -201,8 +201,8 @@ fn changed_grants_apply_at_once() {
     let section = section("a", "");
     let mut reload = |options: &str| {
         settings.tokens.truncate(1);
-        let parsed = ServerSettings::from_toml(&format!("{section}{options}")).unwrap();
-        settings.tokens.extend(parsed.base.tokens);
+        let parsed = ServerConfig::from_toml(&format!("{section}{options}")).unwrap();
+        settings.tokens.extend(parsed.tokens);
         server.reload(&settings).unwrap();
     };
     reload("");
@@ -225,7 +225,7 @@ fn invalid_restrictions_are_rejected() {
         ("expires = 2030-01-31T12:00:00", "line 6, key expires: expires must be"),
     ] {
         let text = section("a", options);
-        let error = ServerSettings::from_toml(&text).and_then(|s| s.check()).unwrap_err();
+        let error = ServerConfig::from_toml(&text).and_then(|s| s.check()).unwrap_err();
         assert!(error.detail.contains(words), "{error}");
         assert!(ServerConfig::from_toml(&text).unwrap_err().detail.contains("unknown field"));
     }

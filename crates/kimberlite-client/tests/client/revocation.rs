@@ -19,7 +19,9 @@ fn revoke_and_check(servers: &[(&Server, &ServerConfig)]) -> Client {
     let mut cursor = client.query_cursor(ENDLESS, &[], At::Now, &NONE).unwrap();
     let tokens = vec![TokenConfig::new("other", Role::Admin, Tenants::All, "other").unwrap()];
     for &(server, config) in servers {
-        server.reload(&ServerConfig { tokens: tokens.clone(), ..config.clone() }).unwrap();
+        let mut changed = config.clone();
+        changed.tokens = tokens.clone();
+        server.reload(&changed).unwrap();
     }
     let mut errors = vec![subscription.next(None).err(), reader.next(None).err()];
     errors.push(cursor.find_map(Result::err));

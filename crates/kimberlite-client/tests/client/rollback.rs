@@ -16,8 +16,7 @@ use crate::common::*;
 
 fn server_in(directory: &Path) -> Server {
     let data_dir = directory.into();
-    Server::start(ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) })
-        .unwrap()
+    Server::start(ServerConfig::development(TOKEN).with_data_dir(data_dir)).unwrap()
 }
 
 pub fn copy_directory(from: &Path, to: &Path) {

@@ -8,7 +8,7 @@ use kimberlite_client::{
     At, Config, DataClass, Error, ErrorCode, ExpectedOffset, SignedCheckpointOptions,
 };
 use kimberlite_proof::{Signer, verify_checkpoint, verify_proof};
-use kimberlite_server::ServerSettings;
+use kimberlite_server::ServerConfig;
 use kimberlite_testbed::wait_until;
 use kimberlite_wire::{EventBatch, limit};
 
@@ -82,9 +82,9 @@ fn followers_relay_signing_and_serve_proofs() {
     let [(file, public_key), (other, _)] = [1, 2].map(|seed| new_key(cluster.folder.path(), seed));
     for (files, distinct) in [([&file, &file, &other], 2), ([&file; 3], 1)] {
         for (number, file) in files.into_iter().enumerate() {
-            let mut settings = ServerSettings::from(cluster.configs[number].clone());
+            let mut settings = cluster.configs[number].clone();
             settings.signing.key_file = file.clone();
-            cluster.servers[number].as_ref().unwrap().reload_with(&settings).unwrap();
+            cluster.servers[number].as_ref().unwrap().reload(&settings).unwrap();
         }
         wait_until("the digests reflect the keys", || {
             let members = client.cluster_status(&NONE).unwrap().members;

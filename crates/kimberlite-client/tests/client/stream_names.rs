@@ -8,7 +8,7 @@ use kimberlite_client::{
     AppendOptions, Config, DataClass, ErrorCode, EventFilter, HoldEventsOptions, ReadOptions, Stop,
     SubjectCondition, SubscribeOptions, block_on,
 };
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::TIMEOUT;
 
 use crate::common::proxy::Proxy;
@@ -153,8 +153,7 @@ fn tenants_are_separate() {
 fn a_rollback_reassigns_ids() {
     let start = |directory: &Path| {
         let data_dir = directory.into();
-        Server::start(ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) })
-            .unwrap()
+        Server::start(ServerConfig::development(TOKEN).with_data_dir(data_dir)).unwrap()
     };
     let (data, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let server = start(data.path());
@@ -213,10 +212,12 @@ fn subscriptions_take_names() {
 /// An administrative call finds a recreated stream, but does not make old offsets valid for it.
 #[test]
 fn an_administrative_call_keeps_offsets_bound_to_their_stream() {
-    let mut settings = ServerSettings::from(ServerConfig::development(TOKEN));
+    let mut settings = ServerConfig::development(TOKEN);
     settings.removal.enabled = true;
-    settings.removal_tokens = settings.base.tokens.clone();
-    let server = Server::start_with(settings).unwrap();
+    for token in &mut settings.tokens {
+        token.allow_removal = true;
+    }
+    let server = Server::start(settings).unwrap();
     let embedded = || Client::connect("memory:recreated?allow_removal=true".into()).unwrap();
     for (client, other) in [(connect(&server), connect(&server)), (embedded(), embedded())] {
         let old = stream(&other, "s");

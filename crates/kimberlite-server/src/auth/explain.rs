@@ -9,7 +9,7 @@ use super::oidc::provider::Provider;
 use super::oidc::verify::select;
 use super::registry::TokenRegistry;
 use super::rights::Rights;
-use crate::config::ServerSettings;
+use crate::config::ServerConfig;
 use crate::config::oidc::section;
 
 /// What a server would make of a token.
@@ -25,7 +25,7 @@ pub struct TokenExplanation {
 /// Explains a static or OIDC token's rights on a tenant. It fetches the provider's keys, which
 /// needs a Tokio runtime. INVALID_ARGUMENT means that the configuration is unusable.
 pub async fn explain_token(
-    config: &ServerSettings,
+    config: &ServerConfig,
     token: &str,
     tenant_id: u64,
 ) -> Result<TokenExplanation, Error> {

@@ -10,7 +10,7 @@ use kimberlite_wire::Error;
 use super::oidc::provider::Provider;
 use super::oidc::verify::{select, verify};
 use super::rights::{EXPIRED, Rejection, Rights, RightsEntry};
-use crate::config::{ServerSettings, TokenConfig};
+use crate::config::{ServerConfig, TokenConfig};
 use crate::token::{MAX_STATIC_TOKEN_BYTES, Tenants, TokenHash, access_token_fingerprint};
 
 const UNKNOWN: &str = "the token is not in this server's configuration";
@@ -21,8 +21,6 @@ const MAX_REVOKED: usize = 256;
 #[derive(Default)]
 pub(crate) struct TokenRegistry {
     pub(crate) tokens: Vec<TokenConfig>,
-    /// The entries that have `allow_removal`.
-    pub(crate) removal_tokens: Vec<TokenConfig>,
     pub(crate) providers: Vec<Provider>,
     /// The entries that reloads have removed, newest first. They only name a rejected holder.
     revoked: Vec<TokenConfig>,
@@ -60,14 +58,13 @@ impl TokenRegistry {
     /// The registry that replaces this one.
     pub(crate) fn replaced_by(
         &self,
-        config: &ServerSettings,
+        config: &ServerConfig,
         providers: Vec<Provider>,
     ) -> TokenRegistry {
         let is_removed = |old: &&TokenConfig| config.tokens.iter().all(|new| new.hash != old.hash);
         let revoked = self.tokens.iter().chain(&self.revoked).filter(is_removed);
         TokenRegistry {
             tokens: config.tokens.clone(),
-            removal_tokens: config.removal_tokens.clone(),
             providers,
             revoked: revoked.take(MAX_REVOKED).cloned().collect(),
         }
@@ -138,20 +135,20 @@ impl TokenRegistry {
         let now = SystemTime::now();
         let principal = found.first().ok_or(Rejection::Invalid(UNKNOWN))?.name.clone();
         let expired = Rejection::Lapsed { principal, detail: EXPIRED };
-        found.retain(|entry| entry.expires().is_none_or(|expires| now < expires));
+        found.retain(|entry| entry.expires.is_none_or(|expires| now < expires));
         let principal = found.first().ok_or(expired)?.name.clone();
         let credential = Credential::Hashes(found.iter().map(|e| e.hash.clone()).collect());
         // A tenant's trail knows only the entries for that tenant.
         let own = found.iter().find(|entry| entry.tenants.contains(tenant_id)).or(found.first());
         let fingerprint = own.map(|entry| entry.hash.fingerprint()).unwrap_or_default();
         found.retain(|entry| entry.tenants.contains(tenant_id));
-        let expires = found.iter().filter_map(|entry| entry.expires()).min();
+        let expires = found.iter().filter_map(|entry| entry.expires).min();
         let entries = Vec::from_iter(found.into_iter().map(|entry| RightsEntry {
             role: entry.role,
-            grants: entry.grants().cloned(),
+            grants: entry.grants.clone(),
             all_tenants: entry.tenants == Tenants::All,
             requires_actor: entry.require_actor,
-            allows_removal: self.removal_tokens.contains(entry),
+            allows_removal: entry.allow_removal,
         }));
         Ok(TokenGrant {
             rights: Rights::combine(principal, &entries, expires),

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kimberlite_log::os;
-use kimberlite_server::ServerSettings;
+use kimberlite_server::ServerConfig;
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::sync::{mpsc, watch};
@@ -164,7 +164,7 @@ impl FileWatch {
 
     /// Call it after reading the configuration and before applying it, with a snapshot from
     /// `before` both, so that no change is missed. An invalid configuration names no new files.
-    pub(super) fn mark_loaded(&self, before: FileSnapshot, config: Option<&ServerSettings>) {
+    pub(super) fn mark_loaded(&self, before: FileSnapshot, config: Option<&ServerConfig>) {
         let loaded = config.map(|config| {
             let paths = named_files(config).chain(&self.config_file);
             let state =
@@ -176,7 +176,7 @@ impl FileWatch {
     }
 }
 
-fn named_files(config: &ServerSettings) -> impl Iterator<Item = &PathBuf> {
+fn named_files(config: &ServerConfig) -> impl Iterator<Item = &PathBuf> {
     let cluster = &config.cluster;
     let mut files = vec![&cluster.certificate_file, &cluster.key_file, &cluster.ca_file];
     files.extend([&config.encryption.key_file, &config.signing.key_file]);
@@ -223,7 +223,7 @@ mod tests {
     fn only_stable_new_contents_are_reloaded() {
         let directory = tempfile::tempdir().unwrap();
         let (file, key) = (directory.path().join("k.toml"), directory.path().join("sign.key"));
-        let (files, mut config) = (FileWatch::new(Some(file.clone())), ServerSettings::default());
+        let (files, mut config) = (FileWatch::new(Some(file.clone())), ServerConfig::default());
         config.signing.key_file.clone_from(&key);
         files.mark_loaded(files.snapshot(), Some(&config));
         let mut history = PollHistory::default();

@@ -23,7 +23,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
-use kimberlite_server::{Purpose, ServerSettings, TEMPLATE, register_commit};
+use kimberlite_server::{Purpose, ServerConfig, TEMPLATE, register_commit};
 use kimberlite_wire::{Error, ErrorCode};
 
 use args::{Command, CommandLine};
@@ -64,15 +64,14 @@ fn finish(result: Result<(), Error>) -> ExitCode {
 
 /// Checks a configuration file and reports everything that is wrong with it.
 fn check(file: &Path) -> Result<(), Error> {
-    let level =
-        |config: &mut ServerSettings| logging::check(&config.log).err().into_iter().collect();
-    let config = ServerSettings::assemble(Some(file), Purpose::Check, level)?;
+    let level = |config: &mut ServerConfig| logging::check(&config.log).err().into_iter().collect();
+    let config = ServerConfig::assemble(Some(file), Purpose::Check, level)?;
     print_warnings(&config);
     let notes: String = config.notes.iter().map(|note| format!("  - {note}\n")).collect();
     print(&format!("The configuration is valid.\n{notes}"))
 }
 
-fn print_warnings(config: &ServerSettings) {
+fn print_warnings(config: &ServerConfig) {
     for warning in config.access_warnings() {
         logging::print_error(&format!("warning: {warning}\n"));
     }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use kimberlite_server::{Server, ServerSettings, TokenConfig};
+use kimberlite_server::{Server, ServerConfig, TokenConfig};
 use kimberlite_wire::Error;
 use tracing::{error, info, warn};
 
@@ -10,9 +10,9 @@ use super::file_watch::{FileSnapshot, FileWatch, sync_key_file};
 
 pub(super) struct Reloads<'a> {
     pub(super) files: FileWatch,
-    pub(super) read_config: &'a dyn Fn() -> Result<ServerSettings, Error>,
+    pub(super) read_config: &'a dyn Fn() -> Result<ServerConfig, Error>,
     /// The last valid configuration, with the revocations of the invalid ones since.
-    pub(super) last_valid: ServerSettings,
+    pub(super) last_valid: ServerConfig,
     /// The development token, which no file lists.
     pub(super) flag_token: Option<TokenConfig>,
 }

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use kimberlite_engine::BoxFuture;
-use kimberlite_server::{Purpose, Server, ServerSettings, Tenants, TokenConfig, new_token};
+use kimberlite_server::{Purpose, Server, ServerConfig, Tenants, TokenConfig, new_token};
 use kimberlite_wire::{Error, ErrorCode, Role};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
@@ -56,7 +56,7 @@ pub(crate) fn run(args: &Args) -> Result<(), Error> {
         files.mark_loaded(before, Some(&config));
         logging::start(&config.log)?;
         allow_more_files();
-        let server = Server::start_with(config.clone())?;
+        let server = Server::start(config.clone())?;
         let copied = server.copy_files();
         if let Some(rate) = args.scrub_mib_per_second {
             server.engine().scrubber().set_rate(u64::from(rate) << 20);
@@ -155,8 +155,8 @@ fn configuration(
     args: &Args,
     development: Result<&Option<DevelopmentToken>, &Error>,
     purpose: Purpose,
-) -> Result<ServerSettings, Error> {
-    ServerSettings::assemble(args.config.as_deref(), purpose, |config| {
+) -> Result<ServerConfig, Error> {
+    ServerConfig::assemble(args.config.as_deref(), purpose, |config| {
         args.apply(config);
         let mut wrong = Vec::new();
         match development {
@@ -184,7 +184,7 @@ fn development(args: &Args) -> Result<Option<DevelopmentToken>, Error> {
 }
 
 /// Prints where the server listens and how to connect.
-fn announce(server: &Server, config: &ServerSettings, development: Option<&DevelopmentToken>) {
+fn announce(server: &Server, config: &ServerConfig, development: Option<&DevelopmentToken>) {
     let addresses: Vec<String> = server.local_addrs().iter().map(ToString::to_string).collect();
     let addresses = addresses.join(" and ");
     let (version, commit) = (env!("CARGO_PKG_VERSION"), super::COMMIT);
@@ -298,7 +298,7 @@ async fn serve(
 async fn shut_down(
     mut signals: Signals,
     server: Server,
-    config: &ServerSettings,
+    config: &ServerConfig,
 ) -> Result<(), Error> {
     report_stopping();
     let requested_at = Instant::now();

@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use kimberlite_engine::Grants;
 use kimberlite_log::os;
 use kimberlite_server::{
-    ConfigText, ServerSettings, Tenants, TokenConfig, explain_token, new_token, parse_expiry,
+    ConfigText, ServerConfig, Tenants, TokenConfig, explain_token, new_token, parse_expiry,
     parse_role,
 };
 use kimberlite_wire::{Error, ErrorCode, Role, limit};
@@ -22,8 +22,8 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
     let role = parse_role(&args.role)?;
     let tenants = Tenants::parse(&args.tenants)?;
     let token = if args.token_stdin { read_token()? } else { new_token()? };
-    let entry = TokenConfig::new(&args.name, role, tenants, &token)?;
-    let entry = TokenConfig { require_actor: args.require_actor, ..entry };
+    let mut entry = TokenConfig::new(&args.name, role, tenants, &token)?;
+    entry.require_actor = args.require_actor;
     entry.check()?;
     let mut lines = to_toml(&entry)?;
     if args.allow_removal {
@@ -59,7 +59,7 @@ pub(crate) fn create(args: &TokenArgs) -> Result<(), Error> {
 
 /// Prints what the token on standard input may do, and fails if it cannot connect.
 pub(crate) fn explain(file: &Path, tenant_id: u64) -> Result<(), Error> {
-    let (config, token) = (ServerSettings::from_file(file)?, read_token()?);
+    let (config, token) = (ServerConfig::from_file(file)?, read_token()?);
     if token.is_empty() {
         return Err(Error::invalid("standard input is empty; pass the token there"));
     }
@@ -80,7 +80,7 @@ fn conflict(args: &TokenArgs, token: &str, other: &TokenConfig) -> Option<&'stat
             "the log and _audit could not tell the holders apart; choose another name, or use \
              --again to give the same holder another token",
         )
-    } else if other.grants().is_some() && args.grant.is_empty() {
+    } else if other.grants.is_some() && args.grant.is_empty() {
         Some("the new one would lack its grants; repeat --grant, or remove that section first")
     } else if other.expires().is_some() && args.expires.is_none() {
         Some("only that one would expire; give --expires, or remove that section first")
@@ -106,7 +106,7 @@ fn add_restrictions(args: &TokenArgs, lines: &mut String) -> Result<(), Error> {
         }
         *lines += &format!("expires = {}\n", toml::Value::from(expires.as_str()));
     }
-    let settings = ServerSettings::from_toml(lines)?;
+    let settings = ServerConfig::from_toml(lines)?;
     settings.check()?;
     print_warnings(&settings);
     Ok(())
@@ -147,7 +147,7 @@ fn append(
         _ => ConfigText::read(file)?,
     };
     let invalid = |e: Error| Error::invalid(format!("{name}: {}", e.detail));
-    let config = ServerSettings::from_toml(&before.text).map_err(invalid)?;
+    let config = ServerConfig::from_toml(&before.text).map_err(invalid)?;
     if let Some((holder, why)) = config.tokens.iter().find_map(|t| Some((&t.name, conflict(t)?))) {
         let detail = format!("{name} already has a token named {holder:?}, and {why}");
         return Err(Error::invalid(detail));
@@ -158,7 +158,7 @@ fn append(
         _ => "\n\n",
     };
     let added = format!("{separator}{lines}");
-    ServerSettings::from_toml(&format!("{}{added}", before.text)).map_err(invalid)?;
+    ServerConfig::from_toml(&format!("{}{added}", before.text)).map_err(invalid)?;
     let mut options = OpenOptions::new();
     options.append(true).create(true);
     #[cfg(unix)]

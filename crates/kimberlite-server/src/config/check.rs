@@ -3,7 +3,7 @@
 use kimberlite_wire::{Error, Role};
 
 use super::problems::Problems;
-use super::{ServerConfig, TokenConfig, bounds, data_dir};
+use super::{ServerConfig, TokenConfig, bounds, data_dir, oidc};
 use crate::token::Tenants;
 
 const MAX_TOKENS: usize = 4_096;
@@ -19,8 +19,42 @@ impl ServerConfig {
         problems.into_result()
     }
 
+    /// Describes valid access rules that may allow more or less than was intended.
+    pub fn access_warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let tokens = self.tokens.iter().filter_map(|token| token.grants.as_ref());
+        let mut grants: Vec<String> = tokens.flat_map(|grants| grants.to_strings()).collect();
+        for (name, provider) in self.providers() {
+            if !provider.revoked.is_empty() && !provider.fallback_name_claims.is_empty() {
+                let section = oidc::section(name);
+                warnings.push(format!("{section}.revoked must list each user's fallback name too"));
+            }
+            grants.extend(provider.rules.iter().filter_map(|rule| rule.grants.clone()).flatten());
+        }
+        for grant in grants {
+            if matches!(grant.as_bytes(), [.., b'0'..=b'9', b'*']) {
+                warnings.push(format!("{grant:?} also matches longer numbers; add a separator"));
+            }
+        }
+        warnings
+    }
+
     /// Collects everything that is wrong.
     pub(crate) fn find_problems(&self, problems: &mut Problems) {
+        // First, because a server with a provider needs no static token.
+        oidc::find_problems(self, problems);
+        self.find_top_level_problems(problems);
+        self.console.find_problems(self.oidc.is_on(), problems);
+        self.http.find_problems(problems);
+        self.resources.find_problems(problems);
+        self.cache.find_problems(problems);
+        self.removal.find_problems(problems);
+        self.successors.iter().for_each(|successor| successor.find_problems(problems));
+        self.encryption.find_problems(self, problems);
+        problems.note(self.signing.source());
+    }
+
+    fn find_top_level_problems(&self, problems: &mut Problems) {
         let count = self.listen.len();
         if !(1..=MAX_LISTEN).contains(&count) {
             problems.add(format!(
@@ -99,7 +133,7 @@ fn find_repeated(option: &str, addresses: &[String], problems: &mut Problems) {
 }
 
 impl TokenConfig {
-    /// Checks name, role and tenants. INVALID_ARGUMENT names what is wrong.
+    /// Checks the name, role, tenants and grants. INVALID_ARGUMENT names what is wrong.
     pub fn check(&self) -> Result<(), Error> {
         let name = &self.name;
         let mut problems = Problems::default();
@@ -112,8 +146,14 @@ impl TokenConfig {
                  control characters"
             ));
         }
-        if let Some(Err(error)) = self.grants().map(|grants| grants.check(self.role)) {
+        if let Some(Err(error)) = self.grants.as_ref().map(|grants| grants.check(self.role)) {
             problems.add(format!("token {name:?}: {}", error.detail));
+        }
+        if self.allow_removal && self.role != Role::Admin {
+            problems.add(format!("token {name:?} has allow_removal, which needs the role admin"));
+        }
+        if self.allow_removal && self.grants.is_some() {
+            problems.add(format!("token {name:?} cannot have both allow_removal and grants"));
         }
         if self.role == Role::None {
             problems

@@ -2,22 +2,20 @@
 
 use toml::{Table, Value};
 
-use super::ServerSettings;
+use super::ServerConfig;
 
 /// The sections that a reload applies.
 const RELOADABLE: [&str; 8] =
     ["token", "oidc", "oidc_provider", "tls", "tenants", "encryption", "signing", "successor"];
 
-impl ServerSettings {
+impl ServerConfig {
     /// The options that differ from another configuration, each with its section, except for those
     /// that a reload applies.
-    pub(crate) fn differences(&self, other: &ServerSettings) -> Vec<String> {
+    pub(crate) fn differences(&self, other: &ServerConfig) -> Vec<String> {
         // Every configuration can be serialized.
-        let serialized = |config: &ServerSettings| {
-            let base = Table::try_from(&config.base).unwrap_or_default();
-            base.into_iter().chain(config.sections()).collect()
-        };
-        let (mut new, mut old): (Table, Table) = (serialized(self), serialized(other));
+        let serialized = |config: &ServerConfig| Table::try_from(config).unwrap_or_default();
+        let mut new = serialized(self);
+        let mut old = serialized(other);
         for section in RELOADABLE {
             new.remove(section);
             old.remove(section);
@@ -49,14 +47,13 @@ fn compare(new: &Table, old: &Table, section: &str, found: &mut Vec<String>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ServerConfig;
 
     /// Changed options are listed with their sections; tokens, certificates and tenants are
     /// reloadable and left out.
     #[test]
     fn differences_are_named() {
-        let config = ServerSettings::from(ServerConfig::development("one"));
-        let mut other = ServerSettings::from(ServerConfig::development("two"));
+        let config = ServerConfig::development("one");
+        let mut other = ServerConfig::development("two");
         other.tenants = vec![1, 2];
         assert!(other.differences(&config).is_empty());
         other.limits.max_connections = 7;

@@ -7,59 +7,38 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, Deserializer};
 
+use super::ServerConfig;
 use super::bounds::BOUNDS;
 use super::invalid_entry::{self, InvalidEntry};
 use super::paths;
 use super::preflight::{self, Purpose};
 use super::problems::Problems;
+use super::resources::StatedOptions;
 use super::text::ConfigText;
-use super::token_options::TokenOptions;
-use super::{ServerConfig, ServerSettings};
 
 /// The configuration file with every option, its meaning and its default, all commented out.
 pub const TEMPLATE: &str = include_str!("template.toml");
 /// The most mistakes that are reported for one file.
 const MAX_PROBLEMS: usize = 50;
 
-type Parser = fn(Spanned<DeTable<'_>>) -> Result<ServerSettings, toml::de::Error>;
-
-/// Rejects the options that a [`ServerConfig`] cannot hold, rather than dropping them.
-fn base_only(table: Spanned<DeTable<'_>>) -> Result<ServerSettings, toml::de::Error> {
-    ServerConfig::deserialize(Deserializer::from(table)).map(ServerSettings::from)
-}
-
 impl ServerConfig {
-    /// Like [`ServerSettings::from_toml`], but rejects options that this type does not have.
-    pub fn from_toml(text: &str) -> Result<ServerConfig, Error> {
-        Ok(ServerSettings::parse_text(text, base_only)?.base)
-    }
-
-    /// Like [`ServerSettings::from_file`], but rejects options that this type does not have.
-    pub fn from_file(path: &Path) -> Result<ServerConfig, Error> {
-        Ok(ServerSettings::parse_file(path, base_only)?.base)
-    }
-
-    /// Like [`ServerSettings::assemble`], but rejects options that this type does not have.
-    pub fn assemble(
-        file: Option<&Path>,
-        purpose: Purpose,
-        finish: impl FnOnce(&mut ServerConfig) -> Vec<Error>,
-    ) -> Result<ServerConfig, Error> {
-        Ok(ServerSettings::parse_and_check(file, base_only, purpose, |all| finish(all))?.base)
-    }
-}
-
-impl ServerSettings {
     /// Reads TOML. INVALID_ARGUMENT names the line and the key of each mistake, unknown keys
     /// included.
-    pub fn from_toml(text: &str) -> Result<ServerSettings, Error> {
-        ServerSettings::parse_text(text, ServerSettings::from_table)
+    pub fn from_toml(text: &str) -> Result<ServerConfig, Error> {
+        let mut problems = Problems::default();
+        let config = ServerConfig::read(text, &mut problems);
+        problems.into_result()?;
+        // It is only missing if there was a problem.
+        Ok(config.unwrap_or_default())
     }
 
     /// Reads a TOML file; relative paths are relative to its directory. INVALID_ARGUMENT names the
     /// file, and the line and the key of each mistake.
-    pub fn from_file(path: &Path) -> Result<ServerSettings, Error> {
-        ServerSettings::parse_file(path, ServerSettings::from_table)
+    pub fn from_file(path: &Path) -> Result<ServerConfig, Error> {
+        let read = ServerConfig::from_toml(&ConfigText::read(path)?.text);
+        let mut config = read.map_err(|e| in_file(Some(path), e))?;
+        paths::resolve(&mut config, path);
+        Ok(config)
     }
 
     /// The configuration from a file or the defaults, completed by `finish`. INVALID_ARGUMENT lists
@@ -67,41 +46,16 @@ impl ServerSettings {
     pub fn assemble(
         file: Option<&Path>,
         purpose: Purpose,
-        finish: impl FnOnce(&mut ServerSettings) -> Vec<Error>,
-    ) -> Result<ServerSettings, Error> {
-        ServerSettings::parse_and_check(file, ServerSettings::from_table, purpose, finish)
-    }
-
-    fn parse_text(text: &str, parse: Parser) -> Result<ServerSettings, Error> {
-        let mut problems = Problems::default();
-        let config = ServerSettings::read(text, parse, &mut problems);
-        problems.into_result()?;
-        // It is only missing if there was a problem.
-        Ok(config.unwrap_or_default())
-    }
-
-    fn parse_file(path: &Path, parse: Parser) -> Result<ServerSettings, Error> {
-        let read = ServerSettings::parse_text(&ConfigText::read(path)?.text, parse);
-        let mut config = read.map_err(|e| in_file(Some(path), e))?;
-        paths::resolve(&mut config, path);
-        Ok(config)
-    }
-
-    fn parse_and_check(
-        file: Option<&Path>,
-        parse: Parser,
-        purpose: Purpose,
-        finish: impl FnOnce(&mut ServerSettings) -> Vec<Error>,
-    ) -> Result<ServerSettings, Error> {
+        finish: impl FnOnce(&mut ServerConfig) -> Vec<Error>,
+    ) -> Result<ServerConfig, Error> {
         let mut problems = Problems::default();
         let read = match file {
             Some(path) => {
-                let mut read =
-                    ServerSettings::read(&ConfigText::read(path)?.text, parse, &mut problems);
+                let mut read = ServerConfig::read(&ConfigText::read(path)?.text, &mut problems);
                 read.iter_mut().for_each(|config| paths::resolve(config, path));
                 read
             }
-            None => Some(ServerSettings::default()),
+            None => Some(ServerConfig::default()),
         };
         // If the file is not valid TOML, nothing else can be checked.
         if let Some(mut config) = read {
@@ -115,12 +69,26 @@ impl ServerSettings {
             return Ok(config);
         }
         problems.into_result().map_err(|e| in_file(file, e))?;
-        Ok(ServerSettings::default())
+        Ok(ServerConfig::default())
+    }
+
+    pub(super) fn from_table(table: Spanned<DeTable<'_>>) -> Result<Self, toml::de::Error> {
+        let wants_encryption = table.get_ref().contains_key("encryption");
+        let stated = StatedOptions::of(table.get_ref());
+        let mut config = ServerConfig::deserialize(Deserializer::from(table))?;
+        config.stated = stated;
+        // An unset variable in a template must not leave the data in plaintext.
+        if wants_encryption && matches!(config.encryption.source(), Ok(None)) {
+            return Err(serde::de::Error::custom(
+                "[encryption] has no key; set key_file or key_command, or remove the section",
+            ));
+        }
+        Ok(config)
     }
 
     /// Reads as much as possible. An invalid entry is reported and removed, so that the rest is
     /// still checked. `None` if the text is not TOML at all.
-    fn read(text: &str, parse: Parser, problems: &mut Problems) -> Option<ServerSettings> {
+    fn read(text: &str, problems: &mut Problems) -> Option<ServerConfig> {
         let mut left_out = Vec::new();
         for _ in 0..MAX_PROBLEMS {
             let mut table = match DeTable::parse(text) {
@@ -134,7 +102,7 @@ impl ServerSettings {
                 invalid_entry::remove_entry(table.get_mut(), place);
             }
             let entries = table.clone();
-            let error = match parse(table) {
+            let error = match ServerConfig::from_table(table) {
                 Ok(config) => return Some(config),
                 Err(error) => error,
             };
@@ -173,10 +141,6 @@ fn describe(text: &str, error: &toml::de::Error, entry: Option<&InvalidEntry>) -
         }
         None if error.message().starts_with("invalid type: map, expected a sequence") => {
             "a section that can be repeated needs double brackets, as in [[token]]".to_string()
-        }
-        // This list lacks the keys that are deserialized separately.
-        None if error.message().ends_with("`require_actor`, `hash`") => {
-            format!("{}, `{}`", without_strings(error.message()), TokenOptions::KEYS.join("`, `"))
         }
         None => without_strings(error.message()),
     };
@@ -256,11 +220,10 @@ mod tests {
         let text = uncommented();
         // [encryption] is invalid without a key.
         let keyed = text.replace("[encryption]\nkey_file = \"\"", "[encryption]\nkey_file = 'k'");
-        let mut expected = ServerSettings::default();
+        let mut expected = ServerConfig::default();
         expected.encryption.key_file = "k".into();
-        assert_eq!(ServerSettings::from_toml(&keyed).unwrap(), expected, "{text}");
-        let defaults = toml::to_string(&ServerConfig::default()).unwrap()
-            + &toml::to_string(&ServerSettings::default()).unwrap();
+        assert_eq!(ServerConfig::from_toml(&keyed).unwrap(), expected, "{text}");
+        let defaults = toml::to_string(&ServerConfig::default()).unwrap();
         for line in defaults.lines().filter(|line| !line.is_empty()) {
             let key = line.split(" = ").next().unwrap();
             assert!(
@@ -281,7 +244,7 @@ mod tests {
             .filter(|l| l.starts_with('[') || l.split_once(" = ").is_some_and(|(k, _)| is_key(k)))
             .map(|line| format!("{line}\n"))
             .collect();
-        let config = ServerSettings::from_toml(&text).unwrap().base;
+        let config = ServerConfig::from_toml(&text).unwrap();
         assert!(config.tls.unwrap().client_ca_file.is_some());
         assert_eq!(config.tokens[0].role, Role::Writer);
         assert_eq!(config.tokens[0].tenants, Tenants::Some(vec![1, 2]));
@@ -328,7 +291,7 @@ mod tests {
             ("[tls]\nkey_file = \"k\"", "missing field `certificate_file`"),
         ];
         for (text, wanted) in cases {
-            let detail = ServerSettings::from_toml(text).unwrap_err().detail;
+            let detail = ServerConfig::from_toml(text).unwrap_err().detail;
             assert!(detail.contains(wanted), "{text:?} gave {detail:?}, not {wanted:?}");
             assert!(!detail.contains("hush"), "{detail}");
         }

@@ -8,7 +8,7 @@ use kimberlite_engine::{Engine, EngineOptions, has_database_files, member};
 use kimberlite_log::{FolderKind, FsDisk};
 use kimberlite_wire::{Error, ErrorCode};
 
-use super::ServerSettings;
+use super::ServerConfig;
 
 /// The marker's text. A file with other content is never overwritten, in case of a mistyped path.
 const MARKER_TEXT: &[u8] = b"A Kimberlite server has had a database. See --database-marker.\n";
@@ -16,7 +16,7 @@ const MARKER_TEXT: &[u8] = b"A Kimberlite server has had a database. See --datab
 /// disappears with the disk.
 const REQUEST_FILE: &str = ".init";
 
-impl ServerSettings {
+impl ServerConfig {
     /// Whether a database may be created if the data directory has none.
     pub(crate) fn founding(&self) -> Result<Founding, Error> {
         let directory = self.data_dir.display();

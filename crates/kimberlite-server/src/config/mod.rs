@@ -24,26 +24,25 @@ mod problems;
 mod removal;
 mod resources;
 mod revocations;
-mod settings;
 mod signing;
 mod sizing;
 mod successor;
 mod successor_check;
 mod text;
 pub(crate) mod tls;
-mod token_options;
+mod token_entry;
 pub(crate) mod validity;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
 
-use kimberlite_wire::{Error, Role, limit};
+use kimberlite_wire::{Role, limit};
 use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserializer, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 
-use crate::token::{Tenants, TokenHash};
+use crate::token::Tenants;
 
 pub use cache::CacheConfig;
 pub use cluster::ClusterConfig;
@@ -58,18 +57,21 @@ pub use preflight::Purpose;
 pub(crate) use problems::Problems;
 pub use removal::RemovalConfig;
 pub use resources::ResourcesConfig;
-pub use settings::ServerSettings;
+use resources::StatedOptions;
 pub use signing::SigningConfig;
 pub(crate) use sizing::{MAX_DEFAULT_OPEN_FILES, RESERVED_FILES};
 pub use successor::SuccessorConfig;
 pub use text::ConfigText;
-pub use token_options::parse_expiry;
+pub(crate) use token_entry::role_name;
+pub use token_entry::{TokenConfig, parse_expiry, parse_role};
 
 /// Where a server listens, where it keeps its data, who may do what, and every limit.
 ///
 /// The fields have the names of the TOML file; `kimberlite-server config` explains each of them.
+/// Start from [`ServerConfig::default`] or [`ServerConfig::development`], and assign to the fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
 pub struct ServerConfig {
     /// Addresses to listen on, `host:port`; `localhost` means both loopback addresses, if the
     /// machine has them. Port 0 picks a free port.
@@ -111,12 +113,44 @@ pub struct ServerConfig {
     pub audit: AuditConfig,
     /// The server's own log output; used only by the binary.
     pub log: LogConfig,
+    /// Whether a new database needs `kimberlite-server init`, so that a start only opens or joins.
+    pub require_init: bool,
+    /// A file on another disk that records that the server has had a database; empty for none.
+    pub database_marker: PathBuf,
+    /// The keys that sign checkpoints and proofs.
+    pub signing: SigningConfig,
+    /// Encryption of the data directory.
+    pub encryption: EncryptionConfig,
+    /// Erasure and expiry. Changes need a restart.
+    pub removal: RemovalConfig,
+    /// The databases to which tenants with protected events may move.
+    #[serde(rename = "successor")]
+    pub successors: Vec<SuccessorConfig>,
+    /// The web console. Changes need a restart.
+    pub console: ConsoleConfig,
+    /// Single sign-on.
+    pub oidc: OidcConfig,
+    /// Additional providers, by the name that their principals include.
+    #[serde(rename = "oidc_provider")]
+    pub oidc_providers: BTreeMap<String, OidcConfig>,
+    /// The budgets for memory and files. Changes need a restart.
+    pub resources: ResourcesConfig,
+    /// Cache sizes. Changes need a restart.
+    pub cache: CacheConfig,
+    /// Compression of cold segments. Changes need a restart.
+    pub compression: CompressionConfig,
+    /// The content of the index. Changes need a restart.
+    pub index: IndexConfig,
+    /// The HTTP API. Changes need a restart.
+    pub http: HttpConfig,
     /// Who may connect.
     #[serde(rename = "token")]
     pub tokens: Vec<TokenConfig>,
     /// Warnings from reading the file; the server logs them at startup.
     #[serde(skip)]
     pub notes: Vec<String>,
+    #[serde(skip)]
+    pub(crate) stated: StatedOptions,
 }
 
 impl Default for ServerConfig {
@@ -141,8 +175,23 @@ impl Default for ServerConfig {
             query: QueryConfig::default(),
             audit: AuditConfig::default(),
             log: LogConfig::default(),
+            require_init: false,
+            database_marker: PathBuf::new(),
+            signing: SigningConfig::default(),
+            encryption: EncryptionConfig::default(),
+            removal: RemovalConfig::default(),
+            successors: Vec::new(),
+            console: ConsoleConfig::default(),
+            oidc: OidcConfig::default(),
+            oidc_providers: BTreeMap::new(),
+            resources: ResourcesConfig::default(),
+            cache: CacheConfig::default(),
+            compression: CompressionConfig::default(),
+            index: IndexConfig::default(),
+            http: HttpConfig::default(),
             tokens: Vec::new(),
             notes: Vec::new(),
+            stated: StatedOptions::default(),
         }
     }
 }
@@ -169,6 +218,21 @@ impl ServerConfig {
                 .collect(),
             ..ServerConfig::default()
         }
+    }
+
+    /// Keeps the database in this directory instead of in memory.
+    pub fn with_data_dir(self, data_dir: impl Into<PathBuf>) -> ServerConfig {
+        ServerConfig { memory: false, data_dir: data_dir.into(), ..self }
+    }
+
+    pub(crate) fn listed_successors(&self) -> Vec<kimberlite_engine::Successor> {
+        self.successors.iter().map(SuccessorConfig::to_successor).collect()
+    }
+
+    /// Every OIDC provider with its name, which is empty for `[oidc]`.
+    pub(crate) fn providers(&self) -> impl Iterator<Item = (&str, &OidcConfig)> {
+        let named = self.oidc_providers.iter().map(|(name, config)| (name.as_str(), config));
+        std::iter::once(("", &self.oidc)).chain(named).filter(|(_, config)| config.is_on())
     }
 }
 
@@ -372,65 +436,4 @@ pub enum LogFormat {
     Text,
     /// One JSON object per line.
     Json,
-}
-
-/// A token: its holder and what it grants.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct TokenConfig {
-    /// The principal: the name of the holder in the log and in `_audit`.
-    pub name: String,
-    /// The granted role.
-    #[serde(with = "role_name")]
-    pub role: Role,
-    /// The tenants on which it grants the role.
-    pub tenants: Tenants,
-    /// Whether it reads and writes events only on behalf of a person, whom `acting_for` names.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub require_actor: bool,
-    /// The salted hash of the token.
-    pub hash: TokenHash,
-}
-
-impl TokenConfig {
-    /// An entry for a known token. INVALID_ARGUMENT or LIMIT_EXCEEDED if the token is unusable.
-    pub fn new(
-        name: &str,
-        role: Role,
-        tenants: Tenants,
-        token: &str,
-    ) -> Result<TokenConfig, Error> {
-        let hash = TokenHash::of(token)?;
-        Ok(TokenConfig { name: name.to_string(), role, tenants, require_actor: false, hash })
-    }
-}
-
-/// The role with this name in the configuration: `reader`, `writer`, `auditor` or `admin`.
-/// INVALID_ARGUMENT for another.
-pub fn parse_role(text: &str) -> Result<Role, Error> {
-    match text {
-        "reader" => Ok(Role::Reader),
-        "writer" => Ok(Role::Writer),
-        "admin" => Ok(Role::Admin),
-        "auditor" => Ok(Role::Auditor),
-        _ => Err(Error::invalid(format!(
-            "unknown role {text:?}; use reader, writer, auditor or admin"
-        ))),
-    }
-}
-
-/// A role's name in the configuration: its name in the contract in lower case.
-pub(crate) mod role_name {
-    use super::{Deserialize, Role};
-
-    pub(crate) fn serialize<S: serde::Serializer>(role: &Role, s: S) -> Result<S::Ok, S::Error> {
-        s.serialize_str(&role.name().to_ascii_lowercase())
-    }
-
-    pub(crate) fn deserialize<'de, D: serde::Deserializer<'de>>(d: D) -> Result<Role, D::Error> {
-        let text = String::deserialize(d)?;
-        // The string is not repeated: it may be a token in the wrong place.
-        let unknown = "unknown role; use reader, writer, auditor or admin";
-        super::parse_role(&text).map_err(|_| serde::de::Error::custom(unknown))
-    }
 }

@@ -23,6 +23,7 @@ const MAX_KEYS: usize = 256;
 const DAY_MS: u64 = 86_400_000;
 
 /// An OpenID Connect provider whose access tokens the server accepts.
+// Members compare a digest of the serialized form, so a new option must be omitted while unused.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
@@ -33,7 +34,6 @@ pub struct OidcConfig {
     pub audience: String,
     /// The claim that identifies the holder in the audit trail.
     pub name_claim: String,
-    // Earlier releases compare a digest of these settings, so unused newer options are omitted.
     /// The claims to try, in order, if a token lacks `name_claim`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fallback_name_claims: Vec<String>,
@@ -216,7 +216,7 @@ impl OidcConfig {
         }
     }
 
-    fn find_problems(&self, provider: &str, base: &ServerConfig, problems: &mut Problems) {
+    fn find_problems(&self, provider: &str, server: &ServerConfig, problems: &mut Problems) {
         // A server with a provider needs no static token.
         problems.about_tokens = true;
         let section = section(provider);
@@ -261,21 +261,18 @@ impl OidcConfig {
             }
         }
         for prefix in self.name_claims().map(|claim| self.principal_prefix(provider, claim)) {
-            if base.tokens.iter().any(|token| token.name.starts_with(&prefix)) {
+            if server.tokens.iter().any(|token| token.name.starts_with(&prefix)) {
                 problems.add(format!("with [{section}], no token's name may start with {prefix}"));
             }
         }
     }
 }
 
-pub(super) fn find_problems(
-    main: &OidcConfig,
-    named: &BTreeMap<String, OidcConfig>,
-    base: &ServerConfig,
-    problems: &mut Problems,
-) {
+pub(super) fn find_problems(server: &ServerConfig, problems: &mut Problems) {
+    let main = &server.oidc;
+    let named = &server.oidc_providers;
     if *main != OidcConfig::default() {
-        main.find_problems("", base, problems);
+        main.find_problems("", server, problems);
     }
     if named.len() > MAX_PROVIDERS {
         return problems.add(format!("oidc_provider has more than {MAX_PROVIDERS} sections"));
@@ -287,7 +284,7 @@ pub(super) fn find_problems(
             problems.add("an oidc_provider's name must be 1 to 32 of a-z, 0-9, - and _");
             continue;
         }
-        config.find_problems(name, base, problems);
+        config.find_problems(name, server, problems);
         if config.is_on() && issuers.contains(&config.token_issuer()) {
             problems.add(format!(
                 "[oidc_provider.{name}] has the issuer of another section; merge them, using \

@@ -3,11 +3,11 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{ServerConfig, ServerSettings};
+use super::ServerConfig;
 
 /// Makes the paths absolute. A path that only exists in the working directory is taken from there,
-/// with a warning, because files of older installations rely on it.
-pub(super) fn resolve(config: &mut ServerSettings, file: &Path) {
+/// with a warning, so that an existing data directory is not replaced by an empty one.
+pub(super) fn resolve(config: &mut ServerConfig, file: &Path) {
     // A pipe has no folder.
     if !file.is_file() {
         return;
@@ -101,10 +101,9 @@ mod tests {
         let file = folder.path().join("kimberlite.toml");
         std::fs::write(&file, "").unwrap();
         let resolved = |data_dir: &str| {
-            let base = ServerConfig { data_dir: data_dir.into(), ..ServerConfig::default() };
-            let mut config = ServerSettings::from(base);
+            let mut config = ServerConfig::default().with_data_dir(data_dir);
             resolve(&mut config, &file);
-            (config.base.data_dir, config.base.notes)
+            (config.data_dir, config.notes)
         };
         assert_eq!(resolved("data"), (folder.path().join("data"), vec![]));
         assert_eq!(resolved("/srv/data"), ("/srv/data".into(), vec![]));

@@ -9,7 +9,7 @@ use kimberlite_log::{LogOptions, open_directory};
 use kimberlite_wire::Error;
 
 use super::problems::Problems;
-use super::{ServerConfig, ServerSettings, addresses, tls};
+use super::{ServerConfig, addresses, tls};
 
 /// What a configuration is checked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,11 +24,11 @@ pub enum Purpose {
 }
 
 /// Reports addresses, certificates and folders that the configuration names but cannot be used.
-pub(super) fn check(config: &mut ServerSettings, purpose: Purpose, problems: &mut Problems) {
+pub(super) fn check(config: &mut ServerConfig, purpose: Purpose, problems: &mut Problems) {
     let client_id = &config.console.client_id;
     let warnings: Vec<_> =
         config.providers().flat_map(|(name, oidc)| oidc.warnings(name, client_id)).collect();
-    config.base.notes.extend(warnings);
+    config.notes.extend(warnings);
     if purpose == Purpose::Reload {
         return;
     }
@@ -43,7 +43,7 @@ pub(super) fn check(config: &mut ServerSettings, purpose: Purpose, problems: &mu
     }
     // A running server logs these warnings instead.
     if purpose == Purpose::Check {
-        config.base.notes.extend(files.into_iter().filter_map(|file| file.validity?.warning()));
+        config.notes.extend(files.into_iter().filter_map(|file| file.validity?.warning()));
     }
     // A start or reload reads the keys itself, so that their command runs only once.
     if purpose == Purpose::Check && config.signing.source().is_ok() {
@@ -65,7 +65,7 @@ pub(super) fn check(config: &mut ServerSettings, purpose: Purpose, problems: &mu
         // A missing database is only a note, so that the file can be checked before `init`.
         if problems.note(config.founding()).is_some() {
             let missing = config.check_database().err();
-            config.base.notes.extend(missing.map(|error| error.detail));
+            config.notes.extend(missing.map(|error| error.detail));
         }
     }
 }

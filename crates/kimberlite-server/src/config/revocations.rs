@@ -9,9 +9,9 @@ use std::time::UNIX_EPOCH;
 use toml::de::DeTable;
 
 use super::text::ConfigText;
-use super::{ServerSettings, TokenConfig};
+use super::{ServerConfig, TokenConfig};
 
-impl ServerSettings {
+impl ServerConfig {
     /// Lets the tokens expire that an invalid file has removed or changed, and adds the names that
     /// it revokes for single sign-on. Returns the holders who lose access. `from_flag` is a token
     /// that does not come from the file.
@@ -39,25 +39,21 @@ impl ServerSettings {
             return Vec::new();
         }
         let mut holders = self.add_revoked_names(&providers);
-        for token in self.base.tokens.iter_mut().filter(|token| Some(&**token) != from_flag) {
+        for token in self.tokens.iter_mut().filter(|token| Some(&**token) != from_flag) {
             let is_unchanged = match listed.tokens.iter().find(|new| new.hash == token.hash) {
-                Some(new) => {
-                    new == token
-                        && (new.grants(), new.expires()) == (token.grants(), token.expires())
-                        && listed.allows_removal(new) == self.removal_tokens.contains(token)
-                }
+                Some(new) => new == token,
                 // A mistake among the tokens, such as a misspelled header, locks nobody out.
                 None => is_mentioned(token),
             };
             // The entry stays, because a configuration without any is invalid.
-            if !is_unchanged && token.hash.expires.replace(UNIX_EPOCH) != Some(UNIX_EPOCH) {
+            if !is_unchanged && token.expires.replace(UNIX_EPOCH) != Some(UNIX_EPOCH) {
                 holders.push(token.name.clone());
             }
         }
         holders
     }
 
-    fn add_revoked_names(&mut self, listed: &ServerSettings) -> Vec<String> {
+    fn add_revoked_names(&mut self, listed: &ServerConfig) -> Vec<String> {
         let mut added = Vec::new();
         for own in self.oidc_providers.values_mut().chain([&mut self.oidc]) {
             let Some((_, new)) = listed.providers().find(|(_, new)| new.issuer == own.issuer)
@@ -76,7 +72,7 @@ impl ServerSettings {
 }
 
 /// Only the sections with these names; `None` if one of them has a mistake.
-fn read_sections(text: &str, names: &[&str]) -> Option<ServerSettings> {
+fn read_sections(text: &str, names: &[&str]) -> Option<ServerConfig> {
     // After a syntax error, the other sections are dropped line by line.
     let mut is_wanted = false;
     let excerpt = String::from_iter(text.split_inclusive('\n').filter(|line| {
@@ -91,5 +87,5 @@ fn read_sections(text: &str, names: &[&str]) -> Option<ServerSettings> {
     for key in Vec::from_iter(keys.filter(|key| !names.contains(&key.as_str()))) {
         table.get_mut().remove(key.as_str());
     }
-    ServerSettings::from_table(table).ok()
+    ServerConfig::from_table(table).ok()
 }

@@ -1,7 +1,7 @@
 //! Derives the sizes of caches and limits from the budgets under `[resources]`.
 
 use super::resources::{MIN_MEMORY_BYTES, MIN_OPEN_FILES, ResourcesConfig};
-use super::settings::ServerSettings;
+use super::settings::ServerConfig;
 use crate::process::{descriptor_limit, memory_limit};
 
 /// The page cache makes better use of any further memory.
@@ -22,8 +22,8 @@ struct SizedOption {
     key: &'static str,
     /// Its value for a budget and its default.
     size: fn(u64, u64) -> u64,
-    get: fn(&ServerSettings) -> u64,
-    set: fn(&mut ServerSettings, u64),
+    get: fn(&ServerConfig) -> u64,
+    set: fn(&mut ServerConfig, u64),
 }
 
 macro_rules! sized {
@@ -52,14 +52,14 @@ const SIZED: [SizedOption; 8] = [
     sized!(limits.total_buffer_bytes, |budget, default| default.min(budget / 32)),
 ];
 
-impl ServerSettings {
+impl ServerConfig {
     /// The settings with which the server runs on this machine.
-    pub(crate) fn sized(&self) -> ServerSettings {
+    pub(crate) fn sized(&self) -> ServerConfig {
         self.sized_for(memory_limit(), descriptor_limit())
     }
 
-    fn sized_for(&self, memory: Option<u64>, descriptors: Option<u64>) -> ServerSettings {
-        let (mut sized, defaults) = (self.clone(), ServerSettings::default());
+    fn sized_for(&self, memory: Option<u64>, descriptors: Option<u64>) -> ServerConfig {
+        let (mut sized, defaults) = (self.clone(), ServerConfig::default());
         let ResourcesConfig { memory_bytes: budget, open_files } = &mut sized.resources;
         if *budget == 0 {
             let half = memory.map_or(ASSUMED_MEMORY_BYTES, |bytes| bytes / 2);
@@ -80,7 +80,7 @@ impl ServerSettings {
             }
         }
         // A limit that was set must remain reachable.
-        let query = &mut sized.base.query;
+        let query = &mut sized.query;
         if self.query.tenant_memory_bytes != query.tenant_memory_bytes {
             let wanted = query.memory_bytes.min(self.query.tenant_memory_bytes);
             query.tenant_memory_bytes = query.tenant_memory_bytes.max(wanted);
@@ -97,8 +97,8 @@ impl ServerSettings {
 mod tests {
     use super::*;
 
-    fn sized(toml: &str, memory_mib: u64, descriptors: u64) -> ServerSettings {
-        let settings = ServerSettings::from_toml(toml).unwrap();
+    fn sized(toml: &str, memory_mib: u64, descriptors: u64) -> ServerConfig {
+        let settings = ServerConfig::from_toml(toml).unwrap();
         settings.sized_for(Some(memory_mib << 20), Some(descriptors))
     }
 
@@ -107,14 +107,14 @@ mod tests {
     fn the_parts_fit_the_budget() {
         for (memory_mib, budget_mib) in [(128, 256), (1024, 512), (4096, 2048), (1 << 20, 4096)] {
             let mut settings = sized("memory = true", memory_mib, 1 << 20);
-            let ServerSettings { base, cache, resources, .. } = &settings;
+            let ServerConfig { limits, query, cache, resources, .. } = &settings;
             assert_eq!(resources.memory_bytes, budget_mib << 20);
-            let buffers = base.limits.total_queue_bytes + base.limits.total_buffer_bytes;
+            let buffers = limits.total_queue_bytes + limits.total_buffer_bytes;
             let caches = cache.index_bytes * 7 / 2 + cache.block_bytes;
             let files = resources.open_files * (2 << 10);
-            let sum = caches + files + base.query.total_memory_bytes + buffers as u64;
+            let sum = caches + files + query.total_memory_bytes + buffers as u64;
             assert!(sum < resources.memory_bytes / 10 * 9, "{sum} bytes of {budget_mib} MiB");
-            settings.base.tokens = crate::ServerConfig::development("secret").tokens;
+            settings.tokens = crate::ServerConfig::development("secret").tokens;
             settings.check().unwrap();
         }
     }
@@ -124,9 +124,8 @@ mod tests {
     fn stated_options_override_the_budget() {
         let toml = "[resources]\nmemory_bytes = 536870912\n[query]\nmemory_bytes = 268435456\n\
                     [cache]\nblock_bytes = 0";
-        let ServerSettings { base, cache, .. } = sized(toml, 1 << 20, 1024);
+        let ServerConfig { query, cache, .. } = sized(toml, 1 << 20, 1024);
         assert_eq!((cache.block_bytes, cache.index_bytes), (0, (512 << 20) / 12));
-        let query = base.query;
         let limits = [query.memory_bytes, query.tenant_memory_bytes, query.total_memory_bytes];
         assert_eq!(limits, [256 << 20; 3]);
     }

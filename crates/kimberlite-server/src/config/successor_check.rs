@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use kimberlite_crypto::KeySource;
 use kimberlite_wire::Error;
 
-use super::{Problems, ServerSettings};
+use super::{Problems, ServerConfig};
 
-impl ServerSettings {
+impl ServerConfig {
     /// Checks that a server with these settings can take over a tenant that moves to `directory`.
     /// Returns the sources of its signing keys, and of its data keys if it has any.
     #[doc(hidden)]

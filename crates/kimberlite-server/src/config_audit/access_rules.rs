@@ -11,7 +11,7 @@ use kimberlite_log::os;
 use kimberlite_wire::Role;
 use serde::{Deserialize, Serialize};
 
-use crate::config::{OidcConfig, ServerSettings, TokenConfig, role_name};
+use crate::config::{OidcConfig, ServerConfig, TokenConfig, role_name};
 use crate::token::{Tenants, TokenHash};
 
 /// Its name in the data directory. A folder with only hidden files still counts as empty.
@@ -52,19 +52,17 @@ struct KnownToken {
 }
 
 impl KnownToken {
-    fn of(token: &TokenConfig, allow_removal: bool) -> KnownToken {
-        let TokenConfig { name, role, tenants, require_actor, hash } = token.clone();
-        let fingerprint = hash.fingerprint();
+    fn of(token: &TokenConfig) -> KnownToken {
         KnownToken {
-            name,
-            role,
-            tenants,
-            require_actor,
-            allow_removal,
-            grants: token.grants().map(Grants::to_strings),
+            name: token.name.clone(),
+            role: token.role,
+            tenants: token.tenants.clone(),
+            require_actor: token.require_actor,
+            allow_removal: token.allow_removal,
+            grants: token.grants.as_ref().map(Grants::to_strings),
             expires_s: token.expires_s(),
-            fingerprint,
-            hash: Some(hash),
+            fingerprint: token.hash.fingerprint(),
+            hash: Some(token.hash.clone()),
         }
     }
 
@@ -88,7 +86,7 @@ impl KnownToken {
 
 impl AccessRules {
     pub(super) fn new(
-        config: &ServerSettings,
+        config: &ServerConfig,
         log_id: [u8; 16],
         allows_deletions: bool,
     ) -> AccessRules {
@@ -101,11 +99,7 @@ impl AccessRules {
                 .iter()
                 .map(|(name, oidc)| (name.clone(), oidc.shared_part()))
                 .collect(),
-            tokens: config
-                .tokens
-                .iter()
-                .map(|t| KnownToken::of(t, config.allows_removal(t)))
-                .collect(),
+            tokens: config.tokens.iter().map(KnownToken::of).collect(),
         }
     }
 

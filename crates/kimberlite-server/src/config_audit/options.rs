@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use kimberlite_engine::AuditedOption;
 use serde_json::{Value, json};
 
-use crate::config::ServerSettings;
+use crate::config::{ServerConfig, TlsConfig};
 use crate::state::SharedState;
 
 /// Recorded with their values. They change only at a restart.
@@ -35,9 +35,9 @@ const CERTIFICATE_FILES: &[&str] = &[
 ];
 
 /// The options in force in a server that started with this configuration.
-pub(super) fn in_force(shared: &SharedState, started_with: &ServerSettings) -> Vec<AuditedOption> {
+pub(super) fn in_force(shared: &SharedState, started_with: &ServerConfig) -> Vec<AuditedOption> {
     let (mut options, mut defaults) =
-        (shared.engine.audited_options(), flatten(&ServerSettings::default()));
+        (shared.engine.audited_options(), flatten(&ServerConfig::default()));
     for (name, value) in flatten(started_with) {
         if is_listed(BY_VALUE, &name) {
             let default = defaults.remove(&name).unwrap_or_default();
@@ -64,21 +64,19 @@ fn is_listed(list: &[&str], name: &str) -> bool {
 }
 
 /// Every setting by its name, with its section.
-fn flatten(config: &ServerSettings) -> BTreeMap<String, Value> {
+fn flatten(config: &ServerConfig) -> BTreeMap<String, Value> {
     let mut settings = BTreeMap::new();
-    // A flag can name a directory that is not UTF-8, and cannot be serialized.
-    let mut base = config.base.clone();
-    base.data_dir.clear();
-    for part in [serde_json::to_value(base), serde_json::to_value(config)] {
-        let Ok(Value::Object(part)) = part else { continue };
-        for (name, value) in part {
-            if let Value::Object(section) = value {
-                settings.extend(
-                    section.into_iter().map(|(key, value)| (format!("{name}.{key}"), value)),
-                );
-            } else {
-                settings.insert(name, value);
-            }
+    // A flag can name a path that is not UTF-8, and cannot be serialized.
+    let mut config = config.clone();
+    config.data_dir.clear();
+    config.tls = config.tls.map(|_| TlsConfig::default());
+    let Ok(Value::Object(options)) = serde_json::to_value(config) else { return settings };
+    for (name, value) in options {
+        if let Value::Object(section) = value {
+            settings
+                .extend(section.into_iter().map(|(key, value)| (format!("{name}.{key}"), value)));
+        } else {
+            settings.insert(name, value);
         }
     }
     settings
@@ -87,7 +85,6 @@ fn flatten(config: &ServerSettings) -> BTreeMap<String, Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::ServerConfig;
 
     /// Described for each tenant by `AccessRules`.
     const ACCESS_RULES: &str = "allow_delete_tenant oidc token";
@@ -112,8 +109,7 @@ mod tests {
     /// Every setting is classified, and every listed name is a setting.
     #[test]
     fn every_setting_is_classified() {
-        let mut config: ServerSettings =
-            ServerConfig { tls: Some(Default::default()), ..ServerConfig::default() }.into();
+        let mut config = ServerConfig { tls: Some(Default::default()), ..ServerConfig::default() };
         config.oidc.jwks_file = "keys.json".into();
         let (settings, mut listed) = (flatten(&config), [BY_VALUE, CERTIFICATE_FILES].concat());
         listed

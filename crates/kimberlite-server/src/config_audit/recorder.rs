@@ -16,7 +16,7 @@ use tracing::warn;
 
 use super::access_rules::AccessRules;
 use super::options;
-use crate::config::ServerSettings;
+use crate::config::ServerConfig;
 use crate::state::SharedState;
 
 /// How long a single node's start or reload waits for its records.
@@ -52,7 +52,7 @@ impl AppliedConfig {
 #[derive(Debug)]
 pub(crate) struct ConfigAudit {
     shared: Arc<SharedState>,
-    started_with: ServerSettings,
+    started_with: ServerConfig,
     applied: UnboundedSender<AppliedConfig>,
 }
 
@@ -61,7 +61,7 @@ impl ConfigAudit {
     /// records nothing.
     pub(crate) fn start(
         shared: &Arc<SharedState>,
-        config: &ServerSettings,
+        config: &ServerConfig,
         runtime: &Handle,
     ) -> ConfigAudit {
         let (applied, receiver) = unbounded_channel();
@@ -81,7 +81,7 @@ impl ConfigAudit {
     /// certificates in use. Returns a function that waits for them.
     pub(crate) fn record(
         &self,
-        config: &ServerSettings,
+        config: &ServerConfig,
         occasion: Option<AdminAct>,
     ) -> impl FnOnce() + use<> {
         let ConfigAudit { shared, started_with, applied } = self;

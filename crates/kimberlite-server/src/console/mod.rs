@@ -20,7 +20,7 @@ use self::files::Files;
 use self::response::Response;
 use crate::admin::health::HealthChecks;
 use crate::config::console::origin;
-use crate::config::{ConsoleConfig, ServerSettings};
+use crate::config::{ConsoleConfig, ServerConfig};
 use crate::handshake;
 use crate::net::transport::Transport;
 use crate::state::SharedState;
@@ -50,7 +50,7 @@ impl std::fmt::Debug for Console {
 
 impl Console {
     /// Returns `None` if it is disabled. Missing files do not prevent the database from starting.
-    pub(crate) fn load(config: &ServerSettings, checks: &Arc<HealthChecks>) -> Option<Arc<Self>> {
+    pub(crate) fn load(config: &ServerConfig, checks: &Arc<HealthChecks>) -> Option<Arc<Self>> {
         let files = config.console.enabled.then(|| Files::load(&config.console.directory))?;
         let issuer = Mutex::new(config.oidc.issuer.clone());
         Some(Arc::new(Console {
@@ -62,7 +62,7 @@ impl Console {
         }))
     }
 
-    pub(crate) fn reload(&self, config: &ServerSettings) {
+    pub(crate) fn reload(&self, config: &ServerConfig) {
         self.issuer.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&config.oidc.issuer);
     }
 

@@ -9,14 +9,14 @@ use kimberlite_wire::{Request, Response, StreamInfoResponse};
 use serde_json::Value;
 
 use super::{TOKEN, answer};
-use crate::{Server, ServerConfig, ServerSettings};
+use crate::{Server, ServerConfig};
 
 /// Neither a deadline nor a revocation makes a pending append look rejected.
 #[test]
 fn an_interrupted_append_has_an_unknown_outcome() {
-    let mut settings = ServerSettings::from(ServerConfig::development(TOKEN));
+    let mut settings = ServerConfig::development(TOKEN);
     settings.http.enabled = true;
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     let (started, pending) = mpsc::channel();
     let stub = move |request, _| match request {
         Request::StreamInfo(_) => answer(Response::StreamInfo(StreamInfoResponse::default())),

@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig, TokenHash};
+use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig, TokenHash};
 use kimberlite_wire::rows::RowBatch;
 use kimberlite_wire::{
     DeleteTenantRequest, ErrorCode, QueryRequest, ReleaseHoldRequest, Request, Role, Value,
@@ -16,8 +16,9 @@ const TOKEN: &str = "secret";
 
 /// An entry as a file has it. The token is the name.
 fn token(name: &str, role: Role, tenants: &[u64]) -> TokenConfig {
-    let entry = TokenConfig::new(name, role, Tenants::Some(tenants.to_vec()), name).unwrap();
-    TokenConfig { hash: TokenHash::parse(&entry.hash.to_string()).unwrap(), ..entry }
+    let mut entry = TokenConfig::new(name, role, Tenants::Some(tenants.to_vec()), name).unwrap();
+    entry.hash = TokenHash::parse(&entry.hash.to_string()).unwrap();
+    entry
 }
 
 /// Shows the records of tenants 1 and 2 that it has not shown before.
@@ -58,7 +59,8 @@ fn records(raw: &mut RawClient<TcpStream>) -> Vec<String> {
 
 /// A configuration with these tokens beside the admin's, whose hash is new each time.
 fn config(tokens: &[&TokenConfig]) -> ServerConfig {
-    let mut config = ServerConfig { tenants: vec![1, 2], ..ServerConfig::development(TOKEN) };
+    let mut config = ServerConfig::development(TOKEN);
+    config.tenants = vec![1, 2];
     config.tokens.extend(tokens.iter().copied().cloned());
     config
 }
@@ -83,8 +85,11 @@ fn reloads_are_recorded() {
         })
     };
     assert_eq!(reload(vec![bob.clone(), ann.clone()]), ["", ""]);
-    let less = TokenConfig { role: Role::Reader, require_actor: true, ..ann };
-    let moved = TokenConfig { tenants: Tenants::Some(vec![1]), ..bob };
+    let mut less = ann;
+    less.role = Role::Reader;
+    less.require_actor = true;
+    let mut moved = bob;
+    moved.tenants = Tenants::Some(vec![1]);
     let wanted = ["token_changed ann Writer Reader actor", "token_removed bob Reader"];
     assert_eq!(reload(vec![less.clone(), moved.clone()]), wanted);
     let second = token("bob", Role::Writer, &[1]);
@@ -97,7 +102,9 @@ fn reloads_are_recorded() {
 #[test]
 fn a_rejected_reload_is_recorded() {
     let (server, mut trails) = (Server::start(config(&[])).unwrap(), Trails::default());
-    server.reload(&ServerConfig { tenants: vec![0], ..config(&[]) }).unwrap_err();
+    let mut changed = config(&[]);
+    changed.tenants = vec![0];
+    server.reload(&changed).unwrap_err();
     kimberlite_testbed::wait_until("the record", || {
         trails.news(&server)[0].iter().any(|record| record == "reload_failed")
     });
@@ -110,7 +117,7 @@ fn starts_record_what_has_changed() {
     let (folder, mut trails) = (tempfile::tempdir().unwrap(), Trails::default());
     let mut run = |config: ServerConfig| {
         let data_dir = folder.path().to_path_buf();
-        let server = Server::start(ServerConfig { memory: false, data_dir, ..config }).unwrap();
+        let server = Server::start(config.with_data_dir(data_dir)).unwrap();
         flush(&server);
         let written = server.engine().commit_stats().audit_records.load(Ordering::Relaxed);
         let found = trails.news(&server)[0].join(", ");
@@ -120,9 +127,12 @@ fn starts_record_what_has_changed() {
     let (ann, bob) = (token("ann", Role::Writer, &[1]), token("bob", Role::Reader, &[1]));
     assert_ne!(run(config(&[&ann, &bob])).1, 0);
     assert_eq!(run(config(&[&ann, &bob])), (String::new(), 0));
-    assert_eq!(run(ServerConfig { read_only: true, ..config(&[]) }), (String::new(), 0));
+    let mut changed = config(&[]);
+    changed.read_only = true;
+    assert_eq!(run(changed), (String::new(), 0));
     let replaced = token("ann", Role::Writer, &[1]);
-    let strict = ServerConfig { allow_delete_tenant: false, ..config(&[&replaced]) };
+    let mut strict = config(&[&replaced]);
+    strict.allow_delete_tenant = false;
     let wanted = "token_removed bob Reader, token_changed ann Writer Writer, option_changed 0";
     assert_eq!(run(strict).0, wanted);
     let note = folder.path().join(".audited-tokens");
@@ -153,8 +163,9 @@ fn require_actor_reaches_open_connections() {
 /// has no principal to record.
 #[test]
 fn refusals_are_recorded() {
-    let config = config(&[&token("ann", Role::Admin, &[1])]);
-    let server = Server::start(ServerConfig { allow_delete_tenant: false, ..config }).unwrap();
+    let mut config = config(&[&token("ann", Role::Admin, &[1])]);
+    config.allow_delete_tenant = false;
+    let server = Server::start(config).unwrap();
     let mut trails = Trails::default();
     trails.news(&server);
     let delete = Request::DeleteTenant(DeleteTenantRequest { tenant_id: 1 });
@@ -171,11 +182,11 @@ fn refusals_are_recorded() {
 #[test]
 fn lapsed_tokens_are_recorded() {
     let entry = toml::to_string(&token("late", Role::Reader, &[1])).unwrap();
-    let late = ServerSettings::from_toml(&format!("[[token]]\n{entry}expires = '2020-01-01'"));
+    let late = ServerConfig::from_toml(&format!("[[token]]\n{entry}expires = '2020-01-01'"));
     let mut config = config(&[&late.unwrap().tokens[0], &token("leaver", Role::Reader, &[1])]);
     let (server, mut trails) = (Server::start(config.clone()).unwrap(), Trails::default());
     config.tokens.pop();
-    (0..2).for_each(|_| server.reload(&config).unwrap());
+    (0..2).for_each(|_| drop(server.reload(&config).unwrap()));
     trails.news(&server);
     for token in ["late", "leaver", "leaver", "unknown"] {
         let hello = RawClient::connect(server.local_addr()).hello(1, token);
@@ -190,12 +201,11 @@ fn lapsed_tokens_are_recorded() {
 fn allow_removal_is_granted_per_entry() {
     let entry = |tenant_id| toml::to_string(&token("dpo", Role::Admin, &[tenant_id])).unwrap();
     let text = format!("[[token]]\n{}[[token]]\n{}allow_removal = true", entry(2), entry(1));
-    assert!(ServerConfig::from_toml(&text).unwrap_err().detail.contains("allow_removal"));
-    let readers = ServerSettings::from_toml(&text.replace("admin", "reader")).unwrap();
+    let readers = ServerConfig::from_toml(&text.replace("admin", "reader")).unwrap();
     assert!(readers.check().unwrap_err().detail.contains("needs the role admin"));
-    let mut settings = ServerSettings::from_toml(&text).unwrap();
-    settings.base = config(&[&settings.tokens[0], &settings.tokens[1]]);
-    let (server, mut trails) = (Server::start_with(settings.clone()).unwrap(), Trails::default());
+    let listed = ServerConfig::from_toml(&text).unwrap().tokens;
+    let mut settings = config(&[&listed[0], &listed[1]]);
+    let (server, mut trails) = (Server::start(settings.clone()).unwrap(), Trails::default());
     let granted = "removal_granted dpo Admin".to_string();
     assert_eq!(trails.news(&server).map(|records| records.contains(&granted)), [true, false]);
     let release = Request::ReleaseHold(ReleaseHoldRequest { name: "case".into() });
@@ -205,8 +215,10 @@ fn allow_removal_is_granted_per_entry() {
         let denied = RawClient::open(server.local_addr(), 2, name).call(&release);
         assert_error(denied, ErrorCode::PermissionDenied, "--allow-removal");
     }
-    settings.removal_tokens.clear();
-    server.reload_with(&settings).unwrap();
+    for token in &mut settings.tokens {
+        token.allow_removal = false;
+    }
+    server.reload(&settings).unwrap();
     assert_eq!(raw.last_error().code, ErrorCode::AuthFailed);
     assert_eq!(trails.news(&server)[0], ["config_reloaded", "removal_revoked dpo Admin"]);
 }

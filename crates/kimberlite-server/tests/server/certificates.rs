@@ -124,7 +124,9 @@ fn endless_files_are_rejected() {
             key_file: path("key_file"),
             client_ca_file: Some(path("client_ca_file")),
         });
-        let error = Server::start(ServerConfig { tls, ..ServerConfig::development("a") });
+        let mut config = ServerConfig::development("a");
+        config.tls = tls;
+        let error = Server::start(config);
         let expected = format!("tls.{option} /dev/zero: it exceeds the limit of 4194304 bytes");
         assert_eq!(error.unwrap_err().detail, expected);
     }

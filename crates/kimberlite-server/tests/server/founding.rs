@@ -176,7 +176,7 @@ fn an_existing_database_needs_no_init() {
     append(&mut cluster);
     rename(&mut cluster, &[0, 1, 2], "data", "lost");
     let data_dir = cluster.members[2].folder.join("data");
-    let config = ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) };
+    let config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
     let server = Server::start(config).unwrap();
     let mut client = RawClient::open(server.local_addr(), 1, TOKEN);
     let stream_id = client.create_stream("restored");

@@ -55,7 +55,7 @@ fn a_restart_keeps_what_is_in_force() {
 fn restart_after_a_reload() {
     let directory = tempfile::tempdir().unwrap();
     let data_dir = directory.path().join("data");
-    let mut config = ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) };
+    let mut config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
     config.tokens.push(TokenConfig::new("leaver", Role::Reader, Tenants::All, "gone").unwrap());
     let server = Server::start(config.clone()).unwrap();
     let address = server.local_addr();

@@ -32,7 +32,8 @@ fn start_with_log(log: impl Into<Stdio>) -> ServerProcess {
     let tokens = (0..CLIENTS).flat_map(|client| connections.clone().map(move |i| token(client, i)));
     let entry = |token: String| TokenConfig::new(&token, Role::Admin, Tenants::All, &token);
     let tokens = tokens.map(|token| entry(token).unwrap()).collect();
-    let mut config = ServerConfig { tokens, ..ServerConfig::default() };
+    let mut config = ServerConfig::default();
+    config.tokens = tokens;
     config.limits.auth_failures_burst = 1_000;
     ServerProcess::start_with_log(log, &toml::to_string(&config).unwrap())
 }

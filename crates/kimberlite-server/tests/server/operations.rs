@@ -256,11 +256,7 @@ fn roles_and_tenants_are_separated() {
 #[test]
 fn a_shutdown_finishes_accepted_appends() {
     let folder = tempfile::tempdir().unwrap();
-    let config = ServerConfig {
-        memory: false,
-        data_dir: folder.path().join("data"),
-        ..ServerConfig::development(TOKEN)
-    };
+    let config = ServerConfig::development(TOKEN).with_data_dir(folder.path().join("data"));
     let server = Server::start(config.clone()).unwrap();
     let address = server.local_addr();
     let stream_id = RawClient::open(address, 1, TOKEN).create_stream("visits");

@@ -26,7 +26,7 @@ fn the_unit_has_a_clock_and_its_own_home() {
 #[test]
 fn only_the_operator_creates_a_database() {
     let config = include_str!("../../../../packaging/server/kimberlite.toml");
-    let config = kimberlite_server::ServerSettings::from_toml(config).unwrap();
+    let config = kimberlite_server::ServerConfig::from_toml(config).unwrap();
     let start = values("ExecStart");
     assert!(config.require_init && start.contains(&"--require-init"));
     assert_eq!(config.database_marker.to_str(), start.last().copied());

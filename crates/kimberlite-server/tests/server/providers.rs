@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Command;
 
-use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig};
+use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig};
 use kimberlite_wire::ErrorCode::AuthFailed;
 use kimberlite_wire::Role;
 use ring::signature::{Ed25519KeyPair, KeyPair};
@@ -74,13 +74,16 @@ fn ann(seed: u8, issuer: &str) -> String {
     token(seed, issuer, json!({ "aud": "db", "sub": "ann", "upn": "ann", "groups": "nurses" }))
 }
 
-fn install(config: &str) -> (tempfile::TempDir, ServerSettings) {
+fn install(config: &str) -> (tempfile::TempDir, ServerConfig) {
     let directory = tempfile::tempdir().unwrap();
     for (name, text) in [("1.json", jwks(1)), ("2.json", jwks(2)), ("k.toml", config.into())] {
         std::fs::write(directory.path().join(name), text).unwrap();
     }
-    let mut settings = ServerSettings::from_file(&directory.path().join("k.toml")).unwrap();
-    settings.base = ServerConfig::development("secret");
+    let mut settings = ServerConfig::from_file(&directory.path().join("k.toml")).unwrap();
+    let development = ServerConfig::development("secret");
+    settings.listen = development.listen;
+    settings.tokens = development.tokens;
+    settings.memory = true;
     (directory, settings)
 }
 
@@ -94,7 +97,7 @@ fn login(server: &Server, token: &str) -> String {
 /// Keys, audiences, names, rules and revocations each belong to one provider.
 #[test]
 fn providers_are_never_confused() {
-    let server = Server::start_with(install(CONFIG).1).unwrap();
+    let server = Server::start(install(CONFIG).1).unwrap();
     let (main, partner) = (|claims| token(1, MAIN, claims), |claims| token(2, PARTNER, claims));
     let cognito = |id, kind| json!({ "sub": "ann", "client_id": id, "token_use": kind });
     let mut bound = cognito("app", "access");
@@ -127,18 +130,18 @@ fn providers_are_never_confused() {
 #[test]
 fn providers_reload_independently() {
     let (directory, mut settings) = install(CONFIG);
-    let server = Server::start_with(settings.clone()).unwrap();
+    let server = Server::start(settings.clone()).unwrap();
     let open = |seed, issuer| RawClient::open(server.local_addr(), 1, &ann(seed, issuer));
     let (mut main, file) = (open(1, MAIN), directory.path().join("2.json"));
     std::fs::write(&file, &jwks(3)[..20]).unwrap();
-    assert!(server.reload_with(&settings).unwrap_err().detail.contains("2.json"));
+    assert!(server.reload(&settings).unwrap_err().detail.contains("2.json"));
     let mut old = open(2, PARTNER);
     std::fs::write(&file, jwks(3)).unwrap();
-    server.reload_with(&settings).unwrap();
+    server.reload(&settings).unwrap();
     assert_eq!(old.last_error().code, AuthFailed);
     let mut new = open(3, PARTNER);
     settings.oidc_providers.clear();
-    assert!(server.reload_with(&settings).unwrap().is_empty());
+    assert!(server.reload(&settings).unwrap().is_empty());
     assert_eq!(new.last_error().code, AuthFailed);
     main.create_stream("visits");
     let count = |test| select(&server, format!("SELECT concat(count(*)) FROM _audit WHERE {test}"));
@@ -160,8 +163,8 @@ fn keys_come_from_a_url() {
         write!(socket, "HTTP/1.0 200 OK\r\n\r\n{}", jwks(2)).unwrap();
         request
     });
-    let server = Server::start(settings.base.clone()).unwrap();
-    server.reload_with(&settings).unwrap();
+    let server = Server::start(ServerConfig::development("secret")).unwrap();
+    server.reload(&settings).unwrap();
     assert_eq!(responder.join().unwrap()[0], "GET /keys HTTP/1.1");
     assert_eq!(login(&server, &ann(2, PARTNER)), "oidc.partner:ann Reader");
 }
@@ -169,7 +172,7 @@ fn keys_come_from_a_url() {
 /// Settings that would make a token's provider, keys or principal ambiguous are rejected.
 #[test]
 fn ambiguous_settings_are_rejected() {
-    let assert_invalid = |settings: ServerSettings, words| {
+    let assert_invalid = |settings: ServerConfig, words| {
         assert_error(settings.check(), kimberlite_wire::ErrorCode::InvalidArgument, words);
     };
     for (from, to, words) in [
@@ -200,7 +203,7 @@ fn revocations_with_fallback_names_get_a_warning() {
 #[test]
 fn file_errors_name_the_provider() {
     let (_directory, settings) = install(&CONFIG.replace("'2.json'", "'missing.json'"));
-    let error = Server::start_with(settings).map(drop).unwrap_err();
+    let error = Server::start(settings).map(drop).unwrap_err();
     assert!(error.detail.contains("oidc_provider.partner.jwks_file"), "{error}");
 }
 
@@ -236,7 +239,7 @@ fn tokens_are_explained() {
 /// The HTTP API accepts an access token, whose holder may state a purpose but not another name.
 #[test]
 fn access_tokens_work_over_http() {
-    let server = Server::start_with(install(&format!("{CONFIG}[http]\nenabled = true")).1).unwrap();
+    let server = Server::start(install(&format!("{CONFIG}[http]\nenabled = true")).1).unwrap();
     let mut http = Http::new(server.local_addr(), &ann(1, MAIN));
     let (path, event) = ("streams/visits/events", r#"{"data":1,"create_stream":"PHI"}"#);
     http.post_with(path, &[("Kimberlite-Purpose", "care")], event).ok();
@@ -256,8 +259,8 @@ fn outdated_tokens_block_nobody() {
     (settings.limits.auth_failures_burst, settings.limits.auth_failures_per_minute) = (5, 1);
     let current = settings.clone();
     settings.tokens.push(TokenConfig::new("old", Role::Writer, Tenants::All, "revoked").unwrap());
-    let server = Server::start_with(settings).unwrap();
-    server.reload_with(&current).unwrap();
+    let server = Server::start(settings).unwrap();
+    server.reload(&current).unwrap();
     let status = |token: &str| Http::new(server.local_addr(), token).get("streams").status;
     for round in 0..20 {
         let expired = token(1, MAIN, json!({ "aud": "db", "sub": "ann", "exp": 1_000 + round }));

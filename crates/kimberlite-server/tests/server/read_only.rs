@@ -19,7 +19,7 @@ fn a_read_only_server_logs_its_audit_records() {
         let (folder, log) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
         tracing_subscriber::fmt().with_writer(Arc::new(log.reopen().unwrap())).init();
         let data_dir = folder.path().to_path_buf();
-        let config = ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) };
+        let config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
         let writing = Server::start(config.clone()).unwrap();
         let mut raw = RawClient::open(writing.local_addr(), 1, TOKEN);
         let create =
@@ -29,7 +29,9 @@ fn a_read_only_server_logs_its_audit_records() {
         };
         raw.append(made.stream_id, &[b"the patient is well"]).unwrap();
 
-        let reading = ServerConfig { read_only: true, tenants: vec![1, 2], ..config };
+        let mut reading = config;
+        reading.read_only = true;
+        reading.tenants = vec![1, 2];
         let reading = Server::start(reading).unwrap();
         let mut raw = RawClient::open(reading.local_addr(), 1, TOKEN);
         assert_error(

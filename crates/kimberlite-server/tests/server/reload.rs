@@ -1,7 +1,7 @@
 //! The parts of a reload are independent, and `_audit` records those that took effect.
 
 use kimberlite_proof::Signer;
-use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TlsConfig, TokenConfig};
+use kimberlite_server::{Server, ServerConfig, Tenants, TlsConfig, TokenConfig};
 use kimberlite_wire::rows::RowBatch;
 use kimberlite_wire::{ErrorCode, QueryRequest, Request, Role, Value};
 
@@ -19,7 +19,7 @@ const PARTS: [(&str, &str, &str); 4] = [
 /// A configuration with every kind of key and certificate, and the token of a leaver.
 struct Installation {
     directory: tempfile::TempDir,
-    settings: ServerSettings,
+    settings: ServerConfig,
     /// An OIDC provider that never responds.
     _provider: std::net::TcpListener,
 }
@@ -34,15 +34,14 @@ impl Installation {
              [[oidc.rule]]\nclaims = {{}}\nrole = 'reader'\ntenants = [1]",
             provider.local_addr().unwrap()
         );
-        let mut settings = ServerSettings::from_toml(&oidc).unwrap();
+        let mut settings = ServerConfig::from_toml(&oidc).unwrap();
         let (certificate_file, key_file) = (path("server.pem"), path("server.key"));
-        settings.base = ServerConfig {
-            memory: false,
-            data_dir: path("data"),
-            allow_plaintext: true,
-            tls: Some(TlsConfig { certificate_file, key_file, client_ca_file: None }),
-            ..ServerConfig::development(TOKEN)
-        };
+        let development = ServerConfig::development(TOKEN);
+        settings.listen = development.listen;
+        settings.tokens = development.tokens;
+        settings.data_dir = path("data");
+        settings.allow_plaintext = true;
+        settings.tls = Some(TlsConfig { certificate_file, key_file, client_ca_file: None });
         settings
             .tokens
             .push(TokenConfig::new("leaver", Role::Reader, Tenants::All, "leaver").unwrap());
@@ -70,7 +69,7 @@ impl Installation {
     }
 
     fn start(&self) -> Server {
-        Server::start_with(self.settings.clone()).unwrap()
+        Server::start(self.settings.clone()).unwrap()
     }
 }
 
@@ -105,7 +104,7 @@ fn a_failing_part_blocks_no_other() {
         site.write(file, "unusable");
         site.settings.tokens.pop();
         site.settings.oidc.revoked = vec!["bob".into()];
-        assert!(server.reload_with(&site.settings).unwrap_err().detail.contains(section));
+        assert!(server.reload(&site.settings).unwrap_err().detail.contains(section));
         assert_eq!(leaver.last_error().code, ErrorCode::AuthFailed);
         let others = PARTS.iter().map(|part| part.2).filter(|other| *other != option);
         assert_eq!(recorded(&server, "option"), Vec::from_iter(others).join(" "));
@@ -134,7 +133,7 @@ fn a_hanging_key_command_blocks_nothing() {
     server.start_reload(&hanging, move |outcome| done.send(outcome).unwrap()).unwrap();
     assert_eq!(leaver.last_error().code, ErrorCode::AuthFailed);
     site.renew(2);
-    server.reload_with(&site.settings).unwrap();
+    server.reload(&site.settings).unwrap();
     let keys = server.engine().public_keys();
     std::fs::remove_file(directory.join("outage")).unwrap();
     result.recv().unwrap().unwrap();
@@ -150,7 +149,7 @@ fn restarts_record_what_takes_effect() {
     let server = site.start();
     site.settings.removal.enabled = true;
     site.settings.audit.window_ms = 1_000;
-    server.reload_with(&site.settings).unwrap();
+    server.reload(&site.settings).unwrap();
     assert_eq!(recorded(&server, "event"), "config_reloaded");
     drop(server);
     site.renew(2);

@@ -1,6 +1,6 @@
 //! What an invalid configuration file revokes, and how its failure stays visible.
 
-use kimberlite_server::{ServerSettings, Tenants, TokenConfig};
+use kimberlite_server::{ServerConfig, Tenants, TokenConfig};
 use kimberlite_testbed::wait_until;
 use kimberlite_wire::{ErrorCode, Role};
 
@@ -23,7 +23,7 @@ fn invalid_files_only_revoke() {
     let [ann, bob, eve] = ["ann", "bob", "eve"].map(section);
     let bob = bob + "grants = ['read@PHI:visits']\n";
     let oidc = "[oidc]\nissuer = 'https://id.example'\naudience = 'db'\n";
-    let valid = ServerSettings::from_toml(&format!("{ann}{bob}{oidc}")).unwrap();
+    let valid = ServerConfig::from_toml(&format!("{ann}{bob}{oidc}")).unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
     for (text, revoked) in [
         (format!("{ann}{bob}{TYPO}"), ""),

@@ -17,7 +17,7 @@ fn a_single_node_reports_latent_damage() {
     let directory = tempfile::tempdir().unwrap();
     let data_dir = directory.path().to_path_buf();
     let segment = data_dir.join("segment-00000000000000000001");
-    let mut config = ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) };
+    let mut config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
     config.admin.listen = vec!["127.0.0.1:0".to_owned()];
     let restart = |server: Server, flipped_bits: u8| {
         server.shutdown(Duration::ZERO).unwrap();

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use kimberlite_proof::{Signer, origin, verify_checkpoint};
-use kimberlite_server::{Purpose, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Purpose, Server, ServerConfig};
 use kimberlite_wire::{Error, ErrorCode, Request, Response, SignLedgerRequest};
 
 use crate::common::{RawClient, assert_error};
@@ -15,13 +15,14 @@ fn key(seed: u8) -> String {
 }
 
 /// Reads a configuration file with this section.
-fn settings(directory: &Path, section: &str, purpose: Purpose) -> Result<ServerSettings, Error> {
+fn settings(directory: &Path, section: &str, purpose: Purpose) -> Result<ServerConfig, Error> {
     let file = directory.join("kimberlite.toml");
     std::fs::write(&file, format!("[signing]\n{section}")).unwrap();
-    ServerSettings::assemble(Some(&file), purpose, |settings| {
-        let data_dir = directory.join("data");
-        settings.base =
-            ServerConfig { memory: false, data_dir, ..ServerConfig::development(TOKEN) };
+    ServerConfig::assemble(Some(&file), purpose, |settings| {
+        let development = ServerConfig::development(TOKEN);
+        settings.listen = development.listen;
+        settings.tokens = development.tokens;
+        settings.data_dir = directory.join("data");
         Vec::new()
     })
 }
@@ -48,18 +49,18 @@ fn keys_are_reloaded() {
     let with = |section: &str| settings(directory.path(), section, Purpose::Start).unwrap();
     write(&key(1));
     let config = with("key_file = 'sign.key'");
-    let server = Server::start_with(config.clone()).unwrap();
+    let server = Server::start(config.clone()).unwrap();
     assert_eq!(signers(&server), Ok(vec![1]));
     write(&(key(2) + &key(1)));
-    assert_eq!(server.reload_with(&config), Ok(vec![]));
+    assert_eq!(server.reload(&config), Ok(vec![]));
     write("");
-    assert_error(server.reload_with(&config), ErrorCode::KeyUnavailable, "[signing]");
+    assert_error(server.reload(&config), ErrorCode::KeyUnavailable, "[signing]");
     assert_eq!(signers(&server), Ok(vec![1, 2]));
-    assert_eq!(server.reload_with(&with("")), Ok(vec![]));
+    assert_eq!(server.reload(&with("")), Ok(vec![]));
     assert_error(signers(&server), ErrorCode::KeyUnavailable, "signing.key_file");
     if cfg!(unix) {
         write(&key(2));
-        server.reload_with(&with(&format!("key_command = ['cat', '{}']", file.display()))).unwrap();
+        server.reload(&with(&format!("key_command = ['cat', '{}']", file.display()))).unwrap();
         assert_eq!(signers(&server), Ok(vec![2]));
     }
 }
@@ -81,7 +82,7 @@ fn unusable_keys_prevent_a_start() {
         (pasted.as_str(), "looks like a key"),
     ] {
         let read = |purpose| settings(directory.path(), section, purpose);
-        let started = read(Purpose::Start).and_then(Server::start_with);
+        let started = read(Purpose::Start).and_then(Server::start);
         for Error { detail, .. } in [read(Purpose::Check).unwrap_err(), started.unwrap_err()] {
             assert!(detail.contains(words) && !detail.contains("AQEBAQEB"), "{detail}");
         }

@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 
 /// A console file arrives whole although the browser needs longer than the stall timeout for it.
 #[test] // slow
@@ -15,10 +15,10 @@ fn a_slow_browser_gets_the_console() {
         let file = std::fs::File::create(directory.path().join(name)).unwrap();
         file.set_len(if name.ends_with("wasm") { 48 * MIB } else { 0 }).unwrap();
     }
-    let mut settings = ServerSettings::from(ServerConfig::development("secret"));
+    let mut settings = ServerConfig::development("secret");
     (settings.console.enabled, settings.console.directory) = (true, directory.path().into());
     settings.limits.stall_timeout_ms = 2_000;
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     let mut socket = TcpStream::connect(server.local_addr()).unwrap();
     socket.write_all(b"GET /console/kimberlite.wasm HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
     for _ in 0..48 {

@@ -3,19 +3,18 @@
 use kimberlite::blocking::Client;
 use kimberlite::{Config, DataClass, ErrorCode, NewEvent, Role, SignedCheckpointOptions};
 use kimberlite::{IssueProofOptions, SetPolicyOptions, verify_checkpoint, verify_proof};
-use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig};
+use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig};
 
 const KEY_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/proofs/sign.key");
 const KEY: &str = include_str!("../../../../test-fixtures/proofs/sign.pub");
 
 fn server() -> Server {
-    let mut settings = ServerSettings::default();
-    settings.base = ServerConfig::development("admin");
+    let mut settings = ServerConfig::development("admin");
     for (name, role) in [("reader", Role::Reader), ("auditor", Role::Auditor)] {
-        settings.base.tokens.push(TokenConfig::new(name, role, Tenants::All, name).unwrap());
+        settings.tokens.push(TokenConfig::new(name, role, Tenants::All, name).unwrap());
     }
     settings.signing.key_file = KEY_FILE.into();
-    Server::start_with(settings).unwrap()
+    Server::start(settings).unwrap()
 }
 
 fn config(server: &Server, token: &str) -> Config {

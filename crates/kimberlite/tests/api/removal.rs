@@ -5,18 +5,20 @@ use std::time::Duration;
 
 use kimberlite::blocking::Client;
 use kimberlite::*;
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::{TIMEOUT, wait_until};
 
 const KEY_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/proofs/sign.key");
 const KEY: &str = include_str!("../../../../test-fixtures/proofs/sign.pub");
 
 fn server() -> Server {
-    let mut settings = ServerSettings::from_toml("[removal]\nenabled = true").unwrap();
-    settings.base = ServerConfig::development("admin");
-    settings.removal_tokens = settings.tokens.clone();
+    let mut settings = ServerConfig::development("admin");
+    settings.removal.enabled = true;
+    for token in &mut settings.tokens {
+        token.allow_removal = true;
+    }
     settings.signing.key_file = KEY_FILE.into();
-    Server::start_with(settings).unwrap()
+    Server::start(settings).unwrap()
 }
 
 fn clients(server: &Server) -> [Client; 2] {
@@ -139,11 +141,10 @@ fn policies_keep_the_settings_that_a_call_omits() {
 #[test]
 fn server_settings_are_checked_and_survive_a_reload() {
     let (server, config) = (server(), ServerConfig::development("other"));
-    server.reload(&config).unwrap();
-    assert!(server.engine().is_removal_enabled() && server.changes_left_out(&config).is_empty());
-    assert_eq!(server.reload_with(&config.into()).unwrap(), ["removal.enabled"]);
+    assert_eq!(server.reload(&config).unwrap(), ["removal.enabled"]);
+    assert!(server.engine().is_removal_enabled());
     for option in ["within_hours", "bytes_per_second"] {
-        let settings = ServerSettings::from_toml(&format!("[removal]\n{option} = 0")).unwrap();
+        let settings = ServerConfig::from_toml(&format!("[removal]\n{option} = 0")).unwrap();
         assert!(settings.check().unwrap_err().detail.contains(&format!("removal.{option} is 0")));
     }
 }

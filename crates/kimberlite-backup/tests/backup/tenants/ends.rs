@@ -209,7 +209,7 @@ fn a_restored_source_leaves_the_original_listed() {
     site.restore("restored", RestorePoint::Latest, None).unwrap();
     let mut settings = site.settings("db");
     settings.data_dir = site.place.path("restored");
-    let restored = Server::start_with(settings).unwrap();
+    let restored = Server::start(settings).unwrap();
     let original = site.server.replace(restored);
     assert_eq!(site.finish(), Ok(false));
     assert_refused(site.finish(), ErrorCode::Retained, "waits for the original");

@@ -16,7 +16,7 @@ use kimberlite::{
 use kimberlite_backup::*;
 use kimberlite_crypto::KeySource;
 use kimberlite_proof::Signer;
-use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig};
+use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig};
 
 use crate::common::*;
 
@@ -64,26 +64,25 @@ impl Site {
         self.server = Some(self.serve("db"));
     }
 
-    fn settings(&self, folder: &str) -> ServerSettings {
+    fn settings(&self, folder: &str) -> ServerConfig {
         let token = |name: &str| {
             // A tenant's audit trail lists the tokens that can access it.
             let tenants = Tenants::parse(if name.starts_with("stranger") { "1" } else { "*" });
             TokenConfig::new(name, Role::Admin, tenants.unwrap(), name).unwrap()
         };
-        let mut config = ServerConfig {
-            memory: false,
-            data_dir: self.place.path(folder),
-            tenants: if folder == "db" { vec![1, MOVING] } else { Vec::new() },
-            tokens: WRITERS.map(token).to_vec(),
-            ..ServerConfig::development("unused")
-        };
+        let mut settings =
+            ServerConfig::development("unused").with_data_dir(self.place.path(folder));
+        settings.tenants = if folder == "db" { vec![1, MOVING] } else { Vec::new() };
+        settings.tokens = WRITERS.map(token).to_vec();
         if folder != "db" {
-            config.tokens.pop();
+            settings.tokens.pop();
         }
-        let mut settings = ServerSettings::from(config);
-        (settings.removal.enabled, settings.removal_tokens) = (true, settings.tokens.clone());
+        settings.removal.enabled = true;
+        for token in &mut settings.tokens {
+            token.allow_removal = true;
+        }
         if folder == "db" {
-            settings.successors = ServerSettings::from_toml(&self.successors).unwrap().successors;
+            settings.successors = ServerConfig::from_toml(&self.successors).unwrap().successors;
         }
         settings.signing.key_file =
             self.place.path(if folder == "db" { "db.key" } else { "new.key" });
@@ -91,13 +90,13 @@ impl Site {
     }
 
     fn serve(&self, folder: &str) -> Server {
-        Server::start_with(self.settings(folder)).unwrap()
+        Server::start(self.settings(folder)).unwrap()
     }
 
     fn serve_at_address(&self, folder: &str) -> Server {
         let mut settings = self.settings(folder);
         settings.listen = vec![self.address.clone()];
-        Server::start_with(settings).unwrap()
+        Server::start(settings).unwrap()
     }
 
     /// Reloads the old database with one successor.
@@ -106,7 +105,7 @@ impl Site {
         self.successors = format!(
             "[[successor]]\ntenant = {tenant_id}\naddresses = [{address:?}]\npublic_keys = [{key:?}]"
         );
-        assert_eq!(self.old().reload_with(&self.settings("db")), Ok(Vec::new()));
+        assert_eq!(self.old().reload(&self.settings("db")), Ok(Vec::new()));
     }
 
     fn listed(mut self) -> Site {

@@ -13,7 +13,7 @@ use super::*;
 fn report(site: &Site, folder: &str) -> [u64; 3] {
     let mut settings = site.settings(folder);
     (settings.admin.listen, settings.removal.enabled) = (vec!["127.0.0.1:0".into()], false);
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     let [metrics, health] = ["metrics", "healthz"].map(|page| {
         let mut stream = TcpStream::connect(server.admin_addrs()[0]).unwrap();
         write!(stream, "GET /{page} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();

@@ -229,9 +229,13 @@ fn a_subscription_ends_with_the_move() {
 #[test]
 fn obstacles_are_found_before_the_copy() {
     let mut site = Site::new();
-    let changes: [(fn(&mut ServerSettings), _, _); 4] = [
+    let changes: [(fn(&mut ServerConfig), _, _); 4] = [
         (|it| it.signing = Default::default(), ErrorCode::KeyUnavailable, "signing key"),
-        (|it| it.removal_tokens.clear(), ErrorCode::PermissionDenied, "allow_removal"),
+        (
+            |it| it.tokens.iter_mut().for_each(|token| token.allow_removal = false),
+            ErrorCode::PermissionDenied,
+            "allow_removal",
+        ),
         (|it| it.removal.enabled = false, ErrorCode::PermissionDenied, "[removal]"),
         (|it| it.allow_delete_tenant = false, ErrorCode::PermissionDenied, "allow_delete_tenant"),
     ];
@@ -239,7 +243,7 @@ fn obstacles_are_found_before_the_copy() {
         let mut settings = site.settings("db");
         change(&mut settings);
         site.server = None;
-        site.server = Some(Server::start_with(settings).unwrap());
+        site.server = Some(Server::start(settings).unwrap());
         assert_refused(site.move_to("new", MoveStage::Removed), code, words);
         assert!(!site.place.path("new.restoring").exists());
     }

@@ -2,7 +2,7 @@
 
 use kimberlite_client::Config;
 use kimberlite_client::blocking::Client;
-use kimberlite_server::{ClusterConfig, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use kimberlite_testbed::{reserve_address, wait_for, wait_until, wait_until_free};
 use tempfile::TempDir;
 
@@ -35,14 +35,12 @@ impl Cluster {
         };
         let links = ClusterConfig { members: members.clone(), ..cluster.identity("member") };
         for (number, address) in members.into_iter().enumerate() {
-            cluster.configs.push(ServerConfig {
-                listen: vec![reserve_address().unwrap()],
-                memory: false,
-                data_dir: cluster.folder.path().join(number.to_string()),
-                io_threads: 1,
-                cluster: ClusterConfig { address, ..links.clone() },
-                ..ServerConfig::development(TOKEN)
-            });
+            let mut config = ServerConfig::development(TOKEN)
+                .with_data_dir(cluster.folder.path().join(number.to_string()));
+            config.listen = vec![reserve_address().unwrap()];
+            config.io_threads = 1;
+            config.cluster = ClusterConfig { address, ..links.clone() };
+            cluster.configs.push(config);
         }
         cluster
     }
@@ -71,11 +69,12 @@ impl Cluster {
                 if server.is_none() {
                     wait_until_free(&config.cluster.address).unwrap();
                     wait_until_free(&config.listen[0]).unwrap();
-                    let mut settings = ServerSettings::from(config.clone());
-                    let officers = config.tokens.iter().filter(|token| token.name == OFFICER);
-                    settings.removal_tokens = officers.cloned().collect();
+                    let mut settings = config.clone();
+                    for token in &mut settings.tokens {
+                        token.allow_removal = token.name == OFFICER;
+                    }
                     settings.removal.enabled = self.allows_removal;
-                    scope.spawn(move || *server = Some(Server::start_with(settings).unwrap()));
+                    scope.spawn(move || *server = Some(Server::start(settings).unwrap()));
                 }
             }
         });

@@ -108,14 +108,12 @@ impl SecureServer {
             write(&format!("{name}.pem"), certificate.pem());
             write(&format!("{name}.key"), key.serialize_pem());
         }
-        let config = ServerConfig {
-            tls: Some(TlsConfig {
-                certificate_file: folder.path().join("localhost.pem"),
-                key_file: folder.path().join("localhost.key"),
-                client_ca_file: demands_certificate.then(|| folder.path().join("ca.pem")),
-            }),
-            ..ServerConfig::development(TOKEN)
-        };
+        let mut config = ServerConfig::development(TOKEN);
+        config.tls = Some(TlsConfig {
+            certificate_file: folder.path().join("localhost.pem"),
+            key_file: folder.path().join("localhost.key"),
+            client_ca_file: demands_certificate.then(|| folder.path().join("ca.pem")),
+        });
         let server = Server::start(config).expect("a server starts");
         SecureServer { server, folder }
     }

@@ -9,7 +9,7 @@ use super::fetch::KeyFetcher;
 use super::keys::{KeyCache, KeySet};
 use super::signatures;
 use crate::config::tls::{CertificateFile, fingerprint};
-use crate::config::{OidcConfig, ServerSettings};
+use crate::config::{OidcConfig, ServerConfig};
 
 #[derive(Clone)]
 pub(crate) struct Provider {
@@ -31,7 +31,7 @@ impl Provider {
     /// Contacts no provider, so that an outage cannot prevent a start. One whose files are unusable
     /// keeps those of its predecessor in `old`, or is omitted; the result has the first such error.
     pub(crate) fn load_all(
-        config: &ServerSettings,
+        config: &ServerConfig,
         old: &[Provider],
     ) -> (Vec<Provider>, Result<(), Error>) {
         let (mut providers, mut result) = (Vec::new(), Ok(()));

@@ -108,12 +108,12 @@ fn requests_are_audited() {
 #[test]
 fn revocation_takes_effect_at_once() {
     let mut settings = settings(&token("ann", Role::Reader, ""));
-    let server = Server::start_with(settings.clone()).unwrap();
+    let server = Server::start(settings.clone()).unwrap();
     let [mut ann, mut admin] = ["ann-secret", ADMIN].map(|it| Http::new(server.local_addr(), it));
     let [mut revoked, mut unaffected] = [&ann, &admin].map(|http| http.subscribe("", &[]).0);
     ann.get("streams").ok();
     settings.tokens.retain(|token| token.name != "ann");
-    server.reload_with(&settings).unwrap();
+    server.reload(&settings).unwrap();
     add_visit(&mut admin);
     revoked.assert_aborted("AUTH_FAILED");
     ann.get("streams").problem(401, "AUTH_FAILED");

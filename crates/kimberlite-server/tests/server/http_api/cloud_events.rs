@@ -38,10 +38,10 @@ fn a_mixed_batch_names_its_redeliveries() {
     let folder = tempfile::tempdir().unwrap();
     let mut settings = settings("");
     (settings.memory, settings.data_dir) = (false, folder.path().join("data"));
-    let server = Server::start_with(settings.clone()).unwrap();
+    let server = Server::start(settings.clone()).unwrap();
     send(&mut Http::new(server.local_addr(), ADMIN), &["ü", "b"]).ok();
     drop(server);
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     let mut http = Http::new(server.local_addr(), ADMIN);
     send(&mut http, &["c"]).ok();
     let batch = ["new", "c", "ü", "newer", "b"];

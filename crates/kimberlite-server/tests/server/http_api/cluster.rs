@@ -23,7 +23,7 @@ fn start_members(folder: &std::path::Path) -> Vec<Server> {
         (settings.memory, settings.data_dir) = (false, folder.join(number.to_string()));
         settings.cluster = ClusterConfig { address: address.clone(), ..links.clone() };
         wait_until_free(address).unwrap();
-        std::thread::spawn(move || Server::start_with(settings).unwrap())
+        std::thread::spawn(move || Server::start(settings).unwrap())
     }));
     let servers = Vec::from_iter(starts.into_iter().map(|start| start.join().unwrap()));
     wait_until("readiness", || servers.iter().all(Server::is_ready));

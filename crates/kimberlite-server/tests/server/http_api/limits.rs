@@ -131,7 +131,7 @@ fn tls_is_shared() {
     std::fs::write(&certificate_file, made.cert.pem()).unwrap();
     std::fs::write(&key_file, made.signing_key.serialize_pem()).unwrap();
     settings.tls = Some(TlsConfig { certificate_file, key_file, ..TlsConfig::default() });
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     assert_eq!(Http::new(server.local_addr(), ADMIN).get("streams").status, 403);
     let mut stream = tls::connect(server.local_addr(), "localhost", made.cert.der(), None);
     let head = format!("GET /v1/tenants/1/streams HTTP/1.1\r\nAuthorization: bearer {ADMIN}\r\n");

@@ -11,7 +11,7 @@ mod subscriptions;
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{CallOptions, Config};
-use kimberlite_server::{Server, ServerConfig, ServerSettings, Tenants, TokenConfig};
+use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig};
 use kimberlite_wire::Role;
 use serde_json::Value;
 
@@ -22,10 +22,10 @@ const NONE: CallOptions = CallOptions { timeout_ms: None, min_position: 0, stale
 const EVENTS: &str = "streams/visits/events";
 
 /// A server in memory, whose admin may erase. `toml` has further sections.
-fn settings(toml: &str) -> ServerSettings {
-    let mut settings = ServerSettings::from_toml(toml).unwrap();
-    let development = ServerConfig::development(ADMIN);
-    settings.removal_tokens.clone_from(&development.tokens);
+fn settings(toml: &str) -> ServerConfig {
+    let mut settings = ServerConfig::from_toml(toml).unwrap();
+    let mut development = ServerConfig::development(ADMIN);
+    development.tokens[0].allow_removal = true;
     settings.tokens.extend(development.tokens);
     (settings.listen, settings.tenants) = (development.listen, vec![1, 2]);
     (settings.memory, settings.io_threads) = (true, 1);
@@ -34,7 +34,7 @@ fn settings(toml: &str) -> ServerSettings {
 }
 
 fn start(toml: &str) -> (Server, Http) {
-    let server = Server::start_with(settings(toml)).unwrap();
+    let server = Server::start(settings(toml)).unwrap();
     let http = Http::new(server.local_addr(), ADMIN);
     (server, http)
 }

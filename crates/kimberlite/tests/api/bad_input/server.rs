@@ -4,8 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use kimberlite_server::{
-    LogOutput, Purpose, Server, ServerConfig, ServerSettings, Tenants, TokenConfig, TokenHash,
-    parse_role,
+    LogOutput, Purpose, Server, ServerConfig, Tenants, TokenConfig, TokenHash, parse_role,
 };
 use kimberlite_wire::{Error, ErrorCode, Role};
 
@@ -20,6 +19,7 @@ fn server() {
     servers(&mut table);
     table.finish(&[
         ("ServerConfig::development", "takes every text; Server::start judges it"),
+        ("ServerConfig::with_data_dir", "takes every path; Server::start judges it"),
         ("register_commit", "internal; the programs pass a constant"),
         ("Tenants::contains", "compares every number"),
         ("TokenHash::matches", "compares every text"),
@@ -49,14 +49,11 @@ fn configuration(t: &mut Table) {
             vec![Error::invalid("a flag is wrong")]
         })
     });
-    t.refused("ServerSettings::from_toml", "an unknown section", invalid, &["encrypt"], || {
-        ServerSettings::from_toml("[encrypt]")
+    t.refused("ServerConfig::from_toml", "an unknown section", invalid, &["encrypt"], || {
+        ServerConfig::from_toml("[encrypt]")
     });
-    t.refused("ServerSettings::from_file", "no file", invalid, &["/nowhere.toml"], || {
-        ServerSettings::from_file(Path::new("/nowhere.toml"))
-    });
-    t.refused("ServerSettings::assemble", "no token", invalid, &["token"], || {
-        ServerSettings::assemble(None, Purpose::Reload, |_| Vec::new())
+    t.refused("ServerConfig::assemble", "no token", invalid, &["token"], || {
+        ServerConfig::assemble(None, Purpose::Reload, |_| Vec::new())
     });
     t.refused("ServerConfig::from_file", "no file", invalid, &["/nowhere.toml"], || {
         ServerConfig::from_file(Path::new("/nowhere.toml"))
@@ -119,42 +116,36 @@ fn servers(t: &mut Table) {
         Server::start(ServerConfig::development("")).map(drop)
     });
     let running = Server::start(ServerConfig::development("secret")).expect("starts");
-    t.refused("Server::start_with", "no token", invalid, &["token"], || {
-        Server::start_with(ServerSettings::default())
-    });
-    let in_memory = ServerSettings::from(ServerConfig::development("secret"));
+    let in_memory = ServerConfig::development("secret");
     t.refused("Server::init", "no directory", invalid, &["data_dir"], || Server::init(&in_memory));
-    t.refused("ServerSettings::check_as_successor", "no key", invalid, &["[signing]"], || {
+    t.refused("ServerConfig::check_as_successor", "no key", invalid, &["[signing]"], || {
         in_memory.check_as_successor(1, Path::new("")).map(drop)
     });
     t.refused("explain_token", "a long token", ErrorCode::LimitExceeded, &["token"], || {
-        let (config, token) = (ServerConfig::development("secret").into(), "a".repeat(1 << 20));
+        let (config, token) = (ServerConfig::development("secret"), "a".repeat(1 << 20));
         kimberlite::core::block_on(kimberlite_server::explain_token(&config, &token, 1))
     });
     t.refused("Server::start_file_reload", "no token", invalid, &["token"], || {
-        running.start_file_reload(&ServerSettings::default(), drop)
+        running.start_file_reload(&ServerConfig::default(), drop)
     });
     t.refused("Server::start_reload", "no token", invalid, &["token"], || {
-        running.start_reload(&ServerSettings::default(), drop)
-    });
-    t.refused("Server::reload_with", "no token", invalid, &["token"], || {
-        running.reload_with(&ServerSettings::default())
+        running.start_reload(&ServerConfig::default(), drop)
     });
     t.refused("Server::reload", "no token", invalid, &["token"], || {
         let mut config = ServerConfig::development("secret");
         config.tokens.clear();
         running.reload(&config)
     });
-    t.holds("ServerSettings::apply_revocations", "a missing file and a directory", || {
-        let mut settings = ServerSettings::from(ServerConfig::development("secret"));
+    t.holds("ServerConfig::apply_revocations", "a missing file and a directory", || {
+        let mut settings = ServerConfig::development("secret");
         ["missing", "."]
             .iter()
             .all(|file| settings.apply_revocations(file.as_ref(), None).is_empty())
     });
-    t.holds("Server::changes_left_out", "many threads", || {
+    t.holds("Server::reload", "many threads", || {
         let mut config = ServerConfig::development("secret");
-        config.io_threads = 65;
-        running.changes_left_out(&config) == ["io_threads"]
+        config.io_threads = 64;
+        running.reload(&config).is_ok_and(|left_out| left_out == ["io_threads"])
     });
     t.holds("LogOutput::finish", "the longest time", || {
         LogOutput::stderr().is_ok_and(|log| log.finish(Duration::MAX))
