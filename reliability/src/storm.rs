@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    At, CallOptions, Config, DataClass, Error, ErrorCode, EventBatch, ExpectedOffset, StreamId,
-    VerifiedHead, genesis_of, verify_blocks,
+    AppendOptions, At, CallOptions, Config, DataClass, Error, ErrorCode, EventBatch,
+    ExpectedOffset, StreamId, VerifiedHead, genesis_of, verify_blocks,
 };
 
 use crate::ledger::{AppendOutcome, Ledger};
@@ -199,8 +199,12 @@ impl Environment {
             let before =
                 client.stream_info(append.stream, &long_timeout()).map_err(to_text)?.next_offset;
             let events = EventBatch::from_events(append.events()).map_err(to_text)?;
-            let (stream, any) = (append.stream, ExpectedOffset::Any);
-            let done = client.append_with_key(key, stream, any, events, &long_timeout());
+            let done = client.append_with(
+                append.stream,
+                events,
+                &AppendOptions::default().key(key),
+                &long_timeout(),
+            );
             let first = done.map_err(|e| format!("append {}: {e}", append.id))?.first_offset;
             self.shared.ledger.end(append.id, AppendOutcome::Done(first));
             self.shared.ledger.resolved(first < before);

@@ -165,11 +165,14 @@ fn read(shared: &LoadState, client: &LoadClient, random: &mut Random) -> Result<
     let end = client.stream_info(stream, &long_timeout())?.next_offset;
     let from = random.between(end.saturating_sub(2_000), end);
     let page = client.read(stream, from, 500, 0, &long_timeout())?;
-    if page.end_offset() < end {
-        shared.fail(format!("{stream:?} ended at {end} first and at {} later", page.end_offset()));
+    if page.stream_end_offset() < end {
+        shared.fail(format!(
+            "{stream:?} ended at {end} first and at {} later",
+            page.stream_end_offset()
+        ));
     }
     if page.count() > 0 {
-        shared.ledger.saw(stream, page.next_offset());
+        shared.ledger.saw(stream, page.resume_offset());
         shared.health_reads.fetch_add(u64::from(health), Ordering::SeqCst);
     }
     Ok(())
@@ -192,7 +195,7 @@ fn follow(shared: &LoadState, client: &LoadClient, random: &mut Random) -> Resul
                 page.first_offset()
             ));
         }
-        next = page.next_offset();
+        next = page.resume_offset();
         shared.ledger.saw(stream, next);
     }
     subscription.close();

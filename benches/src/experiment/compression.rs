@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking::Client;
-use kimberlite_client::{At, CallOptions, Config, EventBatch, EventFilter, NewEvent, StreamId};
+use kimberlite_client::{
+    At, CallOptions, Config, EventBatch, EventFilter, NewEvent, ReadOptions, StreamId,
+};
 use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_log::{FsDisk, LogOptions, segment_file};
 
@@ -153,7 +155,8 @@ impl Side {
             self.loads += 1;
             let filter =
                 EventFilter::default().subject(subject(mix(self.loads) % layout.aggregates));
-            let page = self.client.read_filtered(self.stream, 0, filter, 100, 0, CALL)?;
+            let read = ReadOptions::from_offset(0u64).max_events(100).filter(filter);
+            let page = self.client.read_with(self.stream, &read, CALL)?;
             if page.count() as u64 != EVENTS_PER_AGGREGATE {
                 return Err(format!("an aggregate has {} events", page.count()).into());
             }

@@ -139,9 +139,7 @@ async fn follow_until_recheck(
             break;
         }
         let position = source.wait_for(run.position() + 1, options.interval).await?;
-        if checked_at.elapsed() >= period
-            || renewal::is_due(source, store, &run.copier.catalogue.header).await?
-        {
+        if checked_at.elapsed() >= period || renewal::is_due(store, &run.copier.catalogue.header) {
             break;
         }
         if position != run.position() {
@@ -238,8 +236,7 @@ async fn open_copiers(
     let store = &longest.store;
     newest.codec()?;
     let renews = renewal::is_required(source, store, &newest).await?
-        || (renewal::is_due(source, store, &newest.header).await?
-            && !renewal::is_in_progress(&inventory));
+        || (renewal::is_due(store, &newest.header) && !renewal::is_in_progress(&inventory));
     let mut previous = None;
     if longest.end() > 0 && (renews || inventory.longer.is_some()) {
         let readable = longest.clone().without_damaged_end().await?;

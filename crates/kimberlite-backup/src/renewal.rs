@@ -1,7 +1,5 @@
 //! Decides when a backup needs a new generation, and starts it.
 
-use std::sync::atomic::Ordering;
-
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::catalogue::Catalogue;
@@ -29,22 +27,9 @@ pub(crate) async fn is_required(
         || (is_new_backup && (wants_format_2 || !source.removals(0).await?.is_empty())))
 }
 
-/// Whether the generation is older than the renewal period, and the source has compacted the
-/// removals of that period. Later removals are not awaited, because there may always be some.
-pub(crate) async fn is_due(
-    source: &mut Source,
-    store: &Store,
-    header: &GenerationHeader,
-) -> Result<bool, Error> {
-    let Some(period) = store.renewal.filter(|period| header.age() >= *period) else {
-        store.is_renewal_postponed.store(false, Ordering::Relaxed);
-        return Ok(false);
-    };
-    let due_ns = u128::from(header.started_ns) + period.as_nanos();
-    let is_later = |pending_ns| u128::from(pending_ns) > due_ns;
-    let is_due = period.is_zero() || source.oldest_pending_removal_ns().await?.is_none_or(is_later);
-    store.is_renewal_postponed.store(!is_due, Ordering::Relaxed);
-    Ok(is_due)
+/// Whether the generation is older than the renewal period.
+pub(crate) fn is_due(store: &Store, header: &GenerationHeader) -> bool {
+    store.renewal.is_some_and(|period| header.age() >= period)
 }
 
 /// An interrupted renewal is finished before another one starts.

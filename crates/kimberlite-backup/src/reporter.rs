@@ -57,8 +57,6 @@ impl Reporter {
     /// A failure must not stop the backup.
     async fn report(&mut self, source: &mut Source, copier: &Copier, position: u64) {
         self.reported = Some((position, Instant::now()));
-        // An earlier release would audit every new position, and so cause the next report.
-        let position = if source.is_outdated { copier.erasures.end() } else { position };
         let report = describe(&copier.catalogue.store, copier.catalogue.generation, position);
         if let Err(error) = source.report(report).await {
             self.reported.take_if(|_| error.is_retryable() || error.code == ErrorCode::Timeout);

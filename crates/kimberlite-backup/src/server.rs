@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kimberlite::{Client, Config, LogEntries};
+use kimberlite::{Client, Config};
 use kimberlite_wire::{CopyLogRequest, CopyLogResponse, Error, ErrorCode};
 
 /// How long to wait for a cluster to repair an entry, or to elect a leader that has it.
@@ -33,7 +33,7 @@ impl ServerLog {
     ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
         let mut first_failure = None;
         loop {
-            let damage = match copy_log(&self.client, &request).await {
+            let damage = match self.client.copy_packed_log(&request).await {
                 Err(error) if error.code == ErrorCode::Corruption => error,
                 result => return result,
             };
@@ -60,21 +60,6 @@ impl ServerLog {
     }
 }
 
-/// Older servers have only `read_log`. Newer ones reject that if it would hide their state.
-async fn copy_log(
-    client: &Client,
-    request: &CopyLogRequest,
-) -> Result<(CopyLogResponse, Vec<u8>), Error> {
-    match client.copy_packed_log(request).await {
-        Err(error) if error.code == ErrorCode::VersionMismatch => {
-            let read = client.read_log(request.from_index, request.max_bytes, request.wait_ms);
-            let LogEntries { log_id, position, bytes } = read.await?;
-            Ok((CopyLogResponse { log_id, position, ..CopyLogResponse::default() }, bytes.into()))
-        }
-        result => result,
-    }
-}
-
 impl MemberAccess {
     /// Each read uses a new client, because a client moves to the leader soon after it connects.
     async fn read(
@@ -84,7 +69,7 @@ impl MemberAccess {
     ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
         let config = Config { addresses: vec![self.safe_address(address)?], ..self.config.clone() };
         let client = self.connect(config).await?;
-        let read = copy_log(&client, &CopyLogRequest { wait_ms: 0, ..*request }).await;
+        let read = client.copy_packed_log(&CopyLogRequest { wait_ms: 0, ..*request }).await;
         client.close().await.and(read)
     }
 

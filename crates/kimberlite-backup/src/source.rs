@@ -38,8 +38,6 @@ pub struct Source {
     on_unreported: fn(&Error),
     /// Whether the latest report has failed.
     is_unreported: bool,
-    /// Whether it is a server of a release that does not track the positions of backups.
-    pub(crate) is_outdated: bool,
     on_gap: Option<fn(&Error)>,
     /// The loss that the current run has found in its destination.
     pub(crate) gap: Option<Error>,
@@ -72,7 +70,6 @@ impl Source {
             is_read_only: false,
             on_unreported,
             is_unreported: false,
-            is_outdated: false,
             on_gap: None,
             gap: None,
         }
@@ -142,9 +139,7 @@ impl Source {
             }
             SourceKind::Server(server, _) => {
                 let (client, call) = (server.client.as_core(), CallOptions::default());
-                let found = client.backup_position(name, &call).await;
-                self.is_outdated = matches!(&found, Err(e) if e.code == ErrorCode::VersionMismatch);
-                if self.is_outdated { Ok(0) } else { found }
+                client.backup_position(name, &call).await
             }
         }
     }
@@ -206,11 +201,7 @@ impl Source {
             SourceKind::Folder(folder) => async { folder.report(backup.await?).await }.await,
             SourceKind::Server(server, _) => {
                 let (client, call) = (server.client.as_core(), CallOptions::default());
-                match async { client.report_backup(backup.await?, &call).await }.await {
-                    // An earlier release does not track requests.
-                    Err(error) if error.code == ErrorCode::VersionMismatch => Ok(()),
-                    result => result.map(drop),
-                }
+                async { client.report_backup(backup.await?, &call).await.map(drop) }.await
             }
         };
         match std::mem::replace(&mut self.is_unreported, result.is_err()) {
@@ -281,16 +272,6 @@ impl Source {
                 objects.read(&backup.codec()?, after).await
             }
         }
-    }
-
-    /// The time of the oldest removal whose events the source would send until it compacts, in
-    /// nanoseconds since the Unix epoch. Only servers of earlier releases do that.
-    pub async fn oldest_pending_removal_ns(&mut self) -> Result<Option<u64>, Error> {
-        let compacted_through = match &mut self.kind {
-            SourceKind::Server(_, latest) => latest.compacted_through,
-            SourceKind::Folder(_) | SourceKind::Backup(_) => return Ok(None),
-        };
-        Ok(self.removals(compacted_through).await?.first().map(|record| record.timestamp_ns))
     }
 
     /// Tells a server that everything before `from_index` is stored, and waits for that entry, for

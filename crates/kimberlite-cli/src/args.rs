@@ -185,9 +185,6 @@ mod tests {
                 // Where --key-file is visible, it names the keys of a backup.
                 if long.starts_with("key-") {
                     assert!(help.contains("backup's keys"), "{path} --{long}");
-                } else if !long.starts_with("data-key-") {
-                    let aliases = arg.get_all_aliases().unwrap_or_default();
-                    concepts.extend(aliases.iter().map(|it| it.trim_end_matches('s').to_string()));
                 }
                 for concept in concepts {
                     spellings.entry(concept).or_default().insert(long.to_string());

@@ -30,10 +30,6 @@ impl DataKeyOptions {
 
 /// A data directory, and its keys if it is encrypted.
 #[derive(Debug, clap::Args)]
-#[command(
-    mut_arg("data_key_file", |arg| arg.alias("key-file")),
-    mut_arg("data_key_command", |arg| arg.alias("key-command"))
-)]
 pub(crate) struct DataDirectory {
     /// The data directory
     pub directory: PathBuf,

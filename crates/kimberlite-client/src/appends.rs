@@ -97,7 +97,6 @@ fn reject_creation(append: &AppendOptions) -> Result<(), Error> {
     }
 }
 
-/// Servers before protocol version 4 neither report nor relay the field.
 fn repeated(append: &AppendOptions, tags: &Tags) -> Option<bool> {
     if append.is_idempotent() { tags.get(tag::REPEATED) } else { Some(false) }
 }

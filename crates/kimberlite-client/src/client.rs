@@ -163,7 +163,7 @@ impl Client {
 
     /// Appends a batch, all or none, and returns when it is durable. If the outcome is unknown
     /// (TIMEOUT, CANCELLED or CLOSED after it was sent), the error carries the key for
-    /// [`Client::append_with_key`].
+    /// [`AppendOptions::key`].
     pub async fn append(
         &self,
         stream: StreamId,
@@ -174,21 +174,7 @@ impl Client {
         self.append_until(&Stop::default(), None, stream, expected, events, options).await
     }
 
-    /// Settles an append whose outcome is unknown: the same events with its key are appended unless
-    /// they already were, and the result is that of the one append. INVALID_ARGUMENT for other
-    /// events, and for a key whose producer or sequence is 0.
-    pub async fn append_with_key(
-        &self,
-        key: AppendKey,
-        stream: StreamId,
-        expected: ExpectedOffset,
-        events: EventBatch,
-        options: &CallOptions,
-    ) -> Result<Appended, Error> {
-        self.append_until(&Stop::default(), Some(key), stream, expected, events, options).await
-    }
-
-    /// [`Client::append`], or with a key [`Client::append_with_key`], which `stop` can cancel.
+    /// [`Client::append`], or its retry with a key, which `stop` can cancel.
     /// Unlike after dropping the future, the error then says whether the append was sent, and
     /// carries the key that settles it.
     pub async fn append_until(
@@ -279,7 +265,7 @@ impl Client {
     }
 
     /// Opens a producer for a program that numbers its appends itself, from 1, and passes the
-    /// numbers to [`Client::append_with_key`]. If it stores each number before it appends, it is
+    /// numbers to [`AppendOptions::key`]. If it stores each number before it appends, it is
     /// exactly-once even across its own restarts. Other appends are numbered automatically and need
     /// no producer.
     ///
@@ -305,22 +291,6 @@ impl Client {
         options: &CallOptions,
     ) -> Result<Page, Error> {
         Page::read(&self.backend, stream, (from_offset, 0), (max_events, max_bytes), options).await
-    }
-
-    /// Reads like [`Client::read`] the events that have one of a filter's types and one of its
-    /// subjects; none only if none follows. Go on at the page's `next_offset`. The page also knows
-    /// who wrote each event.
-    pub async fn read_filtered(
-        &self,
-        stream: StreamId,
-        from_offset: u64,
-        filter: EventFilter,
-        max_events: u64,
-        max_bytes: u64,
-        options: &CallOptions,
-    ) -> Result<Page, Error> {
-        let read = ReadOptions { max_events, max_bytes, ..ReadOptions::from_offset(from_offset) };
-        self.read_with(stream, &read.filter(filter), options).await
     }
 
     /// Reads one page, forwards or backwards. It is empty only if no matching event remains.
@@ -393,18 +363,6 @@ impl Client {
         options: &CallOptions,
     ) -> Result<Subscription, Error> {
         self.subscribe_with(SubscribeOptions::stream(stream, from_offset), options).await
-    }
-
-    /// [`Client::subscribe`] for the events that pass a filter of types and subjects.
-    pub async fn subscribe_filtered(
-        &self,
-        stream: StreamId,
-        from_offset: u64,
-        filter: EventFilter,
-        options: &CallOptions,
-    ) -> Result<Subscription, Error> {
-        self.subscribe_with(SubscribeOptions::stream(stream, from_offset).filter(filter), options)
-            .await
     }
 
     /// Follows all streams of the tenant that pass a filter, also those that are created later. The
@@ -636,7 +594,7 @@ impl Client {
     }
 
     /// Like [`Client::read_log`], which encrypted databases reject, but also reports how a backup
-    /// must protect the entries. VERSION_MISMATCH if the server is too old.
+    /// must protect the entries.
     pub async fn copy_log(
         &self,
         request: &CopyLogRequest,
@@ -646,7 +604,7 @@ impl Client {
     }
 
     /// Like [`Client::copy_log`], but lets the server pack entries that have lost events. The
-    /// protocol reference describes both encodings; older servers never pack.
+    /// protocol reference describes both encodings.
     pub async fn copy_packed_log(
         &self,
         request: &CopyLogRequest,

@@ -19,14 +19,7 @@ pub(crate) async fn find_commit(
 ) -> Result<Place, Error> {
     let place = Place { stream_id, ..Place::default() };
     let request = CheckHistoryRequest { place, timestamp_ns: 0, last_timestamp_ns };
-    let too_old =
-        "the server is too old to check last_timestamp_ns; upgrade it, or omit the option";
-    match check_history(backend, request, options).await {
-        Err(error) if error.code == ErrorCode::VersionMismatch => {
-            Err(Error::new(error.code, too_old))
-        }
-        found => Ok(found?.after_last),
-    }
+    Ok(check_history(backend, request, options).await?.after_last)
 }
 
 pub(crate) async fn check_history(

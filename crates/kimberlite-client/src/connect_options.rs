@@ -1,4 +1,4 @@
-//! The client options that the released [`ClientOptions`] has no fields for.
+//! The client options that concern files and opening, which the session's [`ClientOptions`] lack.
 
 use std::path::PathBuf;
 

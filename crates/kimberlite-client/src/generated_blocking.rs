@@ -27,18 +27,6 @@ impl Client {
         block_on(self.inner.append(stream, expected, events, options))
     }
 
-    /// See [`crate::Client::append_with_key`].
-    pub fn append_with_key(
-        &self,
-        key: AppendKey,
-        stream: StreamId,
-        expected: ExpectedOffset,
-        events: EventBatch,
-        options: &CallOptions,
-    ) -> Result<Appended, Error> {
-        block_on(self.inner.append_with_key(key, stream, expected, events, options))
-    }
-
     /// See [`crate::Client::transact`].
     pub fn transact(
         &self,
@@ -63,26 +51,6 @@ impl Client {
         options: &CallOptions,
     ) -> Result<Page, Error> {
         block_on(self.inner.read(stream, from_offset, max_events, max_bytes, options))
-    }
-
-    /// See [`crate::Client::read_filtered`].
-    pub fn read_filtered(
-        &self,
-        stream: StreamId,
-        from_offset: u64,
-        filter: EventFilter,
-        max_events: u64,
-        max_bytes: u64,
-        options: &CallOptions,
-    ) -> Result<Page, Error> {
-        block_on(self.inner.read_filtered(
-            stream,
-            from_offset,
-            filter,
-            max_events,
-            max_bytes,
-            options,
-        ))
     }
 
     /// See [`crate::Client::read_with`].
@@ -134,18 +102,6 @@ impl Client {
         options: &CallOptions,
     ) -> Result<Subscription, Error> {
         block_on(self.inner.subscribe(stream, from_offset, options))
-            .map(|inner| Subscription { inner })
-    }
-
-    /// See [`crate::Client::subscribe_filtered`].
-    pub fn subscribe_filtered(
-        &self,
-        stream: StreamId,
-        from_offset: u64,
-        filter: EventFilter,
-        options: &CallOptions,
-    ) -> Result<Subscription, Error> {
-        block_on(self.inner.subscribe_filtered(stream, from_offset, filter, options))
             .map(|inner| Subscription { inner })
     }
 

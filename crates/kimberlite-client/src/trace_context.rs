@@ -13,16 +13,11 @@ use crate::sync::lock;
 /// WebAssembly has no tracing, and omits this module's code to stay small.
 const IS_SUPPORTED: bool = cfg!(not(target_family = "wasm"));
 
-/// Servers with this protocol version or later ignore trace context when they compare a repeat.
-const IGNORED_FROM_VERSION: u16 = 4;
-
 const MAX_REMEMBERED: usize = 65_536;
 
 #[derive(Clone, Copy)]
 struct TraceContext {
     traceparent: [u8; 55],
-    /// Whether events with an id get it too.
-    with_ids: bool,
 }
 
 /// The database, the tenant and the key.
@@ -85,10 +80,7 @@ impl WriteTrace {
                 let write = write_id(backend, key);
                 lock(&RETRY_CONTEXTS).get(write)
             }
-            None => given.map(|traceparent| {
-                let with_ids = backend.protocol_version() >= IGNORED_FROM_VERSION;
-                TraceContext { traceparent, with_ids }
-            }),
+            None => given.map(|traceparent| TraceContext { traceparent }),
         }))
     }
 
@@ -131,8 +123,7 @@ impl TraceContext {
         let (mut bytes, mut bounds) = (Vec::new(), vec![0]);
         for index in 0..data.len() {
             let metadata = given.get(index).copied().unwrap_or_default();
-            let is_eligible = self.with_ids || ids.get(index).is_none_or(|id| id.is_empty());
-            match self.extended(metadata).filter(|_| is_eligible) {
+            match self.extended(metadata) {
                 Some(parts) => parts.iter().for_each(|part| bytes.extend_from_slice(part)),
                 None => bytes.extend_from_slice(metadata),
             }
@@ -166,21 +157,20 @@ mod tests {
 
     const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
-    fn context(with_ids: bool) -> TraceContext {
-        TraceContext { traceparent: parse(PARENT).unwrap(), with_ids }
+    fn context() -> TraceContext {
+        TraceContext { traceparent: parse(PARENT).unwrap() }
     }
 
-    /// Only the metadata changes, and not that of events which an older server may compare.
+    /// Only the metadata changes, whether or not an event has an id.
     #[test]
-    fn events_with_ids_need_a_new_server() {
+    fn only_the_metadata_changes() {
         let batch = |first: &str, second: &str| {
             let event = NewEvent::new("a").event_type("t").subject("s").time_ns(-1);
             let events = [event.clone().event_id("1").metadata(first), event.metadata(second)];
             EventBatch::from_events(events).unwrap()
         };
         let traced = format!(r#"{{"traceparent":"{PARENT}"}}"#);
-        assert_eq!(context(true).add_to(&batch("", "")), Ok(batch(&traced, &traced)));
-        assert_eq!(context(false).add_to(&batch("", "")), Ok(batch("", &traced)));
+        assert_eq!(context().add_to(&batch("", "")), Ok(batch(&traced, &traced)));
     }
 
     /// The oldest context is dropped, and a repeated failure counts once.
@@ -189,7 +179,7 @@ mod tests {
         let id = |sequence| ([0; 16], 1, AppendKey { producer_id: 1, sequence });
         let mut contexts = RetryContexts::default();
         for sequence in (0..=MAX_REMEMBERED as u64).chain([7]) {
-            contexts.insert(id(sequence), context(true));
+            contexts.insert(id(sequence), context());
         }
         assert_eq!([0, 1].map(|n| contexts.by_write.contains_key(&id(n))), [false, true]);
     }

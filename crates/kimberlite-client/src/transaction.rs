@@ -105,8 +105,8 @@ pub struct Transacted {
     pub timestamp_ns: u64,
     /// Its position, which no other events have.
     pub position: u64,
-    /// Whether an idempotent transaction found its events already stored; `None` if the server is
-    /// too old to report it.
+    /// Whether an idempotent transaction found its events already stored; `None` if the response
+    /// does not say.
     pub repeated: Option<bool>,
 }
 

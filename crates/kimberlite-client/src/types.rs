@@ -76,8 +76,8 @@ pub struct Appended {
 pub struct AppendResult {
     /// Where the events are.
     pub appended: Appended,
-    /// Whether an idempotent append found its events already stored; `None` if the server is too
-    /// old to report it.
+    /// Whether an idempotent append found its events already stored; `None` if the response does
+    /// not say.
     pub repeated: Option<bool>,
 }
 

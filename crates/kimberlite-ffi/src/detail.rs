@@ -50,7 +50,7 @@ pub(crate) fn number(e: &Error) -> KmbError {
 
 fn owned(e: Error) -> Box<OwnedDetail> {
     let (code, stream_id) = (number(&e), e.stream_id().unwrap_or(0));
-    let (reason, retry_after_ms) = (e.reason(), e.retry_delay_ms());
+    let (reason, retry_after_ms) = (e.reason(), e.retry_after_ms);
     let message = c_string(e.detail);
     let mut flags = 0;
     if e.code.is_retryable() {

@@ -10,7 +10,6 @@ mod event_proof;
 mod history;
 mod keys;
 mod note;
-mod original_record;
 mod policies;
 mod record;
 #[cfg(not(target_family = "wasm"))]
@@ -28,7 +27,6 @@ pub use event_proof::{ProofSummary, inspect_proof, verify_proof};
 pub use history::{EventRange, HistoryInput, HistoryReport, HistoryVerifier};
 pub use keys::PublicKey;
 pub use kimberlite_wire::sha256::Hash;
-pub use original_record::LedgerRecord;
 pub use record::{Deletion, REQUESTS_STREAM, reference_hash};
 pub use record::{Erase, ErasedRange, Expire, Head, LedgerEntry, Policy, Restore, SharedBlock};
 #[cfg(not(target_family = "wasm"))]

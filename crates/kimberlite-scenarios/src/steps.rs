@@ -161,7 +161,7 @@ fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             let page = client.read_with(a["stream"].stream(), &read_options(a)?, options)?;
             json!([
                 stored(&page, a),
-                page.next_offset(),
+                page.resume_offset(),
                 page.resume_offset(),
                 page.stream_end_offset()
             ])

@@ -90,16 +90,6 @@ impl Client {
         self.to_core().subscribe(stream, from.0, &self.options)
     }
 
-    /// See [`crate::Client::subscribe_filtered`].
-    pub fn subscribe_filtered(
-        &self,
-        stream: StreamId,
-        from: Offset,
-        filter: EventFilter,
-    ) -> Result<Subscription, Error> {
-        self.to_core().subscribe_filtered(stream, from.0, filter, &self.options)
-    }
-
     /// See [`crate::Client::follow`].
     pub fn follow(
         &self,

@@ -90,7 +90,7 @@ impl Client {
     ///
     /// The events are appended exactly once, even if connections are lost. The outcome is unknown
     /// only if the deadline, a cancellation or a close interrupts the call; the error then carries
-    /// a key with which [`Client::append_with_key`] finds it out.
+    /// a key. Retry with it in [`AppendOptions::key`] to find the outcome.
     pub async fn append<I>(&self, stream: StreamId, events: I) -> Result<Appended, Error>
     where
         I: IntoIterator,
@@ -172,23 +172,6 @@ impl Client {
         Ok(self.core.append(stream, expected, batch, &self.options).await?.into())
     }
 
-    /// Resolves an append whose outcome is unknown: call it with the same events and the key of the
-    /// error. It appends them unless that has already happened, and returns where they are.
-    pub async fn append_with_key<I>(
-        &self,
-        key: AppendKey,
-        stream: StreamId,
-        events: I,
-    ) -> Result<Appended, Error>
-    where
-        I: IntoIterator,
-        I::Item: AsEvent,
-    {
-        let batch = EventBatch::from_events(events)?;
-        let (any, options) = (ExpectedOffset::Any, &self.options);
-        Ok(self.core.append_with_key(key, stream, any, batch, options).await?.into())
-    }
-
     /// Reads at most `max_events` events in order, starting at an offset; none at the stream's end.
     pub async fn read(
         &self,
@@ -249,37 +232,6 @@ impl Client {
         options: &AppendOptions,
     ) -> Result<Transacted, Error> {
         self.core.transact_with(&Stop::default(), transaction, options, &self.options).await
-    }
-
-    /// Resolves a transaction whose outcome is unknown, as [`Client::append_with_key`] an append.
-    pub async fn transact_with_key(
-        &self,
-        key: AppendKey,
-        transaction: Transaction,
-    ) -> Result<Transacted, Error> {
-        self.core.transact_until(&Stop::default(), Some(key), transaction, &self.options).await
-    }
-
-    /// Reads the events that have one of a filter's types and one of its subjects; none only if none
-    /// follows. Go on at the page's `next_offset`.
-    pub async fn read_filtered(
-        &self,
-        stream: StreamId,
-        from: Offset,
-        filter: EventFilter,
-        max_events: u64,
-    ) -> Result<Page, Error> {
-        self.core.read_filtered(stream, from.0, filter, max_events, 0, &self.options).await
-    }
-
-    /// [`Client::subscribe`] for the events that pass a filter of types and subjects.
-    pub async fn subscribe_filtered(
-        &self,
-        stream: StreamId,
-        from: Offset,
-        filter: EventFilter,
-    ) -> Result<Subscription, Error> {
-        self.core.subscribe_filtered(stream, from.0, filter, &self.options).await
     }
 
     /// Delivers the events of all streams that pass a filter, in one order, from a place or a

@@ -83,20 +83,6 @@ impl Client {
         block_on(self.inner.append_at(stream, expected, events))
     }
 
-    /// See [`crate::Client::append_with_key`].
-    pub fn append_with_key<I>(
-        &self,
-        key: AppendKey,
-        stream: StreamId,
-        events: I,
-    ) -> Result<Appended, Error>
-    where
-        I: IntoIterator,
-        I::Item: AsEvent,
-    {
-        block_on(self.inner.append_with_key(key, stream, events))
-    }
-
     /// See [`crate::Client::read`].
     pub fn read(&self, stream: StreamId, from: Offset, max_events: u64) -> Result<Page, Error> {
         block_on(self.inner.read(stream, from, max_events))
@@ -124,26 +110,6 @@ impl Client {
         options: &AppendOptions,
     ) -> Result<Transacted, Error> {
         block_on(self.inner.transact_with(transaction, options))
-    }
-
-    /// See [`crate::Client::transact_with_key`].
-    pub fn transact_with_key(
-        &self,
-        key: AppendKey,
-        transaction: Transaction,
-    ) -> Result<Transacted, Error> {
-        block_on(self.inner.transact_with_key(key, transaction))
-    }
-
-    /// See [`crate::Client::read_filtered`].
-    pub fn read_filtered(
-        &self,
-        stream: StreamId,
-        from: Offset,
-        filter: EventFilter,
-        max_events: u64,
-    ) -> Result<Page, Error> {
-        block_on(self.inner.read_filtered(stream, from, filter, max_events))
     }
 
     /// See [`crate::Client::list_readers`].

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    CallOptions, DataClass, Error, ErrorCode, EventBatch, ExpectedOffset, StreamId,
+    AppendOptions, CallOptions, DataClass, Error, ErrorCode, EventBatch, ExpectedOffset, StreamId,
 };
 
 use super::faults::sleep_ms;
@@ -106,7 +106,12 @@ impl Load {
         };
         let (start, options) = (Instant::now(), CallOptions::timeout_ms(10_000));
         loop {
-            match self.client.append_with_key(key, append.stream, any, events()?, &options) {
+            match self.client.append_with(
+                append.stream,
+                events()?,
+                &AppendOptions::default().key(key),
+                &options,
+            ) {
                 Ok(appended) => return Ok(AppendOutcome::Done(appended.first_offset)),
                 Err(error) if is_expected(&error) && start.elapsed() < SETTLE_TIMEOUT => {
                     sleep_ms(100)
@@ -135,7 +140,7 @@ impl Load {
                 let first = page.first_offset();
                 return Err(format!("the subscription continued at {first} instead of {next}"));
             }
-            next = page.next_offset();
+            next = page.resume_offset();
             self.ledger.saw(self.batches, next);
         }
         Ok(())

@@ -75,7 +75,7 @@ fn own_heads(address: &str, chains: &[Chain]) -> Result<Option<Vec<VerifiedHead>
     let client = connect(address, TOKEN, TIMEOUT.as_millis() as u64)?;
     let (stale, mut heads) = (CallOptions { stale: true, ..Default::default() }, Vec::new());
     for Chain { stream, start, end } in chains {
-        let own_end = client.read(*stream, 0, 1, 0, &stale)?.end_offset();
+        let own_end = client.read(*stream, 0, 1, 0, &stale)?.stream_end_offset();
         if own_end < end.next_offset {
             return Ok(None);
         }

@@ -320,20 +320,12 @@ impl Mover<'_> {
         let release =
             MoveTenantRequest { successor_checkpoint, ..request(tenant_id, MoveAction::Release) };
         // A repeated release keeps the first checkpoint, which other keys may have signed too.
-        // An earlier release, which can lead at any time, would let protected events be deleted.
+        // The tag makes a server reject the step if it would let protected events be deleted.
         let release = Tagged { body: release, tags: Tags::default() };
         let release = release.with(tag::NEEDS_CONFIRMATION, copy.has_protection(tenant_id));
-        let mut source = send(self.client, release).await.map_err(|mut error| {
-            if error.code == ErrorCode::VersionMismatch {
-                error.detail = format!(
-                    "tenant {tenant_id} has a hold or a retention period, so it can move only \
-                     after every server of the old database is upgraded"
-                );
-            }
-            error
-        })?;
+        let mut source = send(self.client, release).await?;
         let successor_checkpoint = source.record.clone().unwrap_or_default().successor_checkpoint;
-        // An earlier release did not name the directory.
+        // A stored checkpoint of an earlier release may not name the directory.
         if ![instance, String::new()].contains(&Checkpoint::extension(&successor_checkpoint)?) {
             let detail = format!(
                 "tenant {tenant_id} was released to a duplicate of {:?}; use that one, and delete \
@@ -381,7 +373,6 @@ pub(super) async fn ask(client: &Client, body: MoveTenantRequest) -> Result<Move
     send(client, Tagged { body, tags: Tags::default() }).await
 }
 
-/// An earlier release gives VERSION_MISMATCH for the steps that end a move.
 async fn exchange(
     client: &Client,
     mut request: Tagged<MoveTenantRequest>,

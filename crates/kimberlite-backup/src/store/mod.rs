@@ -31,7 +31,6 @@ pub struct Store {
     bucket: Option<Bucket>,
     pub(crate) encryption: Encryption,
     pub(crate) renewal: Option<Duration>,
-    pub(crate) is_renewal_postponed: Arc<AtomicBool>,
     pub(crate) generation: Option<u64>,
 }
 
@@ -58,14 +57,7 @@ impl Store {
         }
         let bucket = url.map(|(scheme, rest)| Bucket::open(scheme, rest, options)).transpose()?;
         let encryption = Encryption::Unspecified;
-        Ok(Store {
-            location: location.into(),
-            bucket,
-            encryption,
-            renewal: None,
-            is_renewal_postponed: Arc::default(),
-            generation: None,
-        })
+        Ok(Store { location: location.into(), bucket, encryption, renewal: None, generation: None })
     }
 
     /// Sets the backup's keys, or permits a plaintext backup of an encrypted source. Either choice
@@ -80,12 +72,6 @@ impl Store {
     #[must_use]
     pub fn with_renewal(self, period: Duration) -> Store {
         Store { renewal: Some(period), ..self }
-    }
-
-    /// Whether the latest run through this store or a clone has postponed a renewal that is due,
-    /// because the source has not compacted its removals.
-    pub fn is_renewal_postponed(&self) -> bool {
-        self.is_renewal_postponed.load(Ordering::Relaxed)
     }
 
     /// Restores, verifies and repairs from this generation, instead of the one that ends last.

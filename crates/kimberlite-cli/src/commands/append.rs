@@ -15,7 +15,7 @@ use crate::output::{Output, note};
 use crate::signals::Signals;
 use crate::time;
 use crate::transfer::attributes;
-use crate::transfer::batches::{check_erased, warn_if_unchecked};
+use crate::transfer::batches::check_erased;
 use crate::transfer::check::check_in_background;
 use crate::transfer::chunks::{self, Chunk};
 use crate::transfer::mapping::MappedAttribute;
@@ -143,7 +143,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let work = async |client: Client| {
         for (source, settings) in exports {
             let checked = check_erased(&client, EventReader::open(&source, &settings)?);
-            warn_if_unchecked(&signals.interruptible(checked).await?);
+            signals.interruptible(checked).await?;
         }
         append(args, input, &template, authorities, &client, signals).await
     };

@@ -11,7 +11,7 @@ use super::query::{check_destination, output_format};
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};
 use crate::output::{Output, escape, note};
-use crate::reports::{INVENTORY_SQL, SUBJECTS_SQL, UNMERGED_SUBJECTS_SQL, bind_subjects, distinct};
+use crate::reports::{INVENTORY_SQL, SUBJECTS_SQL, bind_subjects, distinct};
 use crate::rows::{RowFormat, integer};
 use crate::signals::Signals;
 use crate::statements::{QueryStyle, inspect_statement_rows};
@@ -88,12 +88,7 @@ impl Args {
     }
 
     /// The report's statement and its parameters.
-    async fn statement(
-        &self,
-        client: &Client,
-        subjects: &[&str],
-        format: RowFormat,
-    ) -> (String, Vec<Value>) {
+    fn statement(&self, subjects: &[&str], format: RowFormat) -> (String, Vec<Value>) {
         let period = [self.since.unwrap_or(0), self.until.unwrap_or(u64::MAX)].map(integer);
         let (condition, mut params) = match self.caller() {
             Some((column, value)) => (format!("{column} = ?"), vec![Value::String(value.clone())]),
@@ -101,21 +96,13 @@ impl Args {
         };
         params.extend(period);
         if let Some((column, _)) = self.caller().filter(|_| !self.details) {
-            let probe =
-                client.query("DESCRIBE SELECT merged FROM _access", Vec::<Value>::new()).await;
-            if probe.is_err_and(|error| error.code == ErrorCode::QuerySyntax) {
-                note("warning: the report omits writes, which this server is too old to list");
-                return (UNMERGED_SUBJECTS_SQL.replace("{caller}", column), params);
-            }
             params.push(Value::Bool(!self.reads_only));
             return (SUBJECTS_SQL.replace("{caller}", column), params);
         }
-        // A record also covers the repeats until `until_ns`. Older servers lack that column, so
-        // it is used only where it matters.
-        let latest = if self.since.is_some() { "until_ns" } else { "timestamp_ns" };
+        // A record also covers the repeats until `until_ns`.
         let sql = format!(
             "SELECT {} AS recorded, subject, seen, principal, acting_for, purpose, operation, \
-             stream, events, id AS audit_id{} FROM _access WHERE {condition} AND {latest} >= ? \
+             stream, events, id AS audit_id{} FROM _access WHERE {condition} AND until_ns >= ? \
              AND (timestamp_ns <= ? OR seen = 'incomplete') ORDER BY id, subject, stream",
             format.time_sql("timestamp"),
             if self.details { ", fingerprint, peer, \"rows\"" } else { "" },
@@ -133,7 +120,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     }
     let subjects = distinct(&args.subject);
     let report = async |client: Client| {
-        let (sql, params) = args.statement(&client, &subjects, format).await;
+        let (sql, params) = args.statement(&subjects, format);
         let style =
             QueryStyle { at: At::Now, format, raw: false, params, named_params: Vec::new() };
         let out = match &args.output {

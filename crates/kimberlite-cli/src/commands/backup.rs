@@ -51,7 +51,7 @@ pub(crate) struct Args {
     verify: bool,
 
     /// The interval between writes with --follow, from 1ms to 1h
-    #[arg(long, alias = "interval-ms", value_name = "DURATION", default_value = "1s",
+    #[arg(long, value_name = "DURATION", default_value = "1s",
           requires = "follow", value_parser = parse_interval)]
     every: Duration,
 
@@ -82,7 +82,7 @@ pub(crate) struct Args {
     connection: ConnectionOptions,
 }
 
-/// A number without a unit is in milliseconds, as the alias `--interval-ms` requires.
+/// A number without a unit is in milliseconds.
 fn parse_interval(text: &str) -> Result<Duration, String> {
     let millis = text.strip_suffix("ms").unwrap_or(text).parse().map(Duration::from_millis);
     let interval = millis.or_else(|_| time::parse_duration(text))?;
@@ -125,10 +125,6 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         let source = source.read_only(is_read_only).on_unreported(warn_of_unreported_run);
         let mut source =
             source.failing_on_gaps(|gap| note(&format!("warning: {}", escape::text(&gap.detail))));
-        if source.oldest_pending_removal_ns().await.map_err(failure)?.is_some() {
-            note("warning: compaction is pending, and this server's release sends removed events");
-            note("  upgrade it or run `kimberlite removals status --now`, then use --renew now");
-        }
         let bar = progress::entries_bar("backing up");
         let mut show = |position, goal| {
             bar.set_length(goal);
@@ -139,9 +135,6 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         let (report, mut out) = (report.map_err(failure)?, Output::stdout());
         out.line(&summary(&report))?;
         out.flush()?;
-        if store.is_renewal_postponed() {
-            warn_of_postponed_renewal();
-        }
         if !args.follow {
             return Ok(ExpectedEnd::position(report.position));
         }
@@ -170,11 +163,6 @@ fn warn_of_unreported_run(error: &Error) {
     note("  to record it, run `kimberlite removals add-backup LOCATION` on the live database");
 }
 
-fn warn_of_postponed_renewal() {
-    note("warning: the renewal is postponed until the database has compacted its removals");
-    note("  `kimberlite removals status --now` starts the compaction or names its obstacle");
-}
-
 fn summary(report: &BackupReport) -> String {
     let BackupReport { previous_position, position, timestamp_ns, written_bytes } = *report;
     format!(
@@ -185,24 +173,20 @@ fn summary(report: &BackupReport) -> String {
     )
 }
 
-/// Says when an outage begins and ends or a renewal is postponed, and nothing else: the command
-/// runs for months.
+/// Says when an outage begins and ends, and nothing else: the command runs for months.
 async fn keep_up(
     source: &mut Source,
     store: &Store,
     options: BackupOptions,
     is_unreachable: &Notify,
 ) -> Failure {
-    let (mut is_behind, mut is_postponed) = (false, store.is_renewal_postponed());
+    let mut is_behind = false;
     let mut observe = |state: Result<BackupReport, &Error>| {
         match (state, is_behind) {
             (Ok(report), true) => note(&summary(&report)),
             (Err(error), false) => note(&format!("trying again: {}", escape::text(&error.detail))),
             (Ok(report), false) => tracing::info!(report.position, "backed up"),
             (Err(error), true) => tracing::info!(%error, "trying again"),
-        }
-        if !std::mem::replace(&mut is_postponed, store.is_renewal_postponed()) && is_postponed {
-            warn_of_postponed_renewal();
         }
         is_behind = state.is_err();
         if is_behind {

@@ -71,17 +71,9 @@ async fn show(client: &Client, confirmed_date: Option<&str>) -> CliResult<()> {
     out.flush()
 }
 
-/// Prints any problem with the clock, and any suspension. Returns `None` if the server is too old
-/// to report them.
-pub(super) async fn print_warnings(
-    out: &mut Output,
-    client: &Client,
-) -> CliResult<Option<ClockStatus>> {
-    match client.clock_status().await {
-        Err(error) if error.code == ErrorCode::VersionMismatch => Ok(None),
-        Err(error) => Err(error.into()),
-        Ok(status) => write_warnings(out, &status).map(|()| Some(status)),
-    }
+/// Prints any problem with the clock, and any suspension.
+pub(super) async fn print_warnings(out: &mut Output, client: &Client) -> CliResult<()> {
+    write_warnings(out, &client.clock_status().await?)
 }
 
 fn write_warnings(out: &mut Output, status: &ClockStatus) -> CliResult<()> {

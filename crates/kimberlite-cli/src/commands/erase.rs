@@ -61,13 +61,7 @@ pub(crate) struct Args {
     prefix: Option<String>,
 
     /// Erases only the events at these offsets of the stream
-    #[arg(
-        long = "offset",
-        alias = "offsets",
-        requires = "stream",
-        value_delimiter = ',',
-        value_name = "OFFSET,..."
-    )]
+    #[arg(long = "offset", requires = "stream", value_delimiter = ',', value_name = "OFFSET,...")]
     offsets: Option<Vec<u64>>,
 
     #[command(flatten)]
@@ -155,26 +149,17 @@ async fn send(
     dry_run: bool,
 ) -> CliResult<ErasureOutcome> {
     let subjects = distinct(&args.subject);
-    if !subjects.is_empty() {
-        let mut options = EraseSubjectsOptions::default().dry_run(dry_run);
-        (options.stream, options.prefix, options.offsets) =
-            (stream, args.prefix.clone(), args.offsets.clone());
-        match client.erase_subjects(&args.reference, &subjects, &options).await {
-            // Every version can erase a single subject.
-            Err(error) if error.code == ErrorCode::VersionMismatch && subjects.len() == 1 => {}
-            Err(error) if error.code == ErrorCode::VersionMismatch => {
-                return Err(add_hint(
-                    error.into(),
-                    "upgrade all servers to erase several subjects",
-                ));
-            }
-            outcome => return Ok(outcome?),
-        }
+    if subjects.is_empty() {
+        return send_one(args, client, stream, None, dry_run).await;
     }
-    send_one(args, client, stream, subjects.first().copied(), dry_run).await
+    let mut options = EraseSubjectsOptions::default().dry_run(dry_run);
+    options.stream = stream;
+    options.prefix = args.prefix.clone();
+    options.offsets = args.offsets.clone();
+    Ok(client.erase_subjects(&args.reference, &subjects, &options).await?)
 }
 
-/// Makes the released call, whose subject blocks nothing if it has no event.
+/// Calls `erase`, whose subject does not keep the request open if it has no event.
 async fn send_one(
     args: &Args,
     client: &Client,

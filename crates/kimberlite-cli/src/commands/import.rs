@@ -20,7 +20,7 @@ use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, add_hint, escape, note, progress};
 use crate::signals::Signals;
-use crate::transfer::batches::{check_erased, explain_erased, read_batch, warn_if_unchecked};
+use crate::transfer::batches::{check_erased, explain_erased, read_batch};
 use crate::transfer::check::{FileSummary, check_in_background, in_background};
 use crate::transfer::options::{FileOptions, shell_word};
 use crate::transfer::progress_file::{ImportProgress, PrefixDigest};
@@ -338,7 +338,6 @@ async fn import(
     let result = import.run(&mut authorities, signals).await;
     progress::end(&import.bar);
     import.progress.met_others = result.as_ref().is_err_and(|e| e.code() == exit::CONFLICT);
-    warn_if_unchecked(&import.importer);
     if let skipped @ 1.. = import.importer.skipped {
         note(&format!(
             "erased events were skipped, and became empty {PLACEHOLDER} events: {skipped}"

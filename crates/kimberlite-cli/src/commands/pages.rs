@@ -27,7 +27,7 @@ pub(crate) struct Completions {
   kimberlite man --output ~/.local/share/man/man1")]
 pub(crate) struct Man {
     /// Writes pages for every subcommand and for kimberlite-server to this directory
-    #[arg(short, long, alias = "dir", value_name = "DIRECTORY")]
+    #[arg(short, long, value_name = "DIRECTORY")]
     output: Option<PathBuf>,
 }
 

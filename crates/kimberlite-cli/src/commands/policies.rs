@@ -136,15 +136,11 @@ fn days_sql(period: &str, format: RowFormat) -> String {
     }
 }
 
-/// Has the column `delete_empty` only if it is used, because older servers and scripts lack it.
+/// Has the column `delete_empty` only if it is used, to keep the table narrow.
 async fn list_query(client: &Client, format: RowFormat) -> CliResult<String> {
-    let is_used = match client.query("SELECT 1 FROM _policies WHERE delete_empty LIMIT 1", ()).await
-    {
-        Err(error) if error.code == ErrorCode::QuerySyntax => false,
-        result => result?.row_count() > 0,
-    };
+    let used = client.query("SELECT 1 FROM _policies WHERE delete_empty LIMIT 1", ()).await?;
     let (keep, expire) = (days_sql("keep_for", format), days_sql("expire_after", format));
-    let more = if is_used { ", delete_empty" } else { "" };
+    let more = if used.row_count() > 0 { ", delete_empty" } else { "" };
     Ok(format!(
         "SELECT stream, prefix, {keep}, locked, {expire}, whole_stream, pack_blocks{more} \
          FROM _policies"

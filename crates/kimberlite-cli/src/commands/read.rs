@@ -210,7 +210,7 @@ impl<'a> Pages<'a> {
         (read.max_events, read.max_bytes, read.filter) = (wanted, PAGE_BYTES, self.filter.clone());
         let page = self.client.read_with(self.stream, read).await?;
         self.limit -= page.count() as u64;
-        self.range.start = page.next_offset();
+        self.range.start = page.resume_offset();
         Ok((!page.is_empty()).then_some(page))
     }
 }

@@ -97,7 +97,7 @@ pub(super) async fn query_request(
     Ok(rows.iter().map(|(value,)| escape::text(value)).collect())
 }
 
-/// An older server lacks `_erasures`, and a token may need an actor for queries.
+/// A token may need an actor for queries, and its grants may hide a table.
 pub(super) fn is_table_unavailable(error: &Error) -> bool {
     matches!(
         error.code,

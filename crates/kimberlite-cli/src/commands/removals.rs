@@ -294,9 +294,7 @@ async fn show(client: &Client, args: &StatusArgs) -> CliResult<()> {
     } else {
         out.line("nothing has been removed")?;
     }
-    if print_warnings(&mut out, client).await?.is_none() && status.is_expiry_suspended {
-        out.line("automatic expiry is suspended; check the clock, then run `kimberlite expire`")?;
-    }
+    print_warnings(&mut out, client).await?;
     if let Some(reference) = &args.reference {
         let states = match query_request(client, STATE_SQL, reference).await {
             Err(error) if is_table_unavailable(&error) => vec!["unknown".to_owned()],

@@ -31,14 +31,7 @@ pub(crate) struct Args {
     follow: bool,
 
     /// Number of recent events to show; -f then continues without a limit
-    #[arg(
-        short = 'n',
-        long,
-        short_alias = 'l',
-        alias = "lines",
-        value_name = "COUNT",
-        default_value_t = 10
-    )]
+    #[arg(short = 'n', long, short_alias = 'l', value_name = "COUNT", default_value_t = 10)]
     limit: u64,
 
     /// Shows the events since this time instead: RFC 3339, Unix seconds, or an age such as 2h

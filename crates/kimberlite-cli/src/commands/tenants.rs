@@ -123,12 +123,12 @@ struct MoveArgs {
     new_signing_key_command: Option<KeySource>,
 
     /// Encrypts the new database with the keys in this file
-    #[arg(long, alias = "new-key-file", value_name = "FILE")]
+    #[arg(long, value_name = "FILE")]
     #[arg(conflicts_with = "new_data_key_command")]
     new_data_key_file: Option<PathBuf>,
 
     /// Runs this command, without a shell, to print the keys that encrypt the new database
-    #[arg(long, alias = "new-key-command", value_name = "COMMAND", value_parser = parse_command)]
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
     new_data_key_command: Option<KeySource>,
 
     /// Does not encrypt the new database, even if this one is encrypted

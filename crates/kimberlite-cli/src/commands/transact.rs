@@ -4,8 +4,8 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use kimberlite::{
-    AsEvent, Client, Error, ErrorCode, EventBatch, NewEvent, StreamId, Transacted, Transaction,
-    limit,
+    AppendOptions, AsEvent, Client, Error, ErrorCode, EventBatch, NewEvent, StreamId, Transacted,
+    Transaction, limit,
 };
 
 use super::append::refuse_file_name;
@@ -217,7 +217,9 @@ async fn commit(client: &Client, transaction: Transaction) -> Result<Transacted,
     let result = client.transact(transaction.clone()).await;
     match result.as_ref().err().and_then(|e| e.outcome_unknown) {
         // If that fails too, the outcome remains unknown.
-        Some(key) => client.transact_with_key(key, transaction).await.or(result),
+        Some(key) => {
+            client.transact_with(transaction, &AppendOptions::default().key(key)).await.or(result)
+        }
         None => result,
     }
 }

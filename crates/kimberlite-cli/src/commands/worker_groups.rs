@@ -21,13 +21,7 @@ pub(super) struct ParkedSelection {
     stream: Option<String>,
 
     /// Selects only the events at these offsets of the stream
-    #[arg(
-        long = "offset",
-        alias = "offsets",
-        requires = "stream",
-        value_delimiter = ',',
-        value_name = "OFFSET,..."
-    )]
+    #[arg(long = "offset", requires = "stream", value_delimiter = ',', value_name = "OFFSET,...")]
     offsets: Option<Vec<u64>>,
 }
 

@@ -16,9 +16,6 @@ pub(crate) const ACCESSES_SQL: &str = include_str!("accesses.sql");
 /// follows the period is included. If its last parameter is true, writes have rows too.
 pub(crate) const SUBJECTS_SQL: &str = include_str!("subjects.sql");
 
-/// The same without writes, for servers that cannot merge records.
-pub(crate) const UNMERGED_SUBJECTS_SQL: &str = include_str!("subjects_unmerged.sql");
-
 /// Those of the subjects that have events, and whether any of these are in an audited stream.
 pub(crate) const INVENTORY_SQL: &str = include_str!("inventory.sql");
 

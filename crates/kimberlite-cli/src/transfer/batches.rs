@@ -1,13 +1,10 @@
 //! Reads the batches of an import, and reports the events in them that this database has erased.
 
-use kimberlite::core::import::{
-    APPEND_BYTES, ImportEvent, Importer, UNCHECKED_WARNING, event_bytes,
-};
+use kimberlite::core::import::{APPEND_BYTES, ImportEvent, Importer, event_bytes};
 use kimberlite::{CallOptions, Client, Error, ErrorReason, limit};
 
 use super::reader::EventReader;
 use crate::failure::{CliResult, Failure};
-use crate::output::note;
 
 /// The next events, and the error that ended the batch early, if any.
 pub(crate) fn read_batch(
@@ -32,14 +29,14 @@ pub(crate) fn read_batch(
 }
 
 /// Fails if the rest of a valid file has an erased event.
-pub(crate) async fn check_erased(client: &Client, mut reader: EventReader) -> CliResult<Importer> {
-    let (mut importer, call) = (Importer::default(), CallOptions::default());
+pub(crate) async fn check_erased(client: &Client, mut reader: EventReader) -> CliResult<()> {
+    let (importer, call) = (Importer::default(), CallOptions::default());
     loop {
         let (events, end) = read_batch(&mut reader, None, limit::BATCH_EVENTS as usize);
         explain_erased(importer.check(client.as_core(), &events, &call).await, &reader)??;
         // An incomplete last line is not imported either.
         if events.is_empty() || end.is_err() {
-            return Ok(importer);
+            return Ok(());
         }
         // An embedded database responds at once, and signals must be noticed.
         tokio::task::yield_now().await;
@@ -60,11 +57,5 @@ pub(crate) fn explain_erased<T>(
             ))
         }
         other => Ok(other),
-    }
-}
-
-pub(crate) fn warn_if_unchecked(importer: &Importer) {
-    if importer.is_unchecked {
-        note(&format!("warning: {UNCHECKED_WARNING}"));
     }
 }

@@ -29,7 +29,7 @@ fn killed_backups_and_restores_go_on() {
     let server = server();
     let (home, client) = (Home::of(&server), client(&server));
     let stream = client.create_stream("visits", DataClass::NonPhi).unwrap();
-    let follow = ["backup", "backup", "--follow", "--interval-ms", "1"];
+    let follow = ["backup", "backup", "--follow", "--every", "1ms"];
     std::thread::scope(|scope| {
         let killer = scope.spawn(|| (0..20).for_each(|n| kill_after(home.spawn(&follow), n * 7)));
         while !killer.is_finished() {
@@ -94,7 +94,7 @@ fn repairs_and_exit_codes() {
         (&["backup", "db"], 6, "other files"),
         (&["backup", "backup", "--address", &other], 6, "contains a backup of"),
         (&["backup", "backup", "--address", &other, "--token", "wrong"], 4, "token"),
-        (&["backup", "backup", "--follow", "--interval-ms", "30000"], 2, "--timeout-ms"),
+        (&["backup", "backup", "--follow", "--every", "30000ms"], 2, "--timeout-ms"),
         (&["backup", "ftp://host/path"], 2, "s3://"),
         (&["restore", "nothing", "new"], 3, "there is no backup"),
         (&["restore", "backup", "db"], 6, "not empty"),
@@ -261,7 +261,7 @@ fn a_follower_ends_with_its_database() {
     let first = Server::start(config.clone()).unwrap();
     let home = Home::of(&first);
     // Connecting, which must succeed, gets only a third of the timeout.
-    let args = "backup backup --follow --interval-ms 50 --timeout-ms 7500";
+    let args = "backup backup --follow --every 50ms --timeout-ms 7500";
     let mut command = home.command(&args.split(' ').collect::<Vec<_>>());
     let mut follower = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
     std::io::Read::read_exact(follower.stdout.as_mut().unwrap(), &mut [0]).unwrap();

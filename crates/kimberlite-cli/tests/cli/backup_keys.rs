@@ -89,8 +89,10 @@ fn key_commands_replace_key_files() {
     failed(&run(&home, "read visits"), 4, &["key"]);
     assert!(ok(&home, "read visits --data-key-file data.keys --read-only").contains("first"));
     assert!(home.ok(&["sign", data, signing]).contains("clinic.example/db"));
-    home.ok(&["key", "convert", "db", "--key-command=cat data.keys"]);
-    assert!(home.ok(&["key", "status", "db", "--key-command=cat data.keys"]).contains("current"));
+    home.ok(&["key", "convert", "db", "--data-key-command=cat data.keys"]);
+    assert!(
+        home.ok(&["key", "status", "db", "--data-key-command=cat data.keys"]).contains("current")
+    );
     failed(&home.run(&["read", "visits", "-a", "memory:", data]), 2, &["embedded:DIRECTORY"]);
 }
 
@@ -105,7 +107,7 @@ fn a_continuous_backup_applies_a_rotated_key() {
         ok(&home, "key new new.keys");
         home.write("backup.keys", home.file("old.keys"));
         ok(&home, "append visits first --create non-phi");
-        let mut follower = home.spawn(&["backup", "backup", "-f", "--interval-ms=2", option]);
+        let mut follower = home.spawn(&["backup", "backup", "-f", "--every=2ms", option]);
         wait_until("the first run", || server.engine().backup_progress().is_some());
         let mut notes = BufReader::new(follower.stderr.take().unwrap()).lines();
         let mut replace = |keys: Vec<u8>, words| {

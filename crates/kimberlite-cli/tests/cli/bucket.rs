@@ -88,7 +88,7 @@ fn a_locked_bucket_holds_a_backup() {
         .into();
     assert_eq!(run(&["backup", to]).code, 0);
     for round in 0..3 {
-        let follow = || minio.command(&home, &["backup", to, "-f", "--interval-ms", "20"]).spawn();
+        let follow = || minio.command(&home, &["backup", to, "-f", "--every", "20ms"]).spawn();
         let followers = [follow().unwrap(), follow().unwrap()];
         client.append(scans, vec![vec![round; 6 << 20]; 2]).unwrap();
         let last = (0..200).map(|_| client.append(visits_id, ["event"]).unwrap().position).max();

@@ -250,7 +250,7 @@ fn completions_and_pages() {
         assert!(home.ok(&["completions", shell]).contains("expected-offset"), "{shell}");
     }
     assert!(home.ok(&["man"]).contains("EXIT CODES"));
-    home.ok(&["man", "--dir", "pages"]);
+    home.ok(&["man", "--output", "pages"]);
     assert!(exists(home.path("pages/kimberlite.1")));
     assert!(exists(home.path("pages/kimberlite-streams-create.1")));
     assert!(exists(home.path("pages/kimberlite-server.1")));

@@ -28,7 +28,7 @@ fn is_compressed(home: &Home) -> bool {
 /// Compressed events are read, verified, erased, backed up and restored like any others.
 #[test] // slow
 fn a_closed_database_is_compressed() {
-    for (parameters, keys) in [("", ""), ("&key_file=keys", " --key-file keys")] {
+    for (parameters, keys) in [("", ""), ("&key_file=keys", " --data-key-file keys")] {
         let home = loaded(parameters);
         let exported = home.run(&words("export visits")).out;
         home.ok(&words(&format!("compress db{keys}")));

@@ -54,7 +54,7 @@ fn residue(home: &Home) -> [bool; 4] {
 
 fn states(home: &Home, key_file: &str) -> Vec<serde_json::Value> {
     let rows =
-        json_lines(&home.ok(&["key", "status", "db", "--key-file", key_file, "-f", "ndjson"]));
+        json_lines(&home.ok(&["key", "status", "db", "--data-key-file", key_file, "-f", "ndjson"]));
     rows.iter().map(|row| row["state"].clone()).collect()
 }
 
@@ -66,9 +66,9 @@ fn no_file_has_residue() {
     assert_eq!(residue(&home), [true; 4]);
     write_keys(&home, "keys", "1");
     assert_eq!(states(&home, "keys"), ["current", "missing"]);
-    failed(&home.run(&["key", "convert", "db", "--key-file=keys"]), 4, &["line `plaintext`"]);
+    failed(&home.run(&["key", "convert", "db", "--data-key-file=keys"]), 4, &["line `plaintext`"]);
     write_keys(&home, "keys", "1p");
-    home.ok(&["key", "convert", "db", "--key-file=keys"]);
+    home.ok(&["key", "convert", "db", "--data-key-file=keys"]);
     assert_eq!(states(&home, "keys"), ["current", "unused"]);
     assert_eq!(residue(&home), [false; 4]);
     fs::remove_dir_all(home.path("db")).unwrap();
@@ -138,7 +138,7 @@ fn clients_of_a_directory_agree() {
     let first = connect(&home, Some("keys")).unwrap();
     assert_eq!([None, Some("other")].map(code), [Err(ErrorCode::KeyUnavailable); 2]);
     assert_eq!(code(Some("copy")), Ok(()));
-    failed(&home.run(&["key", "convert", "db", "--key-file=other"]), 1, &["is open"]);
+    failed(&home.run(&["key", "convert", "db", "--data-key-file=other"]), 1, &["is open"]);
     write_keys(&home, "keys", "2");
     assert_eq!(code(Some("keys")), Err(ErrorCode::KeyUnavailable));
     write_keys(&home, "keys", "21p");
@@ -195,7 +195,7 @@ fn a_rotation_leaves_no_erased_events() {
         match &server {
             Some(server) => drop(server.reload(&settings(&home)).unwrap()),
             None if way == "restart" => server = Some(Server::start(settings(&home)).unwrap()),
-            None => drop(home.ok(&["key", "convert", "db", "--key-file=keys"])),
+            None => drop(home.ok(&["key", "convert", "db", "--data-key-file=keys"])),
         }
         wait_until("the rotation", || states(&home, "keys") == ["current", "unused", "unused"]);
         assert!(!is_stored(&home), "{way}");

@@ -1,10 +1,6 @@
 //! The findings of `erase`, and the decisions of `removals resolve`.
 
-use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-
 use kimberlite_server::{Server, ServerConfig};
-use kimberlite_wire::frame::{FrameDecoder, encode_frame};
 
 use crate::common::{CommandResult, Home, TOKEN, exists, failed, has_residue, with_removal, words};
 
@@ -168,48 +164,4 @@ fn now_does_not_wait_while_removal_is_disabled() {
     let home = Home { address: server.local_addr().to_string(), ..home };
     home.ok(&words("readers delete archive"));
     failed(&run(&home, "removals status r1 --now"), 5, &["while removal is enabled"]);
-}
-
-/// Relays connections to a server, and makes them negotiate protocol version 4.
-fn as_older_server(server: SocketAddr) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let relay = |from: &TcpStream, to: &TcpStream| {
-        let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
-        std::thread::spawn(move || {
-            _ = std::io::copy(&mut from, &mut to);
-            _ = to.shutdown(Shutdown::Both);
-        });
-    };
-    std::thread::spawn(move || {
-        for mut client in listener.incoming().flatten() {
-            let (mut decoder, mut byte) = (FrameDecoder::for_client(), [0]);
-            let hello = loop {
-                client.read_exact(&mut byte).unwrap();
-                decoder.push(&byte);
-                if let Some(frame) = decoder.next().unwrap() {
-                    break frame;
-                }
-            };
-            let (body, mut frame) = ([&4u16.to_le_bytes(), &hello.body[2..]].concat(), Vec::new());
-            encode_frame(&hello.header, &mut frame, |out| out.extend(body));
-            let mut upstream = TcpStream::connect(server).unwrap();
-            upstream.write_all(&frame).unwrap();
-            relay(&client, &upstream);
-            relay(&upstream, &client);
-        }
-    });
-    address
-}
-
-/// An older server erases one subject, but never part of several.
-#[test]
-fn an_older_server_erases_only_one_subject() {
-    let server = Server::start(with_removal(ServerConfig::development(TOKEN))).unwrap();
-    let home = filled(Home { address: as_older_server(server.local_addr()), ..Home::new() });
-    let several = run(&home, "erase --subject p7 --subject lab7 --reference r1 --yes");
-    failed(&several, 1, &["upgrade all servers"]);
-    assert_eq!(remaining(&home), "p7 lab7 p9");
-    home.ok(&words("erase --subject p7 --subject p7 --stream visits --reference r1 --yes"));
-    assert_eq!(remaining(&home), "lab7 p9");
 }

@@ -109,7 +109,7 @@ fn a_hold_counts_its_events() {
     let appends = String::from_iter((0..70).map(|n| format!(" --append s{n} x")));
     home.ok(&words(&format!("transact --create phi --subject p7{appends}")));
     home.ok(&words("append s0 y z --subject p9"));
-    home.run(&words("erase --stream s0 --offsets 0,1 --reference r --yes"));
+    home.run(&words("erase --stream s0 --offset 0,1 --reference r --yes"));
     let reads = "SELECT id FROM _audit WHERE event <> 'hold_placed' AND text LIKE '%p7%' \
                  AND text NOT LIKE '%SELECT id FROM%'";
     for (scope, events) in [

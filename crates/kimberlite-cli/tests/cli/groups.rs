@@ -41,12 +41,12 @@ fn parked_events_are_replayed_and_discarded() {
     let run = |line: &str| home.run(&words(&format!("readers {line}")));
     failed(&run("parked nobody"), 3, &["no reader"]);
     failed(&run("replay plain"), 2, &["not a worker group"]);
-    failed(&run("replay billing --offsets 1"), 2, &["--stream"]);
-    failed(&run("replay billing --stream orders --offsets 1,7"), 3, &["offset 7"]);
-    assert_eq!(run("replay billing --stream orders --offsets 1").out, "replaying: 1\n");
+    failed(&run("replay billing --offset 1"), 2, &["--stream"]);
+    failed(&run("replay billing --stream orders --offset 1,7"), 3, &["offset 7"]);
+    assert_eq!(run("replay billing --stream orders --offset 1").out, "replaying: 1\n");
     assert_eq!(handle_until_parked(2, None), b"b");
     failed(&run("discard billing"), 2, &["handled: 2", "--yes"]);
-    assert_eq!(run("discard billing --stream orders --offsets 0 --yes").out, "discarded: 1\n");
+    assert_eq!(run("discard billing --stream orders --offset 0 --yes").out, "discarded: 1\n");
     assert_eq!(rows(&home, "parked billing")[0]["offset"], 2);
     assert_eq!(run("discard billing --yes").out, "discarded: 1\n");
     assert_eq!(run("rewind billing --to 0 --yes").code, 0);

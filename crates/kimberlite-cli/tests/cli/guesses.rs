@@ -10,7 +10,7 @@ fn shop() -> Home {
     home
 }
 
-/// Commands of other programs lead to ours, and earlier flags work but are not shown.
+/// Commands of other programs lead to ours.
 #[test]
 fn guesses_are_corrected() {
     let home = shop();
@@ -18,13 +18,9 @@ fn guesses_are_corrected() {
     failed(&home.run(&["-v", "serve"]), 2, &["`kimberlite dev`", "`kimberlite-server`"]);
     failed(&home.run(&["status"]), 2, &["`kimberlite cluster status`"]);
     assert_eq!(home.ok(&["streams"]), home.ok(&words("streams list --format text")));
-    for count in ["--lines", "--limit", "-n", "-l"] {
+    for count in ["--limit", "-n", "-l"] {
         assert_eq!(home.ok(&["tail", "prices", count, "1", "--format", "lines"]), "=1+2\n");
     }
-    home.ok(&words("key new keys"));
-    let status = home.ok(&words("key status db --data-key-file keys"));
-    assert_eq!(home.ok(&words("key status db --key-file keys")), status);
-    assert!(!home.ok(&["compress", "--help"]).contains("--key-file"));
     failed(&home.run(&words("backup b --follow --every 2h")), 2, &["1ms to 1h"]);
     failed(&home.run(&words("backup b --follow --every 30s")), 2, &["--timeout-ms"]);
 }

@@ -125,7 +125,7 @@ fn permanent_errors_stop_a_continuous_backup() {
     for (status, code, exit_code) in
         [(400, "ExpiredToken", 4), (403, "AccessDenied", 4), (400, "KMS.DisabledException", 1)]
     {
-        let mut command = fixture.command(&["backup", S3, "--follow", "--interval-ms", "10"]);
+        let mut command = fixture.command(&["backup", S3, "--follow", "--every", "10ms"]);
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
         fixture.store.state().faults.push_back(("", Fault::Error(status, code)));

@@ -145,7 +145,7 @@ fn a_data_directory_accepts_encryption() {
         let home = Home { address: "embedded:db?key_file=keys".into(), ..Home::new() };
         unpack(&fixture, &home.path("db"), "");
         home.write("keys", format!("{FIXTURE_KEY}\nplaintext"));
-        run(&home, "key convert db --key-file keys");
+        run(&home, "key convert db --data-key-file keys");
         home.write("keys", FIXTURE_KEY);
         assert_contents(&home, &fixture);
         continue_writing(&home);

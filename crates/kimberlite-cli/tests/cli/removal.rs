@@ -38,8 +38,8 @@ fn an_erasure_is_guarded() {
     assert_eq!(erase("--dry-run").out, preview);
     failed(&erase("--now"), 2, &["--yes"]);
     failed(&erase("--yes --address embedded:db"), 4, &["allow_removal"]);
-    failed(&erase("--yes --offsets 0"), 2, &["--stream"]);
-    failed(&erase("--yes --offsets 0 --prefix vi"), 2, &["stream"]);
+    failed(&erase("--yes --offset 0"), 2, &["--stream"]);
+    failed(&erase("--yes --offset 0 --prefix vi"), 2, &["stream"]);
     failed(&erase("--yes --receipt visits.csv"), 6, &["already exists"]);
     assert!(erase("--yes --receipt receipt").err.contains("nothing was erased"));
     failed(

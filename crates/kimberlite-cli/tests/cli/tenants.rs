@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use kimberlite::blocking::Client;
-use kimberlite::{Config, DataClass, ErrorCode};
+use kimberlite::{AppendOptions, Config, DataClass, ErrorCode};
 use kimberlite_server::{Tenants, TokenConfig};
 use kimberlite_testbed::{Cluster, OutputLines, wait_until};
 
@@ -43,7 +43,7 @@ fn a_move_is_guided() {
     failed(&run(&format!("{MOVE} new")), 2, &["--yes"]);
     failed(&run(&format!("{MOVE} new --yes")), 2, &["encrypted"]);
 
-    let keyed = format!("{MOVE} new --new-key-file new.keys");
+    let keyed = format!("{MOVE} new --new-data-key-file new.keys");
     assert!(run(&format!("{keyed} --stop-after copy")).out.contains("without --stop-after"));
     assert_eq!(run("tenants status 7").out, "tenant 7 is in use\n");
     let stopped = run(&format!("{keyed} --stop-after verify --yes"));
@@ -150,7 +150,7 @@ impl Load {
         while unsettled.is_some() || !self.is_stopped.load(Ordering::SeqCst) {
             let events = [format!("{name}-{count}")];
             let result = match unsettled {
-                Some(key) => client.append_with_key(key, stream, events),
+                Some(key) => client.append_with(stream, events, &AppendOptions::default().key(key)),
                 None => client.append(stream, events),
             };
             if let Err(error) = result {

@@ -68,7 +68,6 @@ pub(super) async fn blocking_events(
 ) -> Result<BlockingEvents, Error> {
     let request = Request::DescribeGroup(DescribeGroupRequest { name: name.to_string() });
     let answer = client.backend.call(request, Default::default(), call, None).await?;
-    let detail = "the server is too old to list blocking events; upgrade it";
     let entries = answer.tags.get(tag::BLOCKING_EVENTS);
     let convert = |entry: BlockingEntry| BlockingEvent {
         stream: StreamId(entry.event.stream_id),
@@ -80,7 +79,8 @@ pub(super) async fn blocking_events(
         error_type: entry.error_type,
         waiting: entry.waiting,
     };
-    let entries = entries.ok_or_else(|| Error::new(ErrorCode::VersionMismatch, detail))?;
+    let entries =
+        entries.ok_or_else(|| Error::protocol("the response omits the blocking events"))?;
     Ok(BlockingEvents { events: entries.into_iter().map(convert).collect() })
 }
 

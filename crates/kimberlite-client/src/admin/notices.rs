@@ -14,12 +14,9 @@ pub(super) async fn pending_readers(
     call: &CallOptions,
 ) -> Result<ErasureReaders, Error> {
     let request = PendingReadersRequest { reference: reference.into() };
-    match client.request(Request::PendingReaders(request), call).await {
-        Ok(Response::PendingReaders(body)) => Ok(ErasureReaders { readers: body.readers }),
-        Ok(other) => Err(unexpected_response(&other)),
-        // The server predates removal notices.
-        Err(error) if error.code == ErrorCode::VersionMismatch => Ok(ErasureReaders::default()),
-        Err(error) => Err(error),
+    match client.request(Request::PendingReaders(request), call).await? {
+        Response::PendingReaders(body) => Ok(ErasureReaders { readers: body.readers }),
+        other => Err(unexpected_response(&other)),
     }
 }
 

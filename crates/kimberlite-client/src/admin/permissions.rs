@@ -9,8 +9,7 @@ use crate::config::CallOptions;
 use crate::types::unexpected_response;
 
 impl Client {
-    /// What this client may read, for the CLI. An older server cannot say, so everything is
-    /// reported as allowed.
+    /// What this client may read, for the CLI.
     #[doc(hidden)]
     pub async fn describe_permissions(&self) -> Result<DescribePermissionsResponse, Error> {
         describe(self, &CallOptions::default()).await
@@ -21,19 +20,8 @@ pub(super) async fn describe(
     client: &Client,
     call: &CallOptions,
 ) -> Result<DescribePermissionsResponse, Error> {
-    match client.request(Request::DescribePermissions(DescribePermissionsRequest {}), call).await {
-        Ok(Response::DescribePermissions(body)) => Ok(body),
-        Ok(other) => Err(unexpected_response(&other)),
-        Err(error) if matches!(error.code, ErrorCode::VersionMismatch | ErrorCode::Protocol) => {
-            Ok(DescribePermissionsResponse {
-                may_query: true,
-                may_read_events: true,
-                may_read_audit: true,
-                may_read_ledger: true,
-                audit_stream_id: 0,
-                has_grants: false,
-            })
-        }
-        Err(error) => Err(error),
+    match client.request(Request::DescribePermissions(DescribePermissionsRequest {}), call).await? {
+        Response::DescribePermissions(body) => Ok(body),
+        other => Err(unexpected_response(&other)),
     }
 }

@@ -1,7 +1,6 @@
 //! A verification that succeeds only if it has covered every copy of a stream.
 
 use bytes::Bytes;
-use kimberlite_wire::constant::CLOCK_PROTOCOL_VERSION;
 use kimberlite_wire::{
     Error, ErrorCode, Request, Response, Tagged, VerifyRequest, VerifyResponse, tag,
 };
@@ -40,11 +39,9 @@ pub(super) async fn verify_cluster(
     } else if let Some(member) = tags.or_default(tag::SKIPPED_MEMBERS).first() {
         let detail = format!("could not verify the copy at {member}");
         Err(Error::new(ErrorCode::ClusterUnavailable, detail))
-    } else if client.backend.protocol_version() < CLOCK_PROTOCOL_VERSION.into() {
-        let detail = "the server does not report which members it has verified; upgrade it";
-        Err(Error::new(ErrorCode::VersionMismatch, detail))
     } else {
-        let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).unwrap_or(found.count);
+        let missing = || Error::protocol("the response to verify omits unhashed_writers");
+        let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).ok_or_else(missing)?;
         Ok(VerifiedStream { count: found.count, head: found.head.to_vec(), unhashed_writers })
     }
 }

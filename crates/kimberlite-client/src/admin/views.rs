@@ -43,11 +43,7 @@ pub(super) async fn drop_view(
 pub(super) async fn list_views(client: &Client, call: &CallOptions) -> Result<ViewList, Error> {
     let sql = "SELECT name, sql, columns, version, created_by, created_ns FROM _views";
     let mut views = Vec::new();
-    let result = match client.query(sql, &[], At::Now, call).await {
-        // The server predates views.
-        Err(error) if error.code == ErrorCode::QuerySyntax => return Ok(ViewList { views }),
-        result => result?,
-    };
+    let result = client.query(sql, &[], At::Now, call).await?;
     for row in result.rows() {
         views.push(ViewInfo {
             name: row.str(0)?.to_string(),

@@ -44,10 +44,7 @@ impl<C: Calls> Command<'_, C> {
         {
             let condition = SubjectCondition::new(subject, progress.end_offset());
             let append = common.history_position(progress.position).condition(condition);
-            match self.calls.append(events, earlier, append).await {
-                Err(error) if error.code == ErrorCode::VersionMismatch => {}
-                second => result = second,
-            }
+            result = self.calls.append(events, earlier, append).await;
         }
         let error = match result {
             Ok(result) if result.repeated == Some(true) => repeat_conflict(),

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use kimberlite_wire::constant::CLOCK_PROTOCOL_VERSION;
 use kimberlite_wire::rows::ValueRef;
 use kimberlite_wire::{Error, EventBatch, Value};
 
@@ -86,10 +85,6 @@ impl Calls for DirectCalls<'_> {
     ) -> Result<AppendResult, Error> {
         let Scope { stream, subject, .. } = self.scope;
         let mut events = events.clone();
-        // Older servers cannot check the position.
-        if self.client.backend.protocol_version() < CLOCK_PROTOCOL_VERSION.into() {
-            options.read_position = 0;
-        }
         if let Some(request_id) = options.request_id.take() {
             options.idempotent = true;
             events = with_ids(&events, &request_id)?;

@@ -53,12 +53,8 @@ impl<C: Calls> Command<'_, C> {
                 0 => self.first_page(progress, known_offset).await,
                 _ => self.next_page(progress).await,
             };
-            let is_checked = !progress.has(AGGREGATE_UNCHECKED);
             match read {
                 Ok((page, progress)) => return self.finish_page(page, progress).await,
-                Err(error) if error.code == ErrorCode::VersionMismatch && is_checked => {
-                    progress.flags |= AGGREGATE_UNCHECKED;
-                }
                 Err(error) if error.reason() == ErrorReason::HistoryChanged => {
                     progress.conflicts = progress.conflicts.saturating_add(1);
                     if progress.conflicts
@@ -87,11 +83,7 @@ impl<C: Calls> Command<'_, C> {
         let read = read.before_offset(saved.end_offset());
         // The snapshot may come from an aggregate that skips removed events.
         let is_strict = !saved.has(AGGREGATE_SKIP_REMOVED);
-        let mut last = self.read(saved, read.clone().whole_history(is_strict)).await;
-        if last.as_ref().is_err_and(|error| error.code == ErrorCode::VersionMismatch) {
-            last = self.read(saved, read).await;
-        }
-        let last = match last {
+        let last = match self.read(saved, read.whole_history(is_strict)).await {
             Ok(page) if page.count() > 0 && page.place(0) == (offset, time) => page,
             Err(error) if !invalidates_snapshot(&error) => return Err(error),
             _ => return Ok(None),
@@ -108,17 +100,7 @@ impl<C: Calls> Command<'_, C> {
         let flags = saved.flags | AGGREGATE_STARTED;
         let mut progress = Progress { flags, position, resume_offset: saved.end_offset(), ..saved };
         self.find_earlier_request(&mut progress, &last).await?;
-        let mut read = self.next_page(progress).await;
-        if read.as_ref().is_err_and(|error| error.code == ErrorCode::VersionMismatch) {
-            let removals = self.removals(position, saved.end_offset()).await?;
-            if removals.first.is_some() {
-                return Ok(None);
-            }
-            progress.position = removals.position;
-            progress.flags |= AGGREGATE_UNCHECKED;
-            read = self.next_page(progress).await;
-        }
-        match read {
+        match self.next_page(progress).await {
             Err(error) if error.code == ErrorCode::Removed => Ok(None),
             read => read.map(Some),
         }

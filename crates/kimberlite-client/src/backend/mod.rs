@@ -223,17 +223,6 @@ impl Backend {
         }
     }
 
-    /// The version that was negotiated with the last server; before the first, the client's own.
-    pub(crate) fn protocol_version(&self) -> u16 {
-        match &self.shared.kind {
-            BackendKind::Server(server) => server.protocol_version(),
-            #[cfg(feature = "local")]
-            BackendKind::Embedded(_) => kimberlite_wire::PROTOCOL_VERSION,
-            #[cfg(not(target_family = "wasm"))]
-            BackendKind::Direct(_) => kimberlite_wire::PROTOCOL_VERSION,
-        }
-    }
-
     /// The identity of the database, for which a client may first have to reach a server.
     pub(crate) async fn connected_log_id(&self, options: &CallOptions) -> Result<[u8; 16], Error> {
         self.process().check()?;

@@ -47,7 +47,7 @@ pub(super) fn is_uri(text: &str) -> bool {
 }
 
 /// Whether this is a non-empty URI reference (RFC 3986). Characters beyond ASCII pass (RFC 3987),
-/// because released programs expect such a source back unchanged.
+/// so that a stored source with such characters is exported unchanged.
 pub(super) fn is_reference(text: &str) -> bool {
     let bytes = text.as_bytes();
     let is_valid = |(at, byte): (usize, &u8)| match byte {

@@ -10,6 +10,6 @@ mod json_lines;
 
 pub use event::{ImportEvent, check_attributes, event_bytes};
 pub use exports::{COMMIT_EXTENSION, identify, identity};
-pub use importer::{APPEND_BYTES, Importer, UNCHECKED_WARNING, append_settled};
+pub use importer::{APPEND_BYTES, Importer, append_settled};
 pub use json_lines::{JsonLines, check_json, never_null};
 pub use kimberlite_wire::ExportedEvent;

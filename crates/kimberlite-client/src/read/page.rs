@@ -66,16 +66,6 @@ impl Page {
         self.end_offset.max(self.next_offset)
     }
 
-    /// Deprecated name of [`Page::resume_offset`].
-    pub fn next_offset(&self) -> u64 {
-        self.resume_offset()
-    }
-
-    /// Deprecated name of [`Page::stream_end_offset`].
-    pub fn end_offset(&self) -> u64 {
-        self.stream_end_offset()
-    }
-
     /// Whether no transaction or append continues after this event of a subscription's page.
     pub fn ends_transaction(&self, index: usize) -> bool {
         let positions = self.origins.positions();

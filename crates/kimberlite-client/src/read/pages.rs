@@ -48,7 +48,7 @@ impl Pages {
         self
     }
 
-    /// Reads only the events that pass a filter; see [`crate::Client::read_filtered`].
+    /// Reads only the events that pass a filter.
     pub fn with_filter(mut self, filter: EventFilter) -> Pages {
         (self.next.filter, self.read_ahead) = (Some(filter), None);
         self
@@ -83,7 +83,7 @@ impl Pages {
         // A page that reaches the end is not followed by a read-ahead: events may come until the
         // next call, which must return them.
         if let Some(worked) = worked
-            && page.next_offset() < page.end_offset()
+            && page.resume_offset() < page.stream_end_offset()
             && self.next.is_plain()
         {
             let Pages { backend, stream, next, options, .. } = &*self;

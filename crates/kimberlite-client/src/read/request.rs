@@ -26,7 +26,7 @@ impl RequestedEvents {
         &self,
         backend: &Backend,
         max_bytes: u64,
-        mut from_disk: bool,
+        from_disk: bool,
         history_position: u64,
         options: &CallOptions,
     ) -> Result<Answer, Error> {
@@ -38,18 +38,12 @@ impl RequestedEvents {
         let bound = backend.options().max_response_bytes.min(limit::READ_BYTES);
         let max_bytes = if max_bytes == 0 { bound } else { max_bytes.min(bound) };
         let (stream_id, min_position, stale) = (stream.0, options.min_position, options.stale);
-        loop {
-            let read =
-                ReadRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale };
-            let request = Tagged::from(Request::Read(read))
-                .with(tag::FROM_DISK, from_disk)
-                .with(tag::HISTORY_POSITION, history_position);
-            match backend.call(request, Bytes::new(), options, None).await {
-                // A server without `from_disk` has no block cache either.
-                Err(e) if from_disk && e.code == ErrorCode::VersionMismatch => from_disk = false,
-                result => return result,
-            }
-        }
+        let read =
+            ReadRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale };
+        let request = Tagged::from(Request::Read(read))
+            .with(tag::FROM_DISK, from_disk)
+            .with(tag::HISTORY_POSITION, history_position);
+        backend.call(request, Bytes::new(), options, None).await
     }
 
     /// Calls `visit` with each block of the response. Returns the stream's next offset and the

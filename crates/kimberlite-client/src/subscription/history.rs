@@ -83,8 +83,8 @@ async fn compare(
     let request = CheckHistoryRequest { place, timestamp_ns, last_timestamp_ns: 0 };
     match check_history(backend, request, options).await {
         Ok(body) => Ok(body.timestamp_ns),
-        // The server predates the operation, or has lost a segment that is no longer needed here.
-        Err(e) if matches!(e.code, ErrorCode::VersionMismatch | ErrorCode::Corruption) => Ok(0),
+        // The server has lost a segment that is no longer needed here.
+        Err(e) if e.code == ErrorCode::Corruption => Ok(0),
         Err(e) => Err(e),
     }
 }

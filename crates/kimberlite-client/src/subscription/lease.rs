@@ -187,7 +187,7 @@ impl ReaderLease {
         Box::pin(async move { Ok(backend.call(request, Bytes::new(), &options, None).await?.body) })
     }
 
-    /// False if in doubt, as with a server that predates the operation.
+    /// False if the check fails.
     async fn has_same_filter(&self, deadline_ms: u64) -> bool {
         let check = CheckReaderRequest { name: self.name.clone(), owner: self.owner };
         let response = self.request(Request::CheckReader(check).into(), deadline_ms).await;
@@ -245,18 +245,12 @@ impl ReaderLease {
         let advances = place > lock(&self.state).committed;
         let (owner, place) = (self.owner, if advances { place } else { Place::default() });
         let (seen_position, seen_timestamp_ns) = self.history.newest_entry();
-        let call = |request: Tagged<_>| self.backend.call(request, Bytes::new(), options, None);
         let commit = CommitReaderRequest { name: self.name.clone(), owner, place, release };
-        let mut plain = Tagged::from(Request::CommitReader(commit));
-        plain.tags.set_unless_default(tag::ACCEPT_GAP, self.accepts_gap);
-        let checked = plain
-            .clone()
+        let mut request = Tagged::from(Request::CommitReader(commit))
             .with(tag::SEEN_POSITION, seen_position)
             .with(tag::SEEN_TIMESTAMP_NS, seen_timestamp_ns);
-        match call(checked).await {
-            Err(e) if e.code == ErrorCode::VersionMismatch => call(plain).await.map(drop),
-            result => result.map(drop),
-        }
+        request.tags.set_unless_default(tag::ACCEPT_GAP, self.accepts_gap);
+        self.backend.call(request, Bytes::new(), options, None).await.map(drop)
     }
 
     async fn send(&self, place: Place, release: bool, options: &CallOptions) -> Result<(), Error> {

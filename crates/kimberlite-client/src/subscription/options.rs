@@ -126,7 +126,7 @@ impl SubscribeOptions {
 
     /// The commit time of the last event that the application processed; 0 for none. Subscribing
     /// fails with OFFSET_OUT_OF_RANGE if the database has lost that event, or if the start would
-    /// skip a later one, and with VERSION_MISMATCH if the server is too old to tell.
+    /// skip a later one.
     pub fn last_timestamp_ns(self, last_timestamp_ns: u64) -> SubscribeOptions {
         SubscribeOptions { last_timestamp_ns, ..self }
     }

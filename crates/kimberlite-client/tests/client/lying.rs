@@ -186,7 +186,7 @@ fn a_server_without_room() {
         let e = client.append(STREAM, any, batch(), &NONE).expect_err("there is no room");
         assert_eq!((e.code, e.outcome_unknown.is_none()), (ErrorCode::Storage, no_effect), "{e:?}");
         let key = AppendKey { producer_id: 5, sequence: 1 };
-        let again = client.append_with_key(key, STREAM, any, batch(), &NONE);
+        let again = client.append_with(STREAM, batch(), &AppendOptions::default().key(key), &NONE);
         assert_eq!(again.expect_err("there is no room").outcome_unknown, Some(key));
     }
 }
@@ -276,19 +276,6 @@ fn local_verification_trusts_no_server() {
     assert!(found.valid && found.count == 3);
 }
 
-/// An old server cannot check a saved commit time, which must not look like a successful check.
-#[test]
-fn an_old_server_cannot_check_the_last_timestamp() {
-    let client =
-        client_of(|_| (flag::MORE, reply(&Response::Subscribe(Default::default())).1, Vec::new()));
-    let options = kimberlite_client::SubscribeOptions::stream(STREAM, 0u64).last_timestamp_ns(1);
-    let error = client.subscribe_with(options, &NONE).unwrap_err();
-    assert!(
-        error.code == ErrorCode::VersionMismatch && error.detail.contains("last_timestamp_ns"),
-        "{error}"
-    );
-}
-
 fn blocks_from(from_offset: u64, end: u64) -> Vec<u8> {
     let (all, _) = blocks(1, 1, 0..end);
     let (before, _) = blocks(1, 1, 0..from_offset.min(end));
@@ -322,95 +309,6 @@ fn a_lagging_member_is_no_restored_backup() {
     }
 }
 
-/// A server of the protocol's first version never gets attributes, which it would take for a defect.
-#[test]
-fn an_old_server_gets_no_attributes() {
-    let client = client_of(|request| match request {
-        Request::Append(append) => {
-            reply(&Response::Append(AppendResponse { count: append.count, ..Default::default() }))
-        }
-        _ => error(22),
-    });
-    let typed = EventBatch::from_events([NewEvent::new("a").event_type("t")]).expect("fits");
-    let refused = client.append(STREAM, ExpectedOffset::Any, typed, &NONE).expect_err("too old");
-    assert!(refused.code == ErrorCode::VersionMismatch && refused.outcome_unknown.is_none());
-    let plain = EventBatch::from_events(["a"]).expect("fits");
-    client.append(STREAM, ExpectedOffset::Any, plain, &NONE).expect("as before");
-}
-
-/// A server without the ledger would report its operations as a protocol violation.
-#[test]
-fn an_old_server_gets_no_ledger_operations() {
-    for protocol_version in [1, 2] {
-        let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let address = listener.local_addr().expect("an address").to_string();
-        thread::spawn(move || {
-            while let Ok((socket, _)) = listener.accept() {
-                let welcome = HelloResponse { protocol_version, ..welcome() };
-                thread::spawn(move || serve(socket, &welcome, &|_| error(22)));
-            }
-        });
-        let client = Client::connect(Config::new([address]).token("x")).expect("it greets");
-        let signed = client.signed_checkpoint(&Default::default(), &NONE);
-        for Error { code, detail, .. } in
-            [signed, client.prove(STREAM, 0, &NONE)].map(Result::unwrap_err)
-        {
-            assert!(code == ErrorCode::VersionMismatch && detail.contains("upgrade"), "{detail}");
-        }
-    }
-}
-
-/// A server of version 3 would reject the flag that asks for packed entries.
-#[test]
-fn an_old_server_is_not_asked_to_pack() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("an address").to_string();
-    thread::spawn(move || {
-        while let Ok((socket, _)) = listener.accept() {
-            let welcome = HelloResponse { protocol_version: 3, ..welcome() };
-            let copied = |_: &Request| reply(&Response::CopyLog(Default::default()));
-            thread::spawn(move || serve(socket, &welcome, &copied));
-        }
-    });
-    let client = Client::connect(Config::new([address]).token("x")).expect("it greets");
-    client.copy_packed_log(&Default::default(), &NONE).expect("sent without the flag");
-}
-
-/// A server of version 3 cannot check a caller's `read_position`. Aggregates do without theirs.
-#[test]
-fn an_old_server_gets_no_read_position() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("an address").to_string();
-    thread::spawn(move || {
-        while let Ok((socket, _)) = listener.accept() {
-            let welcome = HelloResponse { protocol_version: 3, ..welcome() };
-            let appended = |request: &Request| match request {
-                Request::Append(_) => reply(&Response::Append(AppendResponse {
-                    count: 1,
-                    position: 10,
-                    ..Default::default()
-                })),
-                _ => error(22),
-            };
-            thread::spawn(move || serve(socket, &welcome, &appended));
-        }
-    });
-    let client = Client::connect(Config::new([address]).token("x")).expect("it greets");
-    let event = || EventBatch::from_events(["a"]).expect("fits");
-    let derived = AppendOptions::default().read_position(9);
-    let refused = client.append_with(STREAM, event(), &derived, &NONE).expect_err("too old");
-    assert!(refused.code == ErrorCode::VersionMismatch && refused.outcome_unknown.is_none());
-    assert!(refused.detail.contains("read_position"), "{refused}");
-
-    let (stream, append) = (StreamRef::Id(STREAM), AppendOptions::default());
-    let scope = Scope { stream: &stream, subject: None, append: &append };
-    let loaded = Progress { flags: AGGREGATE_DECIDE, position: 9, ..Progress::default() };
-    let (client, stop) = (client.to_async(), Stop::default());
-    let stepped = block_on(step(&client, &stop, scope, loaded, Some(event()), &NONE));
-    let (_, progress) = stepped.expect("a plain append");
-    assert_eq!((progress.flags, progress.commit_position), (AGGREGATE_COMMITTED, 10));
-}
-
 /// A column that is short, or has no text, is an error: wrappers trust a page's values.
 #[test]
 fn malformed_attributes_are_refused() {
@@ -431,12 +329,4 @@ fn malformed_attributes_are_refused() {
         let refused = client.read(STREAM, 0, 1, 0, &NONE).expect_err("malformed");
         assert!(refused.code == ErrorCode::Protocol && refused.detail.contains("column"));
     }
-}
-
-/// A server from before `wait_for_reader` is recognized by its version, and gets no request.
-#[test]
-fn an_older_server_cannot_wait_for_a_reader() {
-    let error = client_of(|_| error(0)).wait_for_reader("billing", 1, &NONE).unwrap_err();
-    assert_eq!(error.code, ErrorCode::VersionMismatch, "{error}");
-    assert!(error.detail.contains("wait_for_reader"), "{error}");
 }

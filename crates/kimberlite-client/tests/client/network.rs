@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    CallOptions, Config, Error, ErrorCode, EventBatch, ExpectedOffset, Stop, StreamId, block_on,
+    AppendOptions, CallOptions, Config, Error, ErrorCode, EventBatch, ExpectedOffset, Stop,
+    StreamId, block_on,
 };
 use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::{
@@ -217,7 +218,7 @@ fn deadlines_fire_in_silence() {
     proxy.black_hole(false);
     proxy.cut();
     for _ in 0..2 {
-        let done = client.append_with_key(key, s, ExpectedOffset::Any, number(1), &NONE);
+        let done = client.append_with(s, number(1), &AppendOptions::default().key(key), &NONE);
         assert_eq!(done.expect("settled").first_offset, 1);
     }
     assert_eq!(numbers(&client, s), [0, 1]);
@@ -247,7 +248,9 @@ fn a_stopped_append_tells_its_key() {
     proxy.black_hole(false);
     proxy.cut();
     let key = e.outcome_unknown.expect("it was sent");
-    let done = client.append_with_key(key, s, any, number(1), &NONE).expect("settled");
+    let done = client
+        .append_with(s, number(1), &AppendOptions::default().key(key), &NONE)
+        .expect("settled");
     assert_eq!(done.first_offset, 1);
     assert_eq!(numbers(&client, s), [0, 1]);
 }

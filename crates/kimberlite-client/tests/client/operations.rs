@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kimberlite_client::{
-    AppendKey, At, CallOptions, DataClass, ErrorCode, EventBatch, ExpectedOffset, Value, ValueRef,
-    VerifiedHead, block_on, genesis_of, verify_blocks,
+    AppendKey, AppendOptions, At, CallOptions, DataClass, ErrorCode, EventBatch, ExpectedOffset,
+    Value, ValueRef, VerifiedHead, block_on, genesis_of, verify_blocks,
 };
 use kimberlite_testbed::{TIMEOUT, test_size, wait_for};
 
@@ -37,7 +37,10 @@ fn appends_and_reads() {
 
         let page = client.read(s, 0, 1000, 0, &NONE).expect("a page");
         assert_eq!(texts(&page), expected(0..100));
-        assert_eq!((page.first_offset(), page.next_offset(), page.end_offset()), (0, 100, 100));
+        assert_eq!(
+            (page.first_offset(), page.resume_offset(), page.stream_end_offset()),
+            (0, 100, 100)
+        );
         assert_eq!(page.timestamps()[0], first.timestamp_ns);
         assert_eq!(page.timestamps()[99], second.timestamp_ns);
         assert_eq!(page.ends()[99] as usize, page.data().len());
@@ -373,7 +376,7 @@ fn a_key_appends_once() {
         let producer_id = client.open_producer(&NONE).expect("a producer");
         let key = AppendKey { producer_id, sequence: 1 };
         let append = |key, range: std::ops::Range<u64>| {
-            client.append_with_key(key, s, ExpectedOffset::Any, events(range), &NONE)
+            client.append_with(s, events(range), &AppendOptions::default().key(key), &NONE)
         };
         let first = append(key, 0..5).expect("done");
         assert_eq!(append(key, 0..5).ok(), Some(first));
@@ -395,8 +398,9 @@ fn a_key_of_zero_is_refused() {
             [(0, 0, "key.producer_id"), (0, 1, "key.producer_id"), (producer_id, 0, "key.sequence")]
         {
             let key = AppendKey { producer_id, sequence };
-            let any = ExpectedOffset::Any;
-            let e = client.append_with_key(key, s, any, events(0..1), &NONE).expect_err("no key");
+            let e = client
+                .append_with(s, events(0..1), &AppendOptions::default().key(key), &NONE)
+                .expect_err("no key");
             assert_eq!((e.code, e.outcome_unknown), (ErrorCode::InvalidArgument, None));
             assert!(e.detail.contains(named), "{}", e.detail);
         }
@@ -415,7 +419,7 @@ fn an_own_producer_lives_on() {
         let append = |sequence: u64| {
             let key = AppendKey { producer_id, sequence };
             let batch = events(sequence..sequence + 1);
-            client.append_with_key(key, s, ExpectedOffset::Any, batch, &NONE)
+            client.append_with(s, batch, &AppendOptions::default().key(key), &NONE)
         };
         let done: Vec<_> = (1..=many).map(|sequence| append(sequence).expect("done")).collect();
         // From the newest to the oldest and back: no repeat closes the window for another.

@@ -22,9 +22,10 @@ fn only_survivors_keep_their_origin() {
             [of.written_by, of.acting_for, of.purpose].iter().flatten().count()
         }))
     };
-    for (from, expected) in [(0, &[0, 3, 3, 0][..]), (1, &[3, 3, 0]), (3, &[0])] {
-        let subscription =
-            client.subscribe_filtered(s, from, EventFilter::default(), &NONE).unwrap();
+    for (from, expected) in [(0u64, &[0, 3, 3, 0][..]), (1, &[3, 3, 0]), (3, &[0])] {
+        let options =
+            kimberlite_client::SubscribeOptions::stream(s, from).filter(EventFilter::default());
+        let subscription = client.subscribe_with(options, &NONE).unwrap();
         assert_eq!(origins(subscription.next(None).unwrap().unwrap()), expected);
     }
 }

@@ -3,9 +3,7 @@
 
 use std::ffi::c_char;
 
-use kimberlite_client::import::{
-    ImportEvent, Importer, JsonLines, UNCHECKED_WARNING, check_attributes,
-};
+use kimberlite_client::import::{ImportEvent, Importer, JsonLines, check_attributes};
 use kimberlite_client::record::{FieldValue, put_field};
 use kimberlite_client::{CallOptions, Client, Page, StreamId};
 use kimberlite_wire::{CompletionKind, Error, ErrorCode, ErrorReason, NewEvent};
@@ -163,8 +161,6 @@ impl Batch {
         for value in [offset, end, new_events, skipped + importer.skipped, first_line, number] {
             put_field(&mut record, "", FieldValue::Number(value))?;
         }
-        let warning = if importer.is_unchecked { UNCHECKED_WARNING } else { "" };
-        put_field(&mut record, "", FieldValue::Bytes(warning.as_bytes()))?;
         Ok(record)
     }
 

@@ -100,7 +100,7 @@ pub unsafe extern "C" fn kmb_read_into(
         read_out.write(KmbReadInto {
             first_offset: page.first_offset(),
             next_offset: page.first_offset() + count as u64,
-            end_offset: page.end_offset(),
+            end_offset: page.stream_end_offset(),
             position: page.position(),
             data_len: data_len as u64,
             // A page holds far fewer events than 2^32.

@@ -55,8 +55,8 @@ async fn read_all(
         if count == 0 || (bytes > 0 && bytes + data_bytes > limit::READ_BYTES) {
             return Ok(pages);
         }
-        next_offset = page.next_offset();
-        let at_end = next_offset >= page.end_offset();
+        next_offset = page.resume_offset();
+        let at_end = next_offset >= page.stream_end_offset();
         events += count;
         bytes += data_bytes;
         pages.push(page);

@@ -107,8 +107,8 @@ pub(crate) fn step_pointer(page: Page, aggregate: KmbAggregate) -> ResultPointer
         ends: page.ends().as_ptr(),
         lens: page.lens().as_ptr(),
         timestamps: page.timestamps().as_ptr(),
-        next_offset: page.next_offset(),
-        end_offset: page.end_offset(),
+        next_offset: page.resume_offset(),
+        end_offset: page.stream_end_offset(),
         position: page.position(),
     };
     OwnedPage::new(public, (page, aggregate)).into_pointer()

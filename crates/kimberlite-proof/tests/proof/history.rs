@@ -1,7 +1,7 @@
 //! Whole histories.
 
 use kimberlite_proof::{
-    Deletion, EventRange, Expire, HistoryVerifier, LedgerEntry, LedgerRecord, Policy, Restore,
+    Deletion, EventRange, Expire, HistoryVerifier, LedgerEntry, Policy, Restore,
 };
 use kimberlite_wire::block::{BlockHeader, content_hash};
 use kimberlite_wire::{DataClass, ErrorCode};
@@ -247,19 +247,4 @@ fn deletions_are_checked() {
     ] {
         rejected(with(&[&expired, &LedgerEntry::Delete(forged)]), "delete record does not match");
     }
-}
-
-/// The released enum keeps its five variants, and rejects a newer record instead of misreading it.
-#[test]
-fn the_original_records_can_be_matched_exhaustively() {
-    use LedgerRecord as R;
-    let policy = Policy { stream_id: STREAM, keep_for_ms: 7, ..Policy::default() };
-    let bytes = R::Policy(policy.clone()).encode();
-    assert_eq!(bytes, LedgerEntry::Policy(policy.clone()).encode());
-    match R::decode(&bytes).unwrap() {
-        R::Policy(decoded) => assert_eq!(decoded, policy),
-        R::Head(_) | R::Erase(_) | R::Restore(_) | R::Expire(_) => panic!("another record"),
-    }
-    let newer = LedgerEntry::DeletingPolicy(policy).encode();
-    assert_eq!(R::decode(&newer).unwrap_err().code, ErrorCode::VersionMismatch);
 }

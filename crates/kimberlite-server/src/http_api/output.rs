@@ -130,7 +130,7 @@ pub(super) fn problem_response(problem: &Problem) -> Response<ResponseBody> {
     let mut response = response(problem.status, problem::MEDIA_TYPE, json.bytes.into());
     let headers = response.headers_mut();
     if problem.error.is_retryable() {
-        let seconds = problem.error.retry_delay_ms().div_ceil(1_000).max(1);
+        let seconds = problem.error.retry_after_ms.div_ceil(1_000).max(1);
         headers.insert(header::RETRY_AFTER, seconds.into());
     }
     if problem.status == StatusCode::UNAUTHORIZED {

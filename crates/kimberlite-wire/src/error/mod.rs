@@ -113,11 +113,6 @@ impl Error {
         self.code.is_retryable()
     }
 
-    /// How long to wait before the next attempt; 0 if unspecified.
-    pub const fn retry_delay_ms(&self) -> u32 {
-        self.retry_after_ms
-    }
-
     /// The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT.
     pub fn stream_id(&self) -> Option<u64> {
         self.stream_id.map(NonZeroU64::get)

@@ -7,7 +7,6 @@ import dataclasses
 import gzip
 import io
 import os
-import warnings
 from collections.abc import AsyncIterable, Callable, Iterable, Iterator, Sized
 from functools import partial
 from io import BufferedIOBase
@@ -339,14 +338,11 @@ async def import_events(
         state = ImportState(first, end, 0, 0, 0, 0, info.stream_id, may_resume, skips, is_check=0)
         if batches.rewind():
             await _check(stream, batches, state._replace(is_check=1))
-        warning = ""
         while batch := await batches.next(stream.step):
             result = await stream.step(
                 import_batch(stream.client, state, batches.file_name, batch, stream.timeout_ms)
             )
             state = state.after(result)
-            if not warning and (warning := result.text()):
-                warnings.warn(warning, RuntimeWarning, stacklevel=2)
             done = state.offset - first
             reporter.report(
                 Progress(done, batches.total_events, batches.bytes, batches.total_bytes)

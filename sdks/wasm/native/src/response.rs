@@ -68,7 +68,7 @@ fn of_error(error: &Error) -> CallResponse {
     let numbers = [
         u64::from(error.number),
         u64::from(error.is_retryable()),
-        u64::from(error.retry_delay_ms()),
+        u64::from(error.retry_after_ms),
         error.value,
         u64::from(key.is_some()),
         key.map_or(0, |key| key.producer_id),

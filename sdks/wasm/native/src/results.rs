@@ -17,11 +17,11 @@ pub fn of_page(page: &Page) -> CallResponse {
     let numbers = [
         page.count() as u64,
         page.first_offset(),
-        page.end_offset(),
+        page.stream_end_offset(),
         page.position(),
         u64::from(columns.set()),
         page.data().len() as u64,
-        page.next_offset(),
+        page.resume_offset(),
         origins.stream_ids().len() as u64,
     ];
     let pieces = [

@@ -126,7 +126,7 @@ pub fn programs(builds: &Builds<'_>, target: &Target, folder: &Path) -> Result<P
     // The command tells both itself, so that they fit it.
     let here = builds.here();
     let program = builds.folder(here, Artifact::Programs)?.join(here.program("kimberlite"));
-    quiet(Command::new(&program).args(["man", "--dir"]).arg(tree.join("share/man/man1")))?;
+    quiet(Command::new(&program).args(["man", "--output"]).arg(tree.join("share/man/man1")))?;
     for (shell, path) in COMPLETIONS {
         let text = quiet(Command::new(&program).args(["completions", shell]))?;
         files::write(&tree.join(path), &text)?;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kimberlite::{
-    AppendKey, EventFilter, ExpireOptions, Offset, PlaceHoldOptions, SetPolicyOptions,
-    SignedCheckpointOptions, SubscribeOptions, Transaction,
+    AppendKey, AppendOptions, EventFilter, ExpireOptions, Offset, PlaceHoldOptions,
+    SetPolicyOptions, SignedCheckpointOptions, SubscribeOptions, Transaction,
 };
 use kimberlite_proof::verify_proof;
 use kimberlite_testbed::wait_for;
@@ -139,13 +139,20 @@ fn a_frozen_tenant_accepts_only_retries() {
     let opened = block_on(site.old().engine().handle(&caller, open, Default::default(), None));
     let kimberlite_wire::Response::OpenProducer(opened) = opened.unwrap().body else { panic!() };
     let key = AppendKey { producer_id: opened.producer_id, sequence: 1 };
-    let first = site.client(MOVING).append_with_key(key, stream, ["once"]).unwrap();
+    let first = site
+        .client(MOVING)
+        .append_with(stream, ["once"], &AppendOptions::default().key(key))
+        .unwrap();
     site.move_to("new", MoveStage::Verified).unwrap();
     site.restart();
 
     let (client, position) = (site.client(MOVING), site.old().engine().position());
-    assert_eq!(client.append_with_key(key, stream, ["once"]), Ok(first));
-    assert_moved(client.append_with_key(AppendKey { sequence: 2, ..key }, stream, ["new"]));
+    assert_eq!(client.append_with(stream, ["once"], &AppendOptions::default().key(key)), Ok(first));
+    assert_moved(client.append_with(
+        stream,
+        ["new"],
+        &AppendOptions::default().key(AppendKey { sequence: 2, ..key }),
+    ));
     assert_moved(client.append(stream, ["new"]));
     assert_moved(client.transact(Transaction::new().append(stream, ["new"])));
     assert_moved(client.create_stream("more", DataClass::NonPhi));
@@ -179,7 +186,7 @@ fn a_frozen_tenant_accepts_only_retries() {
     site.move_to("new", MoveStage::Removed).unwrap();
     let server = site.serve("new");
     let moved = connect(&server, MOVING, "operator").unwrap();
-    assert_eq!(moved.append_with_key(key, stream, ["once"]), Ok(first));
+    assert_eq!(moved.append_with(stream, ["once"], &AppendOptions::default().key(key)), Ok(first));
 }
 
 /// A client that stays connected learns of the move from every kind of call, in every stage.

@@ -259,7 +259,7 @@ async fn copy(
             encoder.push(&mut bytes, &event, &attributes)?;
             target.write(&bytes)?;
         }
-        bar.set_position(page.next_offset() - range.start);
+        bar.set_position(page.resume_offset() - range.start);
     }
     // An incomplete raw file must not get its end mark.
     if is_open_ended && let Err(failure) = check_stream_end(client, stream).await {
@@ -295,7 +295,7 @@ async fn copy_to_parquet(
         for (event, attributes) in page.events_with_attributes() {
             file.push(&mut out, &export_parquet::row(&event, &attributes, unit)?)?;
         }
-        bar.set_position(page.next_offset() - range.start);
+        bar.set_position(page.resume_offset() - range.start);
     }
     if is_open_ended {
         check_stream_end(client, stream).await?;

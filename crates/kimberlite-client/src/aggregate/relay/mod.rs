@@ -149,25 +149,17 @@ impl<'a> Calls for StepCalls<'a> {
         };
         let attributes = self.attributes(events, earlier, id_prefix)?;
         let since_offset = options.conditions.first().map(|condition| condition.since_offset);
-        let request = |read_position| {
-            [
-                Bytes(b"append"),
-                Number(options.expected_offset.or(since_offset).unwrap_or(0)),
-                Number(read_position),
-                Number(options.history_position),
-                Number(options.create_stream.is_some().into()),
-                Number(id_prefix.is_some().into()),
-                Bytes(request_id.as_bytes()),
-                Bytes(&attributes),
-            ]
-        };
-        match self.outcomes.call(&request(options.read_position)).await {
-            // Older servers cannot check the position, and nothing was sent to them.
-            Err(e) if e.code == ErrorCode::VersionMismatch && options.read_position != 0 => {
-                self.outcomes.call(&request(0)).await
-            }
-            outcome => outcome,
-        }?;
+        let request = [
+            Bytes(b"append"),
+            Number(options.expected_offset.or(since_offset).unwrap_or(0)),
+            Number(options.read_position),
+            Number(options.history_position),
+            Number(options.create_stream.is_some().into()),
+            Number(id_prefix.is_some().into()),
+            Bytes(request_id.as_bytes()),
+            Bytes(&attributes),
+        ];
+        self.outcomes.call(&request).await?;
         let appended = Appended {
             first_offset: self.outcomes.fields.number()?,
             count: u32::try_from(events.len()).map_err(|_| malformed())?,

@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_wire::session::{Call, CallId, CallKind, NamedStream, SessionConfig};
-use kimberlite_wire::{Actor, Error, ErrorCode, PROTOCOL_VERSION, Request, Response, Role, Tagged};
+use kimberlite_wire::{Actor, Error, ErrorCode, Request, Response, Role, Tagged};
 
 pub(crate) use self::driver::SessionDriver;
 use self::response_buffer::ResponseBuffer;
@@ -111,12 +111,6 @@ impl ServerBackend {
 
     pub(crate) fn cached_stream_id(&self, name: &str) -> Option<u64> {
         self.driver.drive(|calls, _| calls.session.cached_stream_id(name))
-    }
-
-    pub(crate) fn protocol_version(&self) -> u16 {
-        let welcomed =
-            self.driver.drive(|calls, _| Some(calls.session.welcome()?.protocol_version));
-        welcomed.unwrap_or(PROTOCOL_VERSION)
     }
 
     pub(crate) fn is_cluster(&self) -> bool {

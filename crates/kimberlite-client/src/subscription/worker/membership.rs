@@ -183,7 +183,7 @@ impl Membership {
     async fn run(self: Arc<Self>, mut request: GroupHeartbeatRequest, call: CallOptions) {
         let result = self.send_heartbeats(&mut request, call).await;
         // A server that has received the last report repeats the notice.
-        let is_reported = result.is_ok() && self.state().scheduler.has_group_state;
+        let is_reported = result.is_ok();
         let overdue = self.state().scheduler.search().and_then(|s| s.overdue.first().copied());
         if let Some(Place { position, .. }) = overdue.filter(|_| !is_reported) {
             let group = &*self.group;
@@ -260,14 +260,8 @@ impl Membership {
             Response::GroupHeartbeat(response) if is_consistent(&response) => response,
             other => return Err(unexpected_response(&other)),
         };
-        let group_state = answer.tags.get(tag::GROUP_STATE);
-        if group_state.is_none() && request.group_id == 0 {
-            let group = &*self.group;
-            tracing::warn!(
-                group,
-                "events with a subject are not parked until every server is upgraded"
-            );
-        }
+        let missing = || Error::protocol("the response to a heartbeat omits the group's state");
+        let group_state = answer.tags.get(tag::GROUP_STATE).ok_or_else(missing)?;
         if request.group_id == 0 && !response.same_filter {
             let group = &*self.group;
             tracing::warn!(group, "new filter: the group does not advance until an event matches");

@@ -172,9 +172,6 @@ impl WorkerSource {
                 (None, Err(error)) if !is_temporary(&error) => {
                     scheduler.settle(HandlerOutcome::Failed, error.code.name(), now_ms);
                 }
-                (None, Ok(None)) if !scheduler.has_group_state => {
-                    scheduler.settle(HandlerOutcome::Handled, "", now_ms);
-                }
                 // The server knows whether a missing event was erased or has expired.
                 (None, _) => scheduler.postpone_replay(now_ms),
             }

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
-use kimberlite_wire::{EventOutcome, ParkedEntry, ParkedQueue, Place, WaitingEvent};
+use kimberlite_wire::{EventOutcome, ParkedQueue, Place, WaitingEvent};
 
 #[derive(Clone, Default, PartialEq)]
 enum Key {
@@ -193,21 +193,5 @@ impl SubjectQueues {
                 .extend(earlier.remove(id).map(|old| (*id, SubjectQueue { replay: 0, ..old })));
         }
         self.index();
-    }
-
-    /// [`SubjectQueues::apply`] for a server that has only single parked events.
-    pub(super) fn apply_replays(&mut self, replays: Vec<ParkedEntry>, outcomes: &[EventOutcome]) {
-        let queue = |ParkedEntry { partition, event, replay, .. }| {
-            let next = vec![event];
-            ParkedQueue {
-                id: event,
-                partition,
-                replay,
-                was_parked: true,
-                next,
-                ..Default::default()
-            }
-        };
-        self.apply(replays.into_iter().map(queue).collect(), outcomes, &[]);
     }
 }

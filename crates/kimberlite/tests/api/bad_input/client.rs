@@ -4,8 +4,8 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use kimberlite::core::{
-    At, CallOptions, Client, Config, ConnectOptions, ExpectedOffset, StreamId, VerifiedHead,
-    block_on, blocking, genesis_of, verify_blocks,
+    AppendOptions, At, CallOptions, Client, Config, ConnectOptions, ExpectedOffset, StreamId,
+    VerifiedHead, block_on, blocking, genesis_of, verify_blocks,
 };
 use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig};
 use kimberlite_wire::constant::ANY_OFFSET;
@@ -274,7 +274,7 @@ fn appends(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(
         t,
         f,
-        append_with_key(key(0, 1), stream, any, batch(), &NONE),
+        append_with(stream, batch(), &AppendOptions::default().key(key(0, 1)), &NONE),
         "producer 0",
         InvalidArgument,
         ["key.producer_id is 0"]
@@ -282,7 +282,7 @@ fn appends(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(
         t,
         f,
-        append_with_key(key(1, 0), stream, any, batch(), &NONE),
+        append_with(stream, batch(), &AppendOptions::default().key(key(1, 0)), &NONE),
         "sequence 0",
         InvalidArgument,
         ["key.sequence is 0"]
@@ -290,7 +290,7 @@ fn appends(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(
         t,
         f,
-        append_with_key(key(u64::MAX, u64::MAX), stream, any, batch(), &NONE),
+        append_with(stream, batch(), &AppendOptions::default().key(key(u64::MAX, u64::MAX)), &NONE),
         "another producer",
         ProducerExpired,
         ["18446744073709551615"]

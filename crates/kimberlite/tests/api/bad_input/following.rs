@@ -200,8 +200,20 @@ pub fn of_client(t: &mut Table) {
         c.1.acting_for("a", "\t")
     });
     both!(t, c, transact(Transaction::new(), &NONE), "no appends", "appends is empty");
-    both!(t, c, read_filtered(s, 0, nameless(), 1, 0, &NONE), "an empty type", "types[0]");
-    both!(t, c, subscribe_filtered(s, 0, nameless(), &NONE), "an empty type", "types[0]");
+    both!(
+        t,
+        c,
+        read_with(s, &ReadOptions::from_offset(0u64).filter(nameless()), &NONE),
+        "an empty type",
+        "types[0]"
+    );
+    both!(
+        t,
+        c,
+        subscribe_with(SubscribeOptions::stream(s, 0u64).filter(nameless()), &NONE),
+        "an empty type",
+        "types[0]"
+    );
     both!(t, c, follow(0, nameless(), &NONE), "an empty type", "types[0]");
     both!(t, c, reader("", 0, EventFilter::default(), &NONE), "no name", "name is empty");
     both!(t, c, list_readers(&CallOptions::timeout_ms(0)), "no time", "timeout_ms is 0");
@@ -396,12 +408,24 @@ pub fn of_friendly(t: &mut Table, c: (&Client, &blocking::Client), s: StreamId) 
     both!(
         t,
         c,
-        transact_with_key(key, Transaction::new().append(s, ["x"])),
+        transact_with(Transaction::new().append(s, ["x"]), &AppendOptions::default().key(key)),
         "no number",
         "sequence is 0"
     );
-    both!(t, c, read_filtered(s, Offset::START, nameless(), 1), "an empty type", "types[0]");
-    both!(t, c, subscribe_filtered(s, Offset::START, nameless()), "an empty type", "types[0]");
+    both!(
+        t,
+        c,
+        read_with(s, ReadOptions::from_offset(Offset::START).filter(nameless())),
+        "an empty type",
+        "types[0]"
+    );
+    both!(
+        t,
+        c,
+        subscribe_with(SubscribeOptions::stream(s, Offset::START).filter(nameless())),
+        "an empty type",
+        "types[0]"
+    );
     both!(t, c, follow(0, nameless()), "an empty type", "types[0]");
     both!(t, c, reader("", EventFilter::default()), "no name", "name is empty");
     let forward = || ReadOptions::default().before_offset(0_u64);

@@ -2,8 +2,8 @@
 
 use kimberlite::core::block_on;
 use kimberlite::{
-    AppendKey, At, CallOptions, Client, Config, ConnectOptions, DataClass, ErrorCode, Offset,
-    StreamId, blocking,
+    AppendKey, AppendOptions, At, CallOptions, Client, Config, ConnectOptions, DataClass,
+    ErrorCode, Offset, StreamId, blocking,
 };
 
 use super::table::Table;
@@ -107,7 +107,7 @@ fn calls(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(
         t,
         f,
-        append_with_key(key, stream, ["x"]),
+        append_with(stream, ["x"], &AppendOptions::default().key(key)),
         "sequence 0",
         InvalidArgument,
         ["key.sequence is 0"]

@@ -114,7 +114,7 @@ impl Scheduler {
     pub(crate) fn apply_heartbeat(
         &mut self,
         (request, tags): (&GroupHeartbeatRequest, &HeartbeatTags),
-        (response, state): (GroupHeartbeatResponse, Option<GroupState>),
+        (response, state): (GroupHeartbeatResponse, GroupState),
         sent_ms: u64,
     ) {
         self.lease_ends_ms = sent_ms + READER_LEASE_MS;
@@ -123,7 +123,7 @@ impl Scheduler {
         if self.is_rebalancing {
             self.heartbeat_ms = self.heartbeat_ms.min(sent_ms + COMMIT_MS);
         }
-        let is_logged = !tags.report.is_passive || state.is_none();
+        let is_logged = !tags.report.is_passive;
         if is_logged {
             (self.changes[2], self.commit_ms) = (self.changes[1], sent_ms);
         }
@@ -139,11 +139,7 @@ impl Scheduler {
         self.waiting.retain(|waiting| is_kept(waiting.partition));
         self.outcomes.retain(|outcome| is_kept(outcome.partition));
         self.failures.retain(|_, failure| is_kept(failure.partition));
-        self.has_group_state = state.is_some();
-        match state {
-            Some(state) => self.apply_state(state, &gained, &tags.report),
-            None => self.queues.apply_replays(response.replays, &self.outcomes),
-        }
+        self.apply_state(state, &gained, &tags.report);
         let mut failures = std::mem::take(&mut self.failures);
         failures.retain(|event, failure| {
             self.partitions.iter().any(|p| p.number == failure.partition && p.place <= *event)

@@ -63,8 +63,6 @@ pub(super) struct Job {
     pub(super) delivered_ms: Option<u64>,
     /// How often the handler has exceeded its deadline.
     pub(super) overruns: u32,
-    /// Whether later events would have to wait for the first one if it were parked.
-    pub(super) is_ordered: bool,
 }
 
 impl Job {
@@ -92,16 +90,14 @@ impl Announcement {
 
 impl Scheduler {
     fn start(&mut self, kind: JobKind, event: Place, items: Vec<Item>, max_items: usize) -> Offer {
-        let (last_removal, delivered_ms, is_ordered) = (self.last_removal, None, false);
         self.job = Some(Job {
             kind,
             event,
             items,
             max_items,
-            last_removal,
-            delivered_ms,
+            last_removal: self.last_removal,
+            delivered_ms: None,
             overruns: 0,
-            is_ordered,
         });
         Offer::Taken
     }
@@ -135,12 +131,7 @@ impl Scheduler {
         }
         let max_items = if is_alone { 1 } else { self.policy.batch_size() };
         let offer = self.admit(JobKind::Events, item);
-        let offer =
-            offer.unwrap_or_else(|| self.start(JobKind::Events, event, vec![item], max_items));
-        if let Some(job) = &mut self.job {
-            job.is_ordered = subject.is_some() || self.queues.orders_streams;
-        }
-        offer
+        offer.unwrap_or_else(|| self.start(JobKind::Events, event, vec![item], max_items))
     }
 
     /// Puts an event behind the parked one of its subject, or else pauses its partition.

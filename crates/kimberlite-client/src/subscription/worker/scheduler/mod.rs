@@ -132,8 +132,7 @@ pub(super) struct Scheduler {
     /// committed until the handler has accepted an event. Notices pass any filter,
     /// so they do not count.
     may_commit: bool,
-    /// Whether the server stores attempts and waiting events. The next three come from it.
-    pub(super) has_group_state: bool,
+    /// This field and the next two come from the last response to a heartbeat.
     may_wait: bool,
     last_removal: u64,
     crash_position: u64,

@@ -101,7 +101,7 @@ impl Scheduler {
         }
         let is_final =
             outcome == HandlerOutcome::Park || (counts && self.is_exhausted(job.kind, first.event));
-        if is_final && self.may_park(job) {
+        if is_final && !job.is_notice() {
             self.park(job.kind, first);
         }
     }
@@ -133,11 +133,6 @@ impl Scheduler {
         let attempts = self.failures.get(&event).map_or(0, |failure| failure.attempts);
         self.policy.parks(attempts)
             || (attempts > 0 && matches!(kind, JobKind::Replay { was_parked: true, .. }))
-    }
-
-    /// An older server cannot make a subject's later events wait, so retries continue instead.
-    fn may_park(&self, job: &Job) -> bool {
-        !job.is_notice() && (self.has_group_state || !job.is_ordered)
     }
 
     pub(super) fn park(&mut self, kind: JobKind, item: Item) {
@@ -187,7 +182,7 @@ impl Scheduler {
         {
             self.announcement = None;
             self.count_failure(&job, item, true, HANDLER_TIMEOUT, now_ms);
-            if self.is_exhausted(job.kind, item.event) && self.may_park(&job) {
+            if self.is_exhausted(job.kind, item.event) && !job.is_notice() {
                 self.park(job.kind, item);
                 job.items.clear();
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use kimberlite_wire::constant::READER_LEASE_MS;
-use kimberlite_wire::{GroupHeartbeatRequest, GroupHeartbeatResponse, HandlerOutcome};
+use kimberlite_wire::{GroupHeartbeatRequest, GroupHeartbeatResponse, GroupState, HandlerOutcome};
 
 use super::heartbeats::HeartbeatTags;
 use super::*;
@@ -101,14 +101,17 @@ impl Model {
 
     fn heartbeat(&mut self) {
         if let Some((request, tags, response, sent_ms)) = self.response.take() {
-            return self.scheduler.apply_heartbeat((&request, &tags), (response, None), sent_ms);
+            let state = GroupState { may_wait: true, ..GroupState::default() };
+            return self.scheduler.apply_heartbeat((&request, &tags), (response, state), sent_ms);
         }
         if self.now_ms < self.scheduler.heartbeat_ms() {
             return;
         }
         let mut request = GroupHeartbeatRequest::default();
         let tags = self.scheduler.fill_heartbeat(&mut request, self.now_ms);
-        self.store(&request);
+        if !tags.report.is_passive {
+            self.store(&request);
+        }
         let mut response = GroupHeartbeatResponse { same_filter: true, ..Default::default() };
         for at in 0..self.stored.len() {
             if self.stored[at].epoch == 0 && !self.fault(2) {
@@ -262,24 +265,5 @@ fn an_overdue_event_is_rechecked() {
         assert_eq!(model.scheduler.search().is_some(), settled_ms > 2);
         let tags = model.scheduler.fill_heartbeat(&mut Default::default(), settled_ms);
         assert_eq!(tags.report.overdue == event_of(0), settled_ms > 2);
-    }
-}
-
-/// A server without queues would let a subject's later events overtake a parked one, so only an
-/// event without a subject is parked there.
-#[test]
-fn an_older_server_gets_no_parked_event_with_a_subject() {
-    for subject in [None, Some("patient/1")] {
-        let mut model = Model { now_ms: 1, ..Model::new(1, 1, 1) };
-        model.heartbeat();
-        model.heartbeat();
-        let scheduler = &mut model.scheduler;
-        scheduler.plan_feed(1, false);
-        scheduler.offer_event(model.log[0].unwrap(), subject, event_of(0), 1);
-        scheduler.mark_delivered(1);
-        scheduler.settle(HandlerOutcome::Park, "Invalid", 1);
-        let mut request = GroupHeartbeatRequest::default();
-        scheduler.fill_heartbeat(&mut request, 2);
-        assert_eq!(request.outcomes.len(), usize::from(subject.is_none()));
     }
 }
