@@ -250,7 +250,7 @@ fn completions_and_pages() {
         assert!(home.ok(&["completions", shell]).contains("expected-offset"), "{shell}");
     }
     assert!(home.ok(&["man"]).contains("EXIT CODES"));
-    home.ok(&["man", "--dir", "pages"]);
+    home.ok(&["man", "--output", "pages"]);
     assert!(exists(home.path("pages/kimberlite.1")));
     assert!(exists(home.path("pages/kimberlite-streams-create.1")));
     assert!(exists(home.path("pages/kimberlite-server.1")));
@@ -278,10 +278,8 @@ fn tls() {
         key_file: home.path("server.key"),
         client_ca_file: None,
     };
-    let config = kimberlite_server::ServerConfig {
-        tls: Some(tls),
-        ..kimberlite_server::ServerConfig::development(crate::common::TOKEN)
-    };
+    let mut config = kimberlite_server::ServerConfig::development(crate::common::TOKEN);
+    config.tls = Some(tls);
     let server = kimberlite_server::Server::start(config).expect("a server starts");
     let address = format!("tls://localhost:{}", server.local_addr().port());
     let home = Home { address, ..home };

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kimberlite::{
-    AppendKey, EventFilter, ExpireOptions, Offset, PlaceHoldOptions, SetPolicyOptions,
-    SignedCheckpointOptions, SubscribeOptions, Transaction,
+    AppendKey, AppendOptions, EventFilter, ExpireOptions, Offset, PlaceHoldOptions,
+    SetPolicyOptions, SignedCheckpointOptions, SubscribeOptions, Transaction,
 };
 use kimberlite_proof::verify_proof;
 use kimberlite_testbed::wait_for;
@@ -139,13 +139,20 @@ fn a_frozen_tenant_accepts_only_retries() {
     let opened = block_on(site.old().engine().execute(&caller, open.into(), Default::default(), None, false));
     let kimberlite_wire::Response::OpenProducer(opened) = opened.unwrap().body else { panic!() };
     let key = AppendKey { producer_id: opened.producer_id, sequence: 1 };
-    let first = site.client(MOVING).append_with_key(key, stream, ["once"]).unwrap();
+    let first = site
+        .client(MOVING)
+        .append_with(stream, ["once"], &AppendOptions::default().key(key))
+        .unwrap();
     site.move_to("new", MoveStage::Verified).unwrap();
     site.restart();
 
     let (client, position) = (site.client(MOVING), site.old().engine().position());
-    assert_eq!(client.append_with_key(key, stream, ["once"]), Ok(first));
-    assert_moved(client.append_with_key(AppendKey { sequence: 2, ..key }, stream, ["new"]));
+    assert_eq!(client.append_with(stream, ["once"], &AppendOptions::default().key(key)), Ok(first));
+    assert_moved(client.append_with(
+        stream,
+        ["new"],
+        &AppendOptions::default().key(AppendKey { sequence: 2, ..key }),
+    ));
     assert_moved(client.append(stream, ["new"]));
     assert_moved(client.transact(Transaction::new().append(stream, ["new"])));
     assert_moved(client.create_stream("more", DataClass::NonPhi));
@@ -179,7 +186,7 @@ fn a_frozen_tenant_accepts_only_retries() {
     site.move_to("new", MoveStage::Removed).unwrap();
     let server = site.serve("new");
     let moved = connect(&server, MOVING, "operator").unwrap();
-    assert_eq!(moved.append_with_key(key, stream, ["once"]), Ok(first));
+    assert_eq!(moved.append_with(stream, ["once"], &AppendOptions::default().key(key)), Ok(first));
 }
 
 /// A client that stays connected learns of the move from every kind of call, in every stage.
@@ -229,9 +236,13 @@ fn a_subscription_ends_with_the_move() {
 #[test]
 fn obstacles_are_found_before_the_copy() {
     let mut site = Site::new();
-    let changes: [(fn(&mut ServerSettings), _, _); 4] = [
+    let changes: [(fn(&mut ServerConfig), _, _); 4] = [
         (|it| it.signing = Default::default(), ErrorCode::KeyUnavailable, "signing key"),
-        (|it| it.removal_tokens.clear(), ErrorCode::PermissionDenied, "allow_removal"),
+        (
+            |it| it.tokens.iter_mut().for_each(|token| token.allow_removal = false),
+            ErrorCode::PermissionDenied,
+            "allow_removal",
+        ),
         (|it| it.removal.enabled = false, ErrorCode::PermissionDenied, "[removal]"),
         (|it| it.allow_delete_tenant = false, ErrorCode::PermissionDenied, "allow_delete_tenant"),
     ];
@@ -239,7 +250,7 @@ fn obstacles_are_found_before_the_copy() {
         let mut settings = site.settings("db");
         change(&mut settings);
         site.server = None;
-        site.server = Some(Server::start_with(settings).unwrap());
+        site.server = Some(Server::start(settings).unwrap());
         assert_refused(site.move_to("new", MoveStage::Removed), code, words);
         assert!(!site.place.path("new.restoring").exists());
     }
