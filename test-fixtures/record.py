@@ -81,7 +81,7 @@ REMOVALS = [
     "sign --output protected.checkpoint",
     "backup protected-backup --key-file keys",
     "expire --yes",
-    "erase --stream charts --offsets 2 --reference request-80 --yes",
+    "erase --stream charts --offset 2 --reference request-80 --yes",
     "erase --subject patient/1 --reference request-81 --yes --receipt protected.proof",
     "backup protected-backup --key-file keys",
 ]
@@ -127,6 +127,30 @@ FEATURE_WIRE = [
     "follow --prefix claims --skip-expired --limit 3",
     "readers blocking payments",
     "readers skip payments --stream claims --offset 0 --yes",
+]
+
+ERASURES = "embedded:erasures?signing_key_file=sign.key&allow_removal=true"
+ERASURE_WRITES = [
+    # With a signing key, the stream hashes the writers of events without attributes.
+    "append notes unattributed --create non-phi",
+    "append labs a1 --create phi --subject patient/11",
+    "append labs b1 --subject patient/12",
+    "append labs a2 --subject patient/11",
+    "append labs c1 --subject patient/13",
+    "append labs Zq7-copied --subject patient/14",
+    "holds place case-13 --subject patient/13",
+    # This marks the subject's surviving event.
+    "erase --stream labs --offset 0 --reference request-100 --yes --now",
+    "erase --subject patient/12 --reference request-101 --yes --now",
+    # The hold keeps this request open.
+    "erase --subject patient/13 --reference request-102 --yes",
+]
+ERASURE_READS = [
+    ["query", "SELECT id, timestamp_ns, subject, text, written_by FROM labs"],
+    ["query", "SELECT id, text FROM labs WHERE subject = 'patient/14'"],
+    ["query", "SELECT id, text, written_by FROM notes"],
+    ["query", "SELECT * FROM _removals"],
+    ["query", "SELECT * FROM _holds"],
 ]
 
 
@@ -274,6 +298,35 @@ def record_features(output: Path) -> None:
     pack("features-cluster/member-1/data", output / "features-member")
 
 
+def record_erasures(output: Path) -> None:
+    """Writes a directory with the data of member format 5, its backup, a proof and a statement."""
+    for command in [write for write in WRITES if "filler" not in write] + ERASURE_WRITES:
+        try:
+            run(ERASURES, *command.split())
+        except subprocess.CalledProcessError as error:
+            if error.returncode != EXIT_KEPT:
+                raise
+    run(ERASURES, "removals", "statement", "request-101", "--output", "erasures.statement")
+    with kimberlite.Client.connect([ERASURES], 1) as client:
+        # The audit record of this query has encrypted findings.
+        list(client.query("SELECT id FROM labs WHERE subject = ?/*found*/", ["patient/14"]))
+        # Copies of events are added to the runs in the background.
+        deadline = time.monotonic() + TIMEOUT_S
+        while not any(b"Zq7-copied" in it.read_bytes() for it in Path("erasures").glob("index-*")):
+            if time.monotonic() > deadline:
+                sys.exit("the index has no copies")
+            time.sleep(0.1)
+    run(ERASURES, "sign", "--output", "erasures.checkpoint")
+    run(ERASURES, "prove", "notes", "0", "--output", "erasures.proof")
+    last_started_ns = time.time_ns()
+    run(ERASURES, "backup", "erasures-backup")
+    for name in ("erasures", "erasures-backup"):
+        pack(name, output / name)
+    for suffix in ("checkpoint", "proof", "statement"):
+        shutil.copy(f"erasures.{suffix}", output)
+    describe(ERASURES, output / "erasures.jsonl", ERASURE_READS, last_started_ns)
+
+
 def record_frames(directory: str, commands: list[str], output: Path) -> None:
     """Serves a directory, and writes each command followed by its frames."""
     with server(f"--data-dir {directory} --listen 127.0.0.1:0") as address:
@@ -313,6 +366,7 @@ def record(output: Path) -> None:
     pack("cluster/member-1/data", output / "member")
     record_protected(output)
     record_features(output)
+    record_erasures(output)
 
 
 if __name__ == "__main__":

@@ -124,18 +124,124 @@ fn assert_continued(home: &Home) {
     run(home, "verify");
 }
 
-/// A data directory opens from its checkpoints and footers, and from its segments alone.
+/// The ways to get a database from a fixture.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Opening {
+    FromCheckpoint,
+    FromSegments,
+    FromBackup,
+    ReadOnly,
+}
+
+/// Continues to use a writable database, given the path of its fixture.
+type Continuation = fn(&Home, &Path);
+
+/// The recorded directories, each with its backup and what must still work in it.
+const DIRECTORIES: [(&str, Option<&str>, Continuation); 5] = [
+    ("database", Some("backup"), use_database),
+    ("protected", Some("protected-backup"), use_protected),
+    ("erasures", Some("erasures-backup"), use_erasures),
+    // Their features need a server, so other tests continue them.
+    ("format-3", None, |_, _| {}),
+    ("features", None, |_, _| {}),
+];
+
+/// However a release's directory is opened, it has the recorded heads and events, its proofs and
+/// statements verify, and its rules still apply.
 #[test] // slow
-fn a_data_directory_opens_and_accepts_writes() {
-    for fixture in fixtures("database") {
-        for prefix in ["", "segment"] {
-            let home = Home::new();
-            unpack(&fixture, &home.path("db"), prefix);
-            assert_contents(&home, &fixture);
-            continue_writing(&home);
-            assert_continued(&home);
+fn every_directory_opens_in_every_way() {
+    use Opening::{FromBackup, FromCheckpoint, FromSegments, ReadOnly};
+    for (name, backup, continuation) in DIRECTORIES {
+        for fixture in fixtures(name) {
+            for opening in [FromCheckpoint, FromSegments, FromBackup, ReadOnly] {
+                if opening == FromBackup && backup.is_none() {
+                    continue;
+                }
+                println!("{fixture:?} {opening:?}");
+                let home = open(&fixture, backup, opening);
+                assert_contents(&home, &fixture);
+                verify_evidence(&home, &fixture);
+                if opening != ReadOnly {
+                    continuation(&home, &fixture);
+                }
+            }
         }
     }
+}
+
+fn open(fixture: &Path, backup: Option<&str>, opening: Opening) -> Home {
+    let is_encrypted = fixture.ends_with("protected");
+    let access = if opening == Opening::ReadOnly { "read_only" } else { "allow_removal" };
+    let keys = if is_encrypted { "&key_file=keys" } else { "" };
+    let home = Home { address: format!("embedded:db?{access}=true{keys}"), ..Home::new() };
+    home.write("keys", FIXTURE_KEY);
+    home.write("sign.pub", include_str!("../../../../test-fixtures/proofs/sign.pub"));
+    match opening {
+        Opening::FromCheckpoint | Opening::ReadOnly => unpack(fixture, &home.path("db"), ""),
+        Opening::FromSegments => unpack(fixture, &home.path("db"), "segment"),
+        Opening::FromBackup => {
+            unpack(&fixture.with_file_name(backup.unwrap()), &home.path("backup"), "");
+            let keys = if is_encrypted { " --key-file keys" } else { "" };
+            run(&home, &format!("restore backup db{keys}"));
+        }
+    }
+    home
+}
+
+/// Verifies the signed checkpoint, proof and statement that were recorded with a directory.
+fn verify_evidence(home: &Home, fixture: &Path) {
+    let Ok(checkpoint) = fs::read_to_string(fixture.with_extension("checkpoint")) else { return };
+    home.write("checkpoint", &checkpoint);
+    let verified = home.run(&words("verify --signed-checkpoint checkpoint --public-key sign.pub"));
+    // An erasure in `protected` has rewritten the block of one signed event that remains.
+    let expected = if fixture.ends_with("protected") { (7, 1) } else { (0, 0) };
+    let unverifiable = verified.out.matches("UNVERIFIABLE").count();
+    assert_eq!((verified.code, unverifiable), expected, "{verified:?}");
+
+    let origin = checkpoint.lines().next().unwrap();
+    let kinds =
+        if fixture.ends_with("erasures") { &["proof", "statement"][..] } else { &["proof"] };
+    for kind in kinds {
+        home.write(kind, fs::read(fixture.with_extension(kind)).unwrap());
+        run(home, &format!("verify --proof {kind} --public-key sign.pub --origin {origin}"));
+    }
+}
+
+fn use_database(home: &Home, _fixture: &Path) {
+    continue_writing(home);
+    assert_continued(home);
+}
+
+/// The hold and the policies still protect their events, and the erasure request is still open.
+fn use_protected(home: &Home, fixture: &Path) {
+    continue_writing(home);
+    run(home, "erase --subject patient/3 --reference request-82 --yes");
+    assert_eq!(column(home, "read charts", "data"), ["", "fracture", "", ""]);
+    assert_eq!(home.run(&["removals", "status", "request-81"]).code, 6);
+    let settled = home.run(&["removals", "settle", "request-81", "--reason", "checked"]);
+    // Later releases record which events a call kept, so their request cannot be settled.
+    let expected = match fixture.ends_with("0.1.0-792be703/protected") {
+        true => "settled calls: 1, kept: 0",
+        false => "settled calls: 0, kept: 1\n  kept in bills: 1",
+    };
+    assert!(settled.out.starts_with(expected), "{settled:?}");
+    assert_continued(home);
+    run(home, "verify --signed-checkpoint checkpoint --public-key sign.pub");
+}
+
+/// The findings of the recorded query decrypt, and the filed request still knows its subject.
+fn use_erasures(home: &Home, _fixture: &Path) {
+    // Without the findings, the query would count as a search of the whole stream.
+    let queries = "SELECT count(*) n FROM _access WHERE operation = 'query' AND id = 23";
+    let counts = ["patient/14", "patient/11"]
+        .map(|subject| numbers(home, &format!("{queries} AND subject = '{subject}'")));
+    assert_eq!(counts, [[1], [0]]);
+
+    run(home, "holds release case-13");
+    run(home, "removals resolve request-102 --erase-kept --yes");
+    assert_eq!(column(home, "read labs", "data"), ["", "", "a2", "", "Zq7-copied"]);
+    continue_writing(home);
+    assert_continued(home);
 }
 
 /// A released directory has the same contents after it is encrypted.
@@ -164,60 +270,6 @@ fn every_encryption_format_opens() {
         run(&home, "append visits third");
         assert_eq!(column(&home, "read visits", "data"), ["first", "second", "third"]);
         run(&home, "verify");
-    }
-}
-
-/// Encrypted, signed and compacted data keeps its contents, rules, open erasure and proofs: from
-/// its checkpoints, from its segments alone, and from its backup.
-#[test] // slow
-fn protected_data_opens_and_stays_protected() {
-    for fixture in fixtures("protected") {
-        for prefix in [Some(""), Some("segment"), None] {
-            let address = "embedded:db?key_file=keys&allow_removal=true".into();
-            let home = Home { address, ..Home::new() };
-            home.write("keys", FIXTURE_KEY);
-            home.write("sign.pub", include_str!("../../../../test-fixtures/proofs/sign.pub"));
-            let [checkpoint, _] = ["checkpoint", "proof"].map(|name| {
-                let text = fs::read_to_string(fixture.with_extension(name)).unwrap();
-                home.write(name, &text);
-                text
-            });
-            if let Some(prefix) = prefix {
-                unpack(&fixture, &home.path("db"), prefix);
-            } else {
-                unpack(&fixture.with_file_name("protected-backup"), &home.path("backup"), "");
-                run(&home, "restore backup db --key-file keys");
-            }
-            assert_contents(&home, &fixture);
-            continue_writing(&home);
-            run(&home, "erase --subject patient/3 --reference request-82 --yes");
-            assert_eq!(column(&home, "read charts", "data"), ["", "fracture", "", ""]);
-            assert_eq!(home.run(&["removals", "status", "request-81"]).code, 6);
-            let settled = home.run(&["removals", "settle", "request-81", "--reason", "checked"]);
-            // Later releases record which events a call kept, so their request cannot be settled.
-            let expected = match fixture.ends_with("0.1.0-792be703/protected") {
-                true => "settled calls: 1, kept: 0",
-                false => "settled calls: 0, kept: 1\n  kept in bills: 1",
-            };
-            assert!(settled.out.starts_with(expected), "{settled:?}");
-            assert_continued(&home);
-            let origin = checkpoint.lines().next().unwrap();
-            run(&home, "verify --signed-checkpoint checkpoint --public-key sign.pub");
-            run(&home, &format!("verify --proof proof --public-key sign.pub --origin {origin}"));
-        }
-    }
-}
-
-/// A backup of two runs restores to the database that the release restored from it.
-#[test] // slow
-fn a_backup_restores_and_accepts_writes() {
-    for fixture in fixtures("backup") {
-        let home = Home::new();
-        unpack(&fixture, &home.path("backup"), "");
-        run(&home, "restore backup db");
-        assert_contents(&home, &fixture);
-        continue_writing(&home);
-        assert_continued(&home);
     }
 }
 
@@ -344,7 +396,10 @@ fn rules_indexes_and_waiting_events_keep_working() {
 /// right in the meantime.
 #[test]
 fn index_runs_are_rebuilt() {
-    for fixture in fixtures("features") {
+    let mut outdated = fixtures("features");
+    outdated.retain(|fixture| fixture.ends_with("0.1.0-30f790eb/features"));
+    assert_eq!(outdated.len(), 1);
+    for fixture in outdated {
         let home = Home::new();
         unpack(&fixture, &home.path("db"), "");
         let runs = || {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use kimberlite_engine::{Engine, EngineOptions, KeyRing};
 use kimberlite_wire::*;
 
-use self::fixture::{describe, open_released};
+use self::fixture::{describe, describe_contents, open_released};
 use crate::support::*;
 
 /// The folder of each version that has the output of the example `keep_release`.
@@ -23,8 +23,8 @@ pub fn versions() -> Vec<PathBuf> {
 }
 
 /// Opens each folder with the checkpoints and footers of its version and with the segments
-/// alone, after a clean close and after a crash. A second start, from the files of the first, shows
-/// the same.
+/// alone, after a clean close and after a crash. A read-only start and a second start, from the
+/// files of the first, show the same.
 #[test]
 fn released_folders_open_completely() {
     for version in versions() {
@@ -41,6 +41,11 @@ fn released_folders_open_completely() {
                         }
                     }
                 }
+                let options = EngineOptions::folder(folder.path());
+                let read_only = Engine::open(EngineOptions { read_only: true, ..options }).unwrap();
+                let (contents, _) = expected.rsplit_once("the append").unwrap();
+                assert_eq!(describe_contents(&read_only), contents, "{version:?} {state}");
+                read_only.close();
                 open_released(folder.path()).close();
                 let engine = open_released(folder.path());
                 let found = describe(&engine);

@@ -21,8 +21,20 @@ pub fn open_released(folder: &Path) -> Engine {
     Engine::open(options).expect("the folder opens")
 }
 
-/// Everything that users can see, tenant by tenant.
+/// The contents, followed by the stored outcome of an append.
 pub fn describe(engine: &Engine) -> String {
+    let mut out = describe_contents(engine);
+    let (again, sequence) = REPEATED;
+    let writer = client(engine, "writer", 1, Role::Writer);
+    let admin = client(engine, "admin", 1, Role::Admin);
+    let visits = admin.list(0, 0).expect("the streams").streams[0].stream_id;
+    let repeat = writer.append_with(visits, ANY, &events(again), key(1, sequence, 1));
+    writeln!(out, "the append {sequence} again: {:?}", repeat.expect("a repeat")).expect("memory");
+    out
+}
+
+/// Everything that users can read, tenant by tenant.
+pub fn describe_contents(engine: &Engine) -> String {
     let mut out = format!("position {}, tenants 1 and 2\n", engine.position());
     let admins = [1, 2].map(|tenant| (tenant, client(engine, "admin", tenant, Role::Admin)));
     // The audit streams come first, because reading health data adds records to them.
@@ -55,11 +67,6 @@ pub fn describe(engine: &Engine) -> String {
             }
         }
     }
-    let (again, sequence) = REPEATED;
-    let writer = client(engine, "writer", 1, Role::Writer);
-    let visits = admins[0].1.list(0, 0).expect("the streams").streams[0].stream_id;
-    let repeat = writer.append_with(visits, ANY, &events(again), key(1, sequence, 1));
-    writeln!(out, "the append {sequence} again: {:?}", repeat.expect("a repeat")).expect("memory");
     out
 }
 
