@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use kimberlite::{Client, Config};
-use kimberlite_wire::{CopyLogRequest, CopyLogResponse, Error, ErrorCode};
+use kimberlite::{Client, Config, CopyLogRequest, CopyLogResponse};
+use kimberlite_wire::{Error, ErrorCode};
 
 /// How long to wait for a cluster to repair an entry, or to elect a leader that has it.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(15);

@@ -4,13 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite::{CallOptions, Client};
+use kimberlite::{CallOptions, Client, CopyLogRequest, CopyLogResponse};
 use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Engine, leave_backup_report};
 use kimberlite_log::{CommittedEntries, Disk, LogEntry, ReadOnlyLog, Redactor};
-use kimberlite_wire::{
-    BackupState, CopyLogRequest, CopyLogResponse, Error, ErrorCode, RemovalRecord,
-};
+use kimberlite_wire::{BackupState, Error, ErrorCode, RemovalRecord};
 
 use crate::blocking::blocking;
 use crate::catalogue::Catalogue;

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_wire::{
     Actor, AppendKey, ChangeClusterRequest, ClusterChange, ClusterStatusRequest,
-    ClusterStatusResponse, CopyLogRequest, CopyLogResponse, CreateStreamRequest,
-    CreateTenantRequest, DataClass, DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode,
-    EventBatch, EventFilter, ListReadersRequest, ListStreamsRequest, ListTenantsRequest,
-    OpenProducerRequest, Place, QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request,
-    Response, StreamInfo, StreamInfoRequest, StreamInfoResponse, Tagged, Value, VerifyResponse,
-    tag,
+    ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest, DataClass,
+    DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode, EventBatch, EventFilter,
+    ListReadersRequest, ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place,
+    QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request, Response, StreamInfo,
+    StreamInfoRequest, StreamInfoResponse, Tagged, Value, VerifyResponse, tag,
 };
 
 use crate::append_options::AppendOptions;
@@ -32,7 +31,10 @@ use crate::subscription::Subscription;
 use crate::subscription::leases::Leases;
 use crate::subscription::options::SubscribeOptions;
 use crate::transaction::{Transacted, Transaction};
-use crate::types::{AppendResult, Appended, LogEntries, StreamId, StreamRef, unexpected_response};
+use crate::types::{
+    AppendResult, Appended, CopyLogRequest, CopyLogResponse, LogEntries, StreamId, StreamRef,
+    unexpected_response,
+};
 use crate::wait::background::now_ms;
 
 /// The stream of a request whose backend resolves a name.

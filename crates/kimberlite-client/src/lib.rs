@@ -71,12 +71,11 @@ pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, BackupGeneration, BackupState, ClientOptions,
-    ClusterChange, ClusterStatusResponse, Column, CopyLogRequest, CopyLogResponse, DataClass,
-    DeliveryAction, Error, ErrorCode, ErrorReason, EventBatch, EventFilter, HandlerOutcome,
-    MemberStatus, MoveAction, MoveTenantRequest, MoveTenantResponse, NewEvent, Place, ReaderInfo,
-    RemovalRecord, Role, StreamAppend, StreamInfo, StreamOffset, SubjectCondition,
-    SubscriptionState, Value, ValueType, VerifyResponse, constant, limit, sql_table,
-    system_event_type,
+    ClusterChange, ClusterStatusResponse, Column, DataClass, DeliveryAction, Error, ErrorCode,
+    ErrorReason, EventBatch, EventFilter, HandlerOutcome, MemberStatus, MoveAction,
+    MoveTenantRequest, MoveTenantResponse, NewEvent, Place, ReaderInfo, RemovalRecord, Role,
+    StreamAppend, StreamInfo, StreamOffset, SubjectCondition, SubscriptionState, Value, ValueType,
+    VerifyResponse, constant, limit, sql_table, system_event_type,
 };
 #[doc(hidden)]
 pub use portable_json::is_portable_json;
@@ -98,7 +97,9 @@ pub use subscription::Subscription;
 pub use subscription::options::SubscribeOptions;
 pub use subscription::shared::Delivery;
 pub use transaction::{Transacted, Transaction};
-pub use types::{AppendResult, Appended, LogEntries, StreamId, StreamRef};
+pub use types::{
+    AppendResult, Appended, CopyLogRequest, CopyLogResponse, LogEntries, StreamId, StreamRef,
+};
 #[cfg(not(target_family = "wasm"))]
 pub use wait::block_on::block_on;
 #[cfg(not(target_family = "wasm"))]

@@ -93,6 +93,32 @@ pub struct LogEntries {
     pub bytes: Bytes,
 }
 
+/// Which log entries to copy.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CopyLogRequest {
+    /// The first entry to return; at least 1.
+    pub from_index: u64,
+    /// The approximate maximum size; 0 for the limit.
+    pub max_bytes: u64,
+    /// How long to wait if the log has no such entry yet.
+    pub wait_ms: u64,
+}
+
+/// The database whose entries were copied, and how a backup must protect them.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CopyLogResponse {
+    /// The identity of the database.
+    pub log_id: [u8; 16],
+    /// The newest position that the server has applied.
+    pub position: u64,
+    /// Whether the server encrypts its data directory. The entries are returned decrypted.
+    pub is_encrypted: bool,
+    /// The position of the newest removal after the entries were read; 0 if there is none.
+    pub last_removal: u64,
+    /// The entries contain no events that were removed at or before this position.
+    pub compacted_through: u64,
+}
+
 impl fmt::Debug for LogEntries {
     // By hand, so that no log shows events.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -63,8 +63,12 @@ async fn access(engine: &Engine, streams: &[u64], number: u64) {
     };
     let actor = Actor { user: format!("nurse-{}", number % 500), purpose: "treatment".into() };
     let caller = engine.caller("portal", 1, Role::Reader, false).acting_for(actor.into()).unwrap();
-    let mut payload =
-        engine.execute(&caller, request.into(), Bytes::new(), None, false).await.unwrap().payload.unwrap();
+    let mut payload = engine
+        .execute(&caller, request.into(), Bytes::new(), None, false)
+        .await
+        .unwrap()
+        .payload
+        .unwrap();
     while let Some(chunk) = poll_fn(|cx| payload.poll_chunk(cx, 1 << 18)).await {
         chunk.unwrap();
     }

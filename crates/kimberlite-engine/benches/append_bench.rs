@@ -14,7 +14,7 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use kimberlite_engine::{BoxFuture, Caller, Engine, EngineOptions, TaggedResponse, Storage};
+use kimberlite_engine::{BoxFuture, Caller, Engine, EngineOptions, Storage, TaggedResponse};
 use kimberlite_wire::{
     AppendRequest, CreateStreamRequest, Error, EventBatch, ReadRequest, Request, Response, Role,
     VerifyRequest,
@@ -56,7 +56,8 @@ impl Benchmark {
     }
 
     fn call(&self, request: Request) -> TaggedResponse {
-        block_on(self.engine.execute(&self.caller, request.into(), Bytes::new(), None, false)).unwrap()
+        block_on(self.engine.execute(&self.caller, request.into(), Bytes::new(), None, false))
+            .unwrap()
     }
 
     fn stream(&self, name: &str) -> u64 {

@@ -53,7 +53,8 @@ fn peak_mb() -> u64 {
 fn run(client: &Client, sql: &str) -> Result<usize, Error> {
     let request = Request::Query(QueryRequest { sql: sql.to_string(), ..Default::default() });
     let time = Some(Duration::from_secs(600));
-    let response = block_on(client.engine.execute(&client.caller, request.into(), Bytes::new(), time, false))?;
+    let response =
+        block_on(client.engine.execute(&client.caller, request.into(), Bytes::new(), time, false))?;
     response.payload.map_or(Ok(0), |rows| drain(rows, 1 << 18).map(|bytes| bytes.len()))
 }
 

@@ -89,7 +89,8 @@ fn measure_erasure(admin: &Client, streams: &[u64], affected: &[u64]) {
     let request =
         EraseRequest { reference: "1".into(), subject: "patient/7".into(), ..Default::default() };
     let officer = Arc::new(admin.caller.allowing_removal(true));
-    let call = admin.engine.execute(&officer, Request::Erase(request).into(), Bytes::new(), None, false);
+    let call =
+        admin.engine.execute(&officer, Request::Erase(request).into(), Bytes::new(), None, false);
     let (elapsed, response) = timed(|| block_on(call).unwrap().body);
     assert!(matches!(response, Response::Erase(done) if done.erased == affected.len() as u64));
     println!("| subject search, {} streams | {elapsed:.1?} | 60 s per million |", streams.len());

@@ -17,8 +17,8 @@ use crate::caller::Caller;
 use crate::engine::Engine;
 use crate::options::{EngineOptions, Storage};
 use crate::response::PayloadStream;
-use crate::schedules::explore;
 use crate::response::TaggedResponse;
+use crate::schedules::explore;
 use crate::wait::block_on;
 
 /// An engine with a stream.
@@ -66,8 +66,7 @@ impl TestDatabase {
             ..AppendRequest::default()
         });
         let payload = batch.payload().clone();
-        match block_on(self.engine.execute(&self.caller, request.into(), payload, None, true))?
-            .body
+        match block_on(self.engine.execute(&self.caller, request.into(), payload, None, true))?.body
         {
             Response::Append(body) => Ok(body.first_offset),
             other => panic!("{other:?}"),

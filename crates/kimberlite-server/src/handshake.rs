@@ -10,8 +10,8 @@ use bytes::Bytes;
 use kimberlite_engine::Caller;
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, flag};
 use kimberlite_wire::{
-    Error, ErrorCode, FrameKind, HelloRequest, HelloResponse, Operation,
-    PROTOCOL_VERSION, Request, Role, Tagged, limit, versions,
+    Error, ErrorCode, FrameKind, HelloRequest, HelloResponse, Operation, PROTOCOL_VERSION, Request,
+    Role, Tagged, limit, versions,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -272,8 +272,7 @@ pub(crate) async fn admit(
     // Without a valid token, a client learns nothing about tenants and members.
     let grant = authenticate(shared, hello, peer, bound * 3 / 4).await?;
     let permit = shared.connection_permit().ok_or_else(full)?;
-    let caller =
-        grant.caller(&shared.engine, hello.tenant_id, peer.ip())?;
+    let caller = grant.caller(&shared.engine, hello.tenant_id, peer.ip())?;
     if let Some(cluster) = &shared.cluster {
         // The rest of the time is for the answer to arrive.
         cluster.hold_hello(hello.tenant_id, bound * 3 / 4).await?;

@@ -4,8 +4,8 @@ mod reference;
 
 use kimberlite_wire::codec::DecodeError;
 use kimberlite_wire::{
-    Actor, Column, CreditBody, ErrorBody, GoawayBody, Operation, Request,
-    Response, StreamInfo, Tagged, Value,
+    Actor, Column, CreditBody, ErrorBody, GoawayBody, Operation, Request, Response, StreamInfo,
+    Tagged, Value,
 };
 
 use crate::INJECTED;

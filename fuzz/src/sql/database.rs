@@ -7,7 +7,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::Thread;
 
 use bytes::{Bytes, BytesMut};
-use kimberlite_engine::{Caller, Engine, EngineOptions, TaggedResponse, PayloadStream};
+use kimberlite_engine::{Caller, Engine, EngineOptions, PayloadStream, TaggedResponse};
 use kimberlite_wire::rows::RowBatch;
 use kimberlite_wire::*;
 

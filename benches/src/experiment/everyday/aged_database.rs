@@ -8,9 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use kimberlite_engine::{Engine, EngineOptions, KeyRing, Storage};
 use kimberlite_log::{ColdDisk, FsDisk};
-use kimberlite_wire::{
-    DataClass, EraseRequest, EventBatch, NewEvent, Request, SetPolicyRequest,
-};
+use kimberlite_wire::{DataClass, EraseRequest, EventBatch, NewEvent, Request, SetPolicyRequest};
 
 use super::service::{EVENT_TYPE, Kind, body};
 use super::workload::EVENTS;

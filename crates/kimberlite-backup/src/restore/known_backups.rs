@@ -71,8 +71,13 @@ pub(crate) fn record(
     // A forgotten path sorts before its copies, so it cannot be taken for a new one of them.
     for backup in unlisted.into_iter().chain(newest.into_values()) {
         let request = Request::ReportBackup(ReportBackupRequest { backup });
-        match kimberlite::core::block_on(engine.execute(&caller, request.into(), Default::default(), None, false))
-        {
+        match kimberlite::core::block_on(engine.execute(
+            &caller,
+            request.into(),
+            Default::default(),
+            None,
+            false,
+        )) {
             Err(error) if error.code == ErrorCode::LimitExceeded => {
                 tracing::warn!(%error, "erasure requests will not list one of the backups");
             }

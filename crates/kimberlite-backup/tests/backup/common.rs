@@ -208,7 +208,8 @@ impl Database {
 
     pub fn call(&self, request: Request, payload: &[u8]) -> Response {
         let caller = self.0.caller("local", 1, Role::Admin, true);
-        let response = self.0.execute(&caller, request.into(), payload.to_vec().into(), None, false);
+        let response =
+            self.0.execute(&caller, request.into(), payload.to_vec().into(), None, false);
         kimberlite::core::block_on(response).unwrap().body
     }
 

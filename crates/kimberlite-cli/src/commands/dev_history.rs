@@ -136,7 +136,10 @@ pub(super) async fn create(directory: &Path, tenant: u64) -> Result<(), Error> {
             payload_crc: batch.crc(),
             ..AppendRequest::default()
         });
-        engine.execute(&acting, request.into(), batch.payload().clone(), None, false).await.map(drop)
+        engine
+            .execute(&acting, request.into(), batch.payload().clone(), None, false)
+            .await
+            .map(drop)
     };
     let create_stream = async |name: &str, class: DataClass| {
         let request = CreateStreamRequest { name: name.into(), data_class: class.number() };

@@ -37,7 +37,15 @@ fn written(clock: DaysAgo) -> Home {
     let events = EventBatch::from_events(["old"]).unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let call = |request| {
-        runtime.block_on(engine.execute(&caller, request.into(), events.payload().clone(), None, false)).unwrap()
+        runtime
+            .block_on(engine.execute(
+                &caller,
+                request.into(),
+                events.payload().clone(),
+                None,
+                false,
+            ))
+            .unwrap()
     };
     let create = CreateStreamRequest { name: "s".into(), data_class: DataClass::NonPhi.number() };
     let Response::CreateStream(created) = call(Request::CreateStream(create)).body else {

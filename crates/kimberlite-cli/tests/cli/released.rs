@@ -482,8 +482,7 @@ fn without_seen_time(operation: u16, body: &[u8]) -> Vec<u8> {
         let request = Tagged::<Request>::decode(Operation::CommitReader, body).unwrap();
         request.tags.get(tag::SEEN_TIMESTAMP_NS).is_some()
     };
-    let has_time = operation == Operation::CommitChecked as u16
-        || (operation == Operation::CommitReader as u16 && has_tag());
+    let has_time = operation == Operation::CommitReader as u16 && has_tag();
     if has_time { [&body[..body.len() - 8], &[0; 8]].concat() } else { body.to_vec() }
 }
 
@@ -545,7 +544,7 @@ fn released_requests_are_served() {
     }
 }
 
-/// Requests of protocol 5, some with tagged fields, have the same effects.
+/// Requests with tagged fields have the same effects.
 #[test]
 fn released_requests_for_features_are_served() {
     for fixture in fixtures("features-wire.txt") {

@@ -93,7 +93,7 @@ fn serve(mut socket: TcpStream, welcome: &HelloResponse, reply_to: &ReplyTo) {
 
 fn welcome() -> HelloResponse {
     HelloResponse {
-        protocol_version: 1,
+        protocol_version: kimberlite_wire::PROTOCOL_VERSION,
         log_id: [7; 16],
         role: 3,
         max_request_bytes: 17 << 20,

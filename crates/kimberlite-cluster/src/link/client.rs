@@ -150,7 +150,8 @@ impl LinkTask {
             let Err(error) = self.connect_and_send(&mut next, &mut calls, &links).await else {
                 return;
             };
-            let version_mismatch = (error.code == ErrorCode::VersionMismatch).then(|| error.clone());
+            let version_mismatch =
+                (error.code == ErrorCode::VersionMismatch).then(|| error.clone());
             let reset = Unanswered { version_mismatch, ..Unanswered::default() };
             let sent = std::mem::replace(&mut *lock(&self.unanswered), reset).calls.into_values();
             let unsent = next.into_iter().chain(std::iter::from_fn(|| calls.try_recv().ok()));

@@ -87,7 +87,8 @@ pub(super) fn take_relayed(reader: &mut Reader<'_>) -> Result<RelayedWrite, Erro
 
 /// Takes a client's request and its payload.
 fn take_request(reader: &mut Reader<'_>) -> Result<(Tagged<Request>, Bytes), Error> {
-    let operation = Operation::from_number(reader.required("operation")?).ok_or_else(unknown_write)?;
+    let operation =
+        Operation::from_number(reader.required("operation")?).ok_or_else(unknown_write)?;
     let fields = &mut Reader::new(reader.take_bytes()?);
     let body = Request::read(operation, fields)?;
     let tags = Tags::decode(fields.take_bytes()?)?;

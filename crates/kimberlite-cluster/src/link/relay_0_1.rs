@@ -111,8 +111,12 @@ mod tests {
         assert_eq!(relayed("policy"), (policy, Bytes::new()));
 
         let started = |request| Tagged::from(request).with(tag::START_POSITION, 30);
-        let erase =
-            EraseRequest { reference: name(), stream_id: 2, offsets: vec![0], ..Default::default() };
+        let erase = EraseRequest {
+            reference: name(),
+            stream_id: 2,
+            offsets: vec![0],
+            ..Default::default()
+        };
         let erase = started(Request::Erase(erase)).with(tag::CALL_TOKEN, 8);
         assert_eq!(relayed("erase"), (erase, Bytes::new()));
 

@@ -11,7 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use kimberlite_engine::{BoxFuture, Caller, Grants, TaggedResponse};
 use kimberlite_wire::{
-    Error, ErrorCode, ErrorReason, Operation, Request as ClientRequest, Response, Routing, SentTwice, Tagged,
+    Error, ErrorCode, ErrorReason, Operation, Request as ClientRequest, Response, Routing,
+    SentTwice, Tagged,
 };
 use tokio::time::sleep;
 

@@ -70,7 +70,9 @@ impl Connection {
                 let response = match relay {
                     Some(relay) => {
                         trace::count("relayed writes");
-                        relay.execute(&caller, request.into(), payload, Duration::from_secs(3_600)).await?
+                        relay
+                            .execute(&caller, request.into(), payload, Duration::from_secs(3_600))
+                            .await?
                     }
                     None => member.execute(&caller, request.into(), payload, None).await?,
                 };

@@ -239,7 +239,8 @@ fn check_audit(world: &World) {
     let caller = engine.caller("examiner", TENANT, Role::Admin, true);
     let sql = "SELECT group_concat(text) FROM _audit".to_string();
     let request = Request::Query(QueryRequest { sql, ..QueryRequest::default() });
-    let response = in_real_time(engine.execute(&caller, request.into(), Default::default(), None, false));
+    let response =
+        in_real_time(engine.execute(&caller, request.into(), Default::default(), None, false));
     let (mut rows, mut payload) = (response.unwrap().payload.unwrap(), Vec::new());
     while let Some(chunk) = in_real_time(poll_fn(|cx| rows.poll_chunk(cx, 1 << 20))) {
         payload.extend_from_slice(&chunk.unwrap());

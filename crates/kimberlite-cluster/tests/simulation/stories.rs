@@ -145,7 +145,8 @@ pub fn change(
     let caller =
         server.member.engine().caller("operator", TENANT, kimberlite_wire::Role::Admin, true);
     let request = ChangeClusterRequest { action: action.number(), member: address(of) };
-    let reply = server.member.execute(&caller, Request::ChangeCluster(request).into(), Bytes::new(), None);
+    let reply =
+        server.member.execute(&caller, Request::ChangeCluster(request).into(), Bytes::new(), None);
     let answered = server.runtime.spawn(reply);
     wait(world, "the change is answered", |_| answered.is_finished());
     answered.now_or_never().unwrap().unwrap().map(drop)

@@ -33,11 +33,7 @@ pub(super) struct BlockChunk {
 }
 
 impl BlockCursor {
-    pub(super) fn new(
-        stream: Arc<Stream>,
-        loader: BlockLoader,
-        from_offset: u64,
-    ) -> BlockCursor {
+    pub(super) fn new(stream: Arc<Stream>, loader: BlockLoader, from_offset: u64) -> BlockCursor {
         BlockCursor {
             stream,
             loader,

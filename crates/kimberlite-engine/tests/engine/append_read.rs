@@ -223,7 +223,13 @@ fn reads_wait_for_a_position() {
     request.min_position = u64::MAX;
     let timeout = std::time::Duration::from_millis(30);
     let started = std::time::Instant::now();
-    let late = engine.execute(&writer.caller, Request::Read(request).into(), Bytes::new(), Some(timeout), false);
+    let late = engine.execute(
+        &writer.caller,
+        Request::Read(request).into(),
+        Bytes::new(),
+        Some(timeout),
+        false,
+    );
     assert_eq!(code(block_on(late)), ErrorCode::Timeout);
     assert!(started.elapsed() >= timeout);
 }

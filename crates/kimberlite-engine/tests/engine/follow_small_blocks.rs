@@ -140,8 +140,7 @@ fn scans_respect_removals() {
         assert_eq!(follow(&site, Place::default(), "", upto), (vec![], Some(ErrorCode::Removed)));
         assert_eq!(follow(&site, Place::default(), "s-4", upto).1, None);
         assert!(
-            receive(&site, skipping_expired(Default::default()), upto)
-                == (events.clone(), None)
+            receive(&site, skipping_expired(Default::default()), upto) == (events.clone(), None)
         );
         site.compact();
     }

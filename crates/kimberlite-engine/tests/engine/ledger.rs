@@ -101,8 +101,13 @@ fn concurrent_calls_share_one_history() {
         let offset = admin.append(stream, &[b"x"]).unwrap().first_offset;
         let request = Request::SignLedger(SignLedgerRequest::default());
         let timeout = Some(Duration::from_micros(round as u64 * 50));
-        if let Err(e) = block_on(admin.engine.execute(&admin.caller, request.into(), Bytes::new(), timeout, false))
-        {
+        if let Err(e) = block_on(admin.engine.execute(
+            &admin.caller,
+            request.into(),
+            Bytes::new(),
+            timeout,
+            false,
+        )) {
             assert!(e.code == ErrorCode::Timeout && e.detail.contains("retry"), "{e}");
         }
         let checkpoint = admin.sign().unwrap();

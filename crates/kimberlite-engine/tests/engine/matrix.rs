@@ -344,9 +344,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         Verify | StreamInfo if target == Target::Audit && role == Role::Admin => Ok,
         Verify | StreamInfo if target == Target::Audit => PermissionDenied,
         Append | Read | Subscribe | Verify | StreamInfo if target != Target::Own => StreamNotFound,
-        AppendIf | Transact | ReadFiltered | ReadBackwards | Follow
-            if target != Target::Own =>
-        {
+        AppendIf | Transact | ReadFiltered | ReadBackwards | Follow if target != Target::Own => {
             StreamNotFound
         }
         Prove | ReadLedger if target == Target::Audit => PermissionDenied,
@@ -557,7 +555,13 @@ fn exactly_the_access_to_health_data_is_recorded() {
                     let added = auditor.audited().split_off(before);
                     let reads = matches!(
                         operation,
-                        Read | ReadFiltered | ReadBackwards | Subscribe | Follow | Query | Verify | Prove
+                        Read | ReadFiltered
+                            | ReadBackwards
+                            | Subscribe
+                            | Follow
+                            | Query
+                            | Verify
+                            | Prove
                     );
                     let health = target == Target::Own && class == DataClass::Phi;
                     let wanted = usize::from((succeeded && reads && health) || is_refused);

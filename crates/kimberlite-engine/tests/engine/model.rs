@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kimberlite_engine::{BoxFuture, Engine, EngineOptions, TaggedResponse, Storage};
+use kimberlite_engine::{BoxFuture, Engine, EngineOptions, Storage, TaggedResponse};
 use kimberlite_log::{Disk, MemoryDisk};
 use kimberlite_wire::*;
 use proptest::prelude::*;

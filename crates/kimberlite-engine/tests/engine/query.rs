@@ -147,7 +147,13 @@ fn a_time_beyond_the_timeout_is_rejected() {
         ..Default::default()
     });
     let soon = Some(Duration::from_secs(1));
-    let refused = block_on(engine.execute(&writer(&engine).caller, request.into(), Bytes::new(), soon, false));
+    let refused = block_on(engine.execute(
+        &writer(&engine).caller,
+        request.into(),
+        Bytes::new(),
+        soon,
+        false,
+    ));
     assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidArgument);
 }
 
@@ -248,7 +254,13 @@ fn slow_queries_end() {
     for _ in 0..4 {
         let request = QueryRequest { sql: sql.to_string(), ..Default::default() };
         let timeout = Some(Duration::from_millis(50));
-        let done = engine.execute(&writer.caller, Request::Query(request).into(), Bytes::new(), timeout, false);
+        let done = engine.execute(
+            &writer.caller,
+            Request::Query(request).into(),
+            Bytes::new(),
+            timeout,
+            false,
+        );
         let outcome = block_on(done).and_then(|response| drain(response.payload.unwrap(), 1000));
         assert_eq!(code(outcome), ErrorCode::Timeout);
     }
@@ -266,7 +278,8 @@ fn the_time_limit_that_applied_is_named() {
         let engine = open(EngineOptions { query_timeout_ms, ..small() });
         let request = Request::Query(QueryRequest { sql: sql.to_string(), ..Default::default() });
         let timeout = call_ms.map(Duration::from_millis);
-        let done = engine.execute(&writer(&engine).caller, request.into(), Bytes::new(), timeout, false);
+        let done =
+            engine.execute(&writer(&engine).caller, request.into(), Bytes::new(), timeout, false);
         let outcome = block_on(done).and_then(|response| drain(response.payload.unwrap(), 1000));
         let error = outcome.unwrap_err();
         assert_eq!(error.code, ErrorCode::Timeout);

@@ -254,7 +254,13 @@ fn expired_appends_are_not_started() {
         payload_crc: batch.crc(),
         ..Default::default()
     };
-    let late = engine.execute(&ours.caller, Request::Append(request).into(), batch.payload().clone(), Some(Duration::ZERO), false);
+    let late = engine.execute(
+        &ours.caller,
+        Request::Append(request).into(),
+        batch.payload().clone(),
+        Some(Duration::ZERO),
+        false,
+    );
     assert_eq!(code(block_on(late)), ErrorCode::Timeout);
     assert_eq!(ours.info(stream).unwrap().next_offset, 0);
 }

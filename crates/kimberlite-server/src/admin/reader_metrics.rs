@@ -62,7 +62,12 @@ impl ReaderLister {
 async fn readers_of(shared: &SharedState, tenant_id: u64) -> Result<Vec<ReaderInfo>, Error> {
     let caller = shared.engine.caller(LOCAL_PRINCIPAL, tenant_id, Role::Auditor, false);
     let request = Request::ListReaders(ListReadersRequest::default());
-    match shared.engine.execute(&caller, request.into(), Bytes::new(), Some(LIST_TIMEOUT), false).await?.body {
+    match shared
+        .engine
+        .execute(&caller, request.into(), Bytes::new(), Some(LIST_TIMEOUT), false)
+        .await?
+        .body
+    {
         Response::ListReaders(listed) => Ok(listed.readers),
         _ => Err(Error::new(ErrorCode::Internal, "unexpected response to list_readers")),
     }

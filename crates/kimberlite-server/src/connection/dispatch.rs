@@ -161,8 +161,7 @@ impl Connection {
         if operation == Operation::Hello {
             return Err(Error::protocol("hello was sent twice; send it only once per connection"));
         }
-        if !operation.has_events() && !frame.payload.is_empty()
-        {
+        if !operation.has_events() && !frame.payload.is_empty() {
             let name = operation.name();
             return Err(Error::protocol(format!("a {name} request takes no payload")));
         }

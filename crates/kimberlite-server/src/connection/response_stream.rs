@@ -6,9 +6,7 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use kimberlite_engine::PayloadStream;
 use kimberlite_wire::frame::flag;
-use kimberlite_wire::{
-    Error, ErrorCode, FrameKind, Operation, Response, Tagged, limit,
-};
+use kimberlite_wire::{Error, ErrorCode, FrameKind, Operation, Response, Tagged, limit};
 
 use super::payload_source::{PayloadSource, panic_error};
 use crate::net::outbound::OutboundBuffer;

@@ -23,7 +23,9 @@ fn connected() -> (Session, ConnectionId) {
     };
     let mut session = Session::new(config, 0);
     session.connect(1_000_000, 0);
-    let Some(Action::Dial { connection, .. }) = session.poll_action().map(|it| it.body) else { panic!("no dial") };
+    let Some(Action::Dial { connection, .. }) = session.poll_action().map(|it| it.body) else {
+        panic!("no dial")
+    };
     session.connected(connection, 0);
     let welcome = HelloResponse {
         protocol_version: PROTOCOL_VERSION,

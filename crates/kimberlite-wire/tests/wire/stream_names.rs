@@ -57,7 +57,10 @@ impl Script {
             let request = Request::decode(operation, &frame.body).unwrap();
             self.requests.push((connection, frame.header, request));
             if operation == Operation::Hello {
-                let hello = HelloResponse { protocol_version: kimberlite_wire::PROTOCOL_VERSION, ..Default::default() };
+                let hello = HelloResponse {
+                    protocol_version: kimberlite_wire::PROTOCOL_VERSION,
+                    ..Default::default()
+                };
                 self.respond(self.requests.len() - 1, Response::Hello(hello));
             }
         }

@@ -144,7 +144,8 @@ impl Node {
         data: Bytes,
     ) -> Result<(Response, Bytes), Error> {
         let caller: Caller = self.engine.caller(by, 1, Role::Admin, true).allowing_removal(true);
-        let mut response = block_on(self.engine.execute(&caller.into(), request.into(), data, None, false))?;
+        let mut response =
+            block_on(self.engine.execute(&caller.into(), request.into(), data, None, false))?;
         let mut bytes = Vec::new();
         while let Some(payload) = &mut response.payload
             && let Some(chunk) = block_on(std::future::poll_fn(|cx| payload.poll_chunk(cx, 9_000)))

@@ -136,7 +136,13 @@ fn a_frozen_tenant_accepts_only_retries() {
     let stream = visits(&site.client(MOVING)).unwrap();
     let caller = site.old().engine().caller("operator", MOVING, Role::Admin, true);
     let open = kimberlite_wire::Request::OpenProducer(Default::default());
-    let opened = block_on(site.old().engine().execute(&caller, open.into(), Default::default(), None, false));
+    let opened = block_on(site.old().engine().execute(
+        &caller,
+        open.into(),
+        Default::default(),
+        None,
+        false,
+    ));
     let kimberlite_wire::Response::OpenProducer(opened) = opened.unwrap().body else { panic!() };
     let key = AppendKey { producer_id: opened.producer_id, sequence: 1 };
     let first = site

@@ -303,7 +303,8 @@ pub fn an_offline_repair_resurrects_nothing(world: &mut World, [leader, damaged,
     assert!(!repaired.compaction_status(position, false).is_removed);
     let read = Request::Read(ReadRequest { stream_id, max_events: 99, ..Default::default() });
     let caller = repaired.caller("examiner", TENANT, Role::Admin, true);
-    let response = repaired.execute(&caller, read.into(), Bytes::new(), None, false).now_or_never().unwrap();
+    let response =
+        repaired.execute(&caller, read.into(), Bytes::new(), None, false).now_or_never().unwrap();
     let payload = ready_payload(&mut response.unwrap()).unwrap();
     let text = String::from_utf8_lossy(&payload);
     assert!(text.contains("kimberlite.erased") && !text.contains("........"));

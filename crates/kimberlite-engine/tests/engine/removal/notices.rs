@@ -85,7 +85,8 @@ fn notices_are_selected_by_stream() {
     assert_eq!(notices(live.take()), all);
 
     let replay = |client: &Client, request| notices(Follower::new(client, request).take());
-    let filtered = |filter| replay(&site, with_notices(FollowRequest { filter, ..Default::default() }));
+    let filtered =
+        |filter| replay(&site, with_notices(FollowRequest { filter, ..Default::default() }));
     assert_eq!(filtered(EventFilter::default().event_type("other").subject("c")), all);
     assert_eq!(filtered(EventFilter::default().stream_prefix("BI")), all[1..]);
     assert!(filtered(EventFilter::default().data_class(DataClass::Deidentified)).is_empty());
@@ -134,7 +135,8 @@ fn replays_repeat_the_live_order() {
 
 fn check_replays(site: &Site, live: &[Item], random: &mut Random) {
     let replay = |stream_id, from| {
-        Follower::new(site, with_notices(FollowRequest { stream_id, from, ..Default::default() })).take()
+        Follower::new(site, with_notices(FollowRequest { stream_id, from, ..Default::default() }))
+            .take()
     };
     assert!(replay(0, Place::default()) == live);
     let notices = Vec::from_iter((0..live.len()).filter(|at| live[*at].1.is_some()));
@@ -288,7 +290,8 @@ fn notices_outlive_their_stream() {
     site.visit(cart, "a");
     let claim = ClaimReaderRequest { name: "copy".into(), owner: 1, ..Default::default() };
     site.call(claiming(claim, true)).unwrap();
-    let mut single = Follower::new(&site, with_notices(FollowRequest { stream_id: cart, ..Default::default() }));
+    let mut single =
+        Follower::new(&site, with_notices(FollowRequest { stream_id: cart, ..Default::default() }));
     single.take();
     site.erase(as_r(of_subject("a"))).unwrap();
     site.delete_stream(cart).unwrap();

@@ -126,7 +126,8 @@ fn read_only_processes_serve_no_removed_events() {
                 copy.query("SELECT data FROM _events").map(drop),
                 copy.raw_read(stream, 0, 1_000).map(drop),
                 copy.runs(Request::ReadBackwards(backwards)).map(drop),
-                copy.call(Tagged::from(Request::ReadLog(log)).with(tag::PROTECTS_COPY, true)).map(drop),
+                copy.call(Tagged::from(Request::ReadLog(log)).with(tag::PROTECTS_COPY, true))
+                    .map(drop),
             ]
         };
         for _ in 0..fills {

@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use kimberlite_engine::{
-    BoxFuture, Caller, Clock, Engine, EngineOptions, TaggedResponse, PayloadStream, Storage,
+    BoxFuture, Caller, Clock, Engine, EngineOptions, PayloadStream, Storage, TaggedResponse,
 };
 use kimberlite_testbed::{TIMEOUT, test_size, wait_until};
 use kimberlite_wire::block::BlockView;

@@ -206,7 +206,7 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
     refused!(t, f, list_tenants(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, list_views(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     refused!(t, f, clock_status(&NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
-    let zero = kimberlite_wire::CopyLogRequest::default();
+    let zero = kimberlite::CopyLogRequest::default();
     refused!(t, f, backup_position("", &NO_TIME), "no time", InvalidArgument, ["0"]);
     refused!(t, f, report_backup(Default::default(), &NO_TIME), "no time", InvalidArgument, ["0"]);
     refused!(

@@ -255,7 +255,8 @@ fn requests(t: &mut Table, engine: &Engine, caller: &Arc<Caller>) {
     use ErrorCode::*;
     let create = CreateStreamRequest { name: "s".into(), data_class: 1 };
     let create = Request::CreateStream(create);
-    let answer = block_on(engine.execute(caller, create.into(), Bytes::new(), None, false)).expect("a stream");
+    let answer = block_on(engine.execute(caller, create.into(), Bytes::new(), None, false))
+        .expect("a stream");
     let Response::CreateStream(CreateStreamResponse { stream_id, .. }) = answer.body else {
         panic!("another answer");
     };
