@@ -110,3 +110,66 @@ fn summarize(items: impl IntoIterator<Item = String>) -> String {
     let items = BTreeSet::from_iter(items);
     if items.is_empty() { switch(false) } else { format!("{:016x}", digest(&format!("{items:?}"))) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CONFIG: &str = r#"
+tenants = [3, 1]
+
+[oidc]
+issuer = "https://login.invalid"
+audience = "kimberlite"
+jwks_file = "keys.json"
+
+[[oidc.rule]]
+claims = { groups = "nurses" }
+role = "reader"
+tenants = [1]
+
+[[token]]
+name = "dpo \"é\""
+role = "admin"
+tenants = "*"
+allow_removal = true
+hash = "sha256:01010101010101010101010101010101:8b595430a7548668d109e8b0c8e00cbc17ef110e073a524b07438bcb9f027fb1"
+
+[[token]]
+name = "ward"
+role = "writer"
+tenants = [2, 1]
+require_actor = true
+grants = ["create,append:vitals/*", "read@NonPHI:*"]
+expires = 2100-01-01
+hash = "sha256:02020202020202020202020202020202:23348af27bcb58005a02f32c06801d3f6d5dbb2f0b10d7e7635285d6562771f7"
+
+[[token]]
+name = "audit"
+role = "auditor"
+tenants = [1]
+expires = "2100-01-01T12:00:00Z"
+hash = "sha256:03030303030303030303030303030303:86341cba9ff99b718eba34120c11053645eb02b9fb3a1380085ea3299a13806f"
+
+[[token]]
+name = "report"
+role = "reader"
+tenants = [1]
+hash = "sha256:04040404040404040404040404040404:977c8e9ea0e0c1abb3322bba4c7f626e34690a7bae063c365ad1497553193206"
+"#;
+    const PUBLIC_KEY: &str =
+        "clinic.example/test+ba62f966+AfX/syjxJCC3f8oD15Ma+F20ksiScnHkgU1i0C8gXzBX";
+
+    /// The digests are those of version 0.1.1, so a rolling upgrade reports no difference.
+    #[test]
+    fn digests_do_not_change() {
+        let config = ServerConfig::from_toml(CONFIG).unwrap();
+        // `kimberlite cluster status` combines the two, and printed these for 0.1.1's members.
+        let plain = config_digest(&config, true, false) ^ token_digest(&config, Vec::new());
+        assert_eq!(plain, 0x37df_d953_2190_9c45);
+        let keys = vec![PUBLIC_KEY.to_string()];
+        let strict = config_digest(&config, false, true) ^ token_digest(&config, keys);
+        assert_eq!(strict, 0x2c32_3bc2_4e61_5c30);
+        assert_eq!([summarize_tokens(&config), summarize(describe_oidc(&config))], ["", ""]);
+    }
+}

@@ -408,7 +408,7 @@ impl Session {
         // The caller only knows of its append, so the error must mention it.
         let detail = format!("append opens a producer first: {}", error.detail);
         for id in self.calls_where(waits) {
-            self.fail(id, Error { detail: detail.clone(), ..error.clone() });
+            self.fail(id, error.clone().with_detail(&detail));
         }
     }
 
