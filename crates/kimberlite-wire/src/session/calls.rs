@@ -10,7 +10,7 @@ use super::payload::CollectedPayload;
 use super::types::{Action, Answer, Call, CallId, CallKind, ConnectionId};
 use super::util::sorted;
 use crate::error::{AppendKey, Error};
-use crate::generated_contract::{ErrorCode, Operation, SentTwice};
+use crate::generated_contract::{ErrorCode, SentTwice};
 use crate::generated_messages::{Actor, OpenProducerRequest, Request, Response, TransactRequest};
 use crate::tagged::Tagged;
 use crate::tags::Tags;
@@ -405,7 +405,7 @@ impl Session {
         // The caller only knows of its append, so the error must mention it.
         let detail = format!("append opens a producer first: {}", error.detail);
         for id in self.calls_where(waits) {
-            self.fail(id, Error { detail: detail.clone(), ..error.clone() });
+            self.fail(id, error.clone().with_detail(&detail));
         }
     }
 
