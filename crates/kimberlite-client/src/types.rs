@@ -96,11 +96,11 @@ pub struct LogEntries {
 /// Which log entries to copy.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CopyLogRequest {
-    /// The first entry to return; at least 1.
+    /// The index of the first entry to read, starting at 1.
     pub from_index: u64,
-    /// The approximate maximum size; 0 for the limit.
+    /// The approximate maximum size; 0 for the `read_bytes` limit.
     pub max_bytes: u64,
-    /// How long to wait if the log has no such entry yet.
+    /// How long to wait for the first entry to commit before returning an empty response.
     pub wait_ms: u64,
 }
 

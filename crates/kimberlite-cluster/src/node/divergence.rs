@@ -19,7 +19,7 @@ pub(super) fn check(
     acknowledged: u64,
     mark: Option<HistoryMark>,
 ) -> Result<(), Error> {
-    let mut state = tail.lock();
+    let state = tail.lock();
     let (leader, vote, last) = (append.vote.leader_id, state.vote, state.last().index);
     if leader.term < vote.term {
         // A deposed leader's entries may have been replaced legitimately.

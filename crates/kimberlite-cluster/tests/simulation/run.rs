@@ -90,7 +90,7 @@ fn fill_single_node(world: &World) {
         Engine::open(world.machines[index(world.machines.len())].engine_options()).unwrap();
     engine.ensure_tenant(TENANT).unwrap();
     let caller = engine.caller("writer", TENANT, Role::Writer, false);
-    let call = |request, payload| {
+    let call = |request: Request, payload| {
         in_real_time(engine.execute(&caller, request.into(), payload, None, false)).unwrap().body
     };
     let (name, class) = STREAMS[0];

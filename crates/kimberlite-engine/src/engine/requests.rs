@@ -4,9 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kimberlite_wire::{
-    Error, ErrorCode, Operation, ReadLogRequest, Request, SentTwice, Tagged, Tags, tag,
-};
+use kimberlite_wire::{Error, Operation, ReadLogRequest, Request, SentTwice, Tagged, Tags, tag};
 
 use super::{Engine, EngineInner};
 use crate::audit::{Attempt, AuditedCall};

@@ -2,7 +2,6 @@
 //! removed events must leave them, and a removal must rewrite only a few files.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use kimberlite_engine::{Engine, EngineOptions, KeyRing};
 use kimberlite_log::{Disk, DiskFault, FaultyDisk, UnsyncedWrites};

@@ -5,6 +5,7 @@ use kimberlite_wire::frame::{FrameHeader, encode_frame, flag};
 use kimberlite_wire::session::{Action, Call, CallKind, ConnectionId, Session, SessionConfig};
 use kimberlite_wire::{
     AppendRequest, ClientOptions, FrameKind, HelloResponse, Operation, PROTOCOL_VERSION, Request,
+    Tagged,
 };
 
 const KEEPALIVE_MS: u64 = 1000;
