@@ -121,7 +121,7 @@ fn without_derived_files(machine: &Machine) -> Arc<dyn Disk> {
 /// Each stream must have exactly the model's retained offsets. Returns its blocks and chain hash.
 fn check_streams(engine: &Engine, model: &mut Model) -> Vec<(Vec<u8>, [u8; 32])> {
     let caller = engine.caller("examiner", TENANT, Role::Admin, true);
-    let call = |request| {
+    let call = |request: Request| {
         engine.execute(&caller, request.into(), Bytes::new(), None, false).now_or_never().unwrap()
     };
     let mut found = Vec::new();

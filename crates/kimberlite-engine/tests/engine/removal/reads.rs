@@ -1,6 +1,5 @@
 //! Removals during reads, and their effect on retries, conditions and old clients.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_engine::{Engine, EngineOptions};
