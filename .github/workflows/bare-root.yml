@@ -29,7 +29,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # The compatibility tests take the released commit from the history.
+          # Some checks take the last release from the history.
           fetch-depth: 0
       - name: Make room for the builds
         run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup

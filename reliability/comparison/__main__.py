@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from comparison import differences, judge, upgrade_page
+from comparison import differences, judge
 from comparison.observations import Observations
 
 PACKAGE = Path(__file__).resolve().parent
@@ -35,7 +35,7 @@ SECTIONS = {
     "joins": Section(),
     "sql": Section((("old", "prepare"), ("old", "observe"), ("new", "observe")), 0.5),
     "costs": Section(),
-    "going_back": Section((("old", "prepare"), ("new", "use"), ("old", "reopen"))),
+    "misreading": Section((("old", "prepare"), ("new", "use"), ("old", "reopen"))),
     "codec": Section(min_accepted=0.15),
     "clients": Section(min_accepted=0.5),
 }
@@ -59,7 +59,6 @@ class Build:
 @dataclass(frozen=True)
 class Comparison:
     builds: dict[str, Build]
-    commit: str
     seed: int
     output: Path
 
@@ -75,11 +74,9 @@ class Comparison:
 
     def judge(self, name: str) -> judge.Verdict:
         old, new = (Observations.load(self.output / f"{name}-{s}.json") for s in ("old", "new"))
-        if name == "going_back":
-            page = (self.builds["new"].sources / "docs/guides/upgrading.md").read_text()
-            release = upgrade_page.Release.of(self.commit, self.builds["old"].programs)
-            return judge.going_back(old, new, upgrade_page.obstacles(page, release))
-        listed = differences.load(PACKAGE / "differences.toml", self.commit, list(SECTIONS))
+        if name == "misreading":
+            return judge.misreading(old, new)
+        listed = differences.load(PACKAGE / "differences.toml", list(SECTIONS))
         listed = [entry for entry in listed if entry.section == name]
         # Another seed may not generate the cases that an entry is for.
         is_complete = self.seed == DEFAULT_SEED
@@ -106,7 +103,6 @@ class Comparison:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="comparison", description=__doc__)
-    parser.add_argument("--commit", required=True, help="the old build's commit")
     parser.add_argument("--output", required=True, type=Path, help="a directory for the results")
     for side in "--old", "--new":
         parser.add_argument(
@@ -120,7 +116,7 @@ def main() -> None:
     if not seed.isdecimal():
         parser.error("KIMBERLITE_SEED must be a number")
     builds = {"old": Build(*arguments.old), "new": Build(*arguments.new)}
-    comparison = Comparison(builds, arguments.commit, int(seed), arguments.output)
+    comparison = Comparison(builds, int(seed), arguments.output)
     with ThreadPoolExecutor(2) as pool:
         passed = list(pool.map(comparison.run, names))
     if failed := [name for name, has_passed in zip(names, passed, strict=True) if not has_passed]:

@@ -1,8 +1,8 @@
-"""Reads differences.toml, which lists the intended differences from each old commit."""
+"""Reads differences.toml, which lists the intended differences from the last release."""
 
 import re
 import tomllib
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from comparison.observations import ROW_SEPARATOR, Answer
@@ -17,8 +17,6 @@ class Correction:
     old: str
     new: str
     wrong_result: str
-    is_inherited: bool = False
-    """Whether it is listed for a later commit, so that the old build may lack the fault."""
 
     def __post_init__(self) -> None:
         if not self.wrong_result.strip():
@@ -47,7 +45,6 @@ class Rise:
     reason: str
     factor: float = 1.0
     plus: int = 0
-    is_inherited: bool = False
 
     def __post_init__(self) -> None:
         if not self.reason.strip() or re.search(self.step, "x"):
@@ -62,21 +59,16 @@ Difference = Correction | Rise
 KINDS: dict[str, type[Difference]] = {"correction": Correction, "rise": Rise}
 
 
-def load(path: Path, commit: str, sections: list[str]) -> list[Difference]:
-    """Validates the whole file, and returns the entries for one commit and the later ones."""
+def load(path: Path, sections: list[str]) -> list[Difference]:
+    """Validates the file, and returns its entries."""
     found: list[Difference] = []
-    is_reached = False
-    for prefix, tables in tomllib.loads(path.read_text()).items():
-        is_own = commit.startswith(prefix)
-        is_reached |= is_own
-        for kind, entries in tables.items():
-            for fields in entries:
-                try:
-                    entry = KINDS[kind](**fields)
-                    if entry.section not in sections:
-                        raise ValueError(f"there is no section {entry.section!r}")
-                except (KeyError, TypeError, ValueError, re.error) as error:
-                    raise ValueError(f"{path}: [[{prefix}.{kind}]] is invalid: {error}") from None
-                if is_reached:
-                    found.append(replace(entry, is_inherited=not is_own))
+    for kind, entries in tomllib.loads(path.read_text()).items():
+        for fields in entries:
+            try:
+                entry = KINDS[kind](**fields)
+                if entry.section not in sections:
+                    raise ValueError(f"there is no section {entry.section!r}")
+            except (KeyError, TypeError, ValueError, re.error) as error:
+                raise ValueError(f"{path}: [[{kind}]] is invalid: {error}") from None
+            found.append(entry)
     return found

@@ -1,6 +1,5 @@
 """Uses each feature that leaves something in a data directory.
 
-A feature's name is a phrase that the upgrade page must have if the feature prevents going back.
 Text after a colon distinguishes variants.
 """
 

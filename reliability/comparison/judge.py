@@ -1,6 +1,5 @@
 """Decides which differences between two builds' observations are failures."""
 
-import re
 from collections import Counter
 from dataclasses import dataclass, field
 
@@ -53,7 +52,7 @@ def section(
         _costs(old, new, [entry for entry in listed if isinstance(entry, Rise)], uses, verdict)
     for entry in listed:
         why = entry.reason if isinstance(entry, Rise) else entry.wrong_result
-        if uses[entry] or entry.is_inherited or not is_complete:
+        if uses[entry] or not is_complete:
             verdict.notes.append(f"listed, {uses[entry]} times: {_shorten(why)}")
         else:
             verdict.failures.append(f"a listed difference matches nothing: {why}")
@@ -118,33 +117,22 @@ def _costs(
                 verdict.failures.append(f"{step}: {metric} rose from {before:,} to {after:,}")
 
 
-def going_back(old: Observations, new: Observations, obstacles: list[str]) -> Verdict:
-    """Requires that the old build reads what the new one left, or that the page warns of it.
-
-    A case is a phrase of the upgrade page, optionally followed by a colon and a variant.
-    """
+def misreading(old: Observations, new: Observations) -> Verdict:
+    """Requires that the old build rejects what the new one left, or reads the same events."""
     verdict = Verdict()
     opened = 0
     for case, written in new.answers.items():
-        read = old.answers.get(case, Answer(False, "the case did not run"))
-        phrase = case.split(":")[0]
-        is_noted = any(re.search(rf"\b{re.escape(phrase)}", text, re.I) for text in obstacles)
+        read = old.answers.get(case)
         if not written.accepted:
             verdict.failures.append(f"{case}: the new build failed: {written.text}")
-        elif read.accepted and read.text != written.text:
-            # No note excuses a build that opens the directory and then reads other events.
+        elif read is None:
+            verdict.failures.append(f"{case}: the old build did not try the directory")
+        elif not read.accepted:
+            verdict.notes.append(f"{case}: the old build rejects it: {_shorten(read.text)}")
+        elif read.text != written.text:
             verdict.failures.append(_contrast(case, read.text, written.text))
-        elif read.accepted:
-            opened += 1
-            if is_noted:
-                verdict.notes.append(f"{case}: opens, although the upgrade page warns of it")
-        elif is_noted:
-            verdict.notes.append(f"{case}: prevents going back, as the upgrade page says")
         else:
-            verdict.failures.append(
-                f"{case}: the old build cannot use the directory, and the upgrade page does not "
-                f"say so for {phrase!r}: {_shorten(read.text)}"
-            )
+            opened += 1
     verdict.notes.append(f"the old build read {opened} of {len(new.answers)} directories")
     if not new.answers:
         verdict.failures.append("the new build used no feature")

@@ -45,7 +45,7 @@ enum Task {
     History(HistoryTest),
     /// Runs clusters of three servers under load and faults, and checks everything afterwards.
     Cluster(ClusterTest),
-    /// Upgrades a cluster of a released version under load, one member at a time.
+    /// Upgrades clusters of the last release, one member at a time.
     Upgrade(UpgradeTest),
     /// Replaces members under load, with a kill or an erasure at each step of their copy.
     Join(JoinTest),

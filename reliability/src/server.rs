@@ -1,6 +1,7 @@
 //! Runs the real server as a process that can be stopped in every way and restarted on the same
 //! folder.
 
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -9,6 +10,19 @@ use kimberlite_testbed::{poll, send_signal};
 
 /// The token of the tested servers.
 pub const TOKEN: &str = "storm";
+
+/// Returns the configuration of an admin token, [`TOKEN`], that may remove events.
+pub fn token_section(server: &Path) -> std::io::Result<String> {
+    let arguments = "token --name operator --role admin --tenants * --allow-removal --token-stdin";
+    let mut command = Command::new(server);
+    command.args(arguments.split(' ')).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = command.spawn()?;
+    child.stdin.take().map(|mut input| input.write_all(TOKEN.as_bytes())).transpose()?;
+    let printed = String::from_utf8_lossy(&child.wait_with_output()?.stdout).into_owned();
+    let start =
+        printed.find("\n[[token]]").ok_or_else(|| std::io::Error::other(printed.clone()))?;
+    Ok(printed[start..].to_string())
+}
 
 /// A signal to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -98,6 +98,10 @@ const errors = names.flatMap((name) => {
   const file = rewritten.getSourceFile(name);
   return [...rewritten.getSyntacticDiagnostics(file), ...rewritten.getSemanticDiagnostics(file)];
 });
-console.log(ts.formatDiagnostics(errors, ts.createCompilerHost(OPTIONS)));
+for (const { file, start, length, messageText } of errors) {
+  const causes = ts.flattenDiagnosticMessageText(messageText, '\n').split('\n');
+  const cause = causes.at(-1).trim().replaceAll(released, '').replaceAll(current, '');
+  console.log(`- ${file.text.slice(start, start + length)}: ${cause}`);
+}
 console.log(`${seen.size} declarations compared, ${errors.length} errors`);
 process.exitCode = errors.length === 0 && seen.size > 0 ? 0 : 1;

@@ -3,6 +3,7 @@
 import posixpath
 import re
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
@@ -33,6 +34,31 @@ def error_address(name: str) -> str:
     return f"errors/{name}.md"
 
 
+def _locate(source: str, target: str) -> tuple[str, str]:
+    """The path from the root and the anchor of a relative link in the file `source`."""
+    url = urlsplit(target)
+    path = posixpath.join(posixpath.dirname(source), unquote(url.path)) if url.path else source
+    return posixpath.normpath(path).lstrip("/"), url.fragment
+
+
+@cache
+def _anchors(file: Path) -> set[str]:
+    return markdown.anchors(file.read_text("utf-8"))
+
+
+def dead_link(root: Path, source: str, target: str) -> str | None:
+    """Says why a link in the file `source` leads nowhere in the repository, if it does."""
+    url = urlsplit(target)
+    if url.scheme or url.netloc:
+        return None
+    path, anchor = _locate(source, target)
+    if path.startswith("..") or not (root / path).exists():
+        return f"{source}: {target}: the repository has no {path}"
+    if anchor and path.endswith(".md") and anchor not in _anchors(root / path):
+        return f"{source}: {path} has no heading #{anchor}"
+    return None
+
+
 @dataclass
 class Links:
     """Resolves relative links, and collects those that lead nowhere in the repository."""
@@ -52,11 +78,10 @@ class Links:
         url = urlsplit(target)
         if url.scheme or url.netloc:
             return target
-        path = posixpath.join(posixpath.dirname(source), unquote(url.path)) if url.path else source
-        path, anchor = posixpath.normpath(path).lstrip("/"), url.fragment
-        if path.startswith("..") or not (self.root / path).exists():
-            self.dead.append(f"{source}: {target}: the repository has no {path}")
+        if problem := dead_link(self.root, source, target):
+            self.dead.append(problem)
             return target
+        path, anchor = _locate(source, target)
         if path == TROUBLESHOOTING and anchor.upper() in self.errors:
             found, anchor = error_address(anchor.upper()), ""
         elif path in QUICKSTARTS:
@@ -68,14 +93,11 @@ class Links:
             self.images.add(path)
             found = address(path)
         else:
-            return self._in_repository(path, anchor, source)
+            return self._in_repository(path, anchor)
         relative = posixpath.relpath(found, posixpath.dirname(page) or ".")
         return f"{relative}#{anchor}" if anchor else relative
 
-    def _in_repository(self, path: str, anchor: str, source: str) -> str:
+    def _in_repository(self, path: str, anchor: str) -> str:
         file = self.root / path
-        is_page = path.endswith(".md")
-        if anchor and is_page and anchor not in markdown.anchors(file.read_text("utf-8")):
-            self.dead.append(f"{source}: {path} has no heading #{anchor}")
         url = f"{self.repository}/{'tree' if file.is_dir() else 'blob'}/{self.revision}/{path}"
         return f"{url}#{anchor}" if anchor else url

@@ -58,6 +58,11 @@ def with_anchors(text: str, prefix: str = "", deeper: int = 0) -> str:
     return in_prose(text, lambda prose: _HEADING.sub(heading, prose))
 
 
+def links(text: str) -> list[str]:
+    """The target of each link and image."""
+    return [found["target"] for found in _LINK.finditer(FENCE.sub("", text)) if found["target"]]
+
+
 def with_links(text: str, resolve: Callable[[str], str]) -> str:
     """Replaces the target of each link and image."""
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from generator import check, markdown, navigation
+from generator import check, markdown, navigation, repository_links
 from generator.addresses import Links
 
 
@@ -18,7 +18,7 @@ def write(folder: Path, files: dict[str, str]) -> None:
 @pytest.fixture
 def links(tmp_path: Path) -> Links:
     names = ["SDK.md", "guides/troubleshooting.md", "guides/quickstart-go.md"]
-    write(tmp_path / "docs", dict.fromkeys(names, ""))
+    write(tmp_path / "docs", dict.fromkeys(names, "# Types\n# TIMEOUT\n# Next\n"))
     write(tmp_path, {"fuzz/README.md": "# Seeds\n", "spec/api.toml": ""})
     return Links(tmp_path, "https://git.example", "main", {"docs/SDK.md"}, ["TIMEOUT"])
 
@@ -45,6 +45,15 @@ def test_a_link_leads_to_the_site_or_the_repository(
 def test_a_dead_link_into_the_repository_is_noticed(links: Links, written: str) -> None:
     links.resolve(written, "docs/guides/a.md", "guides/a.md")
     assert len(links.dead) == 1
+
+
+def test_links_are_checked_without_a_build(tmp_path: Path) -> None:
+    page = "# A\n[a](#a) [b](b.md#gone) [c](c.md) `[d](d.md)`\n```\n[e](e.md)\n```\n"
+    write(tmp_path, {"docs/a.md": page, "docs/b.md": "# B\n"})
+    assert repository_links.problems(tmp_path, ["docs/a.md"]) == [
+        "docs/a.md: docs/b.md has no heading #gone",
+        "docs/a.md: c.md: the repository has no docs/c.md",
+    ]
 
 
 @pytest.mark.parametrize(

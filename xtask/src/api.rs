@@ -3,50 +3,29 @@
 //! These tools accept an added field, although it breaks positional code. The contract and the
 //! programs in test-fixtures/shapes guard against that.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::process::Command;
 
-use crate::process::{cmd, lines, quiet, run, target, words};
+use crate::last_release::{self, COMMIT};
+use crate::process::{cmd, output, quiet, run, shown, target, words};
 use crate::{compatibility, csharp, files, go, python, tools, typescript};
 
-/// The last released commit.
-pub const RELEASED: &str = "30f790eb";
+/// Lists each language's intended breaks, as the comparisons print them.
+const INTENDED: &str = "spec/intended-breaks.toml";
 
 const APIDIFF: &str = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5";
 const JAPICMP: &str = "0.26.1";
 const CARGO_SEMVER_CHECKS: &str = "0.51.0";
 
-const RUST_LIMIT: Duration = Duration::from_secs(2 * 60 * 60);
+/// The public crate, and the one that it re-exports. The tool does not follow re-exports.
+const CRATES: [&str; 2] = ["kimberlite", "kimberlite-client"];
 
-/// The crates whose types programs use. The tool does not follow re-exports to another crate.
-const CRATES: [&str; 6] = [
-    "kimberlite",
-    "kimberlite-client",
-    "kimberlite-engine",
-    "kimberlite-log",
-    "kimberlite-server",
-    "kimberlite-wire",
-];
-
-/// The starts of accepted findings. The structs and traits are re-exported from other crates.
-/// The three enums list the protocol's operations, and the public crate does not export them.
-const ACCEPTED: [&str; 12] = [
-    "struct kimberlite_client::LogSubscriber, previously",
-    "struct kimberlite_engine::sql::Prepared, previously",
-    "struct kimberlite_engine::sql::PreparedStatement, previously",
-    "struct kimberlite_engine::sql::QueryLimits, previously",
-    "struct kimberlite_engine::sql::SharedMemory, previously",
-    "struct kimberlite_engine::sql::TableRead, previously",
-    "struct kimberlite_engine::sql::TemporarySpace, previously",
-    "trait kimberlite_engine::sql::EventTable, previously",
-    "trait kimberlite_engine::sql::Snapshot, previously",
-    "variant Operation:",
-    "variant Request:",
-    "variant Response:",
-];
+/// One line for each change that can break a program.
+type Breaks = BTreeSet<String>;
 
 /// Takes the repository, and copies of the released and the current SDK.
-type Comparison = fn(&Path, &Path, &Path) -> Result<(), String>;
+type Comparison = fn(&Path, &Path, &Path) -> Result<Breaks, String>;
 
 const COMPARISONS: [(&str, Comparison); 5] = [
     ("python", python),
@@ -62,11 +41,12 @@ pub fn test(root: &Path) -> Result<(), String> {
     let (released, current) = (files::fresh(folder.join("released"))?, folder.join("current"));
     let mut failures = Vec::new();
     for (name, compare) in compatibility::selected(&COMPARISONS)? {
-        println!("--- API of {RELEASED}: {name}");
+        println!("--- API of {COMMIT}: {name}");
         let sdk = format!("sdks/{name}");
-        compatibility::extract(root, RELEASED, &[&sdk], &released)?;
+        last_release::extract(root, &[&sdk], &released)?;
         files::copy_tracked(root, &[&sdk], &current)?;
-        let result = compare(root, &released.join(&sdk), &current.join(&sdk));
+        let breaks = compare(root, &released.join(&sdk), &current.join(&sdk));
+        let result = breaks.and_then(|breaks| check_intended(root, name, &breaks));
         failures.extend(result.err().map(|error| format!("{name}: {error}")));
     }
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
@@ -76,34 +56,65 @@ pub fn test(root: &Path) -> Result<(), String> {
 pub fn test_rust(root: &Path) -> Result<(), String> {
     let tool =
         tools::installed(root, "cargo-semver-checks", CARGO_SEMVER_CHECKS, &tools::QUICKLY_BUILT)?;
-    let mut failed = Vec::new();
+    let mut breaks = Breaks::new();
     for name in CRATES {
-        let mut check = cmd!("{tool} semver-checks --baseline-rev {RELEASED} --release-type minor");
-        let (mut findings, mut is_finding, mut is_failure) = (Vec::new(), false, false);
-        let passed =
-            lines(check.args(["--package", name]).current_dir(root), RUST_LIMIT, |line| {
-                println!("{line}");
-                is_finding &= !line.is_empty();
-                findings.extend(is_finding.then(|| line.trim().to_string()));
-                is_failure =
-                    line.starts_with("--- failure") || is_failure && !line.starts_with("---");
-                is_finding |= is_failure && line == "Failed in:";
-            })?;
-        let is_accepted = |finding: &String| ACCEPTED.iter().any(|it| finding.starts_with(it));
-        if !passed && (findings.is_empty() || !findings.iter().all(is_accepted)) {
-            failed.push(name);
-        }
+        let mut check = cmd!("{tool} semver-checks --baseline-rev {COMMIT} --release-type minor");
+        // The name of a failed rule precedes the indented items that break it.
+        let mut rule = None;
+        breaks.extend(breaks_in(check.args(["--package", name]).current_dir(root), |line| {
+            if line.starts_with("---") {
+                let failure = line.strip_prefix("--- failure ").and_then(|it| it.split_once(':'));
+                rule = failure.map(|(name, _)| name.to_string());
+            }
+            // An item ends with its location, which differs between machines.
+            let (item, _) = line.strip_prefix("  ")?.rsplit_once(" /")?;
+            Some(format!("{}: {item}", rule.as_ref()?))
+        })?);
     }
-    if failed.is_empty() { Ok(()) } else { Err(format!("the API of {failed:?} is incompatible")) }
+    check_intended(root, "rust", &breaks)
 }
 
-fn python(root: &Path, released: &Path, current: &Path) -> Result<(), String> {
+/// Fails unless a language has exactly the breaks that [`INTENDED`] lists.
+fn check_intended(root: &Path, language: &str, found: &Breaks) -> Result<(), String> {
+    let mut lists: BTreeMap<String, Breaks> = toml::from_str(&files::read(&root.join(INTENDED))?)
+        .map_err(|error| format!("{INTENDED}: {error}"))?;
+    let intended = lists.remove(language).unwrap_or_default();
+    if *found == intended {
+        println!("{} breaks, all of them intended", found.len());
+        return Ok(());
+    }
+    let unlisted = Vec::from_iter(found.difference(&intended));
+    let absent = Vec::from_iter(intended.difference(found));
+    Err(format!(
+        "breaks that {INTENDED} does not list: {unlisted:#?}\nlisted, but not found: {absent:#?}"
+    ))
+}
+
+/// Runs a tool that may fail because of the breaks that it prints. `parse` recognizes their lines.
+fn breaks_in(
+    tool: &mut Command,
+    parse: impl FnMut(&str) -> Option<String>,
+) -> Result<Breaks, String> {
+    let (succeeded, printed) = output(tool)?;
+    let breaks = Breaks::from_iter(printed.lines().filter_map(parse));
+    if !succeeded && breaks.is_empty() {
+        return Err(format!("{} failed:\n{printed}", shown(tool)));
+    }
+    Ok(breaks)
+}
+
+/// Recognizes the items of a list, which is how apidiff and our own scripts print breaks.
+fn list_item(line: &str) -> Option<String> {
+    line.strip_prefix("- ").map(String::from)
+}
+
+fn python(root: &Path, released: &Path, current: &Path) -> Result<Breaks, String> {
     python::install_pinned(root, &["griffe"])?;
     let compare = words!("{current}/tools/compare_api.py {released}/src {current}/src");
-    run(python::plain(root)?.args(compare))
+    breaks_in(python::plain(root)?.args(compare), list_item)
 }
 
-fn go(root: &Path, released: &Path, current: &Path) -> Result<(), String> {
+fn go(root: &Path, released: &Path, current: &Path) -> Result<Breaks, String> {
     let tools = target(root).join("tools/bin");
     run(go::plain(root, ["install", APIDIFF]).env("GOBIN", &tools))?;
     let mut changes = String::new();
@@ -117,12 +128,11 @@ fn go(root: &Path, released: &Path, current: &Path) -> Result<(), String> {
         changes += &quiet(cmd!("{tools}/apidiff -m -incompatible {released}/api {current}/api"))?;
     }
     // The contract guards the values of constants, and the version and limits may increase.
-    let is_break = |line: &&str| line.starts_with("- ") && !line.contains(": value changed from ");
-    let breaks = Vec::from_iter(changes.lines().filter(is_break));
-    if breaks.is_empty() { Ok(()) } else { Err(breaks.join("\n")) }
+    let breaks = changes.lines().filter_map(list_item);
+    Ok(breaks.filter(|change| !change.contains(": value changed from ")).collect())
 }
 
-fn typescript(root: &Path, released: &Path, current: &Path) -> Result<(), String> {
+fn typescript(root: &Path, released: &Path, current: &Path) -> Result<Breaks, String> {
     typescript::install_tools(root)?;
     let sdk = root.join("sdks/typescript");
     for copy in [released, current] {
@@ -130,10 +140,11 @@ fn typescript(root: &Path, released: &Path, current: &Path) -> Result<(), String
         let tsc = sdk.join("node_modules/typescript/bin/tsc");
         run(cmd!("node {tsc} --project {copy} --noCheck --emitDeclarationOnly"))?;
     }
-    run(cmd!("node compare-api.mjs {released}/dist {current}/dist").current_dir(sdk))
+    let mut compare = cmd!("node compare-api.mjs {released}/dist {current}/dist");
+    breaks_in(compare.current_dir(sdk), list_item)
 }
 
-fn java(_root: &Path, released: &Path, current: &Path) -> Result<(), String> {
+fn java(_root: &Path, released: &Path, current: &Path) -> Result<Breaks, String> {
     let tool = format!("com.github.siom79.japicmp:japicmp:{JAPICMP}:jar:jar-with-dependencies");
     let mut fetch = cmd!("mvn --batch-mode --quiet dependency:copy -Dartifact={tool}");
     fetch.args(words!("dependency:copy-dependencies -DincludeScope=provided"));
@@ -154,11 +165,21 @@ fn java(_root: &Path, released: &Path, current: &Path) -> Result<(), String> {
     compare.args(words!("--old-classpath {path} --new-classpath {path} --only-incompatible"));
     // The clients inherit most methods from package-private classes, through synthetic bridges.
     compare.args(words!("--include-synthetic --error-on-binary-incompatibility"));
-    run(compare.arg("--error-on-source-incompatibility"))
+    // Each incompatible class has an unindented line, and its incompatible members follow.
+    let mut class = String::new();
+    breaks_in(compare.arg("--error-on-source-incompatibility"), |line| {
+        let change = line.trim_start().split_once(' ')?.1.trim();
+        if line.starts_with('\t') {
+            let is_incompatible = matches!(line.trim_start().get(3..4), Some("!" | "*"));
+            return is_incompatible.then(|| format!("{class}: {change}"));
+        }
+        class = change.split(' ').find(|word| word.starts_with("com."))?.to_string();
+        line.starts_with("---").then(|| format!("{class}: removed"))
+    })
 }
 
 /// The .NET SDK includes ApiCompat as the validation of a package against an earlier one.
-fn csharp(root: &Path, released: &Path, current: &Path) -> Result<(), String> {
+fn csharp(root: &Path, released: &Path, current: &Path) -> Result<Breaks, String> {
     let pack = |sdk: &Path| {
         // The package needs no native libraries, but takes its license from their directory.
         files::copy(&root.join("LICENSE"), &sdk.join("target/csharp/native/LICENSE"))?;
@@ -170,5 +191,11 @@ fn csharp(root: &Path, released: &Path, current: &Path) -> Result<(), String> {
     let baseline = files::inside(&released.join("package"), ".nupkg")?.pop();
     let baseline = baseline.ok_or("dotnet pack created no package")?;
     let validation = words!("-p:EnablePackageValidation=true");
-    run(pack(current)?.args(validation).args(words!("-p:PackageValidationBaselinePath={baseline}")))
+    let mut compare = pack(current)?;
+    compare.args(validation).args(words!("-p:PackageValidationBaselinePath={baseline}"));
+    breaks_in(&mut compare, |line| {
+        // The message ends with the paths of the assemblies and the project.
+        let message = line.split_once(" error CP")?.1;
+        Some(format!("CP{}", message.split(" [").next()?))
+    })
 }

@@ -1,52 +1,43 @@
-//! Programs of the released commits keep working: their examples and public API tests are built
-//! against the current SDKs and run with the development build.
+//! The examples of the last release are built against the current SDKs, and run with the
+//! development build.
 //!
-//! Each commit gets a directory with the repository's layout, so that its relative paths work.
+//! They get a directory with the repository's layout, so that their relative paths work.
 
-mod selection;
-
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use serde_json::Value as Json;
 
-use self::selection::{DIFFERENCES, Differences, Suites};
 use crate::native::{self, PROFILE};
 use crate::process::{
-    captured, cmd, cores, in_parallel, lock, path_with, quiet, run, run_within, target, words,
+    captured, cmd, cores, in_parallel, path_with, quiet, run, run_within, shown, target, words,
 };
-use crate::{cpp, csharp, files, go, java, python, typescript};
+use crate::{cpp, csharp, files, go, java, last_release, python, typescript};
 
-/// What is taken from a released commit, as Git pathspecs.
-const RELEASED_FILES: &[&str] = &[
-    "examples",
-    "crates/kimberlite/tests",
-    "sdks/go/*_test.go",
-    "sdks/go/testdata",
-    "sdks/java/src/test/java",
-    "sdks/python/tests",
-    "sdks/typescript/test",
-    "test-fixtures",
-];
+/// Python's and Rust's examples are started by one file each, which also checks their results.
+const PYTHON_RUNNER: &str = "sdks/python/tests/test_examples.py";
+const RUST_RUNNER: &str = "crates/kimberlite/tests/api/examples.rs";
 
-/// The current SDKs that are copied, because their tools build them together with their tests.
-const CURRENT_FILES: [&str; 4] = ["LICENSE", "sdks/go", "sdks/java", "sdks/python"];
+/// The keys with which the examples sign.
+const KEYS: &str = "test-fixtures/proofs";
 
-/// The time limit of one example, or of one language's tests.
+/// The time limit of one example, or of one language's runner.
 const LIMIT: Duration = Duration::from_secs(600);
 
-/// The repository, and the directory with one commit's programs.
+/// The repository, and the directory with the release's examples.
 struct Tree<'a> {
     root: &'a Path,
-    commit: &'a str,
     folder: PathBuf,
-    library: &'a Path,
-    suites: &'a Suites,
-    /// The code of the examples that have been run, for any commit.
-    seen: &'a Mutex<BTreeSet<String>>,
+    library: PathBuf,
+}
+
+impl Tree<'_> {
+    fn examples(&self, language: &str, extension: &str) -> Result<Vec<PathBuf>, String> {
+        let examples = files::inside(&self.folder.join("examples").join(language), extension)?;
+        assert!(!examples.is_empty(), "the release has no examples in {language}");
+        Ok(examples)
+    }
 }
 
 type Check = fn(&Tree<'_>) -> Result<(), String>;
@@ -76,43 +67,19 @@ pub fn selected<T: Copy>(checks: &[(&'static str, T)]) -> Result<Vec<(&'static s
     }
 }
 
-/// Runs the tests that the gate has time for, or with KIMBERLITE_LONG=1 those of [`test_long`].
+/// Runs every language's examples, also after a failure.
 pub fn test(root: &Path) -> Result<(), String> {
-    test_commits(root, std::env::var_os("KIMBERLITE_LONG").is_some_and(|value| value == "1"))
-}
-
-/// Runs every released test file that has no identical copy among the tests that run.
-pub fn test_long(root: &Path) -> Result<(), String> {
-    test_commits(root, true)
-}
-
-/// Runs every language's programs, also after a failure.
-fn test_commits(root: &Path, is_long: bool) -> Result<(), String> {
     let checks = selected(&CHECKS)?;
-    let in_file = |error| format!("{DIFFERENCES}: {error}");
-    let mut differences =
-        Differences::parse(&files::read(&root.join(DIFFERENCES))?).map_err(in_file)?;
-    let library = &native::build_all(root)?.join(native::library_name());
-    let mut folders = BTreeMap::new();
-    for commit in differences.commits.keys() {
-        folders.insert(commit.clone(), assemble(root, commit)?);
-    }
-    differences.select(root, &folders, is_long).map_err(in_file)?;
-    let (seen, mut trees) = (&Mutex::default(), Vec::new());
-    for ((commit, suites), folder) in differences.commits.iter().zip(folders.into_values()) {
-        trees.push(Tree { root, commit, folder, library, suites, seen });
-    }
-    // A language's commits share its build directories, so only the languages run concurrently.
-    let failures = in_parallel(cores() + 1, checks.into_iter(), |(name, check)| {
-        let mut failures = Vec::new();
-        for tree @ Tree { commit, .. } in &trees {
-            println!("--- programs of {commit}: {name}");
-            failures.extend(check(tree).err().map(|error| format!("{commit} {name}: {error}")));
-        }
-        failures.extend(shapes(root, name).err().map(|error| format!("shapes {name}: {error}")));
-        failures
-    })
-    .concat();
+    let library = native::build_all(root)?.join(native::library_name());
+    let folder = files::fresh(target(root).join("compatibility"))?;
+    last_release::extract(root, &["examples", KEYS, PYTHON_RUNNER, RUST_RUNNER], &folder)?;
+    let tree = Tree { root, folder, library };
+    let failures = in_parallel(cores(), checks.into_iter(), |(name, check)| {
+        println!("--- examples of {}: {name}", last_release::COMMIT);
+        let result = check(&tree).and_then(|()| shapes(root, name));
+        result.err().map(|error| format!("{name}: {error}"))
+    });
+    let failures = Vec::from_iter(failures.into_iter().flatten());
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
 }
 
@@ -140,60 +107,15 @@ fn shapes(root: &Path, language: &str) -> Result<(), String> {
     }
 }
 
-/// Writes these paths of a released commit into a directory.
-pub fn extract(root: &Path, commit: &str, paths: &[&str], folder: &Path) -> Result<(), String> {
-    let mut archive = cmd!("git archive --output {folder}/released.tar {commit} {paths...}");
-    quiet(archive.current_dir(root))
-        .map_err(|e| format!("{e}This part needs commit {commit}; run git fetch --unshallow"))?;
-    quiet(cmd!("tar -xf {folder}/released.tar -C {folder}")).map(drop)
-}
-
-fn assemble(root: &Path, commit: &str) -> Result<PathBuf, String> {
-    let folder = files::fresh(target(root).join("compatibility").join(commit))?;
-    extract(root, commit, RELEASED_FILES, &folder)?;
-    let replaced = Vec::from_iter(RELEASED_FILES.iter().map(|path| format!(":!{path}")));
-    let current = CURRENT_FILES.into_iter().chain(replaced.iter().map(String::as_str));
-    files::copy_tracked(root, &Vec::from_iter(current), &folder)?;
-    // The tests of eb70ed3e and 792be703 have no variable for the server.
-    files::copy(&native::build_server(root)?, &folder.join("target/fast/kimberlite-server"))?;
-    let built = native::built(root);
-    quiet(cmd!("ln -s {built} {folder}/target/debug"))?;
-    Ok(folder)
-}
-
-/// A language's examples, divided by whether another commit has already run the same code.
-struct Examples {
-    distinct: Vec<PathBuf>,
-    /// The file names without their extension.
-    duplicates: Vec<String>,
-}
-
-fn examples(tree: &Tree<'_>, language: &str, extension: &str) -> Result<Examples, String> {
-    let folder = tree.folder.join("examples").join(language);
-    let headers = [files::inside(&folder, ".h")?, files::inside(&folder, ".hpp")?].concat();
-    let headers: String = headers.iter().map(|path| files::read(path)).collect::<Result<_, _>>()?;
-    let comment = if matches!(extension, ".py" | ".sh") { "#" } else { "//" };
-    let mut examples = Examples { distinct: Vec::new(), duplicates: Vec::new() };
-    for source in files::inside(&folder, extension)? {
-        let text = files::read(&source)? + &headers;
-        let code = text.lines().filter(|line| !line.trim_start().starts_with(comment)).collect();
-        if lock(tree.seen).insert(code) {
-            examples.distinct.push(source);
-        } else {
-            examples.duplicates.push(source.file_stem().unwrap_or_default().display().to_string());
-        }
-    }
-    Ok(examples)
-}
-
 /// Runs a program in a new directory; it must succeed and print something.
 fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
     let directory = tempfile::tempdir_in(&tree.folder).map_err(files::named(&tree.folder))?;
-    let (folder, name) = (directory.path(), crate::process::shown(program));
+    let folder = directory.path();
+    let name = shown(program);
     // The CLI examples create keys with these names.
     if program.get_program() != "sh" {
         for key in ["sign.key", "sign.pub"] {
-            files::copy(&tree.root.join("test-fixtures/proofs").join(key), &folder.join(key))?;
+            files::copy(&tree.folder.join(KEYS).join(key), &folder.join(key))?;
         }
     }
     let printed = captured(program.current_dir(folder), b"", LIMIT)?;
@@ -201,14 +123,9 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs released tests at their default sizes, because here KIMBERLITE_LONG selects files.
-fn run_tests(tests: &mut Command) -> Result<(), String> {
-    run_within(tests.env_remove("KIMBERLITE_LONG"), LIMIT)
-}
-
 fn cli(tree: &Tree<'_>) -> Result<(), String> {
     let path = path_with(&[native::built(tree.root)])?;
-    let scripts = examples(tree, "cli", ".sh")?.distinct;
+    let scripts = tree.examples("cli", ".sh")?;
     // That one needs a Vault server.
     for script in scripts.iter().filter(|script| !script.ends_with("vault.sh")) {
         run_example(tree, cmd!("sh -e {script}").env("PATH", &path))?;
@@ -217,8 +134,8 @@ fn cli(tree: &Tree<'_>) -> Result<(), String> {
 }
 
 fn c(tree: &Tree<'_>) -> Result<(), String> {
-    for source in examples(tree, "c", ".c")?.distinct {
-        let name = format!("{}-{}", tree.commit, source.file_stem().unwrap_or_default().display());
+    for source in tree.examples("c", ".c")? {
+        let name = format!("released-{}", source.file_stem().unwrap_or_default().display());
         let program = native::compile_c(tree.root, &[source], &name, &["-pthread"])?;
         run_example(tree, Command::new(program).arg("memory:examples"))?;
     }
@@ -228,18 +145,14 @@ fn c(tree: &Tree<'_>) -> Result<(), String> {
 fn cpp(tree: &Tree<'_>) -> Result<(), String> {
     let headers = format!("-I{}/sdks/cpp/include", tree.root.display());
     let compile = |source: &PathBuf, own: &[&str]| {
-        let name =
-            format!("{}-cpp-{}", tree.commit, source.file_stem().unwrap_or_default().display());
+        let name = format!("released-cpp-{}", source.file_stem().unwrap_or_default().display());
         let flags = [&["-std=c++17", "-O0", "-g0", "-pthread", &headers], own].concat();
         native::compile(tree.root, "c++", std::slice::from_ref(source), &name, &flags)
     };
-    let (devices, others): (Vec<_>, Vec<_>) = (examples(tree, "cpp", ".cpp")?.distinct.into_iter())
+    let (devices, others): (Vec<_>, Vec<_>) = (tree.examples("cpp", ".cpp")?.into_iter())
         .partition(|source| source.ends_with("infusion_pump.cpp"));
     for source in &devices {
         run_example(tree, &mut Command::new(compile(source, &["-fno-exceptions", "-fno-rtti"])?))?;
-    }
-    if others.is_empty() {
-        return Ok(());
     }
     let combined = tree.folder.join("examples.cpp");
     files::write(&combined, &cpp::combine(tree.root, &others)?)?;
@@ -251,65 +164,35 @@ fn cpp(tree: &Tree<'_>) -> Result<(), String> {
 }
 
 fn python(tree: &Tree<'_>) -> Result<(), String> {
-    let (suite, server) = (&tree.suites.python, native::build_server(tree.root)?);
-    let folder = &tree.folder;
     python::install_tools(tree.root)?;
-    for name in &suite.files {
-        let path = folder.join(format!("sdks/python/tests/test_{name}.py"));
-        for import in &suite.private_imports {
-            files::write(&path, &files::read(&path)?.replace(import, ""))?;
-        }
-    }
     let mut tests = python::command(tree.root)?;
-    tests.args(["-m", "pytest", "--quiet"]).current_dir(tree.folder.join("sdks/python"));
-    tests.args(suite.files.iter().map(|name| format!("tests/test_{name}.py")));
-    tests.args(suite.skipped().map(|test| format!("--deselect=tests/{test}")));
-    for name in examples(tree, "python", ".py")?.duplicates {
-        tests.arg(format!("--deselect=tests/test_examples.py::test_example[{name}.py"));
-    }
+    // The directory may be inside the repository, whose settings for pytest must not apply.
+    tests.args(words!("-m pytest --quiet --noconftest --config-file=/dev/null --rootdir=."));
     // Without this cache, every example would compile the SDK again.
-    tests.env_remove("PYTHONDONTWRITEBYTECODE");
-    run_tests(tests.env("KIMBERLITE_SERVER", server).env_remove("CARGO_TARGET_DIR"))
+    tests.arg(PYTHON_RUNNER).env_remove("PYTHONDONTWRITEBYTECODE");
+    run_within(tests.current_dir(&tree.folder), LIMIT)
 }
 
 fn go(tree: &Tree<'_>) -> Result<(), String> {
-    let (suite, package) = (&tree.suites.go, tree.folder.join("sdks/go"));
-    let (mut excluded, mut duplicates) = (Vec::new(), examples(tree, "go", ".go")?.duplicates);
-    for test in suite.skipped() {
-        match test.strip_prefix("TestExamples/") {
-            Some(example) => duplicates.push(example.to_string()),
-            None => excluded.push(test.clone()),
+    let module = tree.folder.join("examples/go");
+    let sdk = tree.root.join("sdks/go");
+    let replacement = format!("-replace=github.com/kimberlitedb/kimberlite-go={}", sdk.display());
+    quiet(go::plain(&module, ["mod", "edit", &replacement]))?;
+    for source in tree.examples("go", ".go")? {
+        let program = source.with_extension("exe");
+        let mut build = go::plain(&module, words!("build -mod=mod -o {program}"));
+        // Linking is faster without debug information.
+        quiet(build.arg("-ldflags=-s -w").arg(&source))?;
+        // That one serves until it is stopped.
+        if !source.ends_with("web.go") {
+            run_example(tree, Command::new(program).env("KIMBERLITE_LIBRARY", &tree.library))?;
         }
-    }
-    let is_main = |name: &&String| !name.contains('/');
-    for name in suite.others.iter().filter(is_main) {
-        let text = files::read(&package.join(format!("{name}_test.go")))?;
-        let functions = text.lines().filter_map(|line| line.strip_prefix("func ")?.split_once('('));
-        excluded.extend(functions.map(|(function, _)| function.to_string()));
-    }
-    let excluded = excluded.join("|");
-    let skipped = format!("-skip=^({excluded})$|^TestExamples$/^({})$", duplicates.join("|"));
-    let mut tests = go::plain(&package, ["test", "-count=1", "-vet=off", &skipped]);
-    let names = suite.files.iter().chain(&suite.others).filter(is_main);
-    tests.args(names.map(|name| format!("{name}_test.go")));
-    run_tests(tests.env("KIMBERLITE_LIBRARY", tree.library))?;
-    let folders = suite.files.iter().filter_map(|name| Some(name.rsplit_once('/')?.0));
-    for folder in BTreeSet::from_iter(folders) {
-        let mut tests =
-            go::plain(&package.join(folder), ["test", "-count=1", "-vet=off", &skipped]);
-        run_tests(tests.env("KIMBERLITE_LIBRARY", tree.library))?;
     }
     Ok(())
 }
 
-/// Replaces `node:test`, because Node 18 and 20 have no option to skip a test by name.
-const FILTERED_TEST: &str = "
-import { test as run } from 'node:test';
-export const test = (name, ...rest) => (EXCLUDED.includes(name) ? run.skip : run)(name, ...rest);
-";
-
 fn typescript(tree: &Tree<'_>) -> Result<(), String> {
-    let (Tree { root, folder, .. }, suite) = (tree, &tree.suites.typescript);
+    let Tree { root, folder, .. } = tree;
     let addon = typescript::build_addon(root, PROFILE)?;
     typescript::compile(root)?;
     let sdk = root.join("sdks/typescript");
@@ -318,125 +201,80 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
     for package in ["@opentelemetry", "zod"] {
         quiet(cmd!("ln -s {sdk}/node_modules/{package} {folder}/node_modules"))?;
     }
-    quiet(cmd!("ln -s {installed}/dist {folder}/sdks/typescript"))?;
     let node = |arguments| {
         let mut node = crate::process::command("node", arguments);
         node.env("KIMBERLITE_NODE_ADDON", &addon).current_dir(folder);
         node
     };
-    let examples = examples(tree, "typescript", ".ts")?.distinct;
-    let tests = folder.join("sdks/typescript/test");
-    let named = |end| Vec::from_iter(suite.files.iter().map(|n| tests.join(format!("{n}{end}"))));
+    let examples = tree.examples("typescript", ".ts")?;
     let mut tsc = node(words!("--no-opt {sdk}/node_modules/typescript/bin/tsc"));
     tsc.args(words!("--strict --skipLibCheck"));
     tsc.args(words!("--exactOptionalPropertyTypes --noUncheckedIndexedAccess --module nodenext"));
     tsc.args(words!("--target es2022 --lib es2022,esnext.disposable --types node"));
     tsc.args(words!("--typeRoots {sdk}/node_modules/@types"));
-    if suite.files.iter().any(|name| name == "hazards" || name == "event-loop") {
-        tsc.args(files::inside(&tests.join("programs"), ".mts")?);
-    }
-    run(tsc.args(&examples).args(named(".test.mts")))?;
+    run(tsc.args(&examples))?;
     for example in &examples {
         let mut program = node(vec![example.with_extension("js").into()]);
         // These print nothing: one is a module of the others, and one only asserts.
-        match example.ends_with("arguments.ts") || example.ends_with("cluster.ts") {
-            true => run_within(program, LIMIT)?,
-            false => run_example(tree, &mut program)?,
-        }
-    }
-    let excluded = Json::from_iter(suite.skipped().cloned()).to_string();
-    files::write(&tests.join("filter.mjs"), &FILTERED_TEST.replace("EXCLUDED", &excluded))?;
-    let programs = named(".test.mjs");
-    let harness = Some(tests.join("harness.mjs")).filter(|harness| harness.exists());
-    for program in programs.iter().chain(&harness) {
-        files::write(program, &files::read(program)?.replace("'node:test'", "'./filter.mjs'"))?;
-    }
-    run_tests(&mut node(words!("--expose-gc --test --test-reporter=spec {programs...}")))
-}
-
-fn java(tree: &Tree<'_>) -> Result<(), String> {
-    let suite = &tree.suites.java;
-    let mut tests = format!("-Dtest={}Test", suite.files.join("Test,"));
-    tests.extend(suite.skipped().map(|test| format!(",!{test}")));
-    // Surefire cannot exclude the rows of a parameterized test.
-    let table = tree.folder.join("sdks/java/src/test/java/com/kimberlite/ExamplesTest.java");
-    let (text, duplicates) = (files::read(&table)?, examples(tree, "java", ".java")?.duplicates);
-    let is_duplicate = |row: &str| match row.trim().trim_start_matches('"').split_once(" | ") {
-        Some((name, rest)) => !rest.contains('|') && duplicates.iter().any(|known| known == name),
-        None => false,
-    };
-    files::write(
-        &table,
-        &String::from_iter(text.split_inclusive('\n').filter(|r| !is_duplicate(r))),
-    )?;
-    // All commits share a build of the SDK.
-    let (classes, built) = (java::classes(tree.root)?, tree.folder.join("sdks/java/target"));
-    files::create(&built)?;
-    quiet(cmd!("cp -R {classes} {built}"))?;
-    let native = native::built(tree.root);
-    let mut maven = java::maven(tree.root, PROFILE)?;
-    maven.args(words!("test {tests} -Dmaven.main.skip=true -Dnative.folder={native}"));
-    // Each example starts a JVM, which exits before the optimizing compiler pays off.
-    let options = std::env::var("JAVA_TOOL_OPTIONS").unwrap_or_default();
-    maven.env("JAVA_TOOL_OPTIONS", options + " -XX:TieredStopAtLevel=1");
-    run_tests(maven.current_dir(tree.folder.join("sdks/java")))
-}
-
-fn csharp(tree: &Tree<'_>) -> Result<(), String> {
-    let sources = examples(tree, "csharp", ".cs")?.distinct;
-    if sources.is_empty() {
-        return Ok(());
-    }
-    let (examples, built) = (tree.folder.join("examples/csharp"), tree.folder.join("target"));
-    // The released project files target .NET Core 3.1, which is not installed.
-    let sdk = tree.root.join("sdks/csharp").display().to_string();
-    for name in ["Examples.csproj", "Directory.Build.props"] {
-        let current = files::read(&tree.root.join("examples/csharp").join(name))?;
-        files::write(&examples.join(name), &current.replace("../../sdks/csharp", &sdk))?;
-    }
-    let build = words!("build --nologo --verbosity quiet {examples} --output {built}/examples");
-    // All commits share a build of the SDK. The usual directory has the current examples' build.
-    let shared = tree.folder.with_file_name("shared");
-    files::fresh(shared.join("csharp/obj/Examples"))?;
-    run(csharp::dotnet(tree.root, build)?.env("CARGO_TARGET_DIR", shared))?;
-    for source in sources {
-        let name = source.file_stem().unwrap_or_default();
-        if name != "Examples" {
-            let mut example =
-                csharp::dotnet(tree.root, words!("{built}/examples/Examples.dll {name}"))?;
-            run_example(tree, example.env("KIMBERLITE_LIBRARY", tree.library))?;
+        if example.ends_with("arguments.ts") || example.ends_with("cluster.ts") {
+            run_within(program, LIMIT)?;
+        } else {
+            run_example(tree, &mut program)?;
         }
     }
     Ok(())
 }
 
-/// The crates that the released Rust programs use.
-const RUST_CRATES: [&str; 12] = [
-    "bytes",
-    "kimberlite",
-    "kimberlite_client",
-    "kimberlite_engine",
-    "kimberlite_log",
-    "kimberlite_server",
-    "kimberlite_testbed",
-    "kimberlite_wire",
-    "serde",
-    "serde_json",
-    "tempfile",
-    "tracing_subscriber",
-];
+fn java(tree: &Tree<'_>) -> Result<(), String> {
+    let sources = &tree.examples("java", ".java")?;
+    let classes = tree.folder.join("classes");
+    let mut directories = java::test_class_path(tree.root)?;
+    directories.push(classes.clone());
+    let path = std::env::join_paths(directories).map_err(|e| e.to_string())?;
+    let mut javac = cmd!("javac -J-XX:TieredStopAtLevel=1 -encoding UTF-8 -proc:none");
+    quiet(javac.args(words!("-cp {path} -d {classes} {sources...}")))?;
+    let java = java::java();
+    let options = java::QUICK_START;
+    for source in sources {
+        let name = source.file_stem().unwrap_or_default();
+        run_example(tree, &mut cmd!("{java} {options...} -cp {path} {name}"))?;
+    }
+    Ok(())
+}
+
+fn csharp(tree: &Tree<'_>) -> Result<(), String> {
+    let examples = tree.folder.join("examples/csharp");
+    let built = tree.folder.join("target");
+    let sdk = tree.root.join("sdks/csharp").display().to_string();
+    for name in ["Examples.csproj", "Directory.Build.props"] {
+        let file = examples.join(name);
+        files::write(&file, &files::read(&file)?.replace("../../sdks/csharp", &sdk))?;
+    }
+    let build = words!("build --nologo --verbosity quiet {examples} --output {built}/examples");
+    // The usual directory has the build of the current examples.
+    run(csharp::dotnet(tree.root, build)?.env("CARGO_TARGET_DIR", &built))?;
+    for source in tree.examples("csharp", ".cs")? {
+        let name = source.file_stem().unwrap_or_default();
+        if name != "Examples" {
+            let mut example =
+                csharp::dotnet(tree.root, words!("{built}/examples/Examples.dll {name}"))?;
+            run_example(tree, example.env("KIMBERLITE_LIBRARY", &tree.library))?;
+        }
+    }
+    Ok(())
+}
+
+/// The crates that the Rust examples use.
+const RUST_CRATES: [&str; 4] = ["kimberlite", "serde", "serde_json", "tempfile"];
 
 /// Links the development build's crates directly. A Cargo project would compile them again.
 fn rust(tree: &Tree<'_>) -> Result<(), String> {
-    let (suite, package) = (&tree.suites.rust, tree.folder.join("crates/kimberlite"));
-    let nested = package.join("tests/api");
-    let tests = if nested.exists() { nested } else { package.join("tests") };
-    let modules: String = suite.files.iter().map(|name| format!("mod {name};\n")).collect();
-    files::write(&tests.join("all.rs"), &modules)?;
+    let source = tree.folder.join(RUST_RUNNER);
+    let program = source.with_extension("exe");
     let built = native::built(tree.root);
     let mut rustc = cmd!("rustc --test --edition 2024 --cap-lints allow -Cstrip=debuginfo");
     rustc.args(["--cfg", "feature=\"embedded\""]);
-    rustc.args(words!("-L dependency={built}/deps {tests}/all.rs -o {tests}/all"));
+    rustc.args(words!("-L dependency={built}/deps {source} -o {program}"));
     let messages = quiet(native::build(tree.root).args(["--lib", "--message-format=json"]))?;
     for message in messages.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok()) {
         let name = message["target"]["name"].as_str().filter(|name| RUST_CRATES.contains(name));
@@ -444,7 +282,7 @@ fn rust(tree: &Tree<'_>) -> Result<(), String> {
             rustc.arg(format!("--extern={name}={path}"));
         }
     }
-    run(rustc.current_dir(tree.root).env("CARGO_MANIFEST_DIR", package))?;
-    let skipped = suite.skipped().map(|test| format!("--skip={test}"));
-    run_tests(cmd!("{tests}/all --quiet {skipped...}").current_dir(&tests))
+    let package = tree.folder.join("crates/kimberlite");
+    run(rustc.current_dir(tree.root).env("CARGO_MANIFEST_DIR", &package))?;
+    run_within(cmd!("{program} --quiet").current_dir(package), LIMIT)
 }

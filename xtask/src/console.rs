@@ -51,7 +51,5 @@ pub fn test(root: &Path, is_long: bool) -> Result<(), String> {
 /// Checks the types and style of the console and its tests.
 pub fn lint(root: &Path) -> Result<(), String> {
     let package = prepare(root, PROFILE)?;
-    ["types", "format", "lint"]
-        .into_iter()
-        .try_for_each(|name| run(typescript::script(&package, name)))
+    ["types", "lint"].into_iter().try_for_each(|name| run(typescript::script(&package, name)))
 }

@@ -59,7 +59,24 @@ pub fn sanitizers(root: &Path) -> Result<(), String> {
     test_preset(root, "thread")
 }
 
-/// Runs Doxygen, clang-format and clang-tidy.
+/// Checks the formatting of the SDK, its examples and the PostgreSQL wrapper.
+pub fn check_format(root: &Path) -> Result<(), String> {
+    let mut sources = Vec::new();
+    for (directory, ends) in [
+        ("sdks/cpp/include/kimberlite", &[".hpp"][..]),
+        ("sdks/cpp/tests", &[".cpp", ".hpp"]),
+        ("examples/cpp", &[".cpp", ".hpp"]),
+        ("integrations/postgresql/src", &[".c", "kimberlite_fdw.h"]),
+    ] {
+        for end in ends {
+            sources.extend(files::inside(&root.join(directory), end)?);
+        }
+    }
+    // The version is pinned, because each release formats differently.
+    run(command("clang-format-14", ["--dry-run", "--Werror"]).args(sources))
+}
+
+/// Runs Doxygen and clang-tidy.
 pub fn lint(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     step(root, "doxygen", &[])?;

@@ -119,15 +119,19 @@ pub fn example(root: &Path, name: &str) -> Result<Command, String> {
     Ok(command)
 }
 
-/// Checks style, and builds the library for all its frameworks with the .NET analyzers.
-pub fn lint(root: &Path) -> Result<(), String> {
-    // What the compiler does not look at: the width of lines, tabs, and blanks at their ends.
+/// Checks the width of lines, tabs and trailing blanks, which the compiler ignores.
+pub fn check_format(root: &Path) -> Result<(), String> {
     let mut untidy = command("git", ["grep", "--untracked", "-nP", r"(*UTF).{101}|\t|\s$", "--"]);
     untidy.args(["*.cs", ":!*/Generated/*"]).current_dir(root);
     // Finding nothing is 1.
     if status(&mut untidy, DEFAULT_LIMIT)?.code() != Some(1) {
         return Err("C# has more than 100 columns, tabs or blanks at the end, see above".into());
     }
+    Ok(())
+}
+
+/// Builds the library for all its frameworks with the .NET analyzers.
+pub fn lint(root: &Path) -> Result<(), String> {
     // Its own directory keeps the tests' build up to date.
     let built = target(root).join("csharp/lint");
     let build = words!("build src --verbosity quiet -p:RunAnalyzers=true");

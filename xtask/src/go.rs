@@ -38,14 +38,21 @@ pub fn build(root: &Path, folder: &str, source: &str, name: &str) -> Result<Path
     Ok(program)
 }
 
-/// Runs gofmt, vet and Staticcheck, and builds the module for every operating system.
-pub fn lint(root: &Path) -> Result<(), String> {
-    let folders = ["sdks/go", "examples/go", "benches/go", "packaging/go"].map(|f| root.join(f));
-    let unformatted = quiet(cmd!("gofmt -l").args(&folders))?;
-    let [package, examples, benches, _] = folders;
-    if !unformatted.is_empty() {
-        return Err(format!("not formatted; run gofmt -w on:\n{unformatted}"));
+/// Checks the formatting of all Go files.
+pub fn check_format(root: &Path) -> Result<(), String> {
+    let mut sources = files::tracked(root)?;
+    sources.retain(|path| path.ends_with(".go"));
+    let unformatted = quiet(cmd!("gofmt -l {sources...}").current_dir(root))?;
+    if unformatted.is_empty() {
+        return Ok(());
     }
+    Err(format!("not formatted; run gofmt -w on:\n{unformatted}"))
+}
+
+/// Runs vet and Staticcheck, and builds the module for every operating system.
+pub fn lint(root: &Path) -> Result<(), String> {
+    let package = root.join("sdks/go");
+    let examples = root.join("examples/go");
     let check = |command: &mut Command| {
         println!("--- {}", shown(command));
         run(command)
@@ -58,7 +65,7 @@ pub fn lint(root: &Path) -> Result<(), String> {
     };
     lint(&package, "./...")?;
     lint(&package.join(OTEL_MODULE), "./...")?;
-    lint(&benches, "./...")?;
+    lint(&root.join("benches/go"), "./...")?;
     // Each is a program of its own.
     for source in files::inside(&examples, ".go")? {
         lint(&examples, &source.to_string_lossy())?;

@@ -12,7 +12,7 @@ use crate::process::{cmd, run, target, words};
 const LOWEST: u32 = 17;
 
 /// Short runs end before the optimizing compiler and a concurrent collector pay off.
-const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+pub const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
 
 pub fn package(root: &Path) -> PathBuf {
     root.join("sdks/java")
@@ -36,14 +36,19 @@ pub fn maven(root: &Path, profile: &str) -> Result<Command, String> {
     Ok(maven)
 }
 
-/// Compiles the package and its tests, which hold the scenario runner.
-pub fn scenario_runner(root: &Path) -> Result<Command, String> {
-    let (java, built) = (java(), package(root).join("target"));
+/// Compiles the package and its tests; returns their class path, with the optional dependencies.
+pub fn test_class_path(root: &Path) -> Result<Vec<PathBuf>, String> {
+    let built = package(root).join("target");
     let goals = words!("test-compile dependency:copy-dependencies");
     let build = words!("--quiet {goals...} -DoutputDirectory={built}/dependency");
-    once("java-scenarios", || run(maven(root, PROFILE)?.args(build)))?;
-    let parts = ["classes", "test-classes", "dependency/*"].map(|name| built.join(name));
-    let path = std::env::join_paths(parts).map_err(|e| e.to_string())?;
+    once("java-test-classes", || run(maven(root, PROFILE)?.args(build)))?;
+    Ok(["classes", "test-classes", "dependency/*"].map(|name| built.join(name)).into())
+}
+
+/// The scenario runner, which is among the tests.
+pub fn scenario_runner(root: &Path) -> Result<Command, String> {
+    let java = java();
+    let path = std::env::join_paths(test_class_path(root)?).map_err(|e| e.to_string())?;
     let mut runner = cmd!("{java} {QUICK_START...} -cp {path} com.kimberlite.ScenarioDriver");
     runner.current_dir(root);
     Ok(runner)
@@ -110,11 +115,18 @@ pub fn spark(root: &Path) -> Result<(), String> {
     run(test.args(["--file", "spark", "package"]).args(paths).env("SPARK_LOCAL_IP", "127.0.0.1"))
 }
 
-/// Checks formatting, and runs Error Prone and Javadoc with warnings as errors.
+/// Checks the formatting of the SDK, its examples and its benchmarks.
+pub fn check_format(root: &Path) -> Result<(), String> {
+    let mut maven = cmd!("mvn --batch-mode --no-transfer-progress fmt:check");
+    run(maven.current_dir(package(root)).env("JAVA_TOOL_OPTIONS", QUICK_START.join(" ")))
+}
+
+/// Runs Error Prone and Javadoc with warnings as errors.
 pub fn lint(root: &Path) -> Result<(), String> {
     // Maven would skip the classes and pages that a failed run left behind.
     files::fresh(package(root).join("target/lint"))?;
-    run(maven(root, PROFILE)?.args(["-Plint", "verify", "-DskipTests", "-Djar.compress=false"]))
+    let lint = words!("-Plint verify -DskipTests -Dfmt.skip -Djar.compress=false");
+    run(maven(root, PROFILE)?.args(lint))
 }
 
 /// Runs the tests at full size and with default JVM options, on the oldest supported and the newest

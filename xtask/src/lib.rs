@@ -22,6 +22,7 @@ pub mod fuzz;
 pub mod go;
 pub mod install;
 pub mod java;
+pub mod last_release;
 pub mod native;
 pub mod needs;
 pub mod once;

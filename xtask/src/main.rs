@@ -28,6 +28,9 @@ enum Command {
         #[arg(long)]
         cluster: bool,
     },
+    /// Check everything that only needs the text: formatting, line length, module cycles, links and
+    /// generated files.
+    Check(test::ToolOptions),
     /// Run the Rust and C ABI tests, and the tests and scenarios of each installed language.
     Test(test::Options),
     /// Open the web console with a synthetic clinic; needs Node and Rust's WebAssembly target.
@@ -65,6 +68,7 @@ fn main() -> ExitCode {
         Command::Quickstart { languages, cluster } => {
             quickstart::run_programs(root, &languages, cluster)
         }
+        Command::Check(tools) => test::check(root, tools),
         Command::Test(options) => test::run(root, &options),
         Command::Demo(options) => demo::run(root, &options),
         Command::Build => native::build_all(root).map(drop),

@@ -5,19 +5,14 @@ mod simulation;
 mod threads;
 
 use std::borrow::BorrowMut;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use clap::Subcommand;
 
-use crate::process::{cargo, cmd, exists, quiet, run_within, target, words};
-use crate::{files, go, native, python, typescript};
-
-/// The release that `prove upgrade` starts from by default.
-const RELEASED_COMMIT: &str = "c4f462cc";
-/// The last release that cannot read removals, which `prove downgrade` uses.
-const BEFORE_REMOVAL: &str = "eb70ed3e";
+use crate::process::{cargo, cmd, exists, run_within, target, words};
+use crate::{files, go, last_release, native, python, typescript};
 
 /// What to prove.
 #[derive(Subcommand)]
@@ -98,11 +93,8 @@ pub enum Proof {
     Backup,
     /// Clusters of three servers under kills, pauses, cuts, disk faults and clock jumps.
     Cluster(ClusterRuns),
-    /// A rolling upgrade of a three-member cluster under load.
+    /// A rolling upgrade of a three-member cluster from the last release, with clients of both.
     Upgrade {
-        /// The kimberlite-server to upgrade from; by default the last release, built from Git.
-        #[arg(long, value_name = "PATH")]
-        from: Option<PathBuf>,
         /// The seed of everything random.
         #[arg(long, default_value_t = 1)]
         seed: u64,
@@ -113,8 +105,6 @@ pub enum Proof {
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// The last release, built from Git, must reject directories and backups with removals.
-    Downgrade,
     /// Measures the time from SIGKILL of a cluster's leader to the next acknowledged append.
     Failover {
         /// How many kills.
@@ -190,18 +180,8 @@ pub fn run_proof(root: &Path, proof: &Proof) -> Result<(), String> {
             run(with_history(root, "history", &format!("--calls {calls} --seed {seed}"))?)
         }
         Proof::Cluster(runs) => cluster(root, runs),
-        Proof::Upgrade { from, seed } => {
-            let from = match from {
-                Some(path) => path.canonicalize().map_err(files::named(path))?,
-                None => build_release(root, RELEASED_COMMIT)?.join("kimberlite-server"),
-            };
-            run(with_history(root, "upgrade", &format!("--seed {seed}"))?.arg("--from").arg(from))
-        }
+        Proof::Upgrade { seed } => upgrade(root, *seed),
         Proof::Join { seed } => run(with_history(root, "join", &format!("--seed {seed}"))?),
-        Proof::Downgrade => {
-            let test = words!("test --workspace --test cli downgrade:: -- --include-ignored");
-            run(cargo(root, test).env("KIMBERLITE_RELEASED", build_release(root, BEFORE_REMOVAL)?))
-        }
         Proof::Failover { kills } => run(harness(root, "failover", &format!("--kills {kills}"))?),
     }
 }
@@ -294,17 +274,25 @@ fn cluster(root: &Path, options: &ClusterRuns) -> Result<(), String> {
     run(harness.arg("--library").arg(library))
 }
 
-/// Returns the directory of the released server and CLI, which do not overwrite the current ones.
-fn build_release(root: &Path, commit: &str) -> Result<PathBuf, String> {
-    let release = target(root).join("released").join(commit);
-    let (source, built) = (files::fresh(release.join("source"))?, release.join("target"));
-    quiet(cmd!("git archive --output {release}/source.tar {commit}").current_dir(root))
-        .map_err(|e| format!("{e}Run git fetch --unshallow, or pass --from"))?;
-    quiet(cmd!("tar -xf {release}/source.tar -C {source}"))?;
-    let build =
-        words!("build --locked -p kimberlite-server -p kimberlite-cli --target-dir {built}");
-    run(cargo(&source, build))?;
-    Ok(built.join("debug"))
+/// The release's clients are its Python SDK with its own library, which has the client core.
+fn upgrade(root: &Path, seed: u64) -> Result<(), String> {
+    let release = last_release::build(root)?;
+    let python = python::interpreter(root)?;
+    let sdk = last_release::PYTHON_SDK;
+    let library = native::library_name();
+    let new_python = python.display().to_string();
+    let old_python = format!(
+        "env PYTHONPATH={release}/{sdk} KIMBERLITE_LIBRARY={release}/{library} {new_python}",
+        release = release.display()
+    );
+    let clients = root.join("reliability/clients").display().to_string();
+    let mut harness = with_history(root, "upgrade", &format!("--seed {seed}"))?;
+    harness.arg("--from").arg(release.join("kimberlite-server"));
+    harness.args(["--client", &format!("{old_python} {clients}/history.py")]);
+    for python in [old_python, new_python] {
+        harness.args(["--relayed-client", &format!("{python} {clients}/relayed.py")]);
+    }
+    run(harness)
 }
 
 /// Go, in the folder of the judge.

@@ -114,18 +114,36 @@ fn check_coverage(root: &Path) -> Result<(), String> {
     check(root, &mut plain(root)?, words!("pytest --verbose --durations=10 --cov"))
 }
 
-/// Checks style, types, stubs, the API reference and test coverage, and lints and tests the
-/// comparison with the previous release.
+/// Each directory with settings for Ruff, and the arguments that select its files.
+const RUFF_PROJECTS: [(&str, &str); 4] = [
+    ("sdks/python", "--config=pyproject.toml . ../../examples/python ../../packaging"),
+    ("integrations/postgresql", "."),
+    ("reliability/comparison", ". --config=pyproject.toml ../clients/relayed.py"),
+    ("site", "."),
+];
+
+/// Checks the formatting and the style of all Python projects.
+pub fn check_format(root: &Path) -> Result<(), String> {
+    install_pinned(root, &["ruff"])?;
+    for (directory, selection) in RUFF_PROJECTS {
+        for action in [words!("check"), words!("format --check")] {
+            let mut ruff = plain(root)?;
+            ruff.args(["-m", "ruff"]).args(action).args(selection.split(' '));
+            println!("--- {directory}: {}", shown(&ruff));
+            run(ruff.current_dir(root.join(directory)))?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks types, stubs, the API reference and test coverage, and tests the comparison with the
+/// previous release.
 pub fn lint(root: &Path) -> Result<(), String> {
     install_requirements(root, "requirements-dev.txt")?;
     let interpreter = interpreter(root)?;
     let target = target(root);
     let allowed = "tests/typing/stubtest-allowed.txt";
     let checks = [
-        words!("ruff check --config=pyproject.toml . ../../examples/python ../../packaging"),
-        words!(
-            "ruff format --check --config=pyproject.toml . ../../examples/python ../../packaging"
-        ),
         words!("mypy"),
         // The standard library's types differ between versions.
         words!("mypy --python-version=3.14 src"),
@@ -139,7 +157,7 @@ pub fn lint(root: &Path) -> Result<(), String> {
     for arguments in checks {
         check(root, &mut command(root)?, arguments)?;
     }
-    for arguments in ["ruff check", "ruff format --check", "mypy", "pytest --quiet"] {
+    for arguments in ["mypy", "pytest --quiet"] {
         println!("--- reliability/comparison: {arguments}");
         let mut python = plain(root)?;
         python.current_dir(root.join("reliability/comparison"));

@@ -53,6 +53,11 @@ fn build(root: &Path, references: bool) -> Result<PathBuf, String> {
     Ok(site)
 }
 
+/// Checks the links and anchors of every Markdown file, without building the site.
+pub fn check_links(root: &Path) -> Result<(), String> {
+    run(python_module(root)?.arg("generator.repository_links").arg(root))
+}
+
 /// Python in site/, about to be given a module's name.
 fn python_module(root: &Path) -> Result<Command, String> {
     let mut python = python::plain(root)?;
@@ -118,12 +123,12 @@ fn copy_folder(from: &Path, to: &Path) -> Result<(), String> {
 /// the live example in Chromium.
 pub fn test(root: &Path) -> Result<(), String> {
     let (site, sources) = (build(root, false)?, root.join("site"));
-    python::install_pinned(root, &["mypy", "pytest", "ruff"])?;
-    for check in ["ruff check", "ruff format --check", "mypy", "pytest --quiet"] {
+    python::install_pinned(root, &["mypy", "pytest"])?;
+    for check in ["mypy", "pytest --quiet"] {
         println!("--- site: {check}");
         run(python_module(root)?.args(check.split(' ')))?;
     }
-    for name in ["types", "format", "lint", "emit:test"] {
+    for name in ["types", "lint", "emit:test"] {
         run(script(&sources, name))?;
     }
     let browser = wasm::browser().ok_or("install Chromium, or name it in KIMBERLITE_CHROMIUM")?;

@@ -184,13 +184,19 @@ fn has_node(oldest: u32) -> bool {
         })
 }
 
+/// Checks the formatting of every package that uses the SDK's Prettier.
+pub fn check_format(root: &Path) -> Result<(), String> {
+    install_tools(root)?;
+    ["sdks/typescript", "sdks/wasm", "console", "site"]
+        .into_iter()
+        .try_for_each(|directory| run(script(&root.join(directory), "format")))
+}
+
 /// Checks the types and style of the package, its tests and examples, and the API reference.
 pub fn lint(root: &Path) -> Result<(), String> {
     compile(root)?;
     run(script(&mcp_test(root)?, "types"))?;
-    ["types", "format", "lint", "docs"]
-        .into_iter()
-        .try_for_each(|name| run(script(&package(root), name)))
+    ["types", "lint", "docs"].into_iter().try_for_each(|name| run(script(&package(root), name)))
 }
 
 /// Runs the tests on the oldest Node, at full size on the newest, and on Bun.

@@ -233,9 +233,7 @@ pub fn open_page(root: &Path, project: &Path, page: &str) -> Result<(), String> 
 pub fn lint(root: &Path) -> Result<(), String> {
     compile_with(root, &build_module(root, PROFILE)?)?;
     typescript::install(&package(root))?;
-    ["types", "format", "lint", "docs"]
-        .into_iter()
-        .try_for_each(|name| run(script(&package(root), name)))
+    ["types", "lint", "docs"].into_iter().try_for_each(|name| run(script(&package(root), name)))
 }
 
 /// Tests the module that ships: everything with the newest Node, and the client on Bun and Deno.

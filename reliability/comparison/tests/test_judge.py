@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from comparison import differences, judge, upgrade_page
+from comparison import differences, judge
 from comparison.__main__ import PACKAGE, SECTIONS
 from comparison.differences import Correction, Rise
 from comparison.observations import Answer, Observations
@@ -91,42 +91,24 @@ def test_an_explained_rise_has_a_bound():
     assert "rose" in costs({"bytes written": MIB}, {"bytes written": 2 * MIB}, listed)[0]
 
 
-def test_going_back_needs_the_same_events_or_a_note():
-    def failures(read, obstacles, written=True):
-        new = Observations({"move: new": Answer(written, "events")})
-        return judge.going_back(Observations({"move: new": read}), new, obstacles).failures
+def test_the_old_build_reads_the_same_events_or_none():
+    def failures(read, written=True):
+        new = Observations({"move": Answer(written, "events")})
+        return judge.misreading(Observations({"move": read} if read else {}), new).failures
 
-    assert not failures(Answer(True, "events"), [])
-    assert not failures(Answer(False, "error"), ["a tenant's move"])
-    assert failures(Answer(False, "error"), ["a removed event"])
-    assert failures(Answer(True, "other events"), ["a tenant's move"])
-    assert failures(Answer(False, "error"), ["a tenant's move"], written=False)
-
-
-def test_the_page_warns_only_of_features_of_later_releases():
-    rows = [
-        "feature | oldest",
-        "--- | ---",
-        "a | 9.8.7",
-        "b | `ccccccc`, for both",
-        "c | `aaaaaaa`",
-    ]
-    table = "".join(f"| {row} |\n" for row in rows)
-    page = f"# Upgrading\n\n## {upgrade_page.HEADING}\n\n{table}\n## Notes\n\n| d | 9.0.0 |\n"
-    release = upgrade_page.Release(["b" * 40, "a" * 40], (0, 1, 0))
-    assert [text.strip() for text in upgrade_page.obstacles(page, release)] == ["a", "b"]
-    with pytest.raises(ValueError, match="neither a commit nor a version"):
-        upgrade_page.obstacles(page.replace("9.8.7", "soon"), release)
+    assert not failures(Answer(True, "events"))
+    assert not failures(Answer(False, "error"))
+    assert failures(Answer(True, "other events"))
+    assert failures(None)
+    assert failures(Answer(False, "error"), written=False)
 
 
 def test_the_list_of_differences_is_validated(tmp_path: Path):
-    older, newer = (
-        differences.load(PACKAGE / "differences.toml", commit, list(SECTIONS))
-        for commit in ("c4f462cc00", "30f790eb00")
-    )
-    assert 0 < len(newer) == sum(entry.is_inherited for entry in older) < len(older)
-    assert not differences.load(PACKAGE / "differences.toml", "0000000000", list(SECTIONS))
+    differences.load(PACKAGE / "differences.toml", list(SECTIONS))
     file = tmp_path / "differences.toml"
-    file.write_text('[[abc.rise]]\nsection = "cost"\nstep = "a"\nmetric = "m"\nreason = "r"\n')
+    entry = '[[rise]]\nsection = "costs"\nstep = "a"\nmetric = "m"\nreason = "r"\n'
+    file.write_text(entry)
+    assert differences.load(file, list(SECTIONS)) == [Rise("costs", "a", "m", "r")]
+    file.write_text(entry.replace("costs", "cost"))
     with pytest.raises(ValueError, match="no section 'cost'"):
-        differences.load(file, "abc", list(SECTIONS))
+        differences.load(file, list(SECTIONS))

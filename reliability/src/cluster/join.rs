@@ -1,8 +1,6 @@
 //! Replaces members under load, and disturbs each step of their copy of the files.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use kimberlite_client::{
     CallOptions, DataClass, EraseOffsetsOptions, Error, EventBatch, ExpectedOffset,
@@ -16,7 +14,7 @@ use super::verdict;
 use crate::callers::Programs;
 use crate::history_client::connect;
 use crate::random::Random;
-use crate::server::TOKEN;
+use crate::server::{TOKEN, token_section};
 use crate::workers::create;
 
 /// What a member logs at each step of a copy.
@@ -72,18 +70,6 @@ pub fn run(test: &JoinTest) -> Result<String, String> {
     verdict::check_streams(&mut cluster, &load)?;
     let batches = load.ledger.totals().appends;
     Ok(format!("replaced {} members during {batches} batches; {history}", rounds.len()))
-}
-
-fn token_section(server: &Path) -> std::io::Result<String> {
-    let arguments = "token --name operator --role admin --tenants * --allow-removal --token-stdin";
-    let mut command = Command::new(server);
-    command.args(arguments.split(' ')).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut child = command.spawn()?;
-    child.stdin.take().map(|mut input| input.write_all(TOKEN.as_bytes())).transpose()?;
-    let printed = String::from_utf8_lossy(&child.wait_with_output()?.stdout).into_owned();
-    let start =
-        printed.find("\n[[token]]").ok_or_else(|| std::io::Error::other(printed.clone()))?;
-    Ok(printed[start..].to_string())
 }
 
 fn secret(offset: u64) -> String {

@@ -1,11 +1,9 @@
-//! Upgrades a cluster of a released version under load, one member at a time.
+//! Upgrades a cluster of the last release, one member at a time.
 
 use std::path::PathBuf;
+use std::process::Command;
 
-use kimberlite_client::{
-    CallOptions, ClusterChange, DataClass, Error, ErrorCode, EventBatch, ExpectedOffset,
-    PlaceHoldOptions,
-};
+use kimberlite_client::{CallOptions, ClusterChange, DataClass, Error, EventBatch, ExpectedOffset};
 use kimberlite_testbed::{Cluster, MEMBERS};
 
 use super::load::Load;
@@ -14,7 +12,7 @@ use super::verdict;
 use crate::callers::Programs;
 use crate::history_client::connect;
 use crate::random::Random;
-use crate::server::TOKEN;
+use crate::server::{TOKEN, token_section};
 use crate::workers::create;
 
 /// How many calls of the history must complete under each leader.
@@ -30,6 +28,9 @@ pub struct UpgradeTest {
     /// The released `kimberlite-server`.
     #[arg(long)]
     from: PathBuf,
+    /// The commands of reliability/clients/relayed.py, with the SDK of each release.
+    #[arg(long = "relayed-client", required = true)]
+    relayed_clients: Vec<String>,
     /// The directory for the members' data and the history.
     #[arg(long)]
     folder: PathBuf,
@@ -38,8 +39,67 @@ pub struct UpgradeTest {
     seed: u64,
 }
 
-/// Applies the checks of a fault run, and requires appends to succeed at every stage.
+/// Upgrades one cluster whose followers relay writes, and one under load.
 pub fn run(test: &UpgradeTest) -> Result<String, String> {
+    Ok(format!("{}\n{}", with_relays(test)?, under_load(test)?))
+}
+
+/// At every stage of the upgrade, each member leads, and the next one relays every form of write.
+fn with_relays(test: &UpgradeTest) -> Result<String, String> {
+    let mut cluster = Cluster::new(&test.from, &test.folder.join("relays"))?;
+    let token = token_section(&test.from).map_err(|e| format!("the token: {e}"))?;
+    cluster.configuration = format!("[removal]\nenabled = true\n{token}");
+    // Otherwise, a follower would redirect its clients to the leader.
+    cluster.cluster_options = "behind_balancer = true".into();
+    cluster.start_all()?;
+    cluster.program = test.programs.server.clone();
+    let mut runs = 0;
+    for upgraded in 0..MEMBERS {
+        cluster.members[upgraded].stop()?;
+        cluster.start_all()?;
+        for leader in 0..MEMBERS {
+            let follower = (leader + 1) % MEMBERS;
+            for command in &test.relayed_clients {
+                runs += 1;
+                transfer(&mut cluster, leader)?;
+                let address = cluster.members[follower].clients.to_string();
+                run_relayed(command, &address, runs).map_err(|error| {
+                    format!("members 0 to {upgraded} are new, {follower} relays: {error}")
+                })?;
+            }
+        }
+    }
+    verdict::check_processes(&mut cluster)?;
+    Ok(format!("followers relayed every form of write in {runs} runs"))
+}
+
+fn run_relayed(command: &str, address: &str, run: usize) -> Result<(), String> {
+    let mut words = command.split_whitespace();
+    let mut client = Command::new(words.next().ok_or("a client's command is empty")?);
+    let status = client.args(words).args([address, TOKEN, &format!("run-{run}")]).status();
+    match status.map_err(|e| format!("{command}: {e}"))? {
+        status if status.success() => Ok(()),
+        status => Err(format!("{command} failed with {status}")),
+    }
+}
+
+/// Makes a member the leader.
+fn transfer(cluster: &mut Cluster, index: usize) -> Result<(), String> {
+    let address = cluster.members[index].address.to_string();
+    // A transfer is rejected until the member has caught up.
+    cluster.wait_for(&format!("member {index} to lead"), |cluster| {
+        let leader = cluster.leader()?;
+        if leader != index {
+            let client = connect(&cluster.members[leader].clients.to_string(), TOKEN, 60_000);
+            let options = CallOptions::default();
+            client.ok()?.change_cluster(ClusterChange::Transfer, &address, &options).ok()?;
+        }
+        (cluster.leader() == Some(index)).then_some(())
+    })
+}
+
+/// Applies the checks of a fault run, and requires appends to succeed at every stage.
+fn under_load(test: &UpgradeTest) -> Result<String, String> {
     let mut cluster = Cluster::new(&test.from, &test.folder)?;
     cluster.arguments = vec!["--dev-token".into(), TOKEN.into()];
     let leader = cluster.start_all()?;
@@ -50,11 +110,7 @@ pub fn run(test: &UpgradeTest) -> Result<String, String> {
     let first = leader + (test.seed % MEMBERS as u64) as usize;
     let upgraded = run_load(&test.programs, &addresses, &load, Random::new(test.seed), |_| {
         serve_from(&mut cluster, &load, leader)?;
-        let (hold, call) = (PlaceHoldOptions::default(), CallOptions::default());
-        let had_holds = load.client.place_hold("before", &hold, &call).is_ok();
-        (first..first + MEMBERS).try_for_each(|at| {
-            upgrade(&mut cluster, &load, at % MEMBERS, had_holds || at + 1 == first + MEMBERS)
-        })
+        (first..first + MEMBERS).try_for_each(|at| upgrade(&mut cluster, &load, at % MEMBERS))
     });
     verdict::check_processes(&mut cluster).and(upgraded)?;
     let history =
@@ -69,45 +125,17 @@ pub fn run(test: &UpgradeTest) -> Result<String, String> {
 
 /// Restarts a member with the new binary. It then leads, and so does the next one to be upgraded,
 /// so that each version replicates to the other.
-fn upgrade(
-    cluster: &mut Cluster,
-    load: &Load,
-    index: usize,
-    all_have_holds: bool,
-) -> Result<(), String> {
+fn upgrade(cluster: &mut Cluster, load: &Load, index: usize) -> Result<(), String> {
     cluster.members[index].stop()?;
     append_large(load).map_err(|e| format!("an append while member {index} is down: {e}"))?;
     cluster.start_all()?;
     serve_from(cluster, load, index)?;
-    check_format_gate(cluster, index, all_have_holds)?;
     serve_from(cluster, load, (index + 1) % MEMBERS)
-}
-
-/// An upgraded leader accepts a hold only when every member can apply it.
-fn check_format_gate(
-    cluster: &mut Cluster,
-    leader: usize,
-    all_have_holds: bool,
-) -> Result<(), String> {
-    let address = cluster.members[leader].clients.to_string();
-    let client = connect(&address, TOKEN, 60_000).map_err(|e| e.to_string())?;
-    let place = || client.place_hold("case", &PlaceHoldOptions::default(), &CallOptions::default());
-    if all_have_holds {
-        return cluster.wait_for("the new format", |_| place().ok().map(drop));
-    }
-    match place() {
-        Err(error) if error.code == ErrorCode::VersionMismatch => Ok(()),
-        other => Err(format!("a hold in a mixed cluster returned {other:?}")),
-    }
 }
 
 /// Transfers leadership to a member, and waits until it has served part of the load.
 fn serve_from(cluster: &mut Cluster, load: &Load, index: usize) -> Result<(), String> {
-    let (address, options) = (cluster.members[index].address.to_string(), CallOptions::default());
-    // A transfer is rejected until the member has caught up.
-    cluster.wait_for(&format!("member {index} to lead"), |_| {
-        load.client.change_cluster(ClusterChange::Transfer, &address, &options).ok()
-    })?;
+    transfer(cluster, index)?;
     let calls = || load.history.answers().values().sum::<u64>();
     let wanted = calls() + CALLS_PER_LEADER;
     append_large(load).map_err(|e| format!("an append while member {index} leads: {e}"))?;

@@ -86,10 +86,8 @@ if(CMAKE_UNITY_BUILD)
   target_include_directories(examples PRIVATE "${repository}/examples/cpp")
 endif()
 
-# Style and clang-tidy: `cmake --build --preset lint`. These three files use every header.
-# The version is pinned, because each release formats differently and adds checks.
-file(GLOB sources ../include/kimberlite/*.hpp *.?pp "${repository}/examples/cpp/*.?pp")
-add_custom_target(format COMMAND clang-format-14 --dry-run --Werror ${sources})
+# clang-tidy: `cmake --build --preset lint`. These three files use every header.
+# The version is pinned, because each release adds checks.
 list(TRANSFORM includes PREPEND -I)
 function(tidy file)
   get_filename_component(name "${file}" NAME_WE)
@@ -99,7 +97,7 @@ function(tidy file)
     WORKING_DIRECTORY "${CMAKE_CURRENT_SOURCE_DIR}")
   add_dependencies(lint tidy_${name})
 endfunction()
-add_custom_target(lint DEPENDS format)
+add_custom_target(lint)
 # Following every path through the macros of the tests takes a minute.
 tidy(async_test.cpp --checks=-clang-analyzer-*)
 tidy(scenarios.cpp)

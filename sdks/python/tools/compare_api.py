@@ -16,7 +16,7 @@ def main() -> int:
     )
     # The contract guards the values of constants, and an equal value can be written differently.
     breaks = [
-        change.explain()
+        f"- {change.obj.path}: {change.kind.value}"
         for change in griffe.find_breaking_changes(released, current)
         if change.kind is not griffe.BreakageKind.ATTRIBUTE_CHANGED_VALUE
     ]

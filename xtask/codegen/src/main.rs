@@ -14,7 +14,6 @@ mod options;
 mod proofs;
 mod regions;
 mod spelling;
-mod symbols;
 mod templates;
 mod types;
 
@@ -24,7 +23,7 @@ use std::process::ExitCode;
 use clap::Parser;
 use minijinja::context;
 use xtask::contract::Contract;
-use xtask::{files, native};
+use xtask::files;
 
 use self::c_abi::Abi;
 use self::frozen::Baselines;
@@ -208,8 +207,7 @@ fn write_changed(root: &Path, path: &str, text: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Fails where a file drifted, where a promise of spec/abi is broken, where the built library
-/// exports something else than the header declares, and where a proof is missing.
+/// Fails where a file drifted, where a promise of spec/abi is broken, and where a proof is missing.
 fn check(root: &Path) -> Result<(), String> {
     let sources = Sources::load(root)?;
     let mut wrong: Vec<String> = Vec::new();
@@ -224,7 +222,6 @@ fn check(root: &Path) -> Result<(), String> {
     let Sources { contract, abi, baselines, .. } = &sources;
     wrong.extend(baselines.check(&frozen::facts(contract, abi)).err());
     wrong.extend(proofs::check(root, contract).err());
-    wrong.extend(symbols::check(abi, &native::build_library(root)?).err());
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
 }
 

@@ -26,7 +26,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(180);
 const MAX_BREAKDOWNS: u32 = 5;
 
 /// What to run.
-#[derive(clap::Args)]
+#[derive(Default, clap::Args)]
 pub struct ScenarioOptions {
     /// Scenarios to run instead of test-fixtures/scenarios.yaml, on all of their backends.
     #[arg(long)]

@@ -1,8 +1,10 @@
 //! `cargo xtask test`: selects the parts, runs those whose tools are installed, and summarizes.
 
 mod alerts;
+mod cycles;
 mod deny;
 mod http;
+mod line_length;
 mod oidc;
 mod parts;
 mod postgresql;
@@ -27,7 +29,7 @@ use crate::scenario::runners::Sdk;
 use crate::{files, once};
 
 /// The command-line options.
-#[derive(clap::Args)]
+#[derive(Default, clap::Args)]
 #[command(after_help = parts::help())]
 pub struct Options {
     /// The parts to run instead of the default tests.
@@ -42,24 +44,31 @@ pub struct Options {
     /// Print the names of the parts that only --all runs, and exit.
     #[arg(long, exclusive = true)]
     list_long: bool,
-    /// Fail if a tool is missing, instead of skipping the parts that need it.
-    #[arg(long)]
-    no_skip: bool,
-    /// Install missing system packages with apt-get first; needs root.
-    #[arg(long)]
-    install: bool,
+    #[command(flatten)]
+    tools: ToolOptions,
     /// How many parts run at a time; by default one more than the cores, up to 6. With 1,
     /// their full output is shown.
     #[arg(long, short)]
     jobs: Option<NonZeroUsize>,
     #[command(flatten)]
     scenarios: ScenarioOptions,
-    /// Accepted for compatibility: parts run concurrently by default.
-    #[arg(long, hide = true)]
-    halves: bool,
+    /// Selects the parts of `cargo xtask check`.
+    #[arg(skip)]
+    text_only: bool,
     /// Run the parts in this process. The scheduler starts each part with this flag.
     #[arg(long, hide = true)]
     in_process: bool,
+}
+
+/// What to do about missing tools.
+#[derive(Clone, Copy, Default, clap::Args)]
+pub struct ToolOptions {
+    /// Fail if a tool is missing, instead of skipping the parts that need it.
+    #[arg(long)]
+    no_skip: bool,
+    /// Install missing system packages with apt-get first; needs root.
+    #[arg(long)]
+    install: bool,
 }
 
 impl Options {
@@ -67,10 +76,17 @@ impl Options {
         let language = part.name.split('-').next().filter(|_| self.all);
         match &self.parts[..] {
             [] if self.all => part.tier != Tier::Manual,
-            [] => part.tier == if self.checks { Tier::Check } else { Tier::Default },
+            [] if self.text_only => part.tier == Tier::Text,
+            [] if self.checks => part.tier == Tier::Check,
+            [] => part.tier == Tier::Default,
             named => named.iter().any(|it| it.name == part.name || Some(it.name) == language),
         }
     }
+}
+
+/// `cargo xtask check`: runs the parts that only read text.
+pub fn check(root: &Path, tools: ToolOptions) -> Result<(), String> {
+    run(root, &Options { text_only: true, tools, ..Options::default() })
 }
 
 /// Runs the selected parts and ends with a table of the results.
@@ -90,7 +106,7 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     let mut parts: Vec<&Part> = PARTS.iter().filter(|part| options.selects(part)).collect();
     let has_scenarios = parts.iter().any(|part| part.runs_scenarios());
     let mut sdks = if has_scenarios { or_all(&options.scenarios.sdks).to_vec() } else { vec![] };
-    if options.install {
+    if options.tools.install {
         let runners = sdks.iter().flat_map(|&sdk| setup::of_runner(sdk));
         needs::install(root, parts.iter().flat_map(|part| part.needs()).chain(runners))?;
     }
@@ -111,7 +127,7 @@ pub fn run(root: &Path, options: &Options) -> Result<(), String> {
     outcomes.sort_by_key(|outcome| parts.iter().position(|part| part.name == outcome.part.name));
     print!("{}", summary(&outcomes, &skipped, start.elapsed()));
     if parts.iter().all(|part| part.tier == Tier::Default) {
-        println!("CI also runs the slow tests and the linters: cargo xtask test --checks");
+        println!("CI also runs `cargo xtask check` and `cargo xtask test --checks`.");
     }
     let failed: Vec<&str> = outcomes.iter().filter(|o| !o.passed).map(|o| o.part.name).collect();
     match &failed[..] {
@@ -131,7 +147,7 @@ fn remove_unavailable(
     let mut is_available = |name: &str, needs: Vec<&Need>, is_named: bool| {
         let Some(advice) = needs::advice(needs) else { return true };
         skipped.push(format!("{name} {advice}"));
-        is_error |= is_named || options.no_skip;
+        is_error |= is_named || options.tools.no_skip;
         false
     };
     parts.retain(|part| is_available(part.name, part.needs(), !options.parts.is_empty()));
@@ -191,7 +207,7 @@ mod tests {
         let omitted = PARTS.iter().map(|part| part.name).filter(|name| !all.contains(name));
         assert_eq!(Vec::from_iter(omitted), ["spark", "platforms"]);
         assert_eq!(selected("test go"), ["go"]);
-        assert_eq!(selected("test go --all"), ["go", "go-lint", "go-versions"]);
+        assert_eq!(selected("test go --all"), ["go-format", "go", "go-lint", "go-versions"]);
         assert!(selected("test").contains(&"rust") && !selected("test").contains(&"clippy"));
         assert!(selected("test --checks").contains(&"schedules"));
     }

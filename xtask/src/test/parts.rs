@@ -7,7 +7,7 @@ use super::setup::{
     ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, CURL, GTEST, JSON, OPENSSL, PGBOUNCER, PGXS,
     POSTGRES, POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND, WEBSOCKET,
 };
-use super::{alerts, deny, http, oidc, postgresql, proofs, vault, workflows};
+use super::{alerts, cycles, deny, http, line_length, oidc, postgresql, proofs, vault, workflows};
 use crate::needs::{
     C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
@@ -20,6 +20,8 @@ use crate::{previous_release, python, quickstart, rust, scenario, site, typescri
 /// When a part runs without being named.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Tier {
+    /// In `cargo xtask check`, and with `--all`. These parts only read text.
+    Text,
     /// In `cargo xtask test`.
     Default,
     /// With `--checks` or `--all`.
@@ -34,7 +36,7 @@ impl Tier {
     /// The time limit of a part, including a cold build on a busy machine.
     pub fn limit(self) -> Duration {
         let minutes = match self {
-            Tier::Default | Tier::Check => 60,
+            Tier::Text | Tier::Default | Tier::Check => 60,
             Tier::Long => 180,
             Tier::Manual => 24 * 60,
         };
@@ -81,8 +83,20 @@ const PACKAGES: &[Toolchain] =
     &[CPP, PYTHON, GO, NODE, JAVA, DOTNET, RPM, WASM, WEBSOCKET, CMAKE, BINUTILS, CHROMIUM];
 
 pub static PARTS: &[Part] = {
-    use Tier::{Check, Default, Long, Manual};
+    use Tier::{Check, Default, Long, Manual, Text};
     &[
+        part(Text, "cycles", "modules that import each other", cycles::check),
+        part(Text, "generated", "generated files and the frozen ABI", generated),
+        part(Text, "java-format", "Java formatting", java::check_format).needing(&[JAVA]),
+        part(Text, "typescript-format", "Prettier, in every package", typescript::check_format)
+            .needing(&[NODE]),
+        part(Text, "fmt", "Rust formatting", |root| run(cargo(root, ["fmt", "--all", "--check"]))),
+        part(Text, "python-format", "Ruff", python::check_format).needing(&[PYTHON]),
+        part(Text, "links", "links and anchors in Markdown", site::check_links).needing(&[PYTHON]),
+        part(Text, "cpp-format", "clang-format", cpp::check_format).needing(&[CPP_LINTERS]),
+        part(Text, "go-format", "gofmt", go::check_format).needing(&[GO]),
+        part(Text, "csharp-format", "C# line length and blanks", csharp::check_format),
+        part(Text, "line-length", "lines added since the last release", line_length::check),
         part(Default, "rust", "quick Rust tests and doctests", rust::test),
         part(Default, "wasm", "WebAssembly tests on Node and in Chromium", wasm::test)
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
@@ -94,9 +108,9 @@ pub static PARTS: &[Part] = {
         scenarios(Default, "scenarios", "shared scenarios in every SDK", Selection::Standalone),
         part(Default, "cpp", "C++ tests", cpp::test).needing(&[CPP, CMAKE, GTEST, JSON]),
         part(Default, "go", "Go tests", go::test).needing(&[GO]),
-        part(Default, "c", "C ABI tests", |root| c(root, &["header", "symbols", "plain", "panic"])),
-        part(Check, "fmt", "Rust formatting", |root| run(cargo(root, ["fmt", "--all", "--check"]))),
-        part(Check, "codegen", "generated files and the frozen ABI", codegen).needing(&[BINUTILS]),
+        part(Default, "c", "C ABI tests", |root| c(root, &["header", "symbols", "plain", "panic"]))
+            .needing(&[BINUTILS]),
+        part(Check, "codegen", "the code generator's tests", codegen),
         // These need every toolchain, so only parts that need none can run beside them.
         part(Check, "package", "packages, installed in clean projects", package).needing(PACKAGES),
         part(Check, "rust-slow", "simulations, crash tests and seeded fuzzing", rust::test_slow),
@@ -107,15 +121,15 @@ pub static PARTS: &[Part] = {
         part(Check, "api", "the SDKs' APIs compared with the last release", api::test)
             .needing(&[PYTHON, GO, NODE, JAVA, DOTNET]),
         // This mostly waits, and needs two toolchains. Started later, it would end up alone.
-        part(Check, "site", "links, and the site in Chromium", site::test)
+        part(Check, "site", "the site, in Chromium", site::test)
             .needing(&[PYTHON, NODE, WASM, WEBSOCKET, CHROMIUM]),
         part(Check, "clippy", "Rust lints", clippy).needing(&[CARGO]),
         part(Check, "console", "the web console in Chromium", |root| console::test(root, false))
             .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
-        part(Check, "python-lint", "style, types, reference and coverage", python::lint)
+        part(Check, "python-lint", "types, reference and coverage", python::lint)
             .needing(&[PYTHON, OPENSSL]),
-        part(Check, "java-lint", "style, Error Prone and reference", java::lint).needing(&[JAVA]),
-        part(Check, "cpp-lint", "style, clang-tidy and reference", cpp::lint).needing(&[
+        part(Check, "java-lint", "Error Prone and reference", java::lint).needing(&[JAVA]),
+        part(Check, "cpp-lint", "clang-tidy and reference", cpp::lint).needing(&[
             CPP,
             CMAKE,
             GTEST,
@@ -127,7 +141,7 @@ pub static PARTS: &[Part] = {
             .needing(&[PYTHON, POSTGRES]),
         part(Check, "postgresql", "the foreign data wrapper", postgresql::test)
             .needing(&[PYTHON, POSTGRES, PGXS, PGBOUNCER, OPENSSL, CURL]),
-        part(Check, "postgresql-lint", "style, clang-tidy and types", postgresql::lint).needing(&[
+        part(Check, "postgresql-lint", "clang-tidy and types", postgresql::lint).needing(&[
             PYTHON,
             PGXS,
             CPP_LINTERS,
@@ -141,13 +155,12 @@ pub static PARTS: &[Part] = {
         part(Check, "wasm-lint", "style, types and reference", wasm::lint).needing(&[NODE, WASM]),
         part(Check, "oidc-lint", "types of the test provider", oidc::lint).needing(&[NODE]),
         part(Check, "console-lint", "style and types", console::lint).needing(&[NODE, WASM]),
-        part(Check, "go-lint", "style, vet and Staticcheck", go::lint).needing(&[GO]),
-        part(Check, "csharp-lint", "style, analyzers, netstandard2.1", csharp::lint)
-            .needing(&[DOTNET]),
+        part(Check, "go-lint", "vet and Staticcheck", go::lint).needing(&[GO]),
+        part(Check, "csharp-lint", "analyzers, netstandard2.1", csharp::lint).needing(&[DOTNET]),
         part(Check, "proofs", "proofs verified by Go's note and tlog", proofs::test)
             .needing(&[CARGO, GO]),
         // This needs every toolchain, but keeps the cores busy by itself.
-        part(Check, "compatibility", "programs of the released commits", compatibility::test)
+        part(Check, "compatibility", "the examples of the last release", compatibility::test)
             .needing(SDKS),
         part(Check, "deny", "licenses and sources of dependencies", deny::check),
         part(Check, "workflows", "actionlint and ShellCheck", workflows::check)
@@ -178,13 +191,9 @@ pub static PARTS: &[Part] = {
         part(Long, "wine", "Windows tests under Wine", wine::test).needing(&[wine::NEEDS]),
         part(Long, "arm64", "Go and C++ on emulated arm64", |root| packaging(root, "arm64"))
             .needing(&[CPP, PYTHON, GO, ARM64, CMAKE, BINUTILS]),
-        part(Long, "compatibility-long", "all distinct tests of the released commits", |root| {
-            compatibility::test_long(root)
-        })
-        .needing(SDKS),
-        part(Long, "previous-release", "results, costs and downgrades", previous_release::test)
+        part(Long, "previous-release", "changed results and costs", previous_release::test)
             .needing(&[CARGO, PYTHON, OPENSSL]),
-        part(Long, "rust-api", "the crates' APIs compared with the last release", api::test_rust)
+        part(Long, "rust-api", "the crate's API compared with the last release", api::test_rust)
             .needing(&[CARGO]),
         part(Long, "rust-long", "Rust tests with larger inputs and more seeds", rust::test_long),
         part(Long, "console-long", "the console on large data", |root| console::test(root, true))
@@ -280,6 +289,7 @@ pub fn named(name: &str) -> Result<&'static Part, String> {
 pub fn help() -> String {
     let sections = PARTS.chunk_by(|a, b| a.tier == b.tier).map(|parts| {
         let heading = match parts[0].tier {
+            Tier::Text => "Parts of `cargo xtask check` and --all:",
             Tier::Default => "Default parts:",
             Tier::Check => "Parts of --checks and --all:",
             Tier::Long => "Parts of --all:",
@@ -313,9 +323,12 @@ fn docs(root: &Path) -> Result<(), String> {
     run(doc.env("RUSTDOCFLAGS", "-D warnings"))
 }
 
-fn codegen(root: &Path) -> Result<(), String> {
+fn generated(root: &Path) -> Result<(), String> {
     let program = native::build_program(root, "xtask-codegen")?;
-    run(cmd!("{program} --check"))?;
+    run(cmd!("{program} --check"))
+}
+
+fn codegen(root: &Path) -> Result<(), String> {
     rust::run(&rust::build(root, &["--bin", "xtask-codegen"])?, &[])
 }
 

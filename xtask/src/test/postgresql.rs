@@ -6,8 +6,7 @@ use std::process::Command;
 use crate::process::{cmd, quiet, run, words};
 use crate::{files, native, python, tools};
 
-const PYTHON_TOOLS: [&str; 6] =
-    ["pytest", "psycopg", "psycopg-binary", "SQLAlchemy", "ruff", "mypy"];
+const PYTHON_TOOLS: [&str; 5] = ["pytest", "psycopg", "psycopg-binary", "SQLAlchemy", "mypy"];
 const ODBC_MODULE: &str = "pyodbc==5.5.0";
 
 fn directory(root: &Path) -> PathBuf {
@@ -40,17 +39,13 @@ fn pytest(root: &Path) -> Result<Command, String> {
     Ok(python)
 }
 
-/// Checks the style of the C source, and the style and types of its tests.
+/// Runs clang-tidy on the C source, and checks the types of its tests.
 pub fn lint(root: &Path) -> Result<(), String> {
     python::install_pinned(root, &PYTHON_TOOLS)?;
     let directory = directory(root);
     let sources = files::inside(&directory.join("src"), ".c")?;
-    run(cmd!("clang-format-14 --dry-run --Werror {directory}/src/kimberlite_fdw.h").args(&sources))?;
     let headers = quiet(cmd!("pg_config --includedir-server"))?.trim().to_string();
     let flags = words!("-- -D_GNU_SOURCE -isystem {headers} -I{root}/crates/kimberlite-ffi");
     run(cmd!("clang-tidy-14 --quiet").args(&sources).args(flags))?;
-    for check in [words!("ruff check"), words!("ruff format --check"), words!("mypy")] {
-        run(python::plain(root)?.current_dir(&directory).arg("-m").args(check))?;
-    }
-    Ok(())
+    run(python::plain(root)?.current_dir(&directory).args(["-m", "mypy"]))
 }

@@ -7,9 +7,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use xtask::api::RELEASED;
 use xtask::install::python_environment;
 use xtask::java::java;
+use xtask::last_release::{self, COMMIT};
 use xtask::process::{again, cargo, cmd, command, quiet, run, target, words};
 use xtask::targets::{self, addon_package};
 use xtask::typescript::npm;
@@ -54,9 +54,9 @@ pub fn test(root: &Path) -> Result<(), String> {
 
 /// Builds the previous release's packages with its own `cargo xtask package`, once.
 fn previous_release(root: &Path) -> Result<Release, String> {
-    let clone = target(root).join("upgrades").join(RELEASED);
+    let clone = target(root).join("upgrades").join(COMMIT);
     let packages = clone.join("target/packages");
-    stamp::unless_current(&target(root).join("upgrades"), RELEASED, &[], || {
+    stamp::unless_current(&target(root).join("upgrades"), COMMIT, &[], || {
         if !clone.join("Cargo.toml").exists() {
             check_out(root, &clone)?;
         }
@@ -68,7 +68,7 @@ fn previous_release(root: &Path) -> Result<Release, String> {
     let version = Version::of(&clone)?;
     if version >= VERSION.parse()? {
         return Err(format!(
-            "{RELEASED} was released as {version}, so package managers would not upgrade it to \
+            "{COMMIT} was released as {version}, so package managers would not upgrade it to \
              {VERSION}; run `cargo xtask version` with a higher number"
         ));
     }
@@ -88,9 +88,9 @@ fn check_out(root: &Path, clone: &Path) -> Result<(), String> {
     quiet(pack.args(words!("-cf {archive} -C {built} .fingerprint build deps")))?;
     quiet(cmd!("tar -xf {archive} -C {copy}"))?;
     std::fs::remove_file(&archive).map_err(files::named(&archive))?;
-    quiet(cmd!("git -C {clone} checkout --quiet --detach {RELEASED}"))
+    quiet(cmd!("git -C {clone} checkout --quiet --detach {COMMIT}"))
         .map(drop)
-        .map_err(|e| format!("{e}This part needs commit {RELEASED}; run git fetch --unshallow"))
+        .map_err(last_release::needs_history)
 }
 
 /// Runs a program, which appends `event`, with the libraries that these variables name.

@@ -1,4 +1,8 @@
-"""Upgrades a directory, uses one feature with the new build, and reopens it with the old build."""
+"""Upgrades a directory, uses one feature with the new build, and reopens it with the old build.
+
+Going back is not supported, but it happens by mistake. The old build must then reject the
+directory, unless it reads the same events.
+"""
 
 import json
 import shutil
