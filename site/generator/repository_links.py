@@ -1,9 +1,8 @@
 """Checks the relative links of Markdown files as GitHub resolves them, without building the site.
 
-python -m generator.repository_links ROOT
+git ls-files -z | python -m generator.repository_links ROOT
 """
 
-import subprocess
 import sys
 from pathlib import Path
 
@@ -22,11 +21,9 @@ def problems(root: Path, pages: list[str]) -> list[str]:
 
 
 def main() -> None:
-    """Checks the Markdown files that Git tracks."""
+    """Checks the Markdown files among those that standard input lists."""
     root = Path(sys.argv[1])
-    command = ["git", "ls-files", "-z", "*.md"]
-    listed = subprocess.check_output(command, cwd=root, text=True)
-    pages = [page for page in listed.split("\0") if (root / page).is_file()]
+    pages = [path for path in sys.stdin.read().split("\0") if path.endswith(".md")]
     if dead := problems(root, pages):
         sys.exit("\n  ".join(["fix these links:", *dead]))
     print(f"the links of {len(pages)} pages are valid")

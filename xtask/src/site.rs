@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::needs::{self, JAVA, NODE, Need, PYTHON, WASM, need};
-use crate::process::{cargo, cmd, exists, run, target, words};
+use crate::process::{DEFAULT_LIMIT, captured, cargo, cmd, exists, run, target, words};
 use crate::server::{Server, Setup, Token};
 use crate::typescript::{self, npm, script};
 use crate::{files, native, python, wasm};
@@ -55,7 +55,11 @@ fn build(root: &Path, references: bool) -> Result<PathBuf, String> {
 
 /// Checks the links and anchors of every Markdown file, without building the site.
 pub fn check_links(root: &Path) -> Result<(), String> {
-    run(python_module(root)?.arg("generator.repository_links").arg(root))
+    let paths = files::tracked(root)?.join("\0");
+    let mut check = python_module(root)?;
+    check.arg("generator.repository_links").arg(root);
+    print!("{}", captured(&mut check, paths.as_bytes(), DEFAULT_LIMIT)?);
+    Ok(())
 }
 
 /// Python in site/, about to be given a module's name.
