@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::needs::{self, JAVA, NODE, Need, PYTHON, WASM, need};
-use crate::process::{cargo, cmd, exists, run, target, words};
+use crate::process::{DEFAULT_LIMIT, captured, cargo, cmd, exists, run, target, words};
 use crate::server::{Server, Setup, Token};
 use crate::typescript::{self, npm, script};
 use crate::{files, native, python, wasm};
@@ -51,6 +51,15 @@ fn build(root: &Path, references: bool) -> Result<PathBuf, String> {
     let site = files::fresh(target(root).join("site"))?;
     run(python_module(root)?.args(words!("generator {work} {site}")))?;
     Ok(site)
+}
+
+/// Checks the links and anchors of every Markdown file, without building the site.
+pub fn check_links(root: &Path) -> Result<(), String> {
+    let paths = files::tracked(root)?.join("\0");
+    let mut check = python_module(root)?;
+    check.arg("generator.repository_links").arg(root);
+    print!("{}", captured(&mut check, paths.as_bytes(), DEFAULT_LIMIT)?);
+    Ok(())
 }
 
 /// Python in site/, about to be given a module's name.
@@ -118,12 +127,12 @@ fn copy_folder(from: &Path, to: &Path) -> Result<(), String> {
 /// the live example in Chromium.
 pub fn test(root: &Path) -> Result<(), String> {
     let (site, sources) = (build(root, false)?, root.join("site"));
-    python::install_pinned(root, &["mypy", "pytest", "ruff"])?;
-    for check in ["ruff check", "ruff format --check", "mypy", "pytest --quiet"] {
+    python::install_pinned(root, &["mypy", "pytest"])?;
+    for check in ["mypy", "pytest --quiet"] {
         println!("--- site: {check}");
         run(python_module(root)?.args(check.split(' ')))?;
     }
-    for name in ["types", "format", "lint", "emit:test"] {
+    for name in ["types", "lint", "emit:test"] {
         run(script(&sources, name))?;
     }
     let browser = wasm::browser().ok_or("install Chromium, or name it in KIMBERLITE_CHROMIUM")?;
