@@ -1,9 +1,7 @@
 //! Asks the database about commit times, which tell one history from another.
 
 use bytes::Bytes;
-use kimberlite_wire::{
-    CheckHistoryRequest, CheckHistoryResponse, Error, ErrorCode, Place, Request, Response,
-};
+use kimberlite_wire::{CheckHistoryRequest, CheckHistoryResponse, Error, Place, Request, Response};
 
 use crate::backend::Backend;
 use crate::config::CallOptions;

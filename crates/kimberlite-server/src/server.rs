@@ -442,9 +442,7 @@ fn closed_cleanly(engine: &Engine) -> Result<(), Error> {
 fn open_alone(config: &ServerConfig, options: EngineOptions) -> Result<Engine, Error> {
     let engine = Engine::open(options).map_err(|error| {
         let place = config.data_dir.display();
-        let detail =
-            if config.memory { error.detail } else { format!("{place}: {}", error.detail) };
-        error.with_detail(detail)
+        if config.memory { error } else { error.with_context(place) }
     })?;
     if engine.is_new() && !config.memory {
         let folder = config.data_dir.display();

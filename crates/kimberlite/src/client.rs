@@ -2,11 +2,10 @@
 
 use kimberlite_client::constant::CLOSE_TIMEOUT_MS;
 use kimberlite_client::{
-    AppendKey, AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse,
-    Config, ConnectOptions, DataClass, Error, EventBatch, EventFilter, ExpectedOffset, FromRow,
-    LogEntries, Page, Pages, Place, QueryResult, ReadOptions, ReaderInfo, RowCursor, Stop,
-    StreamId, StreamInfo, StreamRef, SubscribeOptions, Subscription, Transacted, Transaction,
-    VerifyResponse,
+    AppendOptions, AsEvent, At, CallOptions, ClusterChange, ClusterStatusResponse, Config,
+    ConnectOptions, DataClass, Error, EventBatch, EventFilter, ExpectedOffset, FromRow, LogEntries,
+    Page, Pages, Place, QueryResult, ReadOptions, ReaderInfo, RowCursor, Stop, StreamId,
+    StreamInfo, StreamRef, SubscribeOptions, Subscription, Transacted, Transaction, VerifyResponse,
 };
 
 use crate::params::{Params, bound};

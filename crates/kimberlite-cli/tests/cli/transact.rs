@@ -20,7 +20,7 @@ fn all_or_nothing() {
                 6,
                 &["nothing was appended", "in stream \"a=b\": ", " is 1;"][..],
             ),
-            ("--expected-offset orders=3", 6, &["stream \"orders\" is 0"]),
+            ("--expected-offset orders=3", 6, &["in stream \"orders\": ", " is 0;"]),
             ("--unchanged missing=0", 3, &["missing"]),
             ("--expected-offset stock=0 --expected-offset Stock=0", 2, &["two expected"]),
             ("--event-id i", 2, &["single event"]),

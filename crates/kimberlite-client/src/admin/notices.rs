@@ -1,6 +1,6 @@
 //! Decodes removal notices, and lists the readers that have yet to commit them.
 
-use kimberlite_wire::{Error, ErrorCode, PendingReadersRequest, Request, Response};
+use kimberlite_wire::{Error, PendingReadersRequest, Request, Response};
 
 use super::generated_types::{ErasureReaders, EventRange, RemovalNotice};
 use crate::client::Client;

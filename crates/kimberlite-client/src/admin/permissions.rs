@@ -1,7 +1,7 @@
 //! Asks what the caller may read, because finding out by trial leaves denials in the audit trail.
 
 use kimberlite_wire::{
-    DescribePermissionsRequest, DescribePermissionsResponse, Error, ErrorCode, Request, Response,
+    DescribePermissionsRequest, DescribePermissionsResponse, Error, Request, Response,
 };
 
 use crate::client::Client;

@@ -1,6 +1,6 @@
 //! Saved views.
 
-use kimberlite_wire::{Error, ErrorCode, Request, Response, SetViewRequest};
+use kimberlite_wire::{Error, Request, Response, SetViewRequest};
 
 use super::generated_types::{
     CreateViewOptions, CreateViewResult, DropViewResult, ViewInfo, ViewList,

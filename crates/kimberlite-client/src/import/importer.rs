@@ -1,18 +1,16 @@
 //! Appends the batches of an import, without the events that this database has erased.
 
-use std::collections::HashSet;
-
 use bytes::Bytes;
 use kimberlite_wire::{
     DescribePermissionsRequest, Error, ErrorCode, ErrorReason, EventBatch, ExportedEvent, Request,
-    Tagged, Value, limit, tag,
+    Tagged, limit, tag,
 };
 
 use super::event::{ImportEvent, placeholder};
 use crate::append_options::AppendOptions;
 use crate::cancellation::Stop;
 use crate::client::Client;
-use crate::config::{At, CallOptions};
+use crate::config::CallOptions;
 use crate::types::{Appended, StreamId};
 
 /// A batch ends with the event that reaches this size, including attributes.

@@ -100,10 +100,10 @@ impl Feed for BlockFeed {
         self.blocks.feed(chunk, &mut |block| {
             let found = BlockIdentity::of(block);
             if self.expected.take().is_some_and(|expected| expected != found) {
-                return Err(changed_history(page.resume_offset()));
+                return Err(changed_history(page.next_offset()));
             }
             page.add(block)?;
-            (self.last_block, self.next_offset) = (Some(found), page.resume_offset());
+            (self.last_block, self.next_offset) = (Some(found), page.next_offset());
             Ok(())
         })
     }

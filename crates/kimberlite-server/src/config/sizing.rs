@@ -1,7 +1,7 @@
 //! Derives the sizes of caches and limits from the budgets under `[resources]`.
 
+use super::ServerConfig;
 use super::resources::{MIN_MEMORY_BYTES, MIN_OPEN_FILES, ResourcesConfig};
-use super::settings::ServerConfig;
 use crate::process::{descriptor_limit, memory_limit};
 
 /// The page cache makes better use of any further memory.

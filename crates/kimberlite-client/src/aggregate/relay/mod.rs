@@ -31,7 +31,7 @@ mod outcomes;
 mod page;
 mod transaction;
 
-use kimberlite_wire::{Error, ErrorCode, Value, limit};
+use kimberlite_wire::{Error, Value, limit};
 
 use self::outcomes::Outcomes;
 use self::page::RelayedPage;
