@@ -1,7 +1,7 @@
 //! The command `kimberlite clock`: compares the database's clock with its log, and confirms it.
 
 use clap::Subcommand;
-use kimberlite::{Client, ClockStatus, ErrorCode};
+use kimberlite::{Client, ClockStatus};
 
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::CliResult;

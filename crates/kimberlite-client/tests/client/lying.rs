@@ -6,18 +6,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 
-use kimberlite_client::aggregate::{Progress, Scope, step};
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    AppendKey, AppendOptions, At, Config, DataClass, Error, ErrorCode, ExpectedOffset, Stop,
-    StreamId, StreamInfo, StreamRef, block_on,
+    AppendKey, AppendOptions, At, Config, DataClass, Error, ErrorCode, ExpectedOffset, StreamId,
+    StreamInfo,
 };
 use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::block::{BlockDraft, content_hash, genesis, write_block};
-use kimberlite_wire::constant::{AGGREGATE_COMMITTED, AGGREGATE_DECIDE};
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, encode_frame, flag};
 use kimberlite_wire::{
-    AppendResponse, ErrorBody, EventBatch, FrameKind, HelloResponse, ListStreamsResponse, NewEvent,
+    AppendResponse, ErrorBody, EventBatch, FrameKind, HelloResponse, ListStreamsResponse,
     OpenProducerResponse, Operation, ReadRequest, ReadResponse, Request, Response,
     StreamInfoResponse, SubscribeResponse, VerifyResponse,
 };
@@ -93,7 +91,7 @@ fn serve(mut socket: TcpStream, welcome: &HelloResponse, reply_to: &ReplyTo) {
 
 fn welcome() -> HelloResponse {
     HelloResponse {
-        protocol_version: 1,
+        protocol_version: kimberlite_wire::PROTOCOL_VERSION,
         log_id: [7; 16],
         role: 3,
         max_request_bytes: 17 << 20,

@@ -230,7 +230,7 @@ fn invalid_restrictions_are_rejected() {
         assert!(ServerConfig::from_toml(&text).unwrap_err().detail.contains("unknown field"));
     }
     for time in ["1970-01-02", "'1970-01-02T02:00:00+02:00'"] {
-        let expires = entry("a", &format!("expires = {time}")).expires();
+        let expires = entry("a", &format!("expires = {time}")).expires;
         assert_eq!(expires, Some(UNIX_EPOCH + Duration::from_secs(86_400)));
     }
 }

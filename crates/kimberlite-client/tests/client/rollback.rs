@@ -15,8 +15,7 @@ use crate::common::proxy::Proxy;
 use crate::common::*;
 
 fn server_in(directory: &Path) -> Server {
-    let data_dir = directory.into();
-    Server::start(ServerConfig::development(TOKEN).with_data_dir(data_dir)).unwrap()
+    Server::start(ServerConfig::development(TOKEN).with_data_dir(directory)).unwrap()
 }
 
 pub fn copy_directory(from: &Path, to: &Path) {

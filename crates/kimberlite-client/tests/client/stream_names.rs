@@ -152,8 +152,7 @@ fn tenants_are_separate() {
 #[test]
 fn a_rollback_reassigns_ids() {
     let start = |directory: &Path| {
-        let data_dir = directory.into();
-        Server::start(ServerConfig::development(TOKEN).with_data_dir(data_dir)).unwrap()
+        Server::start(ServerConfig::development(TOKEN).with_data_dir(directory)).unwrap()
     };
     let (data, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let server = start(data.path());

@@ -44,7 +44,7 @@ fn invalid_files_only_revoke() {
         std::fs::write(&file, &text).unwrap();
         let mut settings = valid.clone();
         assert_eq!(settings.apply_revocations(file.path(), None).join(" "), revoked, "{text}");
-        let expired = settings.tokens.iter().filter(|token| token.expires().is_some());
+        let expired = settings.tokens.iter().filter(|token| token.expires.is_some());
         let names = expired.map(|token| token.name.clone()).chain(settings.oidc.revoked.clone());
         assert_eq!(Vec::from_iter(names).join(" "), revoked, "{text}");
         assert_eq!(settings.tokens.len(), 2, "{text}");
