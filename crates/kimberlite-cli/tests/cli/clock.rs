@@ -36,7 +36,7 @@ fn written(clock: DaysAgo) -> Home {
     let caller = Arc::new(engine.caller("ann", 1, Role::Admin, true).allowing_removal(true));
     let events = EventBatch::from_events(["old"]).unwrap();
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-    let call = |request| {
+    let call = |request: Request| {
         runtime
             .block_on(engine.execute(
                 &caller,
