@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{At, Client, ErrorCode, QueryResult, Value};
+use kimberlite::{At, Client, QueryResult, Value};
 
 use super::query::{check_destination, output_format};
 use crate::connect::{ConnectionOptions, DatabaseMode};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::ArgGroup;
 use kimberlite::{
-    Client, EraseOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReceipt, ErrorCode,
+    Client, EraseOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReceipt,
     ResolveErasureOptions, SignedCheckpointOptions, StreamId, SubjectMatch, Value,
 };
 

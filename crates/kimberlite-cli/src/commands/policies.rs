@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand};
-use kimberlite::{Client, ErrorCode, SetPolicyOptions, SetPolicyResult};
+use kimberlite::{Client, SetPolicyOptions, SetPolicyResult};
 
 use super::holds::ListArgs;
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};

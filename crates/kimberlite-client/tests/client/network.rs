@@ -259,11 +259,9 @@ fn a_stopped_append_tells_its_key() {
 #[test]
 fn a_lost_server_is_unavailable() {
     // No other test may take the port after the shutdown.
-    let listen = vec![reserve_address().expect("a port")];
-    let mut config = ServerConfig::development(TOKEN);
-    config.listen = listen;
-    let server = Server::start(config);
-    let server = server.expect("a server starts");
+    let mut settings = ServerConfig::development(TOKEN);
+    settings.listen = vec![reserve_address().expect("a port")];
+    let server = Server::start(settings).expect("a server starts");
     let client = Client::connect(config(&server).timeout_ms(LONG_MS)).expect("connects");
     let s = stream(&client, "s");
     server.shutdown(Duration::from_secs(1)).expect("it stops");

@@ -8,7 +8,6 @@ use kimberlite_client::{
     At, Config, DataClass, Error, ErrorCode, ExpectedOffset, SignedCheckpointOptions,
 };
 use kimberlite_proof::{Signer, verify_checkpoint, verify_proof};
-use kimberlite_server::ServerConfig;
 use kimberlite_testbed::wait_until;
 use kimberlite_wire::{EventBatch, limit};
 

@@ -271,30 +271,21 @@ fn appends(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
         ["timeout_ms is 0"]
     );
     let key = |producer_id, sequence| AppendKey { producer_id, sequence };
-    refused!(
-        t,
-        f,
-        append_with(stream, batch(), &AppendOptions::default().key(key(0, 1)), &NONE),
-        "producer 0",
-        InvalidArgument,
-        ["key.producer_id is 0"]
-    );
-    refused!(
-        t,
-        f,
-        append_with(stream, batch(), &AppendOptions::default().key(key(1, 0)), &NONE),
-        "sequence 0",
-        InvalidArgument,
-        ["key.sequence is 0"]
-    );
-    refused!(
-        t,
-        f,
-        append_with(stream, batch(), &AppendOptions::default().key(key(u64::MAX, u64::MAX)), &NONE),
-        "another producer",
-        ProducerExpired,
-        ["18446744073709551615"]
-    );
+    for (key, input, code, words) in [
+        (key(0, 1), "producer 0", ErrorCode::InvalidArgument, "key.producer_id is 0"),
+        (key(1, 0), "sequence 0", ErrorCode::InvalidArgument, "key.sequence is 0"),
+        (
+            key(u64::MAX, u64::MAX),
+            "another producer",
+            ErrorCode::ProducerExpired,
+            "18446744073709551615",
+        ),
+    ] {
+        let options = AppendOptions::default().key(key);
+        t.refused("Client::append_with", input, code, &[words], || {
+            block_on(f.client.append_with(&Default::default(), stream, batch(), &options, &NONE))
+        });
+    }
     let stop = kimberlite::core::Stop::default();
     let until = "Client::append_until";
     let invalid = ErrorCode::InvalidArgument;
