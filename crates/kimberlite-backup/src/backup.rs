@@ -237,7 +237,7 @@ async fn open_copiers(
     let (mut newest, longest) = (inventory.newest.clone(), inventory.longest());
     let store = &longest.store;
     newest.codec()?;
-    let renews = renewal::is_required(source, store, &newest).await?
+    let renews = renewal::is_required(store, &newest)
         || (renewal::is_due(source, store, &newest.header).await?
             && !renewal::is_in_progress(&inventory));
     let mut previous = None;

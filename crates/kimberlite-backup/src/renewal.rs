@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::catalogue::Catalogue;
-use crate::encryption::Encryption;
 use crate::generation::{GenerationHeader, unusable_header};
 use crate::inventory::{self, Inventory};
 use crate::layout::{Generation, LogId, MAX_MARKER_BYTES, ObjectName};
@@ -13,20 +12,13 @@ use crate::object::encode_guard;
 use crate::source::Source;
 use crate::store::Store;
 
-/// Whether the newest generation lacks the key or the format that the store's settings require.
+/// Whether the backup is new, or its newest generation lacks the store's current key.
 ///
-/// Format 1 would store expired events at full length, for the sake of releases that reject any
-/// backup with removals.
-pub(crate) async fn is_required(
-    source: &mut Source,
-    store: &Store,
-    newest: &Catalogue,
-) -> Result<bool, Error> {
+/// Generation 0 has format 1. It is extended where it exists, so that an upgrade does not copy the
+/// whole log again, but no backup starts with it.
+pub(crate) fn is_required(store: &Store, newest: &Catalogue) -> bool {
     let is_new_backup = newest.generation.is_format_1() && newest.end() == 0;
-    let wants_format_2 =
-        store.renewal.is_some() || !matches!(store.encryption, Encryption::Unspecified);
-    Ok(newest.header.key != store.current_key()
-        || (is_new_backup && (wants_format_2 || !source.removals(0).await?.is_empty())))
+    is_new_backup || newest.header.key != store.current_key()
 }
 
 /// Whether the generation is older than the renewal period, and the source has compacted the

@@ -24,6 +24,12 @@ pub trait Environment: Debug + Send + Sync {
 
     /// Starts work that waits for the disk.
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>);
+
+    /// The format that the member announces. A simulation lowers it to test an upgrade.
+    #[doc(hidden)]
+    fn member_format(&self) -> u16 {
+        crate::members::FORMAT
+    }
 }
 
 /// Runs work that waits for the disk, without stopping the member's other tasks.

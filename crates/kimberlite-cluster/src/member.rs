@@ -22,7 +22,7 @@ use crate::environment::{Environment, lock, run_blocking};
 use crate::forming::{Founding, become_member};
 use crate::link::reply::Report;
 use crate::link::request::Request as MemberRequest;
-use crate::members::{FORMAT, MemberInfo, is_voter};
+use crate::members::{MemberInfo, is_voter};
 use crate::node::relay::WriteRelay;
 use crate::node::serve::{Answerer, accept};
 use crate::node::start::{Tasks, start};
@@ -85,7 +85,7 @@ impl Member {
             address: options.address.clone(),
             client_address: options.client_address.clone(),
             release: env!("CARGO_PKG_VERSION").to_string(),
-            format: FORMAT,
+            format: environment.member_format(),
         };
         let engine = options.engine.clone();
         let kind = run_blocking(&*environment, move || folder_kind(&engine)).await??;

@@ -10,11 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 
 const VERSION: u16 = 1;
-/// The newest kinds of entries and messages that this release understands. Format 2 adds the
-/// ledger and legal holds, which a leader writes only when every member has announced it.
-/// Format 3 adds erasure notes, backup reports, worker groups and readers with removal notices.
-/// Format 4 adds the waiting events, attempts and compact commits of worker groups, and copies of
-/// files between members. Format 5 adds the commands numbered from 40.
+/// The newest kinds of entries and messages that this release understands. A leader accepts writes
+/// only when every member has announced its format. Stored memberships also name formats 1 to 4.
 pub(crate) const FORMAT: u16 = 5;
 
 pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;
@@ -88,9 +85,4 @@ pub(crate) fn is_majority(membership: &Membership, counts: impl Fn(u64) -> bool)
 
 pub(crate) fn is_voter(membership: &Membership, id: u64) -> bool {
     membership.get_joint_config().iter().any(|ids| ids.contains(&id))
-}
-
-/// The address of a voter or learner that has not announced this format.
-pub(crate) fn outdated(membership: &Membership, format: u16) -> Option<String> {
-    membership.nodes().find(|(_, info)| info.format < format).map(|(_, info)| info.address.clone())
 }

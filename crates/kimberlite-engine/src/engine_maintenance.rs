@@ -62,9 +62,7 @@ impl Engine {
     }
 
     /// Turns the index's copies of small events on or off, which the directory remembers. With
-    /// `None`, they stay as they are: on in a database that this release has created or restored.
-    /// If they are on, earlier releases refuse the database once it has a complete segment. Does
-    /// nothing in a read-only database.
+    /// `None`, they stay as they are, which is on by default. Does nothing in a read-only database.
     pub fn configure_index_copies(&self, enabled: Option<bool>) -> Result<(), Error> {
         let applied = &self.writes().applied;
         let Some(index) = applied.index.get().filter(|_| !self.is_read_only()) else {

@@ -38,7 +38,6 @@ mod pool;
 mod query;
 mod queue;
 mod read;
-mod released;
 mod removal;
 mod replica;
 mod response;
@@ -69,8 +68,6 @@ pub use kimberlite_log::held_locks;
 pub use kimberlite_log::{JobKind, JobStatus, has_database_files};
 pub use options::{EngineOptions, Storage};
 pub use read::log_reads::BackupProgress;
-#[allow(deprecated)]
-pub use released::{Answer, Session, blocking};
 pub use removal::report_files::{ReportFile, leave_backup_report};
 pub use removal::{
     LaterChanges, LaterRule, MemberProgress, MemberReports, MemberSurvey, RemovalSettings,

@@ -53,7 +53,7 @@
 //! - `set-aside-<repair>-<name>`: what a repair has taken out of the log.
 //! - `conversion.unfinished`: the copy of a file that is being converted to the current key.
 //! - `state-<index>`: the checkpoint at an entry.
-//! - `footer-0-<number>`: the contents of a segment. Earlier releases also wrote higher levels.
+//! - `footer-0-<number>`: the contents of a segment.
 //! - `index-<first>-<last>`: the sorted run that indexes these segments.
 //!
 //! Checkpoints, footers and runs are made from the segments, and made again if they are missing or
@@ -90,7 +90,6 @@ pub mod partial_reads;
 mod read_only;
 mod reader;
 mod recovery;
-mod released;
 mod rewrite;
 mod scan;
 mod scrub;
@@ -164,7 +163,6 @@ pub use recovery::intact_entries::visit_intact_entries;
 pub use recovery::salvage::{SalvageOptions, SalvageReport, SetAsideFile};
 #[doc(hidden)]
 pub use recovery::{intact_entries::announced_removal, salvage::PendingRepair};
-pub use released::*;
 pub use rewrite::redaction::Redactor;
 pub use rewrite::repair::{DamagedSegment, LogRepair, RewrittenSegment};
 pub use rewrite::restore::RestoredLog;

@@ -10,6 +10,7 @@ use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_log::{EntryDraft, EntryKind, FsDisk, LogEntry, LogOptions, MemberLog, ReadOnlyLog};
 use kimberlite_testbed::with_decompressed;
+use kimberlite_wire::block::content_hash;
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{AppendRequest, CreateStreamRequest, EventBatch, Request, Response};
 use tempfile::TempDir;
@@ -48,6 +49,25 @@ impl Place {
             let mut source = Source::folder(&self.path(database)).await?;
             back_up(&mut source, &self.store(), how, &mut |_, _| {}).await
         })
+    }
+
+    /// Starts the backup of `db` as releases up to 0.1.1 did: with an uncompressed generation 0. It
+    /// has the first entry, and later runs extend it.
+    pub fn start_format_1(&self) {
+        let log_id = block_on(Source::folder(&self.path("db"))).unwrap().log_id();
+        let first = &entries(&self.path("db"))[0];
+        let one = 1u64.to_le_bytes();
+        let mut object = [&b"KMBB\x01\0\0\0"[..], &log_id, &one, &one, &[0; 32]].concat();
+        object.extend(first.segment.to_le_bytes());
+        first.encode(&mut object);
+        object.extend(content_hash(&object));
+
+        let id = format!("{:032x}", u128::from_be_bytes(log_id));
+        let directory = self.path(&format!("backup/{id}/small/{:020}", 1));
+        std::fs::create_dir_all(&directory).unwrap();
+        std::fs::write(directory.join(format!("{0:020}-{0:020}", 1)), object).unwrap();
+        let marker = format!("Kimberlite backup\nformat 1\nlog {id}\n");
+        std::fs::write(self.path("backup/kimberlite-backup"), marker).unwrap();
     }
 
     /// The entries of a restored database, which is removed again.
@@ -124,7 +144,10 @@ impl Place {
     /// The backup's files of one size, in order.
     pub fn objects(&self, tier: &str) -> Vec<PathBuf> {
         let is_of_tier = |path: &PathBuf| path.iter().any(|part| part == tier);
-        files(&self.path("backup")).into_iter().filter(is_of_tier).collect()
+        // The guard against old releases has no entries.
+        let is_guard = |path: &PathBuf| path.ends_with(format!("{:020}-{}", 1, u64::MAX - 1));
+        let all = files(&self.path("backup")).into_iter();
+        all.filter(|path| is_of_tier(path) && !is_guard(path)).collect()
     }
 
     pub fn copy(&self, from: &str, to: &str) {

@@ -7,14 +7,41 @@ use kimberlite_backup::GenerationState::{Damaged, Deletable, Incomplete, Needed}
 use kimberlite_backup::RestorePoint::{Latest, Position};
 use kimberlite_backup::*;
 use kimberlite_testbed::TIMEOUT;
+use kimberlite_wire::{AppendRequest, EventBatch, Request};
 
 use crate::common::*;
+
+/// A new backup is compressed without any option. One in format 1 is extended, not copied again.
+#[test]
+fn only_an_existing_backup_has_format_1() {
+    let [new, old] = [false, true].map(|is_old| {
+        let place = Place::new();
+        let database = Database::open(&place.path("db"));
+        if is_old {
+            place.start_format_1();
+        }
+        let events = EventBatch::from_events([[7; 50_000]]).unwrap();
+        let append = AppendRequest {
+            stream_id: database.1,
+            count: 1,
+            payload_crc: events.crc(),
+            ..AppendRequest::default()
+        };
+        database.call(Request::Append(append), events.payload());
+        let written_bytes = place.back_up("db").unwrap().written_bytes;
+        assert_eq!(place.states(), [(u64::from(!is_old), Needed)]);
+        assert!(place.restored(Latest).unwrap() == entries(&place.path("db")));
+        written_bytes
+    });
+    assert!(new < 5_000 && old > 50_000, "{new} and {old} bytes");
+}
 
 /// A generation is started only when one is due, and restores every position by itself.
 #[test]
 fn a_generation_replaces_the_earlier_ones() {
     let place = Place::new();
     let database = Database::open(&place.path("db"));
+    place.start_format_1();
     let daily = place.store().with_renewal(Duration::from_secs(86_400));
     for store in [place.store(), daily.clone(), daily, renewing(place.store()), place.store()] {
         database.append(2, 20_000);
@@ -103,7 +130,7 @@ fn a_new_key_starts_a_generation() {
     assert_eq!(found, [(None, 1), (Some(keys("1").current()), 2), (Some(keys("2").current()), 4)]);
     assert!(place.restored_from(&place.keyed("2"), Latest).unwrap() == entries(&place.path("db")));
     for outdated in [place.store(), place.keyed("1")] {
-        assert_refused(place.restored_from(&outdated, Latest), KeyUnavailable, "generation 2");
+        assert_refused(place.restored_from(&outdated, Latest), KeyUnavailable, "generation 3");
     }
 }
 

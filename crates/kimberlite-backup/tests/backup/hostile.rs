@@ -49,7 +49,11 @@ fn forge_block(bytes: &mut Vec<u8>, change: impl FnOnce(&mut BlockHeader)) {
 /// Whatever is wrong with an object stops the restore, and what precedes it can still be restored.
 #[test]
 fn damaged_and_forged_objects_are_refused() {
-    let place = backed_up();
+    let place = Place::new();
+    Database::open(&place.path("db")).append(40, 5000);
+    // Uncompressed objects can be forged byte by byte.
+    place.start_format_1();
+    place.back_up("db").unwrap();
     let object = &place.objects("large")[2];
     let good = std::fs::read(object).unwrap();
     type Damage = fn(&mut Vec<u8>);

@@ -25,6 +25,9 @@ fn unreadable_entries_may_hide_an_erasure() {
             "rotated" => (place.keyed("1"), place.keyed("21"), 1),
             _ => (place.store(), place.store(), 0),
         };
+        if generation == 0 {
+            place.start_format_1();
+        }
         place.back_up_to(&old).unwrap();
         database.erase("ann");
         place.back_up_to(&new).unwrap();

@@ -189,7 +189,7 @@ fn only_a_loss_is_a_gap() {
     };
     let interrupted_renewal = || {
         let (added, _) = added_by(&place, || strict_run(&place, &renewing(place.store())).unwrap());
-        let of_new = place.generation(1, "small");
+        let of_new = place.generation(2, "small");
         lose(added.iter().filter(|object| of_new.contains(object)));
     };
     let steps: [&dyn Fn(); 5] = [

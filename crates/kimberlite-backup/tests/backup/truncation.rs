@@ -63,7 +63,7 @@ fn truncated_backup_reports_are_kept() {
     Database::open(&db).erase("ann");
     let sql = "SELECT substr(name, 1, 16) FROM _erasures WHERE blocker = 'backup' ORDER BY 1";
     let names = embedded(&db).query_as::<(String,)>(sql, ()).unwrap();
-    assert_eq!(names, [("generation 0 of ".into(),), ("unlisted-backups".into(),)]);
+    assert_eq!(names, [("generation 1 of ".into(),), ("unlisted-backups".into(),)]);
 }
 
 /// Nothing changes if the record itself is damaged, or if the log would end among expired events.

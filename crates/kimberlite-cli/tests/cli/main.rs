@@ -20,7 +20,6 @@ mod commands;
 mod common;
 mod compression;
 mod copies;
-mod downgrade;
 mod encryption;
 mod erased_imports;
 mod erasure_decisions;

@@ -344,7 +344,7 @@ fn a_server_reports_pending_removals() {
     let status = succeeds(&home, "removals status r1 --now");
     let mut lines = Vec::from_iter(status.lines());
     assert_eq!(lines.pop(), Some("request: open"));
-    assert!(lines.remove(1).starts_with("  backup generation 0 of "), "{status}");
+    assert!(lines.remove(1).starts_with("  backup generation 1 of "), "{status}");
     assert_eq!(
         lines,
         ["erased: 2, kept: 0", "the database: removed", "backup: has the removal's records"]

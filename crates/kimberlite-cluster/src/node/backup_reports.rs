@@ -14,16 +14,13 @@ use crate::environment::{run_blocking, unavailable};
 use crate::link::reply::ReportFiles;
 use crate::link::request::Request;
 
-/// The first member format with [`Request::BackupReports`].
-const REPORTS_FORMAT: u16 = 3;
-
 /// Has the other members delete some files, and collects the rest.
 pub(super) async fn collect(node: &Node, obsolete: &[String]) -> MemberReports {
     let (members, mut names, mut calls) = (node.members(), Vec::new(), Vec::new());
     for (id, info) in members.membership().nodes() {
         if *id != node.id {
             names.push(info.address.clone());
-            calls.push(ask(node, *id, info.format, obsolete.to_vec()));
+            calls.push(ask(node, *id, obsolete.to_vec()));
         }
     }
     let (replies, mut reports) = (join_all(calls).await, MemberReports::default());
@@ -40,17 +37,7 @@ pub(super) async fn collect(node: &Node, obsolete: &[String]) -> MemberReports {
     reports
 }
 
-async fn ask(
-    node: &Node,
-    id: u64,
-    format: u16,
-    obsolete: Vec<String>,
-) -> Result<Vec<ReportFile>, Error> {
-    if format < REPORTS_FORMAT {
-        return Err(unavailable(
-            "its release cannot list the backups of its directory; upgrade it",
-        ));
-    }
+async fn ask(node: &Node, id: u64, obsolete: Vec<String>) -> Result<Vec<ReportFile>, Error> {
     let position = if obsolete.is_empty() { 0 } else { node.engine.position() };
     let files = async {
         let request = Request::BackupReports { position, obsolete };

@@ -12,7 +12,7 @@ use tracing::info;
 use super::handover::{hand_over, transfer};
 use super::reads::catch_up;
 use super::state::Node;
-use crate::environment::{lock, unavailable};
+use crate::environment::unavailable;
 use crate::link::reply::Report;
 use crate::link::request::{Addressee, Announcement, Request};
 use crate::members::{MemberInfo, Membership, is_majority, is_voter};
@@ -93,10 +93,9 @@ async fn add(node: &Node, address: &str) -> Result<u64, Error> {
 
 /// Sends a server the log. It votes once it has caught up.
 async fn admit(node: &Node, id: u64, info: MemberInfo) -> Result<u64, Error> {
-    if info.format < lock(&node.committer).required_format() {
+    if info.format < node.info.format {
         let detail = format!(
-            "the server at {} is too old for this cluster, whose log has entries that it cannot \
-             read; upgrade it",
+            "the server at {} is too old for this cluster, whose entries it cannot read; upgrade it",
             info.address
         );
         return Err(Error::new(ErrorCode::VersionMismatch, detail));

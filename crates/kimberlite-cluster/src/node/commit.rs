@@ -19,7 +19,6 @@ use super::reads::confirm_term;
 use super::state::{Node, Role};
 use crate::environment::lock;
 use crate::link::request::Request;
-use crate::members;
 use crate::types::Proposal;
 
 pub(super) async fn run(node: Arc<Node>) -> Error {
@@ -76,12 +75,14 @@ async fn commit_group(
         return None;
     }
     let (started, position) = (Instant::now(), node.engine.position());
-    let outdated = |format| members::outdated(node.members().membership(), format);
-    let [below_2, below_3, below_4, below_5] = [2, 3, 4, 5].map(outdated);
-    lock(&node.committer).set_outdated_member(below_2);
-    lock(&node.committer).allow_format_3(below_3.is_none());
-    lock(&node.committer).allow_format_4(below_4.is_none());
-    lock(&node.committer).allow_format_5(below_5.is_none());
+    match check_formats(node) {
+        Formats::Current => lock(&node.committer).set_outdated_member(None),
+        Formats::Outdated(address) => lock(&node.committer).set_outdated_member(Some(address)),
+        Formats::BeingAnnounced => {
+            *epoch_term = Some(term);
+            return None;
+        }
+    }
     let (drafts, writes) = lock(&node.committer).decide_within(group, space, &admission.error);
     let count = drafts.len() as u64;
     // Mismatches, refusals and repeats log nothing, but were decided on a state that may be stale.
@@ -100,6 +101,32 @@ async fn commit_group(
         (false, _) => committer.abandon(writes),
     }
     None
+}
+
+/// Whether the voters and learners can read what this leader writes.
+enum Formats {
+    Current,
+    /// The member at this address last ran a release with an earlier format.
+    Outdated(String),
+    /// Every member runs a current release, but the log does not say so yet. Writes wait for that,
+    /// so that none fails just after all members were restarted.
+    BeingAnnounced,
+}
+
+fn check_formats(node: &Node) -> Formats {
+    let members = node.members();
+    let mut formats = Formats::Current;
+    for (id, logged) in members.membership().nodes() {
+        if logged.format >= node.info.format {
+            continue;
+        }
+        let reported = node.observed().peers.get(id).map(|peer| peer.report.info.format);
+        if *id != node.id && reported.is_none_or(|format| format < node.info.format) {
+            return Formats::Outdated(logged.address.clone());
+        }
+        formats = Formats::BeingAnnounced;
+    }
+    formats
 }
 
 /// Proposes entries for this term alone, and returns the index of the last once all are applied.

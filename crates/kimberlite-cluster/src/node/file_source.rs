@@ -11,7 +11,6 @@ use super::state::Node;
 use crate::environment::{run_blocking, unavailable};
 use crate::link::files::{FilePart, FileRequest, Laggard, Offer};
 use crate::link::reply;
-use crate::members::outdated;
 
 /// A copy ends with a restart, so the laggard must lack at least this percentage of a segment.
 const MIN_MISSING_PERCENT: u64 = 150;
@@ -71,9 +70,6 @@ fn check_cluster(node: &Node, laggard_id: u64) -> Result<(), Error> {
     // Erasures wait only for members, so no other server may get events.
     let why = if members.membership().get_node(&laggard_id).is_none() {
         "it does not know this server as a member".to_string()
-    } else if let Some(address) = outdated(members.membership(), 4) {
-        // As the leader, that release would send all entries nevertheless.
-        format!("the member at {address} runs an older release")
     } else if node.leader().is_none() || node.file_copy.borrow().declines_entries() {
         "it is not up to date".into()
     } else if !node.engine.damage().places().is_empty() {

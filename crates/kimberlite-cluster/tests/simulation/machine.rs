@@ -84,6 +84,8 @@ pub struct Machine {
     /// Whether its next process may copy files, and how many have restarted with a copy.
     pub copies_files: bool,
     pub copies: u64,
+    /// The member format of its next process.
+    pub format: u16,
     /// The key that encrypts, once the machine has one.
     key: Option<u64>,
     cluster_size: usize,
@@ -122,6 +124,7 @@ impl Machine {
             failures: None,
             copies_files: false,
             copies: 0,
+            format: 5,
             key: None,
             cluster_size,
             network,
@@ -196,6 +199,7 @@ impl Machine {
             network: self.network.clone(),
             accepted: Mutex::new(self.network.listen(self.number)),
             disk: self.disk.clone(),
+            format: self.format,
         });
         let (runtime, started) = (paused_runtime(), Arc::new(OnceLock::new()));
         let (result, network) = (started.clone(), self.network.clone());
@@ -346,9 +350,14 @@ struct MachineEnvironment {
     network: Network,
     accepted: Mutex<mpsc::UnboundedReceiver<Socket>>,
     disk: SimulatedDisk,
+    format: u16,
 }
 
 impl Environment for MachineEnvironment {
+    fn member_format(&self) -> u16 {
+        self.format
+    }
+
     fn connect(&self, address: &str) -> BoxFuture<'static, io::Result<Box<dyn Connection>>> {
         let socket = self.network.clone().connect(self.number, machine_at(address));
         Box::pin(async { Ok(Box::new(socket.await?) as Box<dyn Connection>) })

@@ -1,4 +1,4 @@
-//! Stories of full disks, clock reports and membership changes.
+//! Stories of full disks, clock reports, membership changes and upgrades.
 
 use bytes::Bytes;
 use kimberlite_log::{Disk, FaultyDisk};
@@ -164,4 +164,59 @@ pub fn a_promotion_notices_a_crash(world: &mut World, [leader, learner, other]: 
     world.machines[learner].starts_at = u64::MAX;
     world.run_for(ELECTION_MS * 2);
     wait_for_append(world);
+}
+
+fn restart_all(world: &mut World, format: u16) {
+    for machine in &mut world.machines {
+        machine.kill();
+        machine.format = format;
+    }
+}
+
+/// Runs all members until the stored membership names an earlier format for each.
+fn run_old_release(world: &mut World, format: u16) {
+    restart_all(world, format);
+    wait(world, "the old release runs", World::is_whole);
+    world.run_for(ELECTION_MS * 3);
+}
+
+/// Upgrades all members but one, which stays down. Returns the leader, which rejects writes.
+fn upgrade_without(world: &mut World, absent: usize) -> usize {
+    restart_all(world, 5);
+    world.machines[absent].starts_at = u64::MAX;
+    wait(world, "a member leads", |world| (0..3).any(|machine| leads(world, machine)));
+    world.run_for(ELECTION_MS * 3);
+    let leader = world.last_leader().unwrap();
+    for error in [write(world, leader).unwrap_err(), append(world, leader, 10).unwrap_err()] {
+        assert_eq!(error.code, ErrorCode::VersionMismatch, "{error}");
+        assert!(error.detail.contains(&address(absent)), "{error}");
+    }
+    leader
+}
+
+/// After all members were stopped, writes wait for the last one, but audited reads continue. If all
+/// start together, no write is rejected.
+pub fn an_old_cluster_upgrades(world: &mut World, [_, _, late]: [usize; 3]) {
+    for format in [1, 3] {
+        run_old_release(world, format);
+        let leader = upgrade_without(world, late);
+        read(world, leader, CHARTS).unwrap();
+        world.machines[late].starts_at = now();
+        wait_for_append(world);
+    }
+    for format in [2, 4] {
+        run_old_release(world, format);
+        restart_all(world, 5);
+        wait(world, "a member leads", |world| (0..3).any(|machine| leads(world, machine)));
+        let leader = (0..3).find(|machine| leads(world, *machine)).unwrap();
+        write(world, leader).unwrap();
+    }
+}
+
+/// The member that blocks writes can be removed, although the removal is audited.
+pub fn a_dead_old_member_is_removed(world: &mut World, [_, _, dead]: [usize; 3]) {
+    run_old_release(world, 4);
+    let leader = upgrade_without(world, dead);
+    change(world, leader, ClusterChange::Remove, dead).unwrap();
+    write(world, leader).unwrap();
 }

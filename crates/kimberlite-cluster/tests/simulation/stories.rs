@@ -27,7 +27,7 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 52] = [
+pub const ALL: [(&str, Story); 54] = [
     ("a replacement copies files", join_stories::a_replacement_copies_files),
     ("a copy resumes", join_stories::a_copy_resumes),
     ("a voter survives a crash in its copy", join_stories::a_voter_survives_a_crash_in_its_copy),
@@ -65,6 +65,8 @@ pub const ALL: [(&str, Story); 52] = [
     ("only an outvoted clock is blamed", operation_stories::only_an_outvoted_clock_is_blamed),
     ("a removal notices a crash", operation_stories::a_removal_notices_a_crash),
     ("a promotion notices a crash", operation_stories::a_promotion_notices_a_crash),
+    ("an old cluster upgrades", operation_stories::an_old_cluster_upgrades),
+    ("a dead old member is removed", operation_stories::a_dead_old_member_is_removed),
     ("the scrub heals every member", repair_stories::the_scrub_heals_every_member),
     ("a member joins two damaged ones", repair_stories::a_member_joins_two_damaged_ones),
     ("a member joins two unrepairable ones", repair_stories::a_member_joins_two_unrepairable_ones),

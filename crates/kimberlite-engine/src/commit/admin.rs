@@ -43,7 +43,6 @@ impl CommitGroup<'_> {
         *self.staged.more_streams.entry(tenant_id).or_default() += 1;
         let stream_id = self.next_stream_id();
         let name = name.to_string();
-        let hashes_writers = hashes_writers && self.allows_format_5;
         let command =
             Command::CreateStream { tenant_id, stream_id, name, data_class, hashes_writers };
         let position = self.push_command(&command);

@@ -5,7 +5,7 @@
 //! an append from before a rule must get its original result.
 
 use kimberlite_wire::{
-    Attribute, Error, ErrorCode, ErrorReason, EventBatch, Response, SetAppendRuleResponse, limit,
+    Attribute, Error, ErrorReason, EventBatch, Response, SetAppendRuleResponse, limit,
 };
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -117,10 +117,7 @@ impl CommitGroup<'_> {
 
     fn check_new_rule(&self, tenant_id: u64, rule: &AppendRule, count: u64) -> Result<(), Error> {
         let most = limit::APPEND_RULES_PER_TENANT;
-        if !self.allows_format_4 {
-            let detail = "append rules can be used only after every cluster member is upgraded";
-            Err(Error::new(ErrorCode::VersionMismatch, detail))
-        } else if count >= most {
+        if count >= most {
             Err(Error::limit("the number of the tenant's append rules", count + 1, most))
         } else {
             self.check_pattern_exists(tenant_id, &rule.streams)
@@ -167,6 +164,8 @@ impl CommitGroup<'_> {
 
 #[cfg(test)]
 mod tests {
+    use kimberlite_wire::ErrorCode;
+
     use kimberlite_log::StateMachine;
 
     use super::*;
@@ -188,14 +187,10 @@ mod tests {
         assert_eq!(codes(&results), [ErrorCode::Ok, ErrorCode::InvalidArgument]);
     }
 
-    /// Older members could not apply a rule, and a checkpoint remembers that.
     #[test]
-    fn rules_need_format_4_and_survive_checkpoints() {
+    fn rules_survive_checkpoints() {
         let (mut log, mut restored) = (TestLog::new(), TestLog::new().machine);
-        for expected in [ErrorCode::VersionMismatch, ErrorCode::Ok] {
-            log.machine.allows_format_4 = expected == ErrorCode::Ok;
-            assert_eq!(codes(&log.commit(vec![require_json()])), [expected]);
-        }
+        assert_eq!(codes(&log.commit(vec![require_json()])), [ErrorCode::Ok]);
         restored.restore(&log.machine.encode(1)).unwrap();
         let (original, catalogue) = (log.machine.applied.catalogue(), restored.applied.catalogue());
         assert_eq!(catalogue.append_rules(1).len(), 1);

@@ -96,8 +96,11 @@ impl Decider {
             decided.push((job, result));
         }
         let has_room = limit.is_none_or(|limit| limit.left.holds(ENTRY_HEADER_BYTES as u64, false));
-        let may_add = !decided.is_empty() && !group.is_full() && group.allows_format_5 && has_room;
-        if may_add && self.machine.applied.awaits_format_5() {
+        let may_add = !decided.is_empty() && !group.is_full() && has_room;
+        if may_add
+            && self.machine.outdated_member.is_none()
+            && self.machine.applied.awaits_format_5()
+        {
             group.push_command(&Command::RequireFormat5);
         }
         let (drafts, next_entry) = group.finish();

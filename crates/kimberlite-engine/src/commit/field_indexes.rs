@@ -2,7 +2,7 @@
 
 use kimberlite_wire::codec::Field;
 use kimberlite_wire::sha256::Sha256;
-use kimberlite_wire::{Error, ErrorCode, Response, SetIndexResponse, limit};
+use kimberlite_wire::{Error, Response, SetIndexResponse, limit};
 use serde_json::json;
 
 use super::sequencer::CommitGroup;
@@ -46,10 +46,7 @@ impl CommitGroup<'_> {
 
     fn check_new_index(&self, tenant_id: u64, index: &FieldIndex, count: u64) -> Result<(), Error> {
         let (name, most) = (&index.streams, limit::INDEXES_PER_TENANT);
-        if !self.allows_format_4 {
-            let detail = "indexes can be used only after every cluster member is upgraded";
-            Err(Error::new(ErrorCode::VersionMismatch, detail))
-        } else if count >= most {
+        if count >= most {
             Err(Error::limit("the number of the tenant's indexes", count + 1, most))
         } else {
             self.check_pattern_exists(tenant_id, name)
@@ -78,14 +75,10 @@ mod tests {
         WriteOperation::SetIndex { caller: caller(), index: Box::new(index), is_dropped: false }
     }
 
-    /// Older members could not apply an index, and a checkpoint remembers that.
     #[test]
-    fn indexes_need_format_4_and_survive_checkpoints() {
+    fn indexes_survive_checkpoints() {
         let (mut log, mut restored) = (TestLog::new(), TestLog::new());
-        for expected in [Some(ErrorCode::VersionMismatch), None] {
-            log.machine.allows_format_4 = expected.is_none();
-            assert_eq!(log.commit(vec![create("$.a")]).remove(0).err().map(|e| e.code), expected);
-        }
+        log.commit(vec![create("$.a")]).remove(0).unwrap();
         assert!(matches!(
             log.commit(vec![create("$.b"), create("$.b")])[..],
             [Ok(Some(_)), Ok(None)]

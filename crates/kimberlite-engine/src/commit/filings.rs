@@ -2,7 +2,7 @@
 //! subjects, and the keys of findings.
 
 use kimberlite_wire::block::BlockWriter;
-use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch};
+use kimberlite_wire::{DataClass, Error, EventBatch};
 
 use super::sequencer::CommitGroup;
 use crate::queue::{AppendEvents, FilingBatch};
@@ -12,11 +12,6 @@ use crate::state::{Command, Filing};
 impl CommitGroup<'_> {
     /// The filing precedes its subjects in the log, so that no stored subject lacks an owner.
     pub(super) fn file(&mut self, tenant_id: u64, batch: &FilingBatch) -> Result<(), Error> {
-        if !self.allows_format_5 {
-            let detail =
-                "the database can own an erasure request only after every member is upgraded";
-            return Err(Error::new(ErrorCode::VersionMismatch, detail));
-        }
         self.check_tenant(tenant_id)?;
         batch.notes.iter().for_each(|note| _ = self.push_command(note));
         let reference = batch.reference;
@@ -42,10 +37,6 @@ impl CommitGroup<'_> {
         tenant_id: u64,
         event: &EventBatch,
     ) -> Result<(), Error> {
-        if !self.allows_format_5 {
-            let detail = "findings can be recorded only after every member is upgraded";
-            return Err(Error::new(ErrorCode::VersionMismatch, detail));
-        }
         self.check_tenant(tenant_id)?;
         self.check_space()?;
         // An erasure by an earlier release would keep the key.

@@ -38,7 +38,6 @@ impl CommitGroup<'_> {
         let (record, group) = match self.reader(caller, Operation::GroupHeartbeat, name)? {
             None if request.group_id != 0 || request.leave => return Err(deleted()),
             None => {
-                self.check_format_3("worker groups")?;
                 self.check_reader_count(caller.tenant_id(), name)?;
                 let place = self.first_place(request.from_position)?;
                 let count =
@@ -90,7 +89,6 @@ impl CommitGroup<'_> {
         };
         let has_older_filter = record.filters.claimed == group.rollout.older_filter;
         let is_older = is_wider != Some(true)
-            && self.allows_format_4
             && match request.group_id {
                 0 => has_older_filter && !drops_notices,
                 _ => has_older_filter || drops_notices || group.members().is_superseded(*worker),
@@ -108,8 +106,8 @@ impl CommitGroup<'_> {
             return Ok((record, group, true));
         }
         before.check_notices(name, request.removal_notices)?;
-        if has_others && !(self.allows_format_4 && is_wider == Some(true)) {
-            return Err(incompatible(name, self.allows_format_4 && is_wider.is_none()));
+        if has_others && is_wider != Some(true) {
+            return Err(incompatible(name, is_wider.is_none()));
         }
         let moment = self.moment(caller.tenant_id());
         if record.removal_notices

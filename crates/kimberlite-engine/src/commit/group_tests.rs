@@ -174,24 +174,10 @@ fn workers_must_agree_and_are_limited() {
     assert_eq!(error.code, ErrorCode::LimitExceeded);
 }
 
-/// Groups wait for every member. Checkpoints carry them, and keep older members out even after
-/// their deletion.
+/// Checkpoints carry groups, and keep the mark of their use after their deletion.
 #[test]
-fn groups_need_format_3_and_survive_checkpoints() {
+fn groups_survive_checkpoints() {
     let mut log = TestLog::with_stream();
-    log.machine.allows_format_3 = false;
-    assert_eq!(log.beat(of(1)).unwrap_err().code, ErrorCode::VersionMismatch);
-    let claim = ClaimReaderRequest { owner: 1, ..Default::default() };
-    let claimed = log
-        .commit(vec![change(ReaderChange::Claim {
-            claim,
-            removal_notices: true,
-            accepts_gap: false,
-        })])
-        .remove(0);
-    assert_eq!(claimed.unwrap_err().code, ErrorCode::VersionMismatch);
-    assert!(!log.machine.applied.catalogue().has_format_3_readers);
-    log.machine.allows_format_3 = true;
     log.rebalance(&[1, 2, 3]);
     let PartitionLease { partition, epoch, .. } = log.beat(of(2)).unwrap().owned[1];
     let outcomes = vec![EventOutcome { partition, epoch, attempts: 3, ..Default::default() }];
@@ -210,40 +196,30 @@ fn groups_need_format_3_and_survive_checkpoints() {
     }
 }
 
-/// Waiting events, attempts and owed notices survive a checkpoint, and need every member's upgrade.
+/// Waiting events, attempts and owed notices survive a checkpoint.
 #[test]
-fn format_4_state_survives_checkpoints() {
-    for is_allowed in [false, true] {
-        let mut log = TestLog::with_stream();
-        log.machine.allows_format_4 = is_allowed;
-        let join = GroupHeartbeatRequest { partition_count: 1, removal_notices: true, ..of(1) };
-        let epoch = log.beat(join.clone()).unwrap().owned[0].epoch;
-        let [first, second, third] = [(); 3].map(|()| Place { stream_id: 2, ..log.append() });
-        let outcomes =
-            vec![EventOutcome { epoch, event: first, attempts: 1, ..Default::default() }];
-        let attempts =
-            vec![EventAttempts { epoch, event: third, attempts: 2, ..Default::default() }];
-        let report = WorkerReport { attempts, overdue: first, ..Default::default() };
-        let waiting = Vec::from_iter(is_allowed.then_some(WaitingEvent {
-            partition: 0,
-            epoch,
-            queue: first,
-            event: second,
-        }));
-        for (outcomes, waiting) in [(outcomes, vec![]), (vec![], waiting)] {
-            let request = GroupHeartbeatRequest { outcomes, ..join.clone() };
-            let beat =
-                Heartbeat { request, report: Some(report.clone()), waiting, ..Default::default() };
-            log.commit(vec![change(ReaderChange::Heartbeat(beat.into()))]).remove(0).unwrap();
-        }
-        let mut restored = TestLog::new();
-        restored.machine.restore(&log.machine.encode(1)).unwrap();
-        let (group, count) = (restored.group(), usize::from(is_allowed));
-        assert_eq!(restored.machine.applied.catalogue().has_format_4_groups, is_allowed);
-        assert_eq!(
-            [group.parked.waiting() as usize, group.attempts.len(), group.owed_notices.len()],
-            [count; 3]
-        );
-        assert!(group.parked.len() == 1 && group.changes_since(&log.group()).is_empty());
+fn waiting_events_survive_checkpoints() {
+    let mut log = TestLog::with_stream();
+    let join = GroupHeartbeatRequest { partition_count: 1, removal_notices: true, ..of(1) };
+    let epoch = log.beat(join.clone()).unwrap().owned[0].epoch;
+    let [first, second, third] = [(); 3].map(|()| Place { stream_id: 2, ..log.append() });
+    let outcomes = vec![EventOutcome { epoch, event: first, attempts: 1, ..Default::default() }];
+    let attempts = vec![EventAttempts { epoch, event: third, attempts: 2, ..Default::default() }];
+    let report = WorkerReport { attempts, overdue: first, ..Default::default() };
+    let waiting = vec![WaitingEvent { partition: 0, epoch, queue: first, event: second }];
+    for (outcomes, waiting) in [(outcomes, vec![]), (vec![], waiting)] {
+        let request = GroupHeartbeatRequest { outcomes, ..join.clone() };
+        let beat =
+            Heartbeat { request, report: Some(report.clone()), waiting, ..Default::default() };
+        log.commit(vec![change(ReaderChange::Heartbeat(beat.into()))]).remove(0).unwrap();
     }
+    let mut restored = TestLog::new();
+    restored.machine.restore(&log.machine.encode(1)).unwrap();
+    let group = restored.group();
+    assert!(restored.machine.applied.catalogue().has_format_4_groups);
+    assert_eq!(
+        [group.parked.waiting() as usize, group.attempts.len(), group.owed_notices.len()],
+        [1; 3]
+    );
+    assert!(group.parked.len() == 1 && group.changes_since(&log.group()).is_empty());
 }

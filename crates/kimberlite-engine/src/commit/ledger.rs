@@ -50,7 +50,6 @@ impl CommitGroup<'_> {
         if !self.staged.tenants.contains_key(&tenant_id) {
             self.catalogue.audit(tenant_id)?;
         }
-        self.check_format_2()?;
         self.check_space()?;
         let stream_id = self.next_stream_id();
         self.push_command(&Command::CreateLedger { tenant_id, stream_id });

@@ -85,53 +85,8 @@ impl MemberCommitter {
         self.decider.machine.applied.catalogue().removals.is_complete()
     }
 
-    /// Whether the log has entries that members of format 1 cannot apply.
-    pub fn has_format_2(&self) -> bool {
-        self.decider.machine.has_format_2
-    }
-
-    /// The oldest member format that can apply the log.
-    pub fn required_format(&self) -> u16 {
-        let catalogue = self.decider.machine.applied.catalogue();
-        let has_format_3 = catalogue.removals.has_format_3()
-            || catalogue.uses_deletion
-            || catalogue.has_views
-            || catalogue.has_quotas
-            || catalogue.gaps.has_confirmations()
-            || catalogue.has_format_3_readers;
-        let has_format_4 = catalogue.has_format_4_groups
-            || catalogue.has_indexes
-            || catalogue.has_append_rules
-            || catalogue.moves.is_used;
-        match (has_format_4, has_format_3) {
-            _ if catalogue.has_format_5 => 5,
-            (true, _) => 4,
-            (_, true) => 3,
-            _ => 1 + u16::from(self.has_format_2()),
-        }
-    }
-
-    /// Sets whether every member supports format 5.
-    #[doc(hidden)]
-    pub fn allow_format_5(&mut self, is_allowed: bool) {
-        self.decider.machine.allows_format_5 = is_allowed;
-    }
-
-    /// Sets whether every member supports format 4. Until then, worker groups store only their
-    /// partitions and parked events.
-    #[doc(hidden)]
-    pub fn allow_format_4(&mut self, is_allowed: bool) {
-        self.decider.machine.allows_format_4 = is_allowed;
-    }
-
-    /// Sets whether every member supports format 3. Until then, erasures write no notes, and
-    /// backups are not recorded.
-    pub fn allow_format_3(&mut self, is_allowed: bool) {
-        self.decider.machine.allows_format_3 = is_allowed;
-    }
-
-    /// Sets the address of a member that does not support format 2. While there is one, operations
-    /// that need that format fail with VERSION_MISMATCH.
+    /// Sets the address of a member that has not announced the newest format. While there is one,
+    /// writes fail with VERSION_MISMATCH, except those that reads and membership changes need.
     pub fn set_outdated_member(&mut self, address: Option<String>) {
         self.decider.machine.outdated_member = address;
     }
@@ -226,6 +181,15 @@ impl MemberCommitter {
             let is_late = |caller: &Arc<Caller>| turned_away.contains_key(&address_of(caller));
             self.refuse_if(&error, |job| appender(job).is_some_and(is_late));
             self.turned_away = turned_away;
+        }
+        if let Some(address) = &self.decider.machine.outdated_member {
+            let detail = format!(
+                "the write was rejected, because the cluster member at {address} last ran a \
+                 release that cannot read new entries. Start that member with this release, or \
+                 remove it with `kimberlite cluster remove {address}`"
+            );
+            let error = Error::new(ErrorCode::VersionMismatch, detail);
+            self.refuse_if(&error, |job| !job.suits_every_format());
         }
         let machine = &self.decider.machine;
         let demand = self.waiting.iter().map(CommitJob::time_demand).max().unwrap_or_default();

@@ -110,11 +110,6 @@ impl CommitGroup<'_> {
     fn check_listed(&mut self, step: &MoveRequest, terms: &Move) -> Result<(), Error> {
         let tenant_id = step.request.tenant_id;
         let Some(reason) = self.protection(tenant_id) else { return Ok(()) };
-        if !self.allows_format_5 {
-            // An earlier release would delete the tenant without a confirmation.
-            let detail = "protected events can be moved only after every member is upgraded";
-            return Err(Error::new(ErrorCode::VersionMismatch, detail));
-        }
         // Only this database can confirm the previous move, and only while it serves the tenant.
         let copies = self.catalogue.removals.backups.copies(tenant_id);
         if terms.step == MoveStep::Frozen && copies.iter().any(|it| it.starts_with(SOURCE_COPY)) {
@@ -169,10 +164,6 @@ impl CommitGroup<'_> {
             return Ok(None);
         }
         self.catalogue.check_not_frozen(request.tenant_id)?;
-        if !self.allows_format_4 {
-            let detail = "a tenant can be moved only after every cluster member is upgraded";
-            return Err(Error::new(ErrorCode::VersionMismatch, detail));
-        }
         let mut record = Move::default();
         (record.source_log_id, record.source_key) = (*log_id, keys.join("\n"));
         record.successor_key.clone_from(&request.successor_key);
@@ -334,35 +325,4 @@ fn unproven(detail: &str) -> Error {
 
 fn not_frozen(tenant_id: u64) -> Error {
     Error::invalid(format!("tenant {tenant_id} is not frozen; its move may have been cancelled"))
-}
-
-#[cfg(test)]
-mod tests {
-    use kimberlite_wire::MoveTenantRequest;
-
-    use super::*;
-    use crate::commit::tests::{TestLog, caller};
-
-    /// Older members could not apply a freeze, so the leader waits for them.
-    #[test]
-    fn a_freeze_needs_format_4() {
-        let mut log = TestLog::new();
-        for expected in [Some(ErrorCode::VersionMismatch), None] {
-            log.machine.allows_format_4 = expected.is_none();
-            let request = MoveTenantRequest { tenant_id: 1, ..MoveTenantRequest::default() };
-            let step = MoveRequest {
-                caller: caller(),
-                action: MoveKind::Step(MoveAction::Freeze),
-                request,
-                log_id: [1; 16],
-                keys: Vec::new(),
-                successors: None,
-                tags: Default::default(),
-                now_ns: 0,
-            };
-            let result = log.commit(vec![WriteOperation::Move(Box::new(step))]).remove(0);
-            assert_eq!(result.err().map(|error| error.code), expected);
-            assert_eq!(log.machine.applied.catalogue().moves.is_used, expected.is_none());
-        }
-    }
 }

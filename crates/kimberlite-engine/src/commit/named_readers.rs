@@ -85,9 +85,6 @@ impl CommitGroup<'_> {
             Some(found) => found.record.place,
             None => self.first_place(*from_position)?,
         };
-        if removal_notices {
-            self.check_format_3("named readers with removal notices")?;
-        }
         self.check_reader_count(caller.tenant_id(), name)?;
         self.check_space()?;
         let mut record =
@@ -141,14 +138,6 @@ impl CommitGroup<'_> {
         }
         check_position("from_position", from_position, self.decided_position())?;
         Ok(Place::before(from_position))
-    }
-
-    pub(super) fn check_format_3(&self, features: &str) -> Result<(), Error> {
-        if self.allows_format_3 {
-            return Ok(());
-        }
-        let detail = format!("{features} can be used only after every cluster member is upgraded");
-        Err(Error::new(ErrorCode::VersionMismatch, detail))
     }
 
     fn commit_reader(
@@ -290,8 +279,7 @@ impl CommitGroup<'_> {
         if changes.is_empty() && has_same_record {
             return Ok(self.decided_position());
         }
-        let is_compact = has_same_record && self.allows_format_4;
-        let advance = changes.as_advance(tenant_id, old).filter(|_| is_compact);
+        let advance = changes.as_advance(tenant_id, old).filter(|_| has_same_record);
         self.check_space()?;
         record.place = group.place();
         let (name, staged) = (name.to_string(), NamedReader::new(record.clone(), Some(group)));

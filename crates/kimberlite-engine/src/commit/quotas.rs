@@ -16,7 +16,6 @@ impl CommitGroup<'_> {
         let used_bytes = match request {
             QuotaRequest::Start if self.catalogue.quota(tenant_id).is_some() => None,
             QuotaRequest::Start => {
-                self.check_format_3("quotas")?;
                 self.check_space()?;
                 self.push_quota_change(tenant_id, QuotaChange::Start);
                 Some(0)
@@ -160,13 +159,10 @@ mod tests {
         assert_eq!(codes(&results), [Ok, Ok, LimitExceeded]);
     }
 
-    /// Older members could not apply a quota, and a measurement belongs to one start.
+    /// A measurement belongs to one start.
     #[test]
-    fn quotas_need_format_3_and_survive_checkpoints() {
+    fn quotas_survive_checkpoints() {
         let (mut log, mut restored) = (TestLog::new(), TestLog::new().machine);
-        log.machine.allows_format_3 = false;
-        assert_eq!(codes(&log.commit(vec![start()])), [ErrorCode::VersionMismatch]);
-        log.machine.allows_format_3 = true;
         log.commit(vec![start()]);
         let outdated = set(&log, 9, 1);
         log.commit(vec![start()]);

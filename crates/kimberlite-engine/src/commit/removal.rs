@@ -1,7 +1,7 @@
 //! Sequences erasures and expiries, whose events were selected outside the committer.
 
 use kimberlite_proof::LedgerEntry;
-use kimberlite_wire::{AppendResponse, Error, ErrorCode, Response};
+use kimberlite_wire::{AppendResponse, Response};
 
 use super::sequencer::CommitGroup;
 use crate::queue::{CommitResult, RemovalBatch, RemovalChange};
@@ -15,10 +15,6 @@ impl CommitGroup<'_> {
         match change {
             RemovalChange::Begin => self.pass_time(0),
             RemovalChange::Resume { audit, confirmed_ns } => {
-                if confirmed_ns.is_some() && !self.allows_format_3 {
-                    let detail = "a gap can be confirmed only after every member is upgraded";
-                    return Err(Error::new(ErrorCode::VersionMismatch, detail));
-                }
                 self.audit(tenant_id, audit)?;
                 self.push_command(&Command::ResumeExpiry { tenant_id });
                 if let Some(clock_ns) = *confirmed_ns {
@@ -28,13 +24,6 @@ impl CommitGroup<'_> {
             RemovalChange::Notes(notes) => self.push_notes(notes),
             RemovalChange::File(batch) => self.file(tenant_id, batch)?,
             RemovalChange::Record(batch) => {
-                if batch.needs_notes && !self.allows_format_3 {
-                    let detail = "this can be recorded only after every member is upgraded";
-                    return Err(Error::new(ErrorCode::VersionMismatch, detail));
-                }
-                if batch.records.iter().any(|record| deleted_stream(record).is_some()) {
-                    self.check_format_3("stream deletion")?;
-                }
                 self.check_tenant(batch.audit_tenant_id)?;
                 let trail = self.catalogue.audit(batch.audit_tenant_id)?.identity.stream_id;
                 // A receipt discloses the audit record's whole block.
@@ -87,11 +76,9 @@ impl CommitGroup<'_> {
     }
 
     fn push_notes(&mut self, notes: &[Command]) {
-        if self.allows_format_3 {
-            for note in notes {
-                if !matches!(note, Command::MarkGaps { marks, .. } if !self.stage_marks(marks)) {
-                    self.push_command(note);
-                }
+        for note in notes {
+            if !matches!(note, Command::MarkGaps { marks, .. } if !self.stage_marks(marks)) {
+                self.push_command(note);
             }
         }
     }
@@ -99,8 +86,7 @@ impl CommitGroup<'_> {
     /// Returns whether the marks need an entry. Most erasures leave no survivor and race no append.
     fn stage_marks(&mut self, marks: &GapMarks) -> bool {
         let end = self.stream(marks.stream_id).map_or(0, |stream| stream.next_offset);
-        let is_needed =
-            self.allows_format_5 && (!marks.offsets.is_empty() || marks.searched_end < end);
+        let is_needed = !marks.offsets.is_empty() || marks.searched_end < end;
         if is_needed {
             let affected = self.staged.erasing.entry(marks.stream_id).or_default();
             marks.offsets.ranges().for_each(|range| affected.insert(range));
@@ -115,9 +101,6 @@ impl CommitGroup<'_> {
         {
             let affected = self.staged.erasing.entry(erase.stream_id).or_default();
             erase.ranges.iter().for_each(|it| affected.insert(it.first_offset..it.end_offset));
-            if !self.allows_format_5 {
-                affected.insert(0..u64::MAX);
-            }
         }
     }
 

@@ -186,10 +186,6 @@ impl CommitGroup<'_> {
         if old == Policy::default() {
             self.staged_retention(tenant_id).check_room()?;
         }
-        self.check_format_2()?;
-        if new.delete_empty {
-            self.check_format_3("delete_empty")?;
-        }
         if !request.dry_run {
             self.log_policy(caller, scope, new, false)?;
         }
@@ -314,7 +310,6 @@ impl CommitGroup<'_> {
         hold: Hold,
         is_placed: bool,
     ) -> Result<(), Error> {
-        self.check_format_2()?;
         let tenant_id = caller.tenant_id();
         let fields = json!({
             "event": if is_placed { "hold_placed" } else { "hold_released" },

@@ -9,7 +9,7 @@ use std::collections::hash_map::Entry;
 
 use kimberlite_log::{EntryDraft, EntryKind, LogSpace, RequestRow};
 use kimberlite_wire::block::BlockWriter;
-use kimberlite_wire::{Error, ErrorCode, EventBatch};
+use kimberlite_wire::{Error, EventBatch};
 
 use super::staged::{BlockSink, StagedChanges, StagedStream, StagedTenant};
 use crate::clock::{ClockReading, STALL_STEP_NS, TOLERANCE_NS};
@@ -52,10 +52,6 @@ pub(super) struct CommitGroup<'a> {
     pub(super) producers: &'a Producers,
     pub(super) streams_per_tenant: u64,
     pub(super) staged: StagedChanges,
-    outdated_member: Option<&'a str>,
-    pub(super) allows_format_3: bool,
-    pub(super) allows_format_4: bool,
-    pub(super) allows_format_5: bool,
     pub(super) is_recovering: bool,
     next_entry: NextEntry,
     drafts: Vec<EntryDraft>,
@@ -93,10 +89,6 @@ impl<'a> CommitGroup<'a> {
             producers: &machine.producers,
             streams_per_tenant: machine.streams_per_tenant,
             staged,
-            outdated_member: machine.outdated_member.as_deref(),
-            allows_format_3: machine.allows_format_3,
-            allows_format_4: machine.allows_format_4,
-            allows_format_5: machine.allows_format_5,
             is_recovering: machine.applied.is_recovering.load(Ordering::Relaxed),
             next_entry,
             drafts: Vec::new(),
@@ -145,16 +137,6 @@ impl<'a> CommitGroup<'a> {
         let Some(error) = &self.no_space else { return Ok(()) };
         self.has_denied_space.set(true);
         Err(error.clone())
-    }
-
-    /// Every operation calls this before it stages a change that older releases cannot apply.
-    pub(super) fn check_format_2(&self) -> Result<(), Error> {
-        let Some(address) = self.outdated_member else { return Ok(()) };
-        let detail = format!(
-            "the cluster member at {address} runs a release without the ledger and legal holds; \
-             upgrade or remove it first"
-        );
-        Err(Error::new(ErrorCode::VersionMismatch, detail))
     }
 
     /// Decides on an operation. The result holds once the group's entries are durable.

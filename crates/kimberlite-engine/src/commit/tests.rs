@@ -283,34 +283,18 @@ fn retention_applies_within_a_group() {
     }
 }
 
-/// Nothing of format 2 is logged while a member is outdated. Afterwards, checkpoints say so.
+/// Every checkpoint has the newest version, and remembers whether the log has had a command of
+/// format 2, which changes how later entries are applied.
 #[test]
-fn format_2_waits_for_every_member() {
+fn checkpoints_remember_format_2() {
     let mut log = TestLog::new();
-    log.machine.outdated_member = Some("db3:5433".to_string());
-    let before = log.machine.encode(1);
-    let results = log.commit(vec![place_hold("case"), lock_period(9)]);
-    assert_eq!(codes(&results), [ErrorCode::VersionMismatch; 2]);
-    assert_eq!((log.machine.encode(1), before[0]), (before.clone(), 1));
-    log.machine.outdated_member = None;
-    log.commit(vec![place_hold("case"), lock_period(9)]);
-    let (after, mut restored) = (log.machine.encode(1), TestLog::new().machine);
-    restored.restore(&after).unwrap();
-    assert_eq!((restored.encode(1), after[0]), (after.clone(), 3));
-    assert!(restored.restore(&[&after[..], &[99], &[0; 8]].concat()).is_err());
-}
-
-/// Notes are omitted, without an error, until every member supports them.
-#[test]
-fn format_3_waits_for_every_member() {
-    let mut log = TestLog::new();
-    for is_allowed in [false, true] {
-        log.machine.allows_format_3 = is_allowed;
-        let note = crate::state::Command::NoteErasure { tenant_id: 1, note: Default::default() };
-        let change = crate::queue::RemovalChange::Notes(vec![note]);
-        let results = log.commit(vec![WriteOperation::Removal { tenant_id: 1, change }]);
-        assert_eq!(codes(&results), [ErrorCode::Ok]);
-        assert_eq!(log.machine.applied.catalogue().removals.has_format_3(), is_allowed);
+    for has_format_2 in [false, true] {
+        let (checkpoint, mut restored) = (log.machine.encode(1), TestLog::new().machine);
+        restored.restore(&checkpoint).unwrap();
+        assert_eq!((restored.encode(1), checkpoint[0]), (checkpoint.clone(), 3));
+        assert_eq!(restored.applied.catalogue().has_format_2, has_format_2);
+        assert!(restored.restore(&[&checkpoint[..], &[99], &[0; 8]].concat()).is_err());
+        log.commit(vec![place_hold("case"), lock_period(9)]);
     }
 }
 
@@ -336,7 +320,6 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
         records: vec![kimberlite_proof::LedgerEntry::Delete(deletion)],
         notes: Vec::new(),
         later_notes: Vec::new(),
-        needs_notes: false,
         released_bytes: None,
         bytes: 0,
         audit_tenant_id: 1,
@@ -348,7 +331,7 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
 /// Within a group, an earlier append or hold prevents a deletion, and a later one fails.
 #[test]
 fn deletions_race_within_a_group() {
-    use ErrorCode::{Ok, StreamNotFound, VersionMismatch};
+    use ErrorCode::{Ok, StreamNotFound};
     let hold = || {
         let request = PlaceHoldRequest { name: "case".into(), stream_id: 2, ..Default::default() };
         retention(RetentionChange::PlaceHold(request))
@@ -356,9 +339,6 @@ fn deletions_race_within_a_group() {
     for earlier in [Some(append(0, 0)), Some(hold()), None] {
         let (mut log, is_deleted) = (TestLog::new(), earlier.is_none());
         log.commit(vec![create_stream()]);
-        log.machine.allows_format_3 = false;
-        assert_eq!(codes(&log.commit(vec![delete_stream(&log)])), [VersionMismatch]);
-        log.machine.allows_format_3 = true;
         let later = [delete_stream(&log), append(0, 0), hold(), create_stream()];
         let found = codes(&log.commit(earlier.into_iter().chain(later).collect()));
         let code = if is_deleted { StreamNotFound } else { Ok };
@@ -373,34 +353,31 @@ fn deletions_race_within_a_group() {
 }
 
 /// An append that was laid out before its stream's creation was applied still gets its writer's
-/// field. While a member lacks format 5, the stream is created without the choice.
+/// field.
 #[test]
 fn the_committer_adds_a_missing_writer() {
-    for allows_format_5 in [true, false] {
-        let mut log = TestLog::new();
-        log.machine.allows_format_5 = allows_format_5;
-        let (name, data_class, hashes_writers) = ("events".to_string(), DataClass::NonPhi, true);
-        log.commit(vec![WriteOperation::CreateStream {
-            caller: caller(),
-            name,
-            data_class,
-            hashes_writers,
-        }]);
-        assert_eq!(log.machine.applied.catalogue().has_format_5, allows_format_5);
-        let WriteOperation::Append(mut large) = append(0, 0) else { panic!("an append") };
-        let batch = EventBatch::from_events([[7; 20_000]]).unwrap();
-        large.append = super::bodies::stream_events(None, 2, ANY_OFFSET, batch);
-        let mut group = CommitGroup::new(&log.machine, log.next_entry, Vec::new());
-        for operation in [append(0, 0), WriteOperation::Append(large)] {
-            group.add(&operation).unwrap();
-        }
-        let blocks = Vec::from_iter(group.finish().0.into_iter().flat_map(|draft| draft.blocks));
-        let (mut rest, mut writers) = (&blocks[..], Vec::new());
-        while let Some((block, len)) = BlockView::parse(rest).unwrap() {
-            block.verify_content().unwrap();
-            writers.push(block.attributes().origin().map(|origin| origin.written_by));
-            rest = &rest[len..];
-        }
-        assert_eq!(writers, [allows_format_5.then_some("ann"); 2]);
+    let mut log = TestLog::new();
+    let (name, data_class, hashes_writers) = ("events".to_string(), DataClass::NonPhi, true);
+    log.commit(vec![WriteOperation::CreateStream {
+        caller: caller(),
+        name,
+        data_class,
+        hashes_writers,
+    }]);
+    assert!(log.machine.applied.catalogue().has_format_5);
+    let WriteOperation::Append(mut large) = append(0, 0) else { panic!("an append") };
+    let batch = EventBatch::from_events([[7; 20_000]]).unwrap();
+    large.append = super::bodies::stream_events(None, 2, ANY_OFFSET, batch);
+    let mut group = CommitGroup::new(&log.machine, log.next_entry, Vec::new());
+    for operation in [append(0, 0), WriteOperation::Append(large)] {
+        group.add(&operation).unwrap();
     }
+    let blocks = Vec::from_iter(group.finish().0.into_iter().flat_map(|draft| draft.blocks));
+    let (mut rest, mut writers) = (&blocks[..], Vec::new());
+    while let Some((block, len)) = BlockView::parse(rest).unwrap() {
+        block.verify_content().unwrap();
+        writers.push(block.attributes().origin().map(|origin| origin.written_by));
+        rest = &rest[len..];
+    }
+    assert_eq!(writers, [Some("ann"); 2]);
 }

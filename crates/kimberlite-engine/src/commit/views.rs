@@ -25,7 +25,6 @@ impl CommitGroup<'_> {
             if self.stream_named(tenant_id, &view.name).is_some() {
                 return Err(name_taken("stream", &view.name));
             }
-            self.check_format_3("views")?;
             let mut fields = if is_drop { json!({}) } else { definition(view) };
             fields["event"] = json!(if is_drop { "view_dropped" } else { "view_created" });
             fields["view"] = json!(view.name);
@@ -63,7 +62,6 @@ pub(crate) fn name_taken(kind: &str, name: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use kimberlite_log::StateMachine;
-    use kimberlite_wire::ErrorCode;
 
     use super::View;
     use crate::commit::tests::{TestLog, caller, create_stream};
@@ -86,14 +84,10 @@ mod tests {
         assert!(matches!(log.commit(vec![create("b")])[..], [Ok(None)]));
     }
 
-    /// Older members could not apply a view, and a checkpoint remembers that.
     #[test]
-    fn views_need_format_3_and_survive_checkpoints() {
+    fn views_survive_checkpoints() {
         let (mut log, mut restored) = (TestLog::new(), TestLog::new());
-        for expected in [Some(ErrorCode::VersionMismatch), None] {
-            log.machine.allows_format_3 = expected.is_none();
-            assert_eq!(log.commit(vec![create("a")]).remove(0).err().map(|e| e.code), expected);
-        }
+        log.commit(vec![create("a")]).remove(0).unwrap();
         restored.machine.restore(&log.machine.encode(1)).unwrap();
         let views = |log: &TestLog| log.machine.applied.catalogue().live(1).unwrap().views.clone();
         assert_eq!((views(&restored).version, &views(&restored).all), (1, &views(&log).all));

@@ -48,7 +48,7 @@ impl CommitGroup<'_> {
         beat: &Heartbeat,
     ) -> Result<Response, Error> {
         let (request, worker) = (&beat.request, beat.request.worker);
-        let report = beat.report.as_ref().filter(|_| self.allows_format_4);
+        let report = beat.report.as_ref();
         let (mut record, mut group, is_current) = self.join(caller, beat, report.is_some())?;
         if is_current {
             record.widen_scope(&request.name, caller.grants())?;
@@ -140,7 +140,7 @@ impl CommitGroup<'_> {
             partitions::release(group, |_, state| live.binary_search(&state.worker).is_err());
         let Some(from) = lost else { return };
         group.members().crash_position = moment.position;
-        if record.removal_notices && self.allows_format_4 {
+        if record.removal_notices {
             let owed = OwedNotices { from, since_ns: moment.now_ns, are_missed: false };
             owed_notices::add(&mut group.owed_notices, owed);
         }
@@ -206,9 +206,6 @@ impl CommitGroup<'_> {
         let attempts = beat.report.iter().flat_map(|report| &report.attempts);
         let attempts = attempts.map(|failed| (failed.partition, failed.event));
         let overdue = beat.report.iter().map(|report| (0, report.overdue));
-        if !beat.waiting.is_empty() && !self.allows_format_4 {
-            return Err(Error::invalid("waiting_events requires a response with group_state"));
-        }
         for (partition, place) in
             commits.chain(outcomes).chain(waiting).chain(attempts).chain(overdue)
         {

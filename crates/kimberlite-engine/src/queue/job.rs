@@ -219,8 +219,6 @@ pub(crate) struct RemovalBatch {
     pub(crate) notes: Vec<Command>,
     /// These follow the records, so that they never survive a crash without them.
     pub(crate) later_notes: Vec<Command>,
-    /// Whether to fail with VERSION_MISMATCH instead of omitting the notes.
-    pub(crate) needs_notes: bool,
     /// The usage that the records free. They are rejected without it if the tenant has a quota.
     pub(crate) released_bytes: Option<u64>,
     /// The approximate stored size of the records and notes.
@@ -434,6 +432,21 @@ impl CommitJob {
     /// Whether a client has asked for this change. No other may move the log to an unproven time.
     pub(crate) fn is_requested(&self) -> bool {
         self.time_demand() != TimeDemand::Own
+    }
+
+    /// Whether members of every format can apply its entries. These jobs keep reads, the start of a
+    /// server and membership changes audited while a cluster waits for an upgrade.
+    pub(crate) fn suits_every_format(&self) -> bool {
+        matches!(
+            self.operation,
+            WriteOperation::Audit { .. }
+                | WriteOperation::OwnAudit { .. }
+                | WriteOperation::PassTime { .. }
+                | WriteOperation::ExpireProducers
+                | WriteOperation::CreateTenant { caller: None, .. }
+                | WriteOperation::Reader { change: ReaderChange::Look(_), .. }
+                | WriteOperation::Removal { change: RemovalChange::Begin, .. }
+        )
     }
 
     pub(crate) fn time_demand(&self) -> TimeDemand {

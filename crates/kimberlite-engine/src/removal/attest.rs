@@ -54,8 +54,8 @@ pub(super) fn attest(
         }
         offset = block.end_offset();
     }
-    let detail = "the attestation shares a block with other audit records; upgrade every member";
-    Err(Error::new(ErrorCode::VersionMismatch, detail))
+    let detail = "the attestation shares a block with other audit records";
+    Err(Error::new(ErrorCode::Internal, detail))
 }
 
 /// The sequencer may add a field at the end of a record.

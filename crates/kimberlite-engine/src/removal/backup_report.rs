@@ -140,7 +140,8 @@ async fn remove_files(task: &mut Task, files: &[ReportFile], location: &str) -> 
     task.run(move |_| report_files::remove(&*path.disk, &names)).await
 }
 
-/// A database without removal keeps a log that earlier releases can open.
+/// Only erasure requests need reports, so a backup of a database without removal leaves its log
+/// unchanged.
 fn uses_removal(path: &RemovalPath) -> bool {
     path.reads.applied.is_removal_enabled() || path.last_removal() > 0
 }
@@ -149,7 +150,7 @@ fn uses_removal(path: &RemovalPath) -> bool {
 async fn log(task: &mut Task, report: &BackupState) -> Result<bool, Error> {
     let logged =
         task.path.reads.applied.catalogue().removals.backups.get(&report.location).cloned();
-    task.needs_notes = match &logged {
+    let needs_note = match &logged {
         Some(logged) if logged == report => return Ok(true),
         // An audit record would give a continuous backup something new to copy and report.
         Some(logged) if is_progress(&task.path, logged, report) => {
@@ -161,14 +162,11 @@ async fn log(task: &mut Task, report: &BackupState) -> Result<bool, Error> {
         None if !uses_removal(&task.path) => return Ok(false),
         _ => true,
     };
-    task.notes.extend(task.needs_notes.then(|| Command::SetBackup(report.clone())));
+    task.notes.extend(needs_note.then(|| Command::SetBackup(report.clone())));
     let numbers = Vec::from_iter(report.generations.iter().map(|generation| generation.number));
     let audit = json!({
         "event": "backup_reported", "location": report.location, "generations": numbers,
         "position": report.last_removal, "previous_position": logged.map(|it| it.last_removal),
     });
-    match task.record(Vec::new(), Vec::new(), audit).await {
-        Err(error) if error.code == ErrorCode::VersionMismatch => Ok(false),
-        result => result.map(|_| true),
-    }
+    task.record(Vec::new(), Vec::new(), audit).await.map(|_| true)
 }

@@ -59,10 +59,11 @@ pub(crate) async fn confirm_clock(
             Ok(()) => resume(&task, confirmed_ns).await,
             denied => denied,
         };
-        // Ending an outage must not require the right to remove events, or upgraded members.
-        let optional = [ErrorCode::PermissionDenied, ErrorCode::VersionMismatch];
+        // Ending an outage must not require the right to remove events.
         match result {
-            Err(error) if accepted_jump && optional.contains(&error.code) => resumed = false,
+            Err(error) if accepted_jump && error.code == ErrorCode::PermissionDenied => {
+                resumed = false
+            }
             result => result?,
         }
     }

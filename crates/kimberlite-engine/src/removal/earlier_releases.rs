@@ -1,4 +1,4 @@
-//! Interrupted calls that have no filing, because an earlier release made them or was a member.
+//! Interrupted calls that have no filing, because an earlier release made them.
 //!
 //! Their subjects are unknown. A new call finishes one only if it provably selects all that the
 //! other has left. Otherwise, an operator must repeat the call and settle the request.

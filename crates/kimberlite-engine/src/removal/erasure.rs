@@ -214,7 +214,7 @@ impl Attempt<'_> {
 
     /// Makes a new call durable with its subjects. `is_empty` says that it selects no event.
     async fn file(&mut self, at: usize, is_empty: bool) -> Result<(), Error> {
-        let notes = opening_notes(self.task, &self.note, &self.state)?;
+        let mut notes = opening_notes(self.task, &self.note, &self.state)?;
         if self.state.has_unnoted_interruption() {
             self.state.unfinished.push(unknown_call(0));
         }
@@ -234,26 +234,14 @@ impl Attempt<'_> {
             "scope": { "stream_id": stream_id, "prefix": prefix }, "subject_count": filing.subjects,
         });
         let note = self.note.clone();
-        let mut all = notes.clone();
-        all.push(Command::NoteErasure { tenant_id: self.task.tenant_id, note });
-        let filed =
-            self.task.file((self.hash, all), vec![filing.clone()], stored.transpose()?, audit);
-        match filed.await {
-            Ok(filed) => {
-                let missing = || Error::new(ErrorCode::Internal, "a filing was not applied");
-                let part = &mut self.erasure.parts[at];
-                (part.filing, part.is_filed) = (filed.ok_or_else(missing)?, true);
-                Ok(())
-            }
-            // While a member is outdated, a released call is only marked as started, as it was.
-            Err(error) if error.code == ErrorCode::VersionMismatch && !filing.must_match => {
-                self.task.notes.extend(notes);
-                self.note.call.progress = CallProgress::Started;
-                self.add_note(Vec::new());
-                self.task.commit_notes().await
-            }
-            Err(error) => Err(error),
-        }
+        notes.push(Command::NoteErasure { tenant_id: self.task.tenant_id, note });
+        let filings = vec![filing.clone()];
+        let filed = self.task.file((self.hash, notes), filings, stored.transpose()?, audit).await?;
+        let missing = || Error::new(ErrorCode::Internal, "a filing was not applied");
+        let part = &mut self.erasure.parts[at];
+        part.filing = filed.ok_or_else(missing)?;
+        part.is_filed = true;
+        Ok(())
     }
 
     /// Prepares the notes that must precede the records of a step.

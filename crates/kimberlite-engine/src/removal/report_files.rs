@@ -1,7 +1,7 @@
 //! Backup reports that wait in the data directory, because their author could not write to the log.
 //!
 //! A file is never changed, and is deleted only after a newer file or the log has its content, so
-//! processes need no lock. Earlier releases ignore names that start with a dot. The files contain
+//! processes need no lock. The files contain
 //! no event data, and are not encrypted.
 
 use std::io;

@@ -27,7 +27,6 @@ pub(crate) async fn settle_erasure(
     task.authorize(Operation::SettleErasure)?;
     check_name("reference", &request.reference)?;
     check_name("reason", &request.reason)?;
-    task.needs_notes = true;
     loop {
         if let Some(response) = attempt(&mut task, &request).await? {
             task.finish().await?;

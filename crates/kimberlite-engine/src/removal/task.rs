@@ -48,8 +48,6 @@ pub(super) struct Task {
     pub(super) notes: Vec<Command>,
     /// See [`RemovalBatch::later_notes`].
     pub(super) later_notes: Vec<Command>,
-    /// See [`RemovalBatch::needs_notes`].
-    pub(super) needs_notes: bool,
 }
 
 impl Task {
@@ -68,7 +66,6 @@ impl Task {
             turn: None,
             notes: Vec::new(),
             later_notes: Vec::new(),
-            needs_notes: false,
         }
     }
 
@@ -169,7 +166,6 @@ impl Task {
             unchanged,
             bytes: sizes.chain(note_sizes).sum(),
             later_notes: std::mem::take(&mut self.later_notes),
-            needs_notes: self.needs_notes,
             released_bytes,
             notes,
             records,

@@ -6,7 +6,6 @@
 
 mod erasure_rows;
 mod indexed_path;
-mod released;
 mod system_rows;
 mod system_tables;
 
@@ -29,7 +28,6 @@ use kimberlite_wire::{Error, Value};
 
 pub(crate) use erasure_rows::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 pub(crate) use indexed_path::{DeclaredIndexes, IndexedPath};
-pub use released::*;
 pub use system_rows::{AuditedStreams, RetentionRows};
 pub(crate) use system_rows::{FINDINGS_NAME, HoldRow, IndexRow, PolicyRow, RemovalRow, SystemRows};
 pub(crate) use system_tables::system_table;

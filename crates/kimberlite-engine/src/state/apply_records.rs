@@ -12,8 +12,8 @@ use crate::sync::lock;
 impl EngineStateMachine {
     /// Notes blocks whose removal records are still to come.
     pub(super) fn note_compacted(&mut self, blocks: &[StoredBlock<'_>]) {
-        self.has_format_2 = true;
         let mut catalogue = self.applied.catalogue_mut();
+        catalogue.has_format_2 = true;
         for block in blocks {
             let header = &block.header;
             catalogue.change_removed(header.stream_id, |removed| match header.is_expired() {

@@ -46,6 +46,8 @@ pub(crate) struct Catalogue {
     pub(crate) principals: Principals,
     pub(crate) removals: RemovalState,
     pub(crate) moves: Moves,
+    /// Whether the log has ever had a command of format 2. Stalls are noted only from then on.
+    pub(crate) has_format_2: bool,
     /// Whether the log has ever had a worker group, or a reader with removal notices.
     pub(crate) has_format_3_readers: bool,
     /// Whether the log has ever had a change of a worker group that needs member format 4.

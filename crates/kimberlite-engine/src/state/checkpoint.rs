@@ -30,15 +30,12 @@ use super::recent_times::RecentTimes;
 use super::stream::{Stream, StreamBlocks, StreamIdentity};
 use crate::sync::lock;
 
-const VERSION: u16 = 1;
-/// For a log with attributes, principals or readers. A release without them then reads the log and
-/// refuses it; with the checkpoint it would open it, and later take those blocks for damage.
-const VERSION_WITH_ATTRIBUTES: u16 = 2;
-/// For a log with commands of format 2, for the same reason.
-const VERSION_WITH_SECTIONS: u16 = 3;
+const FIRST_VERSION: u16 = 1;
+const VERSION_WITH_NAMES: u16 = 2;
+/// Adds the sections. The other versions are only read.
+const VERSION: u16 = 3;
 
 struct DecodedCheckpoint {
-    version: u16,
     cluster: Option<ClusterHistory>,
     sequence: SequencerPosition,
     times: RecentTimes,
@@ -81,26 +78,15 @@ impl StateMachine for EngineStateMachine {
     fn encode(&self, first_segment: u64) -> Vec<u8> {
         let mut out = Vec::new();
         let catalogue = self.applied.catalogue();
-        let has_names =
-            !catalogue.principals.names().is_empty() || catalogue.readers().next().is_some();
-        let version = match (self.has_format_2, self.has_attributes || has_names) {
-            (true, _) => VERSION_WITH_SECTIONS,
-            (false, true) => VERSION_WITH_ATTRIBUTES,
-            (false, false) => VERSION,
-        };
-        version.put(&mut out);
+        VERSION.put(&mut out);
         put_bytes(&self.cluster.as_ref().map(ClusterHistory::encode).unwrap_or_default(), &mut out);
         self.sequence.epoch.put(&mut out);
         self.sequence.ordinal.put(&mut out);
         encode_times_of_segments(&self.applied.times(), first_segment, &mut out);
         encode_catalogue(&catalogue, first_segment, &mut out);
         self.producers.encode(&mut out);
-        if has_names || self.has_format_2 {
-            encode_names(&catalogue, &mut out);
-        }
-        if self.has_format_2 {
-            checkpoint_sections::encode(&catalogue, &mut out);
-        }
+        encode_names(&catalogue, &mut out);
+        checkpoint_sections::encode(&catalogue, &mut out);
         out
     }
 
@@ -111,7 +97,7 @@ impl StateMachine for EngineStateMachine {
 
 impl EngineStateMachine {
     fn replace(&mut self, decoded: DecodedCheckpoint) {
-        let DecodedCheckpoint { version, cluster, sequence, times, catalogue, producers } = decoded;
+        let DecodedCheckpoint { cluster, sequence, times, catalogue, producers } = decoded;
         let applied: &AppliedState = &self.applied;
         {
             let mut by_segment = lock(&applied.streams_by_segment);
@@ -129,8 +115,6 @@ impl EngineStateMachine {
         self.producers = producers;
         self.sequence = sequence;
         self.cluster = cluster;
-        self.has_attributes = version >= VERSION_WITH_ATTRIBUTES;
-        self.has_format_2 = version >= VERSION_WITH_SECTIONS;
     }
 }
 
@@ -155,7 +139,7 @@ fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 fn decode(state: &[u8], is_member: bool) -> Result<DecodedCheckpoint, DecodeError> {
     let reader = &mut Reader::new(state);
     let version = u16::take(reader)?;
-    if !(VERSION..=VERSION_WITH_SECTIONS).contains(&version) {
+    if !(FIRST_VERSION..=VERSION).contains(&version) {
         return Err(DecodeError::new("has another version"));
     }
     let cluster = reader.take_bytes()?;
@@ -169,16 +153,17 @@ fn decode(state: &[u8], is_member: bool) -> Result<DecodedCheckpoint, DecodeErro
     let mut catalogue = decode_catalogue(reader)?;
     catalogue.gaps.checkpoint_ns = times.last_ns();
     let producers = Producers::decode(reader)?;
-    if version >= VERSION_WITH_ATTRIBUTES && !reader.is_empty() {
+    if version >= VERSION_WITH_NAMES && !reader.is_empty() {
         decode_names(reader, &mut catalogue)?;
     }
-    if version >= VERSION_WITH_SECTIONS {
+    if version == VERSION {
+        catalogue.has_format_2 = true;
         checkpoint_sections::decode(&mut catalogue, reader)?;
     }
     if !reader.is_empty() {
         return Err(DecodeError::new("has trailing bytes"));
     }
-    Ok(DecodedCheckpoint { version, cluster, sequence, times, catalogue, producers })
+    Ok(DecodedCheckpoint { cluster, sequence, times, catalogue, producers })
 }
 
 fn encode_names(catalogue: &Catalogue, out: &mut Vec<u8>) {

@@ -46,6 +46,7 @@ const SECTIONS: &[Section] = &[
     },
     Section { tag: 45, encode: encode_writers, decode: decode_writers },
     Section { tag: 46, encode: encode_gaps, decode: decode_gaps },
+    Section { tag: 47, encode: encode_format_1, decode: decode_format_1 },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -78,6 +79,17 @@ pub(super) fn decode(
         return Err(DecodeError::new("has a ledger that does not match its tree"));
     }
     Ok(())
+}
+
+/// Marks a log without commands of format 2. Up to 0.1.1, version 3 implied such a command.
+fn encode_format_1(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if !catalogue.has_format_2 {
+        true.put(out);
+    }
+}
+
+fn decode_format_1(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    bool::take(reader).map(|is_format_1| catalogue.has_format_2 = !is_format_1)
 }
 
 /// The section makes earlier releases reject a checkpoint that covers commands which they lack.
@@ -285,8 +297,7 @@ fn decode_removals(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result
     Ok(())
 }
 
-/// Writes the erasure marks. Before member format 5 it writes nothing, so that earlier releases
-/// can read the checkpoint.
+/// Writes the erasure marks. A log has none before its first command of member format 5.
 fn encode_gaps(catalogue: &Catalogue, out: &mut Vec<u8>) {
     if catalogue.has_format_5 {
         catalogue.removals.streams.values().for_each(|removed| lock(removed).gaps.put(out));

@@ -47,16 +47,8 @@ pub(crate) struct EngineStateMachine {
     pub(crate) streams_per_tenant: u64,
     /// The catalogue's history digest, maintained incrementally.
     pub(crate) history_digest: u64,
-    /// Whether any block has attributes.
-    pub(super) has_attributes: bool,
-    /// Whether any command of format 2 was applied.
-    pub(crate) has_format_2: bool,
-    /// A member that does not support format 2. It restricts only the leader's decisions.
+    /// A member that has not announced the newest format. It restricts only the leader's decisions.
     pub(crate) outdated_member: Option<String>,
-    /// Whether every member supports format 3.
-    pub(crate) allows_format_3: bool,
-    pub(crate) allows_format_4: bool,
-    pub(crate) allows_format_5: bool,
     /// Whether a reader or group has changed since the last publication.
     has_changed_readers: bool,
     /// The streams with new blocks whose waiters were not woken yet.
@@ -74,12 +66,7 @@ impl EngineStateMachine {
             cluster: None,
             streams_per_tenant: u64::MAX,
             history_digest: 0,
-            has_attributes: false,
-            has_format_2: false,
             outdated_member: None,
-            allows_format_3: true,
-            allows_format_4: true,
-            allows_format_5: true,
             has_changed_readers: false,
             changed: Vec::new(),
             changed_tenants: Vec::new(),
@@ -110,7 +97,7 @@ impl EngineStateMachine {
         }
         times.push(index, timestamp_ns, entry.segment);
         drop(times);
-        time_doubts::note_step(&self.applied, last_ns..timestamp_ns, self.has_format_2);
+        time_doubts::note_step(&self.applied, last_ns..timestamp_ns);
         if let Some(cluster) = &mut self.cluster {
             cluster.note_term(entry.term, index);
             if entry.kind == EntryKind::Membership {
@@ -170,7 +157,6 @@ impl EngineStateMachine {
         let (mut at, mut records, mut compacted) = (0, Vec::new(), Vec::new());
         while entry.blocks.len() - at >= BLOCK_HEADER_BYTES {
             let header = BlockHeader::decode(&entry.blocks[at..])?;
-            self.has_attributes |= header.has_attributes();
             let stream = catalogue.stream(header.stream_id).ok_or_else(|| {
                 let (index, stream_id) = (entry.index, header.stream_id);
                 let detail =
@@ -229,8 +215,8 @@ impl EngineStateMachine {
 
     fn apply_command(&mut self, body: &[u8], index: u64, timestamp_ns: u64) -> Result<(), Error> {
         let command = Command::decode(body)?;
-        self.has_format_2 |= Command::is_format_2(body);
         let mut catalogue = self.applied.catalogue_mut();
+        catalogue.has_format_2 |= Command::is_format_2(body);
         if Command::is_format_5(body) && !std::mem::replace(&mut catalogue.has_format_5, true) {
             self.applied.index.get().into_iter().for_each(LogIndex::exclude_earlier_releases);
         }

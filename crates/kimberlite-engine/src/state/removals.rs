@@ -102,11 +102,6 @@ impl RemovalState {
         self.incomplete.is_empty()
     }
 
-    /// Whether any command of member format 3 was applied. Neither map ever shrinks.
-    pub(crate) fn has_format_3(&self) -> bool {
-        !self.notes.requests.is_empty() || !self.backups.0.is_empty()
-    }
-
     pub(crate) fn last_of(&self, tenant_id: u64) -> LastRemovals {
         self.tenants.get(&tenant_id).copied().unwrap_or_default()
     }

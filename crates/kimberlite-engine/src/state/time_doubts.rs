@@ -11,10 +11,15 @@ use super::retention::ExpiryPause;
 use crate::clock::ORDINARY_GAP_NS;
 
 /// Notes that the log's time has advanced.
-pub(super) fn note_step(applied: &AppliedState, step: Range<u64>, has_format_2: bool) {
+pub(super) fn note_step(applied: &AppliedState, step: Range<u64>) {
     let step_ns = step.end - step.start;
-    // Older checkpoints have no place for stalls. One that is long still ends with a gap.
-    if has_format_2 && applied.catalogue().stalls.is_changed_by(step_ns) {
+    // Checkpoints of version 1 and 2 have no stalls, and a replay must reach the same state. A long
+    // stall still ends with a gap.
+    let changes_stall = {
+        let catalogue = applied.catalogue();
+        catalogue.has_format_2 && catalogue.stalls.is_changed_by(step_ns)
+    };
+    if changes_stall {
         applied.catalogue_mut().stalls.toggle(step.end);
     }
     if step_ns > ORDINARY_GAP_NS {
@@ -47,8 +52,7 @@ impl Catalogue {
     }
 }
 
-/// Encodes the checkpoint section, which is empty unless there was a doubt. An earlier release
-/// replays the log when it meets the section, and so notices the gaps too.
+/// Encodes the checkpoint section, which is empty unless there was a doubt.
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
     let mut tenants = Vec::new();
     for tenant_id in catalogue.tenant_ids() {

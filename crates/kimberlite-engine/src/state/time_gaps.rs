@@ -41,10 +41,6 @@ impl TimeGaps {
             .filter(|gap| length_ns(gap) > ORDINARY_GAP_NS)
             .collect()
     }
-
-    pub(crate) fn has_confirmations(&self) -> bool {
-        !self.confirmed_ns.is_empty()
-    }
 }
 
 pub(super) fn length_ns(gap: &Range<u64>) -> u64 {

@@ -345,10 +345,10 @@ fn grants_hide_indexes() {
     }
 }
 
-/// A directory with the merged footers of c4f462cc serves every kind of search, before and after it
-/// is converted to runs.
+/// A directory with the merged footers of c4f462cc serves every kind of search, with and without
+/// runs. The first writable start deletes them, because they have the keys of subjects.
 #[test]
-fn merged_footers_are_converted() {
+fn merged_footers_are_deleted() {
     let folder = tempfile::tempdir().unwrap();
     let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/merged-footers");
     unpack(fixture.as_ref(), folder.path());
@@ -372,11 +372,11 @@ fn merged_footers_are_converted() {
     check(&root(&Engine::open(EngineOptions { read_only: true, ..options.clone() }).unwrap()));
     assert!(has("footer-1-") && !has("index-"));
     let admin = root(&open(options));
+    assert!(!has("footer-1-"));
     let event = [NewEvent::new("").event_id("e5")];
     let repeated = crate::conditional::once(admin.stream("visits"), &event).run(&admin);
     assert_eq!(repeated.map_err(|e| (e.code, e.value)), Err((ErrorCode::EventIdConflict, 5)));
     check(&admin);
-    wait_until("the conversion", || !has("footer-1-"));
     admin.set_index("visits", "mrn", false).unwrap();
     admin.wait_for_indexes();
     check(&admin);

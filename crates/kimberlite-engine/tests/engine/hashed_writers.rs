@@ -68,10 +68,9 @@ fn streams_keep_their_choice() {
     }
 }
 
-/// An earlier release can still open a database that does not sign: its log has only the command
-/// that creates a plain stream.
+/// A database that does not sign creates plain streams, whose blocks are smaller.
 #[test]
-fn without_a_key_the_log_keeps_its_format() {
+fn without_a_key_streams_are_plain() {
     let disk = FaultyDisk::new(1);
     let admin = root(&open(on(&disk)));
     admin.hashed_stream("s");

@@ -281,10 +281,10 @@ fn every_operation_of_a_rewrite_may_fail() {
     }
 }
 
-/// A database of an earlier release keeps its log and index until the operator opts in. The
+/// A database of an earlier release gets copies unless the operator opts out. The
 /// directory remembers the setting, and turning it off frees the space.
 #[test]
-fn an_earlier_database_converts_only_on_request() {
+fn an_earlier_database_gets_copies() {
     let folder = tempfile::tempdir().unwrap();
     let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/merged-footers");
     unpack(fixture.as_ref(), folder.path());
@@ -294,10 +294,13 @@ fn an_earlier_database_converts_only_on_request() {
         engine.configure_index_copies(enabled).unwrap();
         (engine.position() > before, engine)
     };
+    for setting in [Some(false), None] {
+        let (has_written, engine) = reopen(setting);
+        assert!(!has_written && !engine.has_index_copies());
+        engine.close();
+    }
+    std::fs::remove_file(folder.path().join(".index-copies-off")).unwrap();
     let (has_written, engine) = reopen(None);
-    assert!(!has_written && !engine.has_index_copies());
-    engine.close();
-    let (has_written, engine) = reopen(Some(true));
     assert!(has_written);
     wait_until("the index has copies", || engine.has_index_copies());
     engine.close();

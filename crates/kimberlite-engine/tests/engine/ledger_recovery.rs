@@ -101,7 +101,7 @@ fn read_only_copies_never_sign() {
     assert_eq!(code(copy.proven(stream, 0)), ErrorCode::PermissionDenied);
 }
 
-/// A restore creates no ledger, so older releases can still open the result.
+/// A restore creates no ledger.
 #[test]
 fn restores_without_a_ledger_write_nothing() {
     let engine = memory();

@@ -141,9 +141,9 @@ impl Pass {
 }
 
 /// Whether an interrupted repair, compaction, earlier checkpoint or copy from another member has
-/// left this file behind.
+/// left this file behind, or a start has failed to delete it.
 fn is_leftover(name: &str, position: u64) -> bool {
-    if name.starts_with(file_names::RECEIVED) {
+    if name.starts_with(file_names::RECEIVED) || file_names::is_merged_footer(name) {
         return true;
     }
     let checkpoint = name.split('.').next().and_then(file_names::checkpoint_index);

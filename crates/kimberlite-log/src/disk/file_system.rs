@@ -187,10 +187,6 @@ impl Disk for FsDisk {
         Some(space.free_bytes)
     }
 
-    fn preparing(&self) -> Preallocation {
-        self.preallocation()
-    }
-
     fn preallocation(&self) -> Preallocation {
         Preallocation::Background
     }

@@ -92,10 +92,6 @@ impl Disk for MemoryDisk {
         Ok(())
     }
 
-    fn preparing(&self) -> Preallocation {
-        self.preallocation()
-    }
-
     fn preallocation(&self) -> Preallocation {
         Preallocation::None
     }

@@ -84,13 +84,6 @@ pub trait Disk: Send + Sync + Debug {
 
     /// How segments are filled with zeroes before they are written to.
     fn preallocation(&self) -> Preallocation {
-        #[allow(deprecated)]
-        self.preparing()
-    }
-
-    /// The released name of [`Disk::preallocation`].
-    #[deprecated(note = "use `preallocation`")]
-    fn preparing(&self) -> Preallocation {
         Preallocation::Foreground
     }
 

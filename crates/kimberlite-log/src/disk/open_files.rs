@@ -44,7 +44,7 @@ impl FileId {
     fn name(self) -> String {
         match self {
             FileId::Segment(number) => file_names::segment(number),
-            FileId::Footer(id) => file_names::footer(id.level, id.number),
+            FileId::Footer(id) => file_names::footer(id.number),
             FileId::Run(id, number) => file_names::run_file(id, number),
         }
     }

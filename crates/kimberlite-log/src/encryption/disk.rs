@@ -205,7 +205,7 @@ impl Disk for EncryptedDisk {
         self.inner().free_bytes().map(|free| free / SECTOR_BYTES as u64 * CONTENT_BYTES as u64)
     }
 
-    fn preparing(&self) -> Preallocation {
+    fn preallocation(&self) -> Preallocation {
         self.inner().preallocation()
     }
 

@@ -1,5 +1,4 @@
-//! The values that the index lists, and their keys in the lists of the newest segments. The footers
-//! of earlier releases store these keys too, so the functions never change.
+//! The values that the index lists, and their keys in the lists of the newest segments.
 //!
 //! A key is a hash of 32 bits. Values that SQL can take for equal get the same one, because a table
 //! cannot always learn by which collation and affinity a condition compares: the case of ASCII

@@ -25,8 +25,7 @@ pub(crate) const MERGING: &str = "index.unfinished";
 pub(crate) const COMPACTED: &str = ".compacted";
 /// An empty file that enables compression.
 pub(crate) const COMPRESS: &str = ".compress";
-/// Empty files that turn the index's copies of events on or off.
-pub(crate) const COPIES_ON: &str = ".index-copies-on";
+/// An empty file that turns the index's copies of events off.
 pub(crate) const COPIES_OFF: &str = ".index-copies-off";
 /// The position of the newest erasure or expiry.
 pub(crate) const LAST_REMOVAL: &str = ".last-removal";
@@ -72,15 +71,25 @@ pub(crate) fn checkpoint_index(name: &str) -> Option<u64> {
 }
 
 /// The name of a footer's file.
-pub(crate) fn footer(level: u8, number: u64) -> String {
-    format!("footer-{level}-{number:020}")
+pub(crate) fn footer(segment: u64) -> String {
+    format!("footer-0-{segment:020}")
 }
 
-/// The level and number of the footer in a file with this name.
-pub(crate) fn footer_number(name: &str) -> Option<(u8, u64)> {
-    let (level, number) = name.strip_prefix("footer-")?.split_once('-')?;
-    let (level, number) = (level.parse().ok()?, number.parse().ok()?);
-    (footer(level, number) == name).then_some((level, number))
+/// The segment whose footer is in a file with this name.
+pub(crate) fn footer_number(name: &str) -> Option<u64> {
+    let segment = name.strip_prefix("footer-0-")?.parse().ok()?;
+    (footer(segment) == name).then_some(segment)
+}
+
+/// Whether this is a footer of many segments, which 0.1.0 wrote instead of runs. It is never read,
+/// and must be deleted because it has the keys of subjects that may have been erased since.
+pub(crate) fn is_merged_footer(name: &str) -> bool {
+    let name = name.strip_suffix(UNFINISHED).unwrap_or(name);
+    let Some((level, number)) = name.strip_prefix("footer-").and_then(|it| it.split_once('-'))
+    else {
+        return false;
+    };
+    matches!(level.as_bytes(), [b'1'..=b'7']) && number.len() == 20 && number.parse::<u64>().is_ok()
 }
 
 /// The name of a run's file.
@@ -153,6 +162,7 @@ pub(crate) fn is_data(name: &str) -> bool {
     segment_number(name).is_some()
         || checkpoint_index(name).is_some()
         || footer_number(name).is_some()
+        || is_merged_footer(name)
         || run_id(name).is_some()
 }
 
@@ -191,7 +201,10 @@ mod tests {
         assert_eq!(segment_number(&segment(17)), Some(17));
         assert_eq!(segment_number(&segment(u64::MAX)), Some(u64::MAX));
         assert_eq!(checkpoint_index(&checkpoint(9)), Some(9));
-        assert_eq!(footer_number(&footer(2, 9)), Some((2, 9)));
+        assert_eq!(footer_number(&footer(9)), Some(9));
+        let merged = footer(9).replace("-0-", "-2-");
+        assert!(is_merged_footer(&merged) && is_merged_footer(&unfinished(&merged)));
+        assert!(footer_number(&merged).is_none() && !is_merged_footer(&footer(9)));
         assert!(segment(9) < segment(10) && checkpoint(9) < checkpoint(10));
         assert!(is_unfinished(&unfinished(&checkpoint(1))) && !is_unfinished("mine.unfinished"));
         for other in ["segment-", "segment-1", "segment-+0000000000000000001", "state-1", "lock"] {

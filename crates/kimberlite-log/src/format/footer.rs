@@ -1,11 +1,9 @@
 //! Footers: the contents of complete segments, in files of their own.
 //!
-//! A footer of level 0 belongs to one segment and follows from its bytes alone: the locations of
-//! each stream's blocks, the timestamps of the entries, and digests of the entries.
+//! A footer belongs to one segment and follows from its bytes alone: the locations of each stream's
+//! blocks, the timestamps of the entries, and digests of the entries.
 //!
-//! Earlier releases also wrote an attribute list, and footers of higher levels. Each of those
-//! merges sixteen of the level below, and says for each stream which of them have blocks of it.
-//! Both are read until [runs](super::run) have replaced them.
+//! Footers of 0.1.0 also have an attribute list, to which the unused fields refer. It is ignored.
 //!
 //! Footers are local to a member and written after their segment was sealed. A damaged footer is
 //! rebuilt from its segment. Every part has a checksum in the part that refers to it; the root,
@@ -14,24 +12,22 @@
 //! ```text
 //! root
 //!    0 magic "KMBF" 4   4 crc 4 (CRC-32C of 8..root_len)    8 version 2
-//!   10 level 2          12 root_len 4
-//!   16 log_id 16       32 number 8 (of the segment, or of the footer within its level, from 1)
+//!   10 zero 2           12 root_len 4
+//!   16 log_id 16       32 number 8 (of the segment)
 //!   40 first_index 8   48 last_index 8   56 last_timestamp_ns 8   64 end 8 (of the segment's file)
 //!   72 digest 32      104 stream_count 8
-//!  112 attribute_list_at 4 (0 without a list)                  116 its crc 4
+//!  112 unused 8
 //!  120 timestamp pages 4                    124 entry digests 4
-//!  128 per 64 streams: first_stream 8, crc 4, what the list covers 4 (1 times, 2 words), at 8, len 4
+//!  128 per 64 streams: first_stream 8, crc 4, unused 4, at 8, len 4
 //!      per 1,024 entries: first_timestamp 8, at 8, len 4, crc 4
 //!      per entry digest: last_index 8, entry_bytes 8, sha256 32
 //! pages of block locations and of timestamps, as differences
-//! the attribute list, if any
 //! for each chunk of 64 streams, by stream id:
-//!   the page refs of streams that have several, 48 bytes for each page of 256 block locations, or
-//!   for each footer of the level below
+//!   the page refs of streams that have several, 48 bytes for each page of 256 block locations
 //!      0 first_offset 8   8 first_timestamp 8   16 first_index 8   24 data_bytes before it 8
-//!     32 at 8 (of the page, or the number of the footer below)   40 len 4   44 crc 4
-//!   a byte for each stream: its attributes (0 unknown, 1 nothing to list, 2 not listed, 3 listed),
-//!     plus 4 if it has one page ref, which its summary then contains
+//!     32 at 8 (of the page)   40 len 4   44 crc 4
+//!   a byte for each stream: 4 if it has one page ref, which its summary then contains; the two
+//!     lowest bits are unused
 //!   the summaries, as varints: differences from the previous stream in stream, first_offset,
 //!     first_timestamp, first_index and at; then events, last_index - first_index, data_bytes and
 //!     len; then crc 4, unless len is 0
@@ -42,7 +38,7 @@
 //! ```text
 //!    0 stream 8   8 first_offset 8   16 first_timestamp 8   24 first_index 8   32 end_offset 8
 //!   40 last_index 8   48 data_bytes 8   56 page_refs_at 8   64 page refs 4   68 crc 4
-//!   72 attribute_list_at 4 (0 unknown, 1 nothing to list, 2 not listed)   76 its crc 4
+//!   72 unused 8
 //! ```
 //! An entry digest covers about 4 MiB of entries without frames and padding: the same bytes on
 //! every member, however its groups were framed. The root's digest is the SHA-256 of all entry
@@ -50,7 +46,6 @@
 
 use kimberlite_wire::varint::{put_varint, take_varint};
 
-use super::attribute_list::{ListRef, StreamAttributes};
 use super::bytes::{u16_at, u32_at, u64_at};
 
 const VERSION: u16 = 2;
@@ -63,8 +58,7 @@ const CHUNK_REF_BYTES: usize = 28;
 const FIXED_CHUNK_REF_BYTES: usize = 16;
 const TIMESTAMP_REF_BYTES: usize = 24;
 const DIGEST_BYTES: usize = 48;
-/// The parts of the byte that describes a stream.
-const LISTED: u8 = 3;
+/// A flag in the byte that describes a stream.
 const ONE_PAGE: u8 = 4;
 /// The number of stream summaries that share a checksum and are read together.
 const STREAMS_PER_CHUNK: usize = 64;
@@ -72,40 +66,16 @@ const STREAMS_PER_CHUNK: usize = 64;
 pub(crate) const BLOCKS_PER_PAGE: usize = 256;
 /// The number of timestamps in a page.
 pub(crate) const TIMESTAMPS_PER_PAGE: usize = 1024;
-/// The number of footers that one of the next level merges.
-const FAN_OUT: u64 = 16;
-/// A higher level would merge more segments than can exist.
-pub(crate) const MAX_LEVEL: u8 = 7;
 
-/// Identifies a footer: of a segment at level 0, of sixteen footers of the level below otherwise.
+/// Identifies the footer of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct FooterId {
-    pub level: u8,
-    /// From 1. The segment's number at level 0.
     pub number: u64,
 }
 
 impl FooterId {
-    pub(crate) fn of_segment(number: u64) -> FooterId {
-        FooterId { level: 0, number }
-    }
-
-    /// The segments that it covers.
-    pub(crate) fn segments(self) -> std::ops::RangeInclusive<u64> {
-        let each = FAN_OUT.pow(u32::from(self.level));
-        (self.number - 1) * each + 1..=self.number * each
-    }
-
-    /// The footers that it merges.
-    pub(crate) fn children(self) -> impl Iterator<Item = FooterId> {
-        let numbers = (self.number - 1) * FAN_OUT + 1..=self.number * FAN_OUT;
-        numbers.map(move |number| FooterId { level: self.level - 1, number })
-    }
-
-    /// The footer that merges it with others, if it is the last of them.
-    pub(crate) fn completed_parent(self) -> Option<FooterId> {
-        let is_last = self.number.is_multiple_of(FAN_OUT) && self.level < MAX_LEVEL;
-        is_last.then(|| FooterId { level: self.level + 1, number: self.number / FAN_OUT })
+    pub(crate) const fn of_segment(number: u64) -> FooterId {
+        FooterId { number }
     }
 }
 
@@ -117,7 +87,7 @@ pub(crate) struct BlockKey {
     pub index: u64,
 }
 
-/// The blocks that a stream has in the segments of a footer.
+/// The blocks that a stream has in the segment of a footer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StreamSummary {
     pub stream_id: u64,
@@ -128,22 +98,6 @@ pub(crate) struct StreamSummary {
     /// Its page refs or, if it has only one, what that refers to.
     pub pages: PartRef,
     pub has_one_page: bool,
-    pub attributes: StreamAttributes,
-    /// What else `attributes` applies to. It is stored once for each chunk.
-    pub covered: Covered,
-}
-
-/// The kinds of keys, beyond types and subjects, that the writer of an attribute list included.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Covered(u32);
-
-impl Covered {
-    pub(crate) const TIMES: Covered = Covered(1);
-    pub(crate) const WORDS: Covered = Covered(2);
-
-    pub(crate) fn includes(self, other: Covered) -> bool {
-        self.0 & other.0 == other.0
-    }
 }
 
 /// Refers to a part of a footer's file.
@@ -154,13 +108,13 @@ pub(crate) struct PartRef {
     pub crc: u32,
 }
 
-/// Refers to a page of block locations or, above level 0, to a footer of the level below.
+/// Refers to a page of block locations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PageRef {
     pub first_block: BlockKey,
     /// The total length of the events in the stream's earlier blocks.
     pub data_bytes_before: u64,
-    /// The position of the page, or the number of the footer below.
+    /// The position of the page.
     pub at: u64,
     pub len: u32,
     pub crc: u32,
@@ -170,7 +124,6 @@ pub(crate) struct PageRef {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StreamChunkRef {
     pub first_stream: u64,
-    pub covered: Covered,
     pub part: PartRef,
 }
 
@@ -196,7 +149,6 @@ pub(crate) struct EntryDigest {
 pub(crate) struct StreamTable {
     pub chunks: Vec<StreamChunkRef>,
     count: u64,
-    list: Option<ListRef>,
     is_fixed_width: bool,
 }
 
@@ -275,12 +227,10 @@ impl StreamSummary {
             data_bytes,
             pages: PartRef { at, len: len.try_into().ok()?, crc },
             has_one_page: false,
-            attributes: StreamAttributes::Unknown,
-            covered: Covered::default(),
         })
     }
 
-    fn decode_fixed(bytes: &[u8], covered: Covered) -> StreamSummary {
+    fn decode_fixed(bytes: &[u8]) -> StreamSummary {
         let len = u32_at(bytes, 64).saturating_mul(PAGE_REF_BYTES as u32);
         StreamSummary {
             stream_id: u64_at(bytes, 0),
@@ -290,8 +240,6 @@ impl StreamSummary {
             data_bytes: u64_at(bytes, 48),
             pages: PartRef { at: u64_at(bytes, 56), len, crc: u32_at(bytes, 68) },
             has_one_page: false,
-            attributes: StreamAttributes::decode(u32_at(bytes, 72), u32_at(bytes, 76)),
-            covered,
         }
     }
 
@@ -315,30 +263,24 @@ impl StreamTable {
 
     /// `None` if the bytes are not a valid chunk.
     pub(crate) fn decode_chunk(&self, chunk: usize, bytes: &[u8]) -> Option<Vec<StreamSummary>> {
-        let covered = self.chunks.get(chunk)?.covered;
         if self.is_fixed_width {
             let rows = bytes.chunks_exact(FIXED_STREAM_BYTES);
-            return Some(rows.map(|row| StreamSummary::decode_fixed(row, covered)).collect());
+            return Some(rows.map(StreamSummary::decode_fixed).collect());
         }
         let (flags, mut rest) = bytes.split_at_checked(self.count_in(chunk))?;
         let (mut streams, mut before) = (Vec::with_capacity(flags.len()), [0; 5]);
         for flags in flags {
-            let attributes = match flags & LISTED {
-                LISTED => StreamAttributes::Listed(self.list?),
-                state => StreamAttributes::decode(state.into(), 0),
-            };
             let stream = StreamSummary::decode(&mut before, &mut rest)?;
             let has_one_page = flags & ONE_PAGE != 0;
-            streams.push(StreamSummary { attributes, covered, has_one_page, ..stream });
+            streams.push(StreamSummary { has_one_page, ..stream });
         }
         rest.is_empty().then_some(streams)
     }
 
     /// `refs` is the part of `root` that refers to the chunks.
     fn decode(root: &[u8], refs: &[u8], is_fixed_width: bool) -> StreamTable {
-        let list = StreamAttributes::decode(u32_at(root, 112), u32_at(root, 116)).list();
-        let (count, list) = (u64_at(root, 104), list.filter(|_| !is_fixed_width));
-        let mut table = StreamTable { chunks: Vec::new(), count, list, is_fixed_width };
+        let count = u64_at(root, 104);
+        let mut table = StreamTable { chunks: Vec::new(), count, is_fixed_width };
         for (number, bytes) in refs.chunks_exact(chunk_ref_bytes(is_fixed_width)).enumerate() {
             let (at, len) = if is_fixed_width {
                 let skipped = (number * STREAMS_PER_CHUNK * FIXED_STREAM_BYTES) as u64;
@@ -349,7 +291,6 @@ impl StreamTable {
             };
             table.chunks.push(StreamChunkRef {
                 first_stream: u64_at(bytes, 0),
-                covered: Covered(u32_at(bytes, 12)),
                 part: PartRef { at, len, crc: u32_at(bytes, 8) },
             });
         }
@@ -404,7 +345,7 @@ impl FooterRoot {
         out.extend_from_slice(&MAGIC);
         put_u32s([0], &mut out);
         out.extend_from_slice(&VERSION.to_le_bytes());
-        out.extend_from_slice(&u16::from(self.id.level).to_le_bytes());
+        out.extend_from_slice(&[0; 2]);
         put_u32s([len as u32], &mut out);
         out.extend_from_slice(&self.log_id);
         put_u64s([self.id.number, self.first_index, self.last_index], &mut out);
@@ -414,7 +355,7 @@ impl FooterRoot {
         put_u32s([0, 0, timestamp_pages as u32, digests as u32], &mut out);
         for chunk in chunks {
             put_u64s([chunk.first_stream], &mut out);
-            put_u32s([chunk.part.crc, chunk.covered.0], &mut out);
+            put_u32s([chunk.part.crc, 0], &mut out);
             put_u64s([chunk.part.at], &mut out);
             put_u32s([chunk.part.len], &mut out);
         }
@@ -434,7 +375,7 @@ impl FooterRoot {
     /// Decodes the root at the start of `bytes`. A root of an unknown version counts as damaged,
     /// because the footer can be rebuilt.
     pub(crate) fn decode(bytes: &[u8]) -> Result<FooterRoot, FooterRootError> {
-        if bytes.len() < ROOT_BYTES || bytes[..4] != MAGIC {
+        if bytes.len() < ROOT_BYTES || bytes[..4] != MAGIC || u16_at(bytes, 10) != 0 {
             return Err(FooterRootError::Damaged);
         }
         let is_fixed_width = match u16_at(bytes, 8) {
@@ -450,7 +391,6 @@ impl FooterRoot {
         let chunks = u64_at(bytes, 104).div_ceil(STREAMS_PER_CHUNK as u64) as usize;
         let ref_bytes = chunks.saturating_mul(chunk_ref_bytes(is_fixed_width));
         let (timestamp_pages, digests) = (u32_at(bytes, 120) as usize, u32_at(bytes, 124) as usize);
-        let level = u8::try_from(u16_at(bytes, 10)).map_err(|_| FooterRootError::Damaged)?;
         // `ref_bytes` is compared first so that the sum cannot overflow.
         if ref_bytes > len || FooterRoot::len_of(ref_bytes, timestamp_pages, digests) != len {
             return Err(FooterRootError::Damaged);
@@ -459,7 +399,7 @@ impl FooterRoot {
         let (timestamp_part, digest_part) = rest.split_at(timestamp_pages * TIMESTAMP_REF_BYTES);
         let timestamp_refs = timestamp_part.chunks_exact(TIMESTAMP_REF_BYTES);
         Ok(FooterRoot {
-            id: FooterId { level, number: u64_at(bytes, 32) },
+            id: FooterId::of_segment(u64_at(bytes, 32)),
             log_id: array_at(bytes, 16),
             first_index: u64_at(bytes, 40),
             last_index: u64_at(bytes, 48),
@@ -556,11 +496,12 @@ impl FooterEncoder {
 
     fn finish_chunk(&mut self) {
         let Some(first_stream) = self.pending.first().map(|first| first.stream_id) else { return };
-        let (at, mut before, covered) = (self.out.len(), [0; 5], Covered::default());
+        let at = self.out.len();
+        let mut before = [0; 5];
         self.out.extend(self.pending.iter().map(|s| if s.has_one_page { ONE_PAGE } else { 0 }));
         self.pending.drain(..).for_each(|stream| stream.encode(&mut before, &mut self.out));
         let part = self.part_from(at);
-        self.root.streams.chunks.push(StreamChunkRef { first_stream, covered, part });
+        self.root.streams.chunks.push(StreamChunkRef { first_stream, part });
     }
 
     fn finish(mut self) -> Vec<u8> {
@@ -579,7 +520,7 @@ mod tests {
     fn root() -> FooterRoot {
         let timestamp_page = TimestampPageRef { first_timestamp_ns: 3, at: 4, len: 5, crc: 6 };
         FooterRoot {
-            id: FooterId { level: 0, number: 7 },
+            id: FooterId::of_segment(7),
             log_id: [3; 16],
             first_index: 9,
             last_index: 99,
@@ -619,8 +560,6 @@ mod tests {
             data_bytes: number,
             pages: PartRef::default(),
             has_one_page: false,
-            attributes: StreamAttributes::Unknown,
-            covered: Covered::default(),
         };
         (summary, vec![page])
     }
@@ -653,16 +592,5 @@ mod tests {
     fn short_streams_take_few_bytes() {
         let streams = (1..=6400).map(|id| summary(id, id * 10)).collect();
         assert!(assemble(root(), streams, Vec::new()).len() < 6400 * 20);
-    }
-
-    /// A footer covers sixteen of the level below, and the last of these completes it.
-    #[test]
-    fn levels_of_footers() {
-        let footer = FooterId { level: 2, number: 2 };
-        assert_eq!(footer.segments(), 257..=512);
-        assert_eq!(footer.children().next(), Some(FooterId { level: 1, number: 17 }));
-        let parent = Some(FooterId { level: 1, number: 1 });
-        assert_eq!(FooterId::of_segment(16).completed_parent(), parent);
-        assert_eq!(FooterId::of_segment(17).completed_parent(), None);
     }
 }

@@ -44,16 +44,6 @@ pub(crate) struct LogIdentity {
     pub salt: u32,
 }
 
-impl LogIdentity {
-    /// Ends the id with a checksum of its other bytes. Ids of 0.1.0 are wholly random, so every
-    /// member can tell a database of that age from a new one.
-    pub(crate) fn marked_as_new(mut self) -> LogIdentity {
-        let (random, mark) = self.log_id.split_at_mut(12);
-        mark.copy_from_slice(&crc32c::crc32c(random).to_le_bytes());
-        self
-    }
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentHeader {
     pub identity: LogIdentity,

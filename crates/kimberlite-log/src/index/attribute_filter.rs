@@ -11,7 +11,6 @@ use super::time_search::SearchedList;
 use crate::format::attribute_key::{hash_event_id, hash_field_key, hash_value, key_in, period_of};
 use crate::format::attribute_list::posting;
 use crate::format::block_location::BlockLocation;
-use crate::format::footer::{Covered, FooterId};
 use crate::format::run_key::KeyHasher;
 use crate::format::word_key::{BLOB_HASH, required_hashes};
 
@@ -153,15 +152,6 @@ impl AttributeFilter {
         }
     }
 
-    /// Whether an attribute list of an earlier release has the keys of its most selective part.
-    pub(super) fn is_listed(&self, covered: Covered) -> bool {
-        match self.searched {
-            Searched::Subjects => !self.needs_times() || covered.includes(Covered::TIMES),
-            Searched::Words => covered.includes(Covered::WORDS),
-            Searched::EventIds | Searched::Field => false,
-        }
-    }
-
     /// Also requires the attribute `time` to be in a range of nanoseconds.
     #[must_use]
     pub fn with_times(self, times: RangeInclusive<i64>) -> AttributeFilter {
@@ -202,41 +192,40 @@ impl AttributeFilter {
         stream_id: u64,
         (numbers, backwards): (&mut Range<u32>, bool),
         list: &SearchedList<'_>,
-    ) -> Result<Vec<u32>, FooterId> {
+    ) -> Vec<u32> {
         let listed = |hashes: &[u32], numbers: &Range<u32>, limit: usize| {
             let mut found = Vec::new();
             for key in hashes.iter().map(|hash| key_in(stream_id, *hash)) {
                 let wanted = posting(key, numbers.start)..posting(key, numbers.end);
-                (list.find)(wanted, limit, &mut found)?;
+                list.find(wanted, limit, &mut found);
                 if found.len() > limit {
-                    return Ok::<_, FooterId>(found);
+                    return found;
                 }
             }
             found.sort_unstable();
             found.dedup();
-            Ok(found)
+            found
         };
         let limit =
             if numbers.len() > COMMON_VALUE_BLOCKS as usize { MAX_BLOCKS } else { usize::MAX };
-        let mut found = listed(self.selective_hashes(), numbers, limit)?;
+        let mut found = listed(self.selective_hashes(), numbers, limit);
         if found.len() > limit {
             shorten(numbers, COMMON_VALUE_BLOCKS, backwards);
-            found = listed(self.selective_hashes(), numbers, usize::MAX)?;
+            found = listed(self.selective_hashes(), numbers, usize::MAX);
         }
         if !self.subjects.is_empty() && !self.types.is_empty() {
             for close in std::mem::take(&mut found).chunk_by(|a, b| b - a <= MAX_GAP_BLOCKS) {
                 let typed =
-                    listed(&self.types, &(close[0]..close[close.len() - 1] + 1), usize::MAX)?;
+                    listed(&self.types, &(close[0]..close[close.len() - 1] + 1), usize::MAX);
                 found.extend(close.iter().filter(|number| typed.binary_search(number).is_ok()));
             }
         }
         let is_few = !self.subjects.is_empty() && found.len() < FEW_BLOCKS;
         if let Some(periods) = self.periods.as_ref().filter(|_| !is_few) {
-            match (list.times(stream_id, periods)?, self.selective_hashes()) {
-                (Some(times), []) => found = times.among(numbers, MAX_BLOCKS + 1, backwards),
-                (Some(times), _) => found.retain(|number| times.contains(*number)),
-                (None, []) => found = select_all(numbers, backwards),
-                (None, _) => {}
+            let times = list.times(stream_id, periods);
+            match self.selective_hashes() {
+                [] => found = times.among(numbers, MAX_BLOCKS + 1, backwards),
+                _ => found.retain(|number| times.contains(*number)),
             }
         }
         if found.len() > MAX_BLOCKS {
@@ -246,7 +235,7 @@ impl AttributeFilter {
             }
             found.retain(|number| numbers.contains(number));
         }
-        Ok(found)
+        found
     }
 }
 

@@ -4,17 +4,15 @@ use std::ops::Range;
 
 use kimberlite_wire::Error;
 
-use super::attribute_filter::{AttributeFilter, Candidates, FilterKeys, Searched, select_all};
+use super::attribute_filter::{AttributeFilter, Candidates, FilterKeys, select_all};
 use super::footer_parts::FooterResult;
 use super::rebuild::IndexResult;
 use super::runs::reader::{RunReader, prefetch_pages};
 use super::runs::search::{RunSearch, overlap};
 use super::segment_index::{IndexPart, SegmentIndex};
-use super::time_search::SearchedList;
 use crate::disk::waits::read_together;
-use crate::format::attribute_list::{Posting, StreamAttributes, numbers_in};
 use crate::format::block_location::BlockLocation;
-use crate::format::footer::{BLOCKS_PER_PAGE, Covered, FooterId, PageRef, StreamSummary};
+use crate::format::footer::{BLOCKS_PER_PAGE, FooterId, StreamSummary};
 use crate::format::run::KEY_END;
 use crate::format::run_key::RunKey;
 
@@ -140,16 +138,13 @@ impl AttributeSearch<'_> {
         }
     }
 
+    /// A footer has no attributes, so each of its blocks is a candidate.
     fn in_footer(
         &self,
         footer: FooterId,
         stream: StreamSummary,
         step: &mut SearchProgress,
     ) -> FooterResult<()> {
-        if stream.attributes == StreamAttributes::Absent && self.filter.is_listed(stream.covered) {
-            self.pass(step, offsets_of(&stream));
-            return Ok(());
-        }
         step.lookups += self.filter.selective_hashes().len().max(1);
         let refs = self.index.page_refs(footer, &stream)?;
         let ref_of = |offset: u64| match offset {
@@ -157,50 +152,11 @@ impl AttributeSearch<'_> {
             _ if offset >= stream.end_offset => refs.len() - 1,
             _ => refs.partition_point(|p| p.first_block.first_offset <= offset).saturating_sub(1),
         };
-        let wanted = ref_of(step.rest.start)..ref_of(step.rest.end - 1) + 1;
-        match footer.level {
-            0 => self.in_segment(footer, &stream, (&refs, wanted), step),
-            _ => self.in_merged(footer, &stream, (&refs, wanted), step),
-        }
-    }
-
-    /// Continues in the footers of the level below that may have a candidate.
-    fn in_merged(
-        &self,
-        footer: FooterId,
-        stream: &StreamSummary,
-        (refs, wanted): (&[PageRef], Range<usize>),
-        step: &mut SearchProgress,
-    ) -> FooterResult<()> {
-        let children: Vec<FooterId> = footer.children().collect();
-        let selected = self.select(footer, stream, &mut (0..children.len() as u32))?;
-        for at in self.in_order(wanted) {
-            let end = refs.get(at + 1).map_or(stream.end_offset, |r| r.first_block.first_offset);
-            let offsets = refs[at].first_block.first_offset..end;
-            let mut selected = selected.iter().map(|number| children[*number as usize]);
-            let Some(child) = selected.find(|child| child.number == refs[at].at) else {
-                self.pass(step, offsets);
-                continue;
-            };
-            self.in_footer(child, self.index.stream(child, self.stream_id)?.ok_or(footer)?, step)?;
-            if self.is_done(step) || self.is_within(step, &offsets) {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    fn in_segment(
-        &self,
-        footer: FooterId,
-        stream: &StreamSummary,
-        (refs, pages): (&[PageRef], Range<usize>),
-        step: &mut SearchProgress,
-    ) -> FooterResult<()> {
+        let pages = ref_of(step.rest.start)..ref_of(step.rest.end - 1) + 1;
         let first_number = |page: usize| (page * BLOCKS_PER_PAGE) as u32;
         let page_of = |number: &u32| *number as usize / BLOCKS_PER_PAGE;
         let mut numbers = first_number(pages.start)..first_number(pages.end);
-        let mut selected = self.select(footer, stream, &mut numbers)?;
+        let mut selected = select_all(&mut numbers, self.backwards);
         // Only the first offsets of pages are known, so a step ends between two.
         let pages = (numbers.start as usize).div_ceil(BLOCKS_PER_PAGE)..page_of(&numbers.end);
         selected.retain(|number| pages.contains(&page_of(number)));
@@ -208,7 +164,7 @@ impl AttributeSearch<'_> {
         for numbers in selected.chunk_by(|a, b| page_of(a) == page_of(b)) {
             let page = self.index.blocks(footer, &refs[page_of(&numbers[0])]);
             let page = page.inspect_err(|_| step.blocks.truncate(known))?;
-            // Another stream with the same key may have more blocks than this one.
+            // The last page may have fewer blocks than numbers.
             step.blocks.extend(
                 numbers.iter().map_while(|n| page.get(*n as usize % BLOCKS_PER_PAGE).copied()),
             );
@@ -220,34 +176,6 @@ impl AttributeSearch<'_> {
             |page: usize| refs.get(page).map_or(stream.end_offset, |r| r.first_block.first_offset);
         self.pass(step, offset_of(pages.start)..offset_of(pages.end));
         Ok(())
-    }
-
-    /// See [`AttributeFilter::select`]. Without a list, every number may match.
-    fn select(
-        &self,
-        footer: FooterId,
-        stream: &StreamSummary,
-        numbers: &mut Range<u32>,
-    ) -> FooterResult<Vec<u32>> {
-        let is_usable =
-            self.filter.searched == Searched::Subjects || self.filter.is_listed(stream.covered);
-        let Some(list) = stream.attributes.list().filter(|_| is_usable) else {
-            return Ok(select_all(numbers, self.backwards));
-        };
-        let directory = self.index.posting_pages(footer, list)?;
-        let find = |wanted: Range<Posting>, limit: usize, found: &mut Vec<u32>| {
-            let after = directory.partition_point(|page| page.first <= wanted.start);
-            for page in &directory[after.saturating_sub(1)..] {
-                if page.first >= wanted.end || found.len() > limit {
-                    break;
-                }
-                found.extend(numbers_in(&self.index.postings(footer, page)?, wanted.clone()));
-            }
-            Ok(())
-        };
-        let time_id = stream.covered.includes(Covered::TIMES).then_some([u32::MAX, list.crc]);
-        let list = SearchedList { find: &find, footer, time_id, cache: &self.index.cache };
-        self.filter.select(self.stream_id, (numbers, self.backwards), &list)
     }
 }
 

@@ -10,11 +10,10 @@ use super::fields::{FieldLister, IndexedField};
 use super::run_builder::RunBuilder;
 use crate::errors::corruption;
 use crate::event_copies::FEW_BLOCKS;
-use crate::format::attribute_list::StreamAttributes;
 use crate::format::block_location::{BlockLocation, encode_block_locations, encode_timestamps};
 use crate::format::entry::{EntryKind, EntryLocation, EntryView, block_headers};
 use crate::format::footer::{
-    BLOCKS_PER_PAGE, Covered, EntryDigest, FooterId, FooterRoot, PageRef, StreamSummary,
+    BLOCKS_PER_PAGE, EntryDigest, FooterId, FooterRoot, PageRef, StreamSummary,
     TIMESTAMPS_PER_PAGE, TimestampPageRef, assemble,
 };
 use crate::format::placement::RepeatCheck;
@@ -219,8 +218,6 @@ fn summarize(
         data_bytes,
         pages: Default::default(),
         has_one_page: false,
-        attributes: StreamAttributes::Unknown,
-        covered: Covered::default(),
     };
     (summary, page_refs)
 }

@@ -5,16 +5,16 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::recent_list::RecentLists;
-use super::stream_lists::{ListCoverage, TailList};
+use super::stream_lists::TailList;
 use super::time_matches::TimeMatches;
 use crate::bounded_cache::{BoundedCache, NumberHasher};
-use crate::format::attribute_list::{ListRef, Posting, PostingPageRef};
+use crate::format::attribute_list::Posting;
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary};
 use crate::format::run::PageEntry;
 
 /// Stands for all runs. No footer has this id.
-pub(super) const RUNS: FooterId = FooterId { level: 0, number: 0 };
+pub(super) const RUNS: FooterId = FooterId::of_segment(0);
 
 /// The memory that a part takes beside its elements.
 const OVERHEAD_BYTES: usize = 80;
@@ -34,15 +34,9 @@ pub(super) enum FooterPart {
     Blocks(u64, u32),
     /// A page of timestamps, by its number.
     Timestamps(usize),
-    /// The directory of the attribute list.
-    PostingPages(ListRef),
-    /// A page of that list, by its position.
-    Postings(u64, u32),
     /// The lists of a stream in a segment without a footer, by stream id and list id. Writing
     /// the footer removes them.
     Recent(u64, u64),
-    /// Which streams the attribute list covers.
-    Coverage,
     /// The list of all streams in part of a segment without a footer, by its first position and
     /// list id.
     Tail(u64, u64),
@@ -64,10 +58,7 @@ pub(super) enum CachedPart {
     PageRefs(Arc<Vec<PageRef>>),
     Blocks(Arc<Vec<BlockLocation>>),
     Timestamps(Arc<Vec<u64>>),
-    PostingPages(Arc<Vec<PostingPageRef>>),
-    Postings(Arc<Vec<Posting>>),
     Recent(Arc<RecentLists>),
-    Coverage(Arc<ListCoverage>),
     Tail(Arc<TailList>),
     /// With the id of the stream that was searched.
     Times(u64, Arc<TimeMatches>),
@@ -91,14 +82,11 @@ impl CachedPart {
                 CachedPart::PageRefs(page_refs) => page_refs.len() * size_of::<PageRef>(),
                 CachedPart::Blocks(blocks) => blocks.capacity() * size_of::<BlockLocation>(),
                 CachedPart::Timestamps(timestamps) => timestamps.len() * 8,
-                CachedPart::PostingPages(pages) => pages.len() * size_of::<PostingPageRef>(),
-                CachedPart::Postings(page) => page.capacity() * size_of::<Posting>(),
                 CachedPart::Directory(entries) => size_of_val(&entries[..]),
                 CachedPart::Page(page) => page.len(),
                 CachedPart::Offsets(_) => 0,
                 CachedPart::Ranges(ranges) => size_of_val(&ranges[..]),
                 CachedPart::Recent(lists) => lists.bytes(),
-                CachedPart::Coverage(coverage) => coverage.unlisted.capacity() * size_of::<u64>(),
                 CachedPart::Times(_, matches) => matches.bytes(),
                 CachedPart::Tail(list) => list.postings.capacity() * size_of::<Posting>(),
             }

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use super::footer_cache::{CachedPart, FooterPart};
 use super::footer_reader::{DamagedFooter, FooterReader, read_from};
 use super::segment_index::{SegmentIndex, lock};
-use super::stream_lists::ListCoverage;
-use crate::format::attribute_list::{ListRef, Posting, PostingPageRef};
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::{FooterId, FooterRoot, PageRef, StreamSummary};
 
@@ -33,9 +31,8 @@ impl SegmentIndex {
         footer: FooterId,
         work: impl FnOnce(&FooterReader<'_>) -> Result<T, DamagedFooter>,
     ) -> Result<T, DamagedFooter> {
-        let is_segment = footer.level == 0;
-        let unwritten = is_segment.then(|| lock(&self.unwritten).get(&footer.number).cloned());
-        if let Some(bytes) = unwritten.flatten() {
+        let unwritten = lock(&self.unwritten).get(&footer.number).cloned();
+        if let Some(bytes) = unwritten {
             return work(&FooterReader { read: &read_from(&bytes) });
         }
         let file = self.files.footer(footer).map_err(|_| DamagedFooter)?;
@@ -50,10 +47,9 @@ impl SegmentIndex {
         reader: &FooterReader<'_>,
     ) -> Result<FooterRoot, DamagedFooter> {
         let root = reader.root()?;
-        let segments = footer.segments();
-        let (first, last) = (self.summary(*segments.start()), self.summary(*segments.end()));
-        let (Some(first), Some(last)) = (first, last) else { return Err(DamagedFooter) };
-        let expected = (first.first_index, last.last_index, last.last_timestamp_ns, last.end);
+        let segment = self.summary(footer.number).ok_or(DamagedFooter)?;
+        let expected =
+            (segment.first_index, segment.last_index, segment.last_timestamp_ns, segment.end);
         let belongs = root.id == footer
             && root.log_id == self.identity.log_id
             && expected == (root.first_index, root.last_index, root.last_timestamp_ns, root.end);
@@ -75,6 +71,15 @@ impl SegmentIndex {
         let streams = self.stream_chunk(footer, &root, chunk)?;
         let at = streams.binary_search_by_key(&stream_id, |stream| stream.stream_id);
         Ok(at.ok().map(|at| streams[at]))
+    }
+
+    /// Passes the id of each stream that has blocks in the footer's segment.
+    pub(super) fn visit_streams(&self, footer: FooterId, visit: impl Fn(u64)) -> FooterResult<()> {
+        let root = self.root(footer)?;
+        for chunk in 0..root.streams.chunks.len() {
+            self.stream_chunk(footer, &root, chunk)?.iter().for_each(|it| visit(it.stream_id));
+        }
+        Ok(())
     }
 
     fn stream_chunk(
@@ -106,30 +111,6 @@ impl SegmentIndex {
     ) -> FooterResult<Arc<Vec<BlockLocation>>> {
         let part = FooterPart::Blocks(page.at, page.crc);
         cached!(self, footer, part, Blocks, |reader| reader.blocks(footer.number, page))
-    }
-
-    pub(super) fn coverage(&self, footer: FooterId) -> FooterResult<Arc<ListCoverage>> {
-        let root = self.root(footer)?;
-        let part = FooterPart::Coverage;
-        cached!(self, footer, part, Coverage, |reader| ListCoverage::read(reader, &root))
-    }
-
-    pub(super) fn posting_pages(
-        &self,
-        footer: FooterId,
-        list: ListRef,
-    ) -> FooterResult<Arc<Vec<PostingPageRef>>> {
-        let part = FooterPart::PostingPages(list);
-        cached!(self, footer, part, PostingPages, |reader| reader.posting_pages(list))
-    }
-
-    pub(super) fn postings(
-        &self,
-        footer: FooterId,
-        page: &PostingPageRef,
-    ) -> FooterResult<Arc<Vec<Posting>>> {
-        let part = FooterPart::Postings(page.at, page.crc);
-        cached!(self, footer, part, Postings, |reader| reader.postings(page))
     }
 
     pub(super) fn timestamps(&self, footer: FooterId, page: usize) -> FooterResult<Arc<Vec<u64>>> {

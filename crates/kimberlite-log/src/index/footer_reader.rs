@@ -2,9 +2,6 @@
 
 use std::hash::{Hash, Hasher};
 
-use crate::format::attribute_list::{
-    ListRef, Posting, PostingPageRef, decode_directory, decode_postings, directory_len,
-};
 use crate::format::block_location::{BlockLocation, decode_block_locations, decode_timestamps};
 use crate::format::footer::{FooterRoot, FooterRootError, PageRef, PartRef, StreamSummary};
 
@@ -12,8 +9,6 @@ use crate::format::footer::{FooterRoot, FooterRootError, PageRef, PartRef, Strea
 const ROOT_READ_BYTES: usize = 4096;
 /// No root is longer.
 const MAX_ROOT_BYTES: usize = 64 << 20;
-/// No directory of an attribute list is longer.
-const MAX_DIRECTORY_BYTES: u64 = 16 << 20;
 
 /// A part is missing, damaged or cannot be read, so the footer must be rebuilt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,24 +90,6 @@ impl FooterReader<'_> {
         blocks.filter(|blocks| !blocks.is_empty()).ok_or(DamagedFooter)
     }
 
-    /// The directory of the attribute list.
-    pub(crate) fn posting_pages(
-        &self,
-        list: ListRef,
-    ) -> Result<Vec<PostingPageRef>, DamagedFooter> {
-        let mut start = [0; 4];
-        (self.read)(list.at, &mut start)?;
-        // The length is not checked yet.
-        let len = Some(directory_len(start)).filter(|len| *len <= MAX_DIRECTORY_BYTES);
-        let bytes = self.checked(list.at, len.ok_or(DamagedFooter)? as usize, list.crc)?;
-        decode_directory(&bytes, list.at).ok_or(DamagedFooter)
-    }
-
-    /// A page of the attribute list.
-    pub(crate) fn postings(&self, page: &PostingPageRef) -> Result<Vec<Posting>, DamagedFooter> {
-        decode_postings(&self.checked(page.at, page.len as usize, page.crc)?).ok_or(DamagedFooter)
-    }
-
     /// Reads and checks all parts. It hashes the locations and timestamps, and everything that
     /// leads lookups to them, in a form that is the same for all versions of the format.
     pub(super) fn hash_content(
@@ -120,21 +97,16 @@ impl FooterReader<'_> {
         root: &FooterRoot,
         hasher: &mut impl Hasher,
     ) -> Result<(), DamagedFooter> {
-        let mut list = None;
         for (number, chunk) in root.streams.chunks.iter().enumerate() {
             for stream in self.streams(root, number)? {
-                list = list.or(stream.attributes.list());
                 let (id, first, end) = (stream.stream_id, stream.first_block, stream.end_offset);
                 (chunk.first_stream, id, first, end, stream.last_index, stream.data_bytes)
                     .hash(hasher);
-                for page in self.page_refs(&stream)?.iter().filter(|_| root.id.level == 0) {
+                for page in &self.page_refs(&stream)? {
                     let blocks = self.blocks(root.id.number, page)?;
                     (page.first_block, page.data_bytes_before, blocks).hash(hasher);
                 }
             }
-        }
-        if let Some(list) = list {
-            self.posting_pages(list)?.iter().try_for_each(|page| self.postings(page).map(drop))?;
         }
         for (number, page) in root.timestamp_pages.iter().enumerate() {
             (page.first_timestamp_ns, self.timestamps(root, number)?).hash(hasher);

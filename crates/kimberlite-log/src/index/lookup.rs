@@ -116,7 +116,7 @@ impl SegmentIndex {
         Some(segments)
     }
 
-    /// The page that holds an offset, from the footers of single segments, without those that are
+    /// The page that holds an offset, from the footers, without those that are
     /// lost together with their segments.
     pub(super) fn page_beside_damage(&self, stream_id: u64, offset: u64) -> Option<BlockPage> {
         let mut footers = (1..=self.indexed()).rev().map(FooterId::of_segment);
@@ -142,10 +142,6 @@ impl SegmentIndex {
         let after = page_refs.partition_point(|page| holds(&page.first_block));
         // The stream's first block is that of its first page, so otherwise the footer is damaged.
         let page_ref = &page_refs[after.checked_sub(1).ok_or(footer)?];
-        if footer.level > 0 {
-            let child = FooterId { level: footer.level - 1, number: page_ref.at };
-            return self.page_in(child, stream_id, holds);
-        }
         self.blocks(footer, page_ref).map(Some)
     }
 
@@ -168,10 +164,6 @@ impl SegmentIndex {
         let after = page_refs.partition_point(|page| page.first_block.first_offset < offset);
         let Some(number) = after.checked_sub(1) else { return Ok(0) };
         let page_ref = &page_refs[number];
-        if footer.level > 0 {
-            let child = FooterId { level: footer.level - 1, number: page_ref.at };
-            return Ok(page_ref.data_bytes_before + self.data_bytes_in(child, stream_id, offset)?);
-        }
         let blocks = self.blocks(footer, page_ref)?;
         let within = blocks.iter().take_while(|block| block.first_offset < offset);
         Ok(page_ref.data_bytes_before + within.map(BlockLocation::data_bytes).sum::<u64>())

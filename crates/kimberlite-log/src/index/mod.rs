@@ -197,7 +197,7 @@ impl LogIndex {
     }
 
     /// Turns the runs' [copies of events](crate::event_copies) on or off, which the directory
-    /// remembers. They are on in a database that this release has created or restored.
+    /// remembers. They are on by default.
     #[doc(hidden)]
     pub fn set_copies(&self, is_on: bool) -> Result<(), Error> {
         self.segments.set_copies(is_on)

@@ -11,12 +11,11 @@ use super::footer_reader::FooterReader;
 use super::segment_index::{CommittedEnd, SegmentIndex, lock};
 use crate::damage::SegmentDamage;
 use crate::disk::atomic_write::{Throttle, unthrottled, write_atomically};
-use crate::disk::replacement::remove_if_present;
 use crate::disk::waits::wait_for_disk;
 use crate::errors::storage;
 use crate::format::entry::{EntryLocation, EntryView};
 use crate::format::file_names;
-use crate::format::footer::{FooterId, FooterRoot, MAX_LEVEL};
+use crate::format::footer::{FooterId, FooterRoot};
 use crate::format::segment::SEGMENT_HEADER_BYTES;
 use crate::format::segment_summary::LogCursor;
 use crate::format::sequencer::SequencerPosition;
@@ -83,12 +82,6 @@ impl SegmentIndex {
     }
 
     pub(crate) fn rebuild(&self, footer: FooterId, in_memory: bool) -> Result<(), Error> {
-        if footer.level > 0 {
-            tracing::warn!(level = footer.level, number = footer.number, "a footer is damaged");
-            // The footers below it serve as well.
-            self.remove_merged(footer);
-            return Ok(());
-        }
         let _one_at_a_time = lock(&self.rebuilding);
         self.forget_footer(footer);
         if !in_memory && self.is_intact(footer) {
@@ -254,7 +247,7 @@ impl SegmentIndex {
         bytes: &[u8],
         throttle: Throttle<'_>,
     ) -> bool {
-        let name = file_names::footer(footer.level, footer.number);
+        let name = file_names::footer(footer.number);
         let written = write_atomically(self.files.disk(), &name, bytes, throttle);
         self.forget_footer(footer);
         match written {
@@ -267,7 +260,7 @@ impl SegmentIndex {
     }
 
     /// Replaces a segment by calling `rename`. Its new footer and run come first, because they are
-    /// valid for both files. Merged footers list removed subjects, so they are deleted.
+    /// valid for both files.
     pub(crate) fn replace_segment(
         &self,
         segment: u64,
@@ -277,14 +270,7 @@ impl SegmentIndex {
         let (mut runs, _rebuilding) = (self.lock_runs(), lock(&self.rebuilding));
         let (disk, id) = (self.files.disk(), FooterId::of_segment(segment));
         let replace_index = |SegmentFiles { footer, run }: &SegmentFiles| {
-            self.remove_merged(id);
-            for level in (1..=MAX_LEVEL).rev() {
-                let number = segment.div_ceil(*FooterId { level, number: 1 }.segments().end());
-                let name = file_names::footer(level, number);
-                remove_if_present(disk, &name)?;
-                remove_if_present(disk, &file_names::unfinished(&name))?;
-            }
-            write_atomically(disk, &file_names::footer(0, segment), footer, &mut unthrottled)?;
+            write_atomically(disk, &file_names::footer(segment), footer, &mut unthrottled)?;
             lock(&self.unwritten).remove(&segment);
             self.forget_footer(id);
             self.replace_run(&mut runs, segment, run.as_deref())

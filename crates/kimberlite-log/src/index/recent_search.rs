@@ -13,7 +13,7 @@ use super::recent_list::RecentList;
 use super::segment_index::SegmentIndex;
 use super::time_search::SearchedList;
 use crate::format::attribute_key::{hash_field_key, id_keys_of_block, keys_of_block};
-use crate::format::attribute_list::{numbers_in, posting};
+use crate::format::attribute_list::posting;
 use crate::format::block_location::BlockLocation;
 use crate::format::footer::FooterId;
 
@@ -66,7 +66,7 @@ impl RecentSearch<'_> {
             if let (Ok(list), Searched::Field) = (&covering, self.filter.searched) {
                 found.append(&mut self.select_events(list, &numbers)?);
             } else if let Ok(list) = covering {
-                for number in self.select(index, Some(footer), list, &mut numbers)? {
+                for number in self.select(index, footer, list, &mut numbers) {
                     found.push((self.locate)(number)?);
                 }
             } else if std::mem::replace(&mut has_read, true) {
@@ -97,40 +97,23 @@ impl RecentSearch<'_> {
         Some(Candidates::new(found, searched, &self.offsets, self.backwards))
     }
 
-    /// The candidates among these blocks, without the cache. `None` if one is unreadable.
-    pub(crate) fn select_among(
-        &self,
-        index: &SegmentIndex,
-        blocks: &[BlockLocation],
-    ) -> Option<(Vec<u32>, Range<u32>)> {
-        let mut numbers = self.numbers.clone();
-        let list = self.read(index, numbers.clone(), blocks)?;
-        Some((self.select(index, None, &list, &mut numbers)?, numbers))
-    }
-
     fn take(&self, numbers: &mut Range<u32>) -> Option<u32> {
         if self.backwards { numbers.next_back() } else { numbers.next() }
     }
 
-    /// Without a footer, the numbers are not those of a segment, and times are ignored.
     fn select(
         &self,
         index: &SegmentIndex,
-        footer: Option<FooterId>,
+        footer: FooterId,
         list: &RecentList,
         numbers: &mut Range<u32>,
-    ) -> Option<Vec<u32>> {
+    ) -> Vec<u32> {
         if self.filter.allows_all() {
-            return Some(numbers.clone().collect());
+            return numbers.clone().collect();
         }
-        let find = |wanted, limit: usize, found: &mut Vec<u32>| {
-            found.extend(numbers_in(&list.postings, wanted).take(limit.saturating_add(1)));
-            Ok(())
-        };
-        let time_id = footer.and(Some([list.numbers.start, list.numbers.end]));
-        let footer = footer.unwrap_or(FooterId::of_segment(1));
-        let list = SearchedList { find: &find, footer, time_id, cache: &index.cache };
-        self.filter.select(self.stream_id, (numbers, self.backwards), &list).ok()
+        let id = [list.numbers.start, list.numbers.end];
+        let list = SearchedList { postings: &list.postings, footer, id, cache: &index.cache };
+        self.filter.select(self.stream_id, (numbers, self.backwards), &list)
     }
 
     /// A field's list numbers events instead of blocks, from the stream's first in the segment.

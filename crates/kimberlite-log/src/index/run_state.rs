@@ -9,11 +9,10 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use super::run_set::{Run, RunSet};
 use crate::disk::replacement::Replacement;
-use crate::format::file_names::{self, COPIES_OFF, COPIES_ON};
+use crate::format::file_names::{self, COPIES_OFF};
 use crate::format::run::{PageEntry, RunId, RunSource, RunWriter};
 use crate::format::run_key::RunPlace;
 use crate::format::run_page::RunPosting;
-use crate::format::segment::LogIdentity;
 
 /// Keeps background work from writing removed events under a new key.
 pub(crate) trait CopyGate: Debug + Send + Sync {
@@ -37,14 +36,12 @@ pub(crate) struct Runs {
 
 impl Runs {
     /// The runs among the files of a directory. Each is validated when it is first read.
-    pub(crate) fn new(identity: LogIdentity, listed: &[String]) -> Runs {
+    pub(crate) fn new(listed: &[String]) -> Runs {
         let mut set = RunSet::default();
         let files = listed.iter().filter_map(|name| file_names::run_file_id(name));
         let (own, parts): (Vec<_>, _) = files.partition(|(_, number)| *number == 0);
         own.into_iter().for_each(|(id, _)| drop(set.insert(id)));
-        let has = |wanted| listed.iter().any(|name| name == wanted);
-        let wants_copies =
-            !has(COPIES_OFF) && (has(COPIES_ON) || identity == identity.marked_as_new());
+        let wants_copies = !listed.iter().any(|name| name == COPIES_OFF);
         let work =
             Mutex::new(RunWork { may_have_unused_parts: !parts.is_empty(), ..RunWork::default() });
         Runs { set: Mutex::new(set), work, wants_copies: wants_copies.into(), ..Runs::default() }

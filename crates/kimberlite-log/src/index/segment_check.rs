@@ -21,7 +21,7 @@ use crate::errors::storage;
 use crate::format::entry::{EntryLocation, EntryView, block_headers};
 use crate::format::file_names;
 use crate::format::footer::FooterId;
-use crate::format::run::{RunId, pages_of};
+use crate::format::run::pages_of;
 use crate::format::run_key::{COPIES_ID, KeyKind, RunKey};
 use crate::format::run_page::{RunPosting, decompress_copies, postings_of_page};
 
@@ -165,11 +165,9 @@ impl SegmentCheck {
         let (Ok(built), Ok(stored)) = (built, index.with_reader(id, read)) else {
             return index.rebuild(id, false);
         };
-        let has_run =
-            || lock(&index.runs.set).all().any(|r| r.id.includes(RunId::of_segment(id.number)));
         if stored.0 != built.0 {
-            index.report_mismatch(&file_names::footer(0, id.number));
-        } else if stored.1 == built.1 || !has_run() {
+            index.report_mismatch(&file_names::footer(id.number));
+        } else if stored.1 == built.1 {
             return Ok(());
         }
         // What else differs, such as the attribute list of an earlier release or a digest from

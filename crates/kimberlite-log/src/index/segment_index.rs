@@ -1,6 +1,6 @@
 //! The complete segments of a log, and which runs and footers cover them.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
@@ -17,7 +17,7 @@ use crate::disk::open_files::OpenFiles;
 use crate::errors::storage;
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
-use crate::format::footer::{FooterId, MAX_LEVEL};
+use crate::format::footer::FooterId;
 use crate::format::run::{RunId, RunSource};
 use crate::format::run_key::KeyHasher;
 use crate::format::segment::{LogIdentity, SEAL_BYTES, SEGMENT_HEADER_BYTES, SegmentHeader};
@@ -34,8 +34,6 @@ pub(crate) struct SegmentIndex {
     pub(super) runs: Runs,
     pub(super) field_source: OnceLock<Arc<dyn FieldSource>>,
     complete: RwLock<Vec<SegmentSummary>>,
-    /// The footers above level 0 that an earlier release has left.
-    merged: Mutex<BTreeSet<FooterId>>,
     /// The files that lookups use. They cover all indexed segments, the newest first.
     roots: RwLock<Arc<Vec<IndexPart>>>,
     /// The last segment that is indexed.
@@ -68,7 +66,7 @@ impl IndexPart {
     pub(super) fn last_segment(&self) -> u64 {
         match self {
             IndexPart::Run(run) => run.id.last,
-            IndexPart::Footer(footer) => *footer.segments().end(),
+            IndexPart::Footer(footer) => footer.number,
         }
     }
 }
@@ -115,22 +113,15 @@ impl SegmentIndex {
         indexed: u64,
         listed: &[String],
     ) -> SegmentIndex {
-        let footers = listed.iter().filter_map(|name| file_names::footer_number(name));
-        let footers = footers.map(|(level, number)| FooterId { level, number });
-        let is_merged = |id: &FooterId| {
-            (1..=MAX_LEVEL).contains(&id.level) && (1..=u32::MAX.into()).contains(&id.number)
-        };
-        let merged = footers.filter(is_merged).collect();
         files.packing().decoder.set_cache_bytes(cache_bytes / 4);
         let index = SegmentIndex {
             files,
             identity,
             hasher: KeyHasher::new(identity),
             cache: FooterCache::new(cache_bytes),
-            runs: Runs::new(identity, listed),
+            runs: Runs::new(listed),
             field_source: OnceLock::new(),
             complete: RwLock::new(complete),
-            merged: Mutex::new(merged),
             roots: RwLock::default(),
             indexed: AtomicU64::new(indexed),
             rebuilding: Mutex::default(),
@@ -338,22 +329,6 @@ impl SegmentIndex {
         (before, complete.get(at).map(|summary| (at as u64 + 1, summary.first_index)))
     }
 
-    pub(super) fn merged_footers(&self) -> BTreeSet<FooterId> {
-        lock(&self.merged).clone()
-    }
-
-    /// Stops using a footer above level 0, and those that lead to it.
-    pub(super) fn remove_merged(&self, id: FooterId) {
-        let first = *id.segments().start();
-        let leads = |above: &FooterId| above.level >= id.level && above.segments().contains(&first);
-        let removed: Vec<FooterId> = lock(&self.merged).iter().copied().filter(leads).collect();
-        for id in removed {
-            lock(&self.merged).remove(&id);
-            self.forget_footer(id);
-        }
-        self.rebuild_roots();
-    }
-
     /// Closes and uncaches a footer whose file changes.
     pub(super) fn forget_footer(&self, id: FooterId) {
         self.cache.remove(id);
@@ -362,7 +337,8 @@ impl SegmentIndex {
 
     /// Chooses the fewest files that cover all indexed segments.
     pub(super) fn rebuild_roots(&self) {
-        let merged = lock(&self.merged);
+        // Held throughout, so that a concurrent call cannot store an earlier choice afterwards.
+        let mut stored = self.roots.write().unwrap_or_else(PoisonError::into_inner);
         let (mut roots, mut last) = (Vec::new(), self.indexed());
         let mut runs = lock(&self.runs.set).outermost(last);
         while last > 0 {
@@ -372,14 +348,10 @@ impl SegmentIndex {
                 roots.push(IndexPart::Run(run));
                 continue;
             }
-            let mut id = FooterId::of_segment(last);
-            while let Some(parent) = id.completed_parent().filter(|id| merged.contains(id)) {
-                id = parent;
-            }
-            last = id.segments().start() - 1;
-            roots.push(IndexPart::Footer(id));
+            roots.push(IndexPart::Footer(FooterId::of_segment(last)));
+            last -= 1;
         }
-        *self.roots.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(roots);
+        *stored = Arc::new(roots);
     }
 
     pub(super) fn roots(&self) -> Arc<Vec<IndexPart>> {

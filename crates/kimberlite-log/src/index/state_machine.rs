@@ -18,14 +18,7 @@ pub trait StateMachine {
     fn encode(&self, first_segment: u64) -> Vec<u8>;
 
     /// Drops the locations of blocks in segments up to this one, because the index has them now.
-    fn drop_block_locations(&mut self, upto_segment: u64) {
-        #[allow(deprecated)]
-        self.forget_places(upto_segment);
-    }
-
-    /// The released name of [`StateMachine::drop_block_locations`].
-    #[deprecated(note = "use `drop_block_locations`")]
-    fn forget_places(&mut self, _upto_segment: u64) {}
+    fn drop_block_locations(&mut self, upto_segment: u64);
 }
 
 /// Accepts every checkpoint and entry, for those who only want to know how far a log goes.
@@ -53,12 +46,5 @@ pub trait Database: Send + Sync {
     fn machine(&self) -> Box<dyn StateMachine + Send>;
 
     /// Called when the index has the blocks of all segments up to this one.
-    fn segments_indexed(&self, upto_segment: u64) {
-        #[allow(deprecated)]
-        self.covered(upto_segment);
-    }
-
-    /// The released name of [`Database::segments_indexed`].
-    #[deprecated(note = "use `segments_indexed`")]
-    fn covered(&self, _upto_segment: u64) {}
+    fn segments_indexed(&self, upto_segment: u64);
 }

@@ -1,47 +1,14 @@
 //! What a search across many streams keeps in the footer cache.
 
 use super::fields::{FieldLister, visit_field_keys};
-use super::footer_reader::{DamagedFooter, FooterReader};
 use crate::format::attribute_key::{hash_field_key, hashes_of_block};
-use crate::format::attribute_list::{ListRef, Posting, StreamAttributes, key_of, posting};
+use crate::format::attribute_list::{Posting, key_of, posting};
 use crate::format::entry::EntryView;
-use crate::format::footer::{Covered, FooterRoot};
 use crate::format::segment::{FRAME_BYTES, LogIdentity, Seal};
 use crate::scan::FileWindow;
 
 /// A tail list covers about this much of a segment, which bounds the cost of extending it.
 const TAIL_LIST_BYTES: u64 = 2 << 20;
-
-/// A footer's attribute list, and the streams for which it is incomplete.
-#[derive(Debug, Default)]
-pub(super) struct ListCoverage {
-    pub(super) list: Option<ListRef>,
-    pub(super) unlisted: Vec<u64>,
-    pub(super) lacks_times: bool,
-}
-
-impl ListCoverage {
-    pub(super) fn read(
-        reader: &FooterReader<'_>,
-        root: &FooterRoot,
-    ) -> Result<ListCoverage, DamagedFooter> {
-        let mut coverage = ListCoverage::default();
-        for chunk in 0..root.streams.chunks.len() {
-            for stream in reader.streams(root, chunk)? {
-                coverage.lacks_times |= stream.attributes != StreamAttributes::Unknown
-                    && !stream.covered.includes(Covered::TIMES);
-                match stream.attributes {
-                    StreamAttributes::Absent => {}
-                    StreamAttributes::Listed(list) => coverage.list = Some(list),
-                    StreamAttributes::Unknown | StreamAttributes::Unlisted => {
-                        coverage.unlisted.push(stream.stream_id);
-                    }
-                }
-            }
-        }
-        Ok(coverage)
-    }
-}
 
 /// The streams that contain each type, subject and period, in consecutive frames of a segment that
 /// has no footer yet.

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// A bit for each block of a segment, or for each footer of the level below.
+/// A bit for each block of a segment.
 #[derive(Debug, Default)]
 pub(super) struct TimeMatches(Vec<u64>);
 

@@ -147,9 +147,8 @@ fn list(index: &SegmentIndex, source: u64) -> io::Result<Listing> {
 
 /// Whether a file belongs to a log of this many segments.
 fn is_copied(name: &str, segments: u64) -> bool {
-    let footer = file_names::footer_number(name).filter(|(level, _)| *level == 0);
     let last = file_names::segment_number(name)
-        .or(footer.map(|(_, segment)| segment))
+        .or(file_names::footer_number(name))
         .or(file_names::run_id(name).map(|run| run.last));
     last.is_some_and(|last| (1..=segments).contains(&last)) || [COMPACTED, LINEAGE].contains(&name)
 }

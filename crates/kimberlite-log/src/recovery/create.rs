@@ -68,7 +68,7 @@ pub(crate) fn random_identity() -> Result<LogIdentity, Error> {
     let (mut log_id, mut salt) = ([0; 16], [0; 4]);
     log_id.copy_from_slice(&random[..16]);
     salt.copy_from_slice(&random[16..]);
-    Ok(LogIdentity { log_id, salt: u32::from_le_bytes(salt) }.marked_as_new())
+    Ok(LogIdentity { log_id, salt: u32::from_le_bytes(salt) })
 }
 
 /// Writes a segment without entries completely before it gets its name.

@@ -43,8 +43,7 @@ pub(super) fn collect(
         });
     }
     let footers = listed.iter().filter_map(|name| file_names::footer_number(name));
-    let mut segments: Vec<u64> =
-        footers.filter_map(|(level, number)| (level == 0).then_some(number)).collect();
+    let mut segments: Vec<u64> = footers.collect();
     segments.sort_unstable();
     let newest = segments.into_iter().rev().find_map(|number| of_footer(files, identity, number));
     extents.extend(newest);
@@ -62,7 +61,7 @@ fn of_footer(
     identity: Option<LogIdentity>,
     segment: u64,
 ) -> Option<DurableExtent> {
-    let source = file_names::footer(0, segment);
+    let source = file_names::footer(segment);
     let file = files.disk().open(&source).ok()?;
     let read = |at: u64, buffer: &mut [u8]| file.read_at(at, buffer).map_err(|_| DamagedFooter);
     let root = FooterReader { read: &read }.root().ok()?;

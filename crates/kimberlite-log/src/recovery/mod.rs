@@ -356,15 +356,16 @@ impl<'a> Recovery<'a> {
 
     fn missing_footers(&self, indexed: u64) -> Vec<u64> {
         let footers = self.listed.iter().filter_map(|name| file_names::footer_number(name));
-        let existing: BTreeSet<u64> =
-            footers.filter_map(|(level, number)| (level == 0).then_some(number)).collect();
+        let existing: BTreeSet<u64> = footers.collect();
         (1..=indexed).filter(|number| !existing.contains(number)).collect()
     }
 
-    /// Removes files that a crash has left half written.
+    /// Removes files that a crash has left half written, and merged footers.
     fn remove_unfinished(&self) {
-        for name in self.listed.iter().filter(|name| file_names::is_unfinished(name)) {
-            // A file that stays does no harm, and the next start tries again.
+        let is_unused =
+            |name: &&String| file_names::is_unfinished(name) || file_names::is_merged_footer(name);
+        for name in self.listed.iter().filter(is_unused) {
+            // A file that stays is never read. The next start tries again.
             let _ = self.files.disk().remove(name);
         }
     }

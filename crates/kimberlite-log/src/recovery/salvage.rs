@@ -21,7 +21,6 @@ use crate::entries::Entries;
 use crate::errors::{lock_failed, storage};
 use crate::format::bytes::u64_at;
 use crate::format::file_names::{self, REPAIRING, SET_ASIDE};
-use crate::format::footer::{FooterId, MAX_LEVEL};
 use crate::format::segment::{SEGMENT_HEADER_BYTES, SegmentHeader};
 use crate::format::segment_summary::LogCursor;
 use crate::format::vote::VoteRecord;
@@ -256,10 +255,8 @@ impl Recovery<'_> {
         let next_frame =
             if end.sealed { (number + 1, SEGMENT_HEADER_BYTES) } else { (*number, end.end) };
         let is_later = |name: &&String| {
-            let footer = file_names::footer_number(name).filter(|(level, _)| *level <= MAX_LEVEL);
-            footer.is_some_and(|(level, number)| {
-                number > complete / FooterId { level, number: 1 }.segments().end()
-            }) || file_names::run_id(name).is_some_and(|run| run.last > complete)
+            file_names::footer_number(name).is_some_and(|segment| segment > complete)
+                || file_names::run_id(name).is_some_and(|run| run.last > complete)
         };
         let mut names: Vec<String> = self.listed.iter().filter(is_later).cloned().collect();
         names.sort_unstable();

@@ -13,7 +13,7 @@ use crate::encryption::probe::check_all_decrypted;
 use crate::errors::{lock_failed, storage};
 use crate::format::checkpoint::CheckpointHeader;
 use crate::format::file_names;
-use crate::format::footer::{FooterId, FooterRoot, MAX_LEVEL};
+use crate::format::footer::{FooterId, FooterRoot};
 use crate::format::log_entry::LogEntry;
 use crate::format::run::RunId;
 use crate::format::segment::{LogIdentity, SEGMENT_HEADER_BYTES, SegmentHeader};
@@ -122,9 +122,7 @@ impl LogRepair {
 
     fn find_extent(&mut self, listed: &[String]) {
         let footers = listed.iter().filter_map(|name| file_names::footer_number(name));
-        let footers =
-            footers.filter(|(level, number)| *level == 0 && self.footer(*number).is_some());
-        let indexed = footers.map(|(_, number)| number).max().unwrap_or(0);
+        let indexed = footers.filter(|segment| self.footer(*segment).is_some()).max().unwrap_or(0);
         let (complete, begun) = self.checkpoint.as_ref().map_or((0, 0), |checkpoint| {
             let complete = checkpoint.complete.len() as u64;
             (complete, complete + u64::from(checkpoint.position > SEGMENT_HEADER_BYTES))
@@ -426,10 +424,7 @@ impl LogRepair {
 
     /// Whether a file holds byte positions in a rewritten segment, which depend on its frames.
     fn holds_old_positions(&self, name: &str) -> bool {
-        let footer = file_names::footer_number(name).filter(|(level, number)| {
-            *level <= MAX_LEVEL && (1..=self.last_segment).contains(number)
-        });
-        let covered = footer.map(|(level, number)| FooterId { level, number }.segments());
+        let covered = file_names::footer_number(name).map(|segment| segment..=segment);
         let covered = covered.or(file_names::run_id(name).map(RunId::segments));
         self.rewritten.iter().any(|(segment, entry_before)| {
             // A checkpoint at the entry before may lie after the segment, if that is empty.
@@ -452,7 +447,7 @@ impl LogRepair {
     }
 
     fn footer(&self, segment: u64) -> Option<FooterRoot> {
-        let file = self.disk.open(&file_names::footer(0, segment)).ok()?;
+        let file = self.disk.open(&file_names::footer(segment)).ok()?;
         let read = |at: u64, buffer: &mut [u8]| file.read_at(at, buffer).map_err(|_| DamagedFooter);
         let root = FooterReader { read: &read }.root().ok()?;
         let is_ours = root.log_id == self.identity.log_id;

@@ -16,7 +16,7 @@ pub struct IndexConfig {
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum IndexCopies {
-    /// As the directory says: on, unless an earlier release created the database.
+    /// As the directory says: on, unless it was turned off.
     #[default]
     Auto,
     /// Copies are added in the background.

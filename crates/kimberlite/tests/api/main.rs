@@ -10,6 +10,5 @@ mod friendly;
 mod layers;
 mod named_params;
 mod proofs;
-mod released;
 mod removal;
 mod typed;

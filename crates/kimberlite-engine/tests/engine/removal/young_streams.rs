@@ -50,7 +50,7 @@ fn erase_after(deleted: usize) -> usize {
     work.read_bytes
 }
 
-/// The young streams may start anywhere in a merged footer.
+/// The young streams may start anywhere in a merged run.
 #[test] // slow
 fn every_stream_is_searched() {
     (0..20).step_by(4).for_each(|deleted| _ = erase_after(deleted));

@@ -555,10 +555,6 @@ impl Disk for FaultyDisk {
         state.capacity.map(|capacity| capacity.saturating_sub(state.used()))
     }
 
-    fn preparing(&self) -> Preallocation {
-        self.preallocation()
-    }
-
     fn preallocation(&self) -> Preallocation {
         self.state().preallocation
     }

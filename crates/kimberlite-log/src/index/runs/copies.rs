@@ -10,7 +10,7 @@ use crate::disk::replacement::remove_if_present;
 use crate::errors::storage;
 use crate::event_copies::{FEW_BLOCKS, MAX_BLOCK_BYTES};
 use crate::format::block_location::BlockLocation;
-use crate::format::file_names::{COPIES_OFF, COPIES_ON};
+use crate::format::file_names::COPIES_OFF;
 use crate::format::run_key::RunKey;
 use crate::format::run_page::postings_of_page;
 use crate::index::rebuild::IndexResult;
@@ -41,10 +41,13 @@ impl SegmentIndex {
         if self.runs.wants_copies.load(Ordering::SeqCst) == is_on {
             return Ok(());
         }
-        let (disk, names) = (self.files.disk(), [COPIES_OFF, COPIES_ON]);
-        remove_if_present(disk, names[usize::from(!is_on)])
-            .and_then(|()| disk.create(names[usize::from(is_on)]))
-            .and_then(|_| disk.sync_names())
+        let disk = self.files.disk();
+        let changed = match is_on {
+            true => remove_if_present(disk, COPIES_OFF),
+            false => disk.create(COPIES_OFF).map(drop),
+        };
+        changed
+            .and_then(|()| disk.sync_names())
             .map_err(|e| storage("change whether the index has copies of events", &e))?;
         self.runs.wants_copies.store(is_on, Ordering::SeqCst);
         self.update_runs()

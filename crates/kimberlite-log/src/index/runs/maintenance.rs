@@ -286,7 +286,6 @@ impl SegmentIndex {
                 return Ok(Some(0));
             }
         }
-        self.delete_converted_footers(&runs)?;
         Ok(unindexed.map(|segment| self.index_again(work, segment, throttle)).transpose()?)
     }
 
@@ -351,18 +350,6 @@ impl SegmentIndex {
         };
         self.write_run(RunId::of_segment(segment), &bytes, throttle)?;
         Ok(bytes.len() as u64)
-    }
-
-    /// Deletes the merged footers of earlier releases that lookups no longer reach.
-    fn delete_converted_footers(&self, runs: &[Arc<Run>]) -> io::Result<()> {
-        for footer in self.merged_footers() {
-            if runs.iter().any(|run| run.id.segments().contains(footer.segments().end())) {
-                self.remove_merged(footer);
-                let name = file_names::footer(footer.level, footer.number);
-                remove_if_present(self.files.disk(), &name)?;
-            }
-        }
-        Ok(())
     }
 }
 

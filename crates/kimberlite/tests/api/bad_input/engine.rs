@@ -68,7 +68,6 @@ fn engine() {
         ("Caller::allowing_removal", "takes both values"),
         ("member::MemberCommitter::set_outdated_member", own),
         ("Caller::may", "takes every operation"),
-        ("member::MemberCommitter::allow_format_3", "takes both values"),
         ("Engine::set_member_survey", "takes any survey"),
         ("Engine::reapply_erasure_notes", "decodes commands as recovery does"),
         ("Caller::requiring_actor", "takes both values"),

@@ -447,12 +447,6 @@ fn attribute_search(t: &mut Table, reader: &LogReader) {
                 cache.get(&n).is_none()
             });
         }
-        t.holds("LogIndex::search_window", "an invented block", || {
-            index.search_window(7, &filter, &block).covered == 0
-        });
-        t.holds("LogIndex::read_window", "invented blocks", || {
-            (0..3).all(|count| index.read_window(7, &filter, &[block; 2][..count]).covered == 0)
-        });
         t.holds("Candidates::new", "blocks outside the offsets", || {
             let found = Candidates::new(vec![block], 0..u64::MAX, &(0..5), false);
             found.blocks.is_empty() && found.rest.is_empty()
