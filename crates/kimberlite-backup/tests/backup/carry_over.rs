@@ -95,7 +95,7 @@ fn unreadable_entries_are_reported() {
     database.hold("second", 0, "bob");
     place.back_up("db").unwrap();
     place.back_up_to(&renewing(place.store())).unwrap();
-    change(&place.generation(1, "large")[1], |bytes| bytes[50] ^= 1);
+    change(&place.generation(2, "large")[1], |bytes| bytes[50] ^= 1);
     assert_refused(place.verify(), ErrorCode::Corruption, "damaged");
     let (outcome, held) = restore_at(&place, target);
     assert!(outcome.unreadable.is_empty() && held == ["ann", "bob"]);

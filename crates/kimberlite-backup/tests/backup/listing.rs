@@ -33,8 +33,16 @@ fn resized_objects_fail_the_run() {
         std::fs::write(object, intact).unwrap();
     }
     assert_eq!(place.verify().unwrap().position, database.0.position());
+}
 
-    // The backups of earlier releases have no size records.
+/// Earlier releases recorded no sizes, but an uncompressed large object has a minimum size.
+#[test]
+fn a_truncated_object_without_a_size_record_fails_the_run() {
+    let place = Place::new();
+    Database::open(&place.path("db")).append(2, 150_000).append(1, 1);
+    let options = BackupOptions { object_bytes: 100_000, ..small() };
+    place.start_format_1();
+    place.back_up_with("db", options).unwrap();
     place.objects("sizes").iter().for_each(|record| std::fs::remove_file(record).unwrap());
     place.back_up_with("db", options).unwrap();
     change(&place.objects("large")[0], |bytes| bytes.truncate(1 << 16));
@@ -53,7 +61,7 @@ fn a_continuous_backup_checks_the_listing_again() {
         let following = follow(&mut source, &store, options, &mut truncate);
         tokio::time::timeout(TIMEOUT, following).await.unwrap()
     });
-    assert_refused(result, Corruption, "too short");
+    assert_refused(result, Corruption, "cannot be decompressed");
 }
 
 /// The root of a newly formatted drive counts as empty.

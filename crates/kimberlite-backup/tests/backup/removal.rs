@@ -107,6 +107,7 @@ fn no_position_brings_erased_events_back() {
     let database = Database::open(&place.path("db"));
     let mut positions = vec![database.visit(&["ann", "bob", "cy"]); 3];
     positions.extend(["ann", "cy"].map(|name| database.visit(&[name])));
+    place.start_format_1();
     let old_end = place.back_up("db").unwrap().position;
     place.back_up_to(&renewing(place.store())).unwrap();
     positions.extend([database.erase("ann").visit(&["bob", "cy"]); 2]);
@@ -201,7 +202,7 @@ fn records_count_before_their_entries_arrive() {
 #[test]
 fn expired_events_return_only_from_their_generation() {
     let place = Place::new();
-    let (database, old) = (Database::open(&place.path("db")), place.store().with_generation(0));
+    let (database, old) = (Database::open(&place.path("db")), place.store().with_generation(1));
     let first = database.visit(&["ann"]);
     place.back_up("db").unwrap();
     let expiry = database.append(1, 100).expire(2);
@@ -429,11 +430,11 @@ fn deletions_are_restored() {
     database.erase("ann").remove(Request::DeleteStream(request));
     place.back_up("db").unwrap();
     place.back_up_to(&renewing(place.store())).unwrap();
-    for generation in [0, 1] {
+    for generation in [1, 2] {
         let (store, new) = (place.store().with_generation(generation), place.path("new"));
         for (point, exists) in [(Position(before), true), (Latest, false)] {
             let restored = restore_new(&place, &store, point, None);
-            if exists && generation == 1 {
+            if exists && generation == 2 {
                 // A generation that starts after the deletion has none of the stream's events.
                 assert_refused(restored, Removed, "--generation");
                 continue;

@@ -47,8 +47,16 @@ fn unpack(from: &Path, to: &Path, prefix: &str) {
     }
 }
 
+/// Like [`Home::ok`], but a read-only database may log the audit records that it cannot store.
+fn succeed(home: &Home, arguments: &[&str]) -> String {
+    let result = home.run(arguments);
+    let is_audit = |line: &str| line.contains("an audit record that a read-only database cannot");
+    assert!(result.code == 0 && result.err.lines().all(is_audit), "{arguments:?}: {result:?}");
+    result.out
+}
+
 fn run(home: &Home, command: &str) -> String {
-    home.ok(&Vec::from_iter(command.split(' ')))
+    succeed(home, &Vec::from_iter(command.split(' ')))
 }
 
 fn column(home: &Home, command: &str, name: &str) -> Vec<Value> {
@@ -101,7 +109,7 @@ fn assert_contents(home: &Home, fixture: &Path) {
         let words = record["command"].as_array().unwrap().iter().filter_map(Value::as_str);
         let command = Vec::from_iter(words.chain(["--format=ndjson"]));
         let (found, expected) =
-            (json_lines(&home.ok(&command)), record["rows"].as_array().unwrap());
+            (json_lines(&succeed(home, &command)), record["rows"].as_array().unwrap());
         assert_eq!(found.len(), expected.len(), "{fixture:?} {command:?}");
         for (found, expected) in found.iter().zip(expected) {
             for (field, value) in expected.as_object().unwrap() {

@@ -164,9 +164,8 @@ impl CommitGroup<'_> {
 
 #[cfg(test)]
 mod tests {
-    use kimberlite_wire::ErrorCode;
-
     use kimberlite_log::StateMachine;
+    use kimberlite_wire::ErrorCode;
 
     use super::*;
     use crate::commit::tests::{TestLog, append, caller, codes, create_stream};
