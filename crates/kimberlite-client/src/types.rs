@@ -76,8 +76,8 @@ pub struct Appended {
 pub struct AppendResult {
     /// Where the events are.
     pub appended: Appended,
-    /// Whether an idempotent append found its events already stored; `None` if the server is too
-    /// old to report it.
+    /// Whether an idempotent append found its events already stored; `None` if the response does
+    /// not say.
     pub repeated: Option<bool>,
 }
 
@@ -91,6 +91,32 @@ pub struct LogEntries {
     /// Whole entries as the log stores them, each after the number of its segment as a
     /// little-endian `u64`. The client does not check them.
     pub bytes: Bytes,
+}
+
+/// Which log entries to copy.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CopyLogRequest {
+    /// The index of the first entry to read, starting at 1.
+    pub from_index: u64,
+    /// The approximate maximum size; 0 for the `read_bytes` limit.
+    pub max_bytes: u64,
+    /// How long to wait for the first entry to commit before returning an empty response.
+    pub wait_ms: u64,
+}
+
+/// The database whose entries were copied, and how a backup must protect them.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CopyLogResponse {
+    /// The identity of the database.
+    pub log_id: [u8; 16],
+    /// The newest position that the server has applied.
+    pub position: u64,
+    /// Whether the server encrypts its data directory. The entries are returned decrypted.
+    pub is_encrypted: bool,
+    /// The position of the newest removal after the entries were read; 0 if there is none.
+    pub last_removal: u64,
+    /// The entries contain no events that were removed at or before this position.
+    pub compacted_through: u64,
 }
 
 impl fmt::Debug for LogEntries {

@@ -8,7 +8,7 @@ use kimberlite::{Client, Config, Error, Role};
 use kimberlite_backup::RestorePoint::{Latest, Position, Time};
 use kimberlite_backup::*;
 use kimberlite_proof::Signer;
-use kimberlite_server::{Server, ServerConfig, ServerSettings};
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::{Request, Response};
 
@@ -23,7 +23,7 @@ fn sign(database: &Database, tenant_id: u64) -> String {
     database.0.ensure_tenant(tenant_id).unwrap();
     let caller = database.0.caller("local", tenant_id, Role::Admin, true);
     let request = Request::SignLedger(Default::default());
-    let response = database.0.handle(&caller, request, Default::default(), None);
+    let response = database.0.execute(&caller, request.into(), Default::default(), None, false);
     match kimberlite::core::block_on(response).unwrap().body {
         Response::SignLedger(signed) => signed.checkpoint,
         other => panic!("{other:?}"),
@@ -230,10 +230,9 @@ fn a_refilled_generation_keeps_a_request_open() {
 fn a_continuous_backup_reports_its_position() {
     let place = Place::new();
     let development = ServerConfig::development("secret");
-    let config = ServerConfig { memory: false, data_dir: place.path("db"), ..development };
-    let mut settings = ServerSettings::from(config);
+    let mut settings = development.with_data_dir(place.path("db"));
     settings.removal.enabled = true;
-    let (server, store) = (Server::start_with(settings).unwrap(), place.store());
+    let (server, store) = (Server::start(settings).unwrap(), place.store());
     let options = BackupOptions { interval: std::time::Duration::from_millis(1), ..small() };
     let connect = async || {
         let config = Config::new([server.local_addr().to_string()]).token("secret");

@@ -29,7 +29,7 @@ fn killed_backups_and_restores_go_on() {
     let server = server();
     let (home, client) = (Home::of(&server), client(&server));
     let stream = client.create_stream("visits", DataClass::NonPhi).unwrap();
-    let follow = ["backup", "backup", "--follow", "--interval-ms", "1"];
+    let follow = ["backup", "backup", "--follow", "--every", "1ms"];
     std::thread::scope(|scope| {
         let killer = scope.spawn(|| (0..20).for_each(|n| kill_after(home.spawn(&follow), n * 7)));
         while !killer.is_finished() {
@@ -94,7 +94,7 @@ fn repairs_and_exit_codes() {
         (&["backup", "db"], 6, "other files"),
         (&["backup", "backup", "--address", &other], 6, "contains a backup of"),
         (&["backup", "backup", "--address", &other, "--token", "wrong"], 4, "token"),
-        (&["backup", "backup", "--follow", "--interval-ms", "30000"], 2, "--timeout-ms"),
+        (&["backup", "backup", "--follow", "--every", "30000ms"], 2, "--timeout-ms"),
         (&["backup", "ftp://host/path"], 2, "s3://"),
         (&["restore", "nothing", "new"], 3, "there is no backup"),
         (&["restore", "backup", "db"], 6, "not empty"),
@@ -124,14 +124,18 @@ fn verification_and_restore_targets() {
             "{ran:?}"
         );
     }
+    let is_auxiliary = |path: &PathBuf| ["copy-ids", "header"].iter().any(|it| path.ends_with(it));
     let mut oldest = home.path("backup");
     while let Ok(children) = oldest.read_dir() {
         let paths = children.map(|child| child.unwrap().path());
-        oldest = paths.filter(|path| !path.ends_with("copy-ids")).min().unwrap();
+        oldest = paths.filter(|path| !is_auxiliary(path)).min().unwrap();
     }
-    corrupt(&oldest, "first");
-    failed(&home.run(&["backup", "backup", "--verify"]), 7, &["SHA-256"]);
-    failed(&home.run(&["restore", "backup", "--verify"]), 7, &["SHA-256"]);
+    let mut bytes = std::fs::read(&oldest).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    std::fs::write(&oldest, bytes).unwrap();
+    failed(&home.run(&["backup", "backup", "--verify"]), 7, &["/small/", "is damaged"]);
+    failed(&home.run(&["restore", "backup", "--verify"]), 7, &["/small/", "is damaged"]);
     failed(&home.run(&["restore", "backup", "new", "--verify"]), 2, &["--verify"]);
     failed(&home.run(&["restore", "backup"]), 2, &["<DIRECTORY>"]);
 }
@@ -234,7 +238,8 @@ fn a_copy_that_ends_early_is_no_success() {
     assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
     assert!(!ran.out.contains("first"), "{ran:?}");
     let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
-    let config = ServerConfig { memory: false, data_dir, read_only: true, ..development };
+    let mut config = development.with_data_dir(data_dir);
+    config.read_only = true;
     let server = Server::start(config).unwrap();
     let ran = Home::of(&server).run(&["backup", "backup"]);
     assert!(ran.code == 7 && ran.err.contains("can be read only up to position"), "{ran:?}");
@@ -255,11 +260,12 @@ fn a_copy_that_ends_early_is_no_success() {
 #[test]
 fn a_follower_ends_with_its_database() {
     let listen = vec![reserve_address().unwrap()];
-    let config = ServerConfig { listen, ..ServerConfig::development(TOKEN) };
+    let mut config = ServerConfig::development(TOKEN);
+    config.listen = listen;
     let first = Server::start(config.clone()).unwrap();
     let home = Home::of(&first);
     // Connecting, which must succeed, gets only a third of the timeout.
-    let args = "backup backup --follow --interval-ms 50 --timeout-ms 7500";
+    let args = "backup backup --follow --every 50ms --timeout-ms 7500";
     let mut command = home.command(&args.split(' ').collect::<Vec<_>>());
     let mut follower = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
     std::io::Read::read_exact(follower.stdout.as_mut().unwrap(), &mut [0]).unwrap();
@@ -322,7 +328,10 @@ fn member(home: &Home, members: &Addresses, number: usize) -> Server {
     let (data_dir, development) =
         (home.path(&format!("member-{number}")), ServerConfig::development(TOKEN));
     let listen = vec![clients];
-    Server::start(ServerConfig { memory: false, data_dir, listen, cluster, ..development }).unwrap()
+    let mut config = development.with_data_dir(data_dir);
+    config.listen = listen;
+    config.cluster = cluster;
+    Server::start(config).unwrap()
 }
 
 /// Starts all three, and makes them the home's address.

@@ -1,6 +1,6 @@
 //! Compression by the command `compress`, by an embedded database and by a server.
 
-use kimberlite_server::{CompressionMode, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{CompressionMode, Server, ServerConfig};
 use kimberlite_testbed::wait_until;
 
 use crate::common::{Home, TOKEN, exists, failed, has_residue, words};
@@ -28,7 +28,7 @@ fn is_compressed(home: &Home) -> bool {
 /// Compressed events are read, verified, erased, backed up and restored like any others.
 #[test] // slow
 fn a_closed_database_is_compressed() {
-    for (parameters, keys) in [("", ""), ("&key_file=keys", " --key-file keys")] {
+    for (parameters, keys) in [("", ""), ("&key_file=keys", " --data-key-file keys")] {
         let home = loaded(parameters);
         let exported = home.run(&words("export visits")).out;
         home.ok(&words(&format!("compress db{keys}")));
@@ -71,10 +71,9 @@ fn a_server_compresses_in_the_background() {
     let home = loaded("&compression=false");
     let start = |mode| {
         let development = ServerConfig::development(TOKEN);
-        let config = ServerConfig { memory: false, data_dir: home.path("db"), ..development };
-        let mut settings = ServerSettings::from(config);
+        let mut settings = development.with_data_dir(home.path("db"));
         (settings.compression.mode, settings.compression.after_hours) = (mode, 0);
-        Server::start_with(settings).unwrap()
+        Server::start(settings).unwrap()
     };
     let server = start(CompressionMode::Auto);
     assert!(!server.engine().compactor().is_compression_enabled());

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use flate2::read::GzDecoder;
 use kimberlite::blocking::Client;
 use kimberlite::{EventFilter, SubscribeOptions};
-use kimberlite_server::{ClusterConfig, Server, ServerConfig, ServerSettings};
+use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use kimberlite_testbed::{TIMEOUT, wait_until};
 use kimberlite_wire::frame::{Frame, FrameDecoder, FrameHeader, encode_frame_head, flag};
 use kimberlite_wire::runs::RunView;
@@ -74,12 +74,12 @@ fn numbers(home: &Home, sql: &str) -> Vec<Value> {
 /// home has the file `keys`.
 fn serve(home: &mut Home, cluster: ClusterConfig) -> Server {
     let (data_dir, development) = (home.path("db"), ServerConfig::development(TOKEN));
-    let config = ServerConfig { memory: false, data_dir, cluster, ..development };
-    let mut settings = ServerSettings::from(config);
+    let mut settings = development.with_data_dir(data_dir);
+    settings.cluster = cluster;
     if home.path("keys").exists() {
         settings.encryption.key_file = home.path("keys");
     }
-    let server = Server::start_with(settings).unwrap();
+    let server = Server::start(settings).unwrap();
     // The fixtures eventually become older than a server accepts without confirmation.
     server.engine().confirm_clock();
     home.address = server.local_addr().to_string();
@@ -259,7 +259,7 @@ fn a_data_directory_accepts_encryption() {
         let home = Home { address: "embedded:db?key_file=keys".into(), ..Home::new() };
         unpack(&fixture, &home.path("db"), "");
         home.write("keys", format!("{FIXTURE_KEY}\nplaintext"));
-        run(&home, "key convert db --key-file keys");
+        run(&home, "key convert db --data-key-file keys");
         home.write("keys", FIXTURE_KEY);
         assert_contents(&home, &fixture);
         continue_writing(&home);
@@ -490,8 +490,7 @@ fn without_seen_time(operation: u16, body: &[u8]) -> Vec<u8> {
         let request = Tagged::<Request>::decode(Operation::CommitReader, body).unwrap();
         request.tags.get(tag::SEEN_TIMESTAMP_NS).is_some()
     };
-    let has_time = operation == Operation::CommitChecked as u16
-        || (operation == Operation::CommitReader as u16 && has_tag());
+    let has_time = operation == Operation::CommitReader as u16 && has_tag();
     if has_time { [&body[..body.len() - 8], &[0; 8]].concat() } else { body.to_vec() }
 }
 
@@ -553,7 +552,7 @@ fn released_requests_are_served() {
     }
 }
 
-/// Requests of protocol 5, some with tagged fields, have the same effects.
+/// Requests with tagged fields have the same effects.
 #[test]
 fn released_requests_for_features_are_served() {
     for fixture in fixtures("features-wire.txt") {

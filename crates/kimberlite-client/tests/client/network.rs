@@ -11,7 +11,8 @@ use std::time::{Duration, Instant};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    CallOptions, Config, Error, ErrorCode, EventBatch, ExpectedOffset, Stop, StreamId, block_on,
+    AppendOptions, CallOptions, Config, Error, ErrorCode, EventBatch, ExpectedOffset, Stop,
+    StreamId, block_on,
 };
 use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::{
@@ -217,7 +218,7 @@ fn deadlines_fire_in_silence() {
     proxy.black_hole(false);
     proxy.cut();
     for _ in 0..2 {
-        let done = client.append_with_key(key, s, ExpectedOffset::Any, number(1), &NONE);
+        let done = client.append_with(s, number(1), &AppendOptions::default().key(key), &NONE);
         assert_eq!(done.expect("settled").first_offset, 1);
     }
     assert_eq!(numbers(&client, s), [0, 1]);
@@ -247,7 +248,9 @@ fn a_stopped_append_tells_its_key() {
     proxy.black_hole(false);
     proxy.cut();
     let key = e.outcome_unknown.expect("it was sent");
-    let done = client.append_with_key(key, s, any, number(1), &NONE).expect("settled");
+    let done = client
+        .append_with(s, number(1), &AppendOptions::default().key(key), &NONE)
+        .expect("settled");
     assert_eq!(done.first_offset, 1);
     assert_eq!(numbers(&client, s), [0, 1]);
 }
@@ -257,7 +260,9 @@ fn a_stopped_append_tells_its_key() {
 fn a_lost_server_is_unavailable() {
     // No other test may take the port after the shutdown.
     let listen = vec![reserve_address().expect("a port")];
-    let server = Server::start(ServerConfig { listen, ..ServerConfig::development(TOKEN) });
+    let mut config = ServerConfig::development(TOKEN);
+    config.listen = listen;
+    let server = Server::start(config);
     let server = server.expect("a server starts");
     let client = Client::connect(config(&server).timeout_ms(LONG_MS)).expect("connects");
     let s = stream(&client, "s");
@@ -329,11 +334,7 @@ fn cuts_lose_and_duplicate_nothing() {
 
 /// A server with its database in this folder.
 fn server_in(folder: &Path) -> Server {
-    let config = ServerConfig {
-        memory: false,
-        data_dir: folder.to_path_buf(),
-        ..ServerConfig::development(TOKEN)
-    };
+    let config = ServerConfig::development(TOKEN).with_data_dir(folder.to_path_buf());
     Server::start(config).expect("a server starts")
 }
 

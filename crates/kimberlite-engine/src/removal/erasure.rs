@@ -235,11 +235,12 @@ impl Attempt<'_> {
         });
         let note = self.note.clone();
         notes.push(Command::NoteErasure { tenant_id: self.task.tenant_id, note });
-        let filings = vec![filing.clone()];
-        let filed = self.task.file((self.hash, notes), filings, stored.transpose()?, audit).await?;
-        let missing = || Error::new(ErrorCode::Internal, "a filing was not applied");
+        let filed =
+            self.task.file((self.hash, notes), vec![filing.clone()], stored.transpose()?, audit);
+        let filed = filed.await?;
         let part = &mut self.erasure.parts[at];
-        part.filing = filed.ok_or_else(missing)?;
+        part.filing =
+            filed.ok_or_else(|| Error::new(ErrorCode::Internal, "a filing was not applied"))?;
         part.is_filed = true;
         Ok(())
     }

@@ -72,9 +72,6 @@ pub fn of_wire(t: &mut Table) {
             stream.address(&mut stream.lookup()?, 1)
         },
     );
-    t.holds("Response::trailer", "a truncated body", || {
-        kimberlite_wire::Response::AppendIf(Default::default()).trailer(&[1]).is_none()
-    });
     t.holds("runs::RunView::peek", "a short header", || RunView::peek(&[0; 8]).is_none());
     t.holds("runs::RunView::check_header", "noise", || RunView::check_header(&[255; 99]).is_err());
     let batch = EventBatch::from_events(["a", "b"]).expect("fits");
@@ -200,8 +197,20 @@ pub fn of_client(t: &mut Table) {
         c.1.acting_for("a", "\t")
     });
     both!(t, c, transact(Transaction::new(), &NONE), "no appends", "appends is empty");
-    both!(t, c, read_filtered(s, 0, nameless(), 1, 0, &NONE), "an empty type", "types[0]");
-    both!(t, c, subscribe_filtered(s, 0, nameless(), &NONE), "an empty type", "types[0]");
+    both!(
+        t,
+        c,
+        read_with(s, &ReadOptions::from_offset(0u64).filter(nameless()), &NONE),
+        "an empty type",
+        "types[0]"
+    );
+    both!(
+        t,
+        c,
+        subscribe_with(SubscribeOptions::stream(s, 0u64).filter(nameless()), &NONE),
+        "an empty type",
+        "types[0]"
+    );
     both!(t, c, follow(0, nameless(), &NONE), "an empty type", "types[0]");
     both!(t, c, reader("", 0, EventFilter::default(), &NONE), "no name", "name is empty");
     both!(t, c, list_readers(&CallOptions::timeout_ms(0)), "no time", "timeout_ms is 0");
@@ -396,12 +405,24 @@ pub fn of_friendly(t: &mut Table, c: (&Client, &blocking::Client), s: StreamId) 
     both!(
         t,
         c,
-        transact_with_key(key, Transaction::new().append(s, ["x"])),
+        transact_with(Transaction::new().append(s, ["x"]), &AppendOptions::default().key(key)),
         "no number",
         "sequence is 0"
     );
-    both!(t, c, read_filtered(s, Offset::START, nameless(), 1), "an empty type", "types[0]");
-    both!(t, c, subscribe_filtered(s, Offset::START, nameless()), "an empty type", "types[0]");
+    both!(
+        t,
+        c,
+        read_with(s, ReadOptions::from_offset(Offset::START).filter(nameless())),
+        "an empty type",
+        "types[0]"
+    );
+    both!(
+        t,
+        c,
+        subscribe_with(SubscribeOptions::stream(s, Offset::START).filter(nameless())),
+        "an empty type",
+        "types[0]"
+    );
     both!(t, c, follow(0, nameless()), "an empty type", "types[0]");
     both!(t, c, reader("", EventFilter::default()), "no name", "name is empty");
     let forward = || ReadOptions::default().before_offset(0_u64);
