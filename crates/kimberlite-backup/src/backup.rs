@@ -235,7 +235,7 @@ async fn open_copiers(
     let (mut newest, longest) = (inventory.newest.clone(), inventory.longest());
     let store = &longest.store;
     newest.codec()?;
-    let renews = renewal::is_required(source, store, &newest).await?
+    let renews = renewal::is_required(store, &newest)
         || (renewal::is_due(store, &newest.header) && !renewal::is_in_progress(&inventory));
     let mut previous = None;
     if longest.end() > 0 && (renews || inventory.longer.is_some()) {

@@ -124,14 +124,18 @@ fn verification_and_restore_targets() {
             "{ran:?}"
         );
     }
+    let is_auxiliary = |path: &PathBuf| ["copy-ids", "header"].iter().any(|it| path.ends_with(it));
     let mut oldest = home.path("backup");
     while let Ok(children) = oldest.read_dir() {
         let paths = children.map(|child| child.unwrap().path());
-        oldest = paths.filter(|path| !path.ends_with("copy-ids")).min().unwrap();
+        oldest = paths.filter(|path| !is_auxiliary(path)).min().unwrap();
     }
-    corrupt(&oldest, "first");
-    failed(&home.run(&["backup", "backup", "--verify"]), 7, &["SHA-256"]);
-    failed(&home.run(&["restore", "backup", "--verify"]), 7, &["SHA-256"]);
+    let mut bytes = std::fs::read(&oldest).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    std::fs::write(&oldest, bytes).unwrap();
+    failed(&home.run(&["backup", "backup", "--verify"]), 7, &["/small/", "is damaged"]);
+    failed(&home.run(&["restore", "backup", "--verify"]), 7, &["/small/", "is damaged"]);
     failed(&home.run(&["restore", "backup", "new", "--verify"]), 2, &["--verify"]);
     failed(&home.run(&["restore", "backup"]), 2, &["<DIRECTORY>"]);
 }
