@@ -32,30 +32,9 @@ pub unsafe extern "C" fn kmb_from_cloud_events(
     })
 }
 
-/// Like kmb_to_cloud_events_at, without a commit time. Its generated ids repeat in a stream that was
-/// recreated or restored, so prefer that function.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_to_cloud_events(
-    data: *const u8,
-    data_len: usize,
-    lens: *const u32,
-    count: usize,
-    attributes: u32,
-    first_offset: u64,
-    source: *const c_char,
-    source_len: usize,
-    page_out: *mut *mut KmbPage,
-    detail_out: *mut *mut KmbDetail,
-) -> KmbError {
-    boundary!(detail_out, {
-        let events = (data, data_len, lens, count, attributes);
-        format(events, (first_offset, 0), (source, source_len), page_out)
-    })
-}
-
 /// Writes events as CloudEvents in JSON. It needs no client.
 ///
-/// data, data_len, lens, count, attributes: as for kmb_append_events. first_offset, timestamp_ns:
+/// data, data_len, lens, count, attributes: as for kmb_stream_append. first_offset, timestamp_ns:
 /// the offset of the first event and the commit time, from which missing ids are derived. source:
 /// source_len bytes of UTF-8, a URI such as /clinic/visits, for events whose metadata has no source.
 /// page_out: receives a page with one line of JSON as the data of each event; the caller frees it
@@ -75,34 +54,15 @@ pub unsafe extern "C" fn kmb_to_cloud_events_at(
     detail_out: *mut *mut KmbDetail,
 ) -> KmbError {
     boundary!(detail_out, {
-        let events = (data, data_len, lens, count, attributes);
-        format(events, (first_offset, timestamp_ns), (source, source_len), page_out)
+        let page_out = OutParam::new("page_out", page_out)?;
+        let source = text("source", source, source_len)?;
+        let batch = (count > 0).then(|| packed_batch(data, data_len, lens, count, attributes));
+        let events = Page::of_batch(batch.transpose()?.as_ref())?;
+        let lines = events.events_with_attributes().map(|(event, attributes)| {
+            let offset = first_offset.wrapping_add(event.offset);
+            Event { offset, timestamp_ns, data: event.data }.to_cloud_event(&attributes, source)
+        });
+        page_out.write(page_pointer(Some(Page::of_lines(lines)?)).0);
+        Ok(())
     })
-}
-
-/// # Safety
-/// As kmb_to_cloud_events_at says.
-unsafe fn format(
-    (data, data_len, lens, count, attributes): (*const u8, usize, *const u32, usize, u32),
-    (first_offset, timestamp_ns): (u64, u64),
-    (source, source_len): (*const c_char, usize),
-    page_out: *mut *mut KmbPage,
-) -> Result<(), kimberlite_wire::Error> {
-    // SAFETY: the caller guarantees it.
-    let (page_out, source, batch) = unsafe {
-        let (page_out, source) =
-            (OutParam::new("page_out", page_out)?, text("source", source, source_len)?);
-        (
-            page_out,
-            source,
-            (count > 0).then(|| packed_batch(data, data_len, lens, count, attributes)),
-        )
-    };
-    let events = Page::of_batch(batch.transpose()?.as_ref())?;
-    let lines = events.events_with_attributes().map(|(event, attributes)| {
-        let offset = first_offset.wrapping_add(event.offset);
-        Event { offset, timestamp_ns, data: event.data }.to_cloud_event(&attributes, source)
-    });
-    page_out.write(page_pointer(Some(Page::of_lines(lines)?)).0);
-    Ok(())
 }

@@ -39,7 +39,7 @@ pub struct KmbDetail {
     pub message_len: usize,
 }
 
-/// Owns the message, and the stream id and reason, for which the released struct has no fields.
+/// Owns the message, and the stream id and reason, for which KmbDetail has no fields.
 pub(crate) type OwnedDetail = OwnedResult<KmbDetail, (CString, u64, ErrorReason)>;
 
 /// The number that C gets for an error. An error's fields are public, so its number can be 0; a

@@ -1,6 +1,6 @@
 //! Kimberlite's C ABI: every SDK but those of Rust and WebAssembly calls the core through it.
-//! kimberlite-ffi.h, which is generated from these files, is its reference; spec/abi keeps what was
-//! released from changing.
+//! kimberlite-ffi.h, which is generated from these files, is its reference; spec/abi lists the
+//! functions and layouts that must not change.
 //!
 //! Every export goes through `boundary`, and every operation that can wait through `calls`. Objects
 //! that callers can close are handles; results are plain heap objects, which callers free once.

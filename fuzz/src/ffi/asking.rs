@@ -3,6 +3,7 @@
 use kimberlite_ffi::*;
 
 use super::arguments::Slot;
+use super::options::reading;
 use super::writing::{expected, stream_id};
 use super::{World, results};
 use crate::input::Input;
@@ -64,7 +65,7 @@ impl World {
         let (call, mut slot) = (self.arena.call(input), Slot::new(input));
         let error = self.called(|detail| unsafe {
             let out = slot.pointer();
-            kmb_read_page(client, stream, from, max_events, max_bytes, call, out, detail)
+            kmb_stream_read(client, stream, &reading(from, max_events, max_bytes), call, out, detail)
         });
         self.pages.extend(slot.take(error));
     }

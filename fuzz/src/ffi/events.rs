@@ -4,6 +4,7 @@ use kimberlite_ffi::*;
 
 use super::World;
 use super::arguments::{ABSURD, Arena, Slot};
+use super::options::appending;
 use super::writing::{expected, stream_id};
 use crate::input::Input;
 
@@ -14,7 +15,7 @@ const CLOUD_EVENTS: &[&str] = &[
     "[]",
 ];
 
-/// Events as kmb_append_events takes them.
+/// Events as kmb_stream_append takes them.
 struct Packed {
     data: *const u8,
     data_len: usize,
@@ -146,13 +147,15 @@ impl World {
     pub(super) fn append_events(&mut self, submit: bool, input: &mut Input<'_>) {
         let (client, with_key) = (self.handle(&self.clients, input), input.flag());
         let (stream, at, call) = (stream_id(input), expected(input), self.arena.call(input));
-        let ((producer, sequence), count) = (self.key(input), (1 + input.below(5)) % 5);
+        let key = with_key.then_some(self.key(input));
+        let count = (1 + input.below(5)) % 5;
         let Packed { data, data_len: len, lens, count, attributes: set } =
             Packed::new(&mut self.arena, count, input);
-        let options = self.append_options(set, input);
+        let plain = KmbAppendOptions { attributes: set, ..appending(at, key) };
+        let varied = self.append_options(set, input);
+        let options = varied.as_ref().map_or(&plain, |(options, _)| options);
         let mut buffer = std::ptr::null_mut();
-        let flags = options.as_ref().map_or(0, |(options, _)| options.flags);
-        if flags & KMB_APPEND_FROM_BUFFER != 0 && !data.is_null() {
+        if options.flags & KMB_APPEND_FROM_BUFFER != 0 && !data.is_null() {
             self.called(|detail| unsafe { kmb_buffer_reserve(len, &raw mut buffer, detail) });
         }
         let data = if buffer.is_null() {
@@ -165,38 +168,10 @@ impl World {
             submit,
             input,
             |out, detail| unsafe {
-                if let Some((options, _)) = &options {
-                    kmb_stream_append(
-                        client, stream, data, len, lens, count, options, call, out, detail,
-                    )
-                } else if with_key {
-                    kmb_append_events_with_key(
-                        client, producer, sequence, stream, at, data, len, lens, count, set, call,
-                        out, detail,
-                    )
-                } else {
-                    kmb_append_events(
-                        client, stream, at, data, len, lens, count, set, call, out, detail,
-                    )
-                }
+                kmb_stream_append(client, stream, data, len, lens, count, options, call, out, detail)
             },
             |queue, out, detail| unsafe {
-                if let Some((options, _)) = &options {
-                    kmb_submit_stream_append(
-                        client, queue, stream, data, len, lens, count, options, call, 0, out,
-                        detail,
-                    )
-                } else if with_key {
-                    kmb_submit_append_events_with_key(
-                        client, queue, producer, sequence, stream, at, data, len, lens, count, set,
-                        call, 0, out, detail,
-                    )
-                } else {
-                    kmb_submit_append_events(
-                        client, queue, stream, at, data, len, lens, count, set, call, 0, out,
-                        detail,
-                    )
-                }
+                kmb_submit_stream_append(client, queue, stream, data, len, lens, count, options, call, 0, out, detail)
             },
         );
         self.called(|detail| unsafe { kmb_buffer_reserve(0, &raw mut buffer, detail) });
@@ -207,7 +182,7 @@ impl World {
 
     pub(super) fn transact(&mut self, submit: bool, input: &mut Input<'_>) {
         let (client, call) = (self.handle(&self.clients, input), self.arena.call(input));
-        let (producer, sequence) = if input.flag() { self.key(input) } else { (0, 0) };
+        let key = input.flag().then(|| self.key(input));
         let (mut appends, mut unchanged) = ((1 + input.below(4)) % 4, input.below(3));
         let mut parts: Box<[_]> =
             (0..appends + unchanged).map(|index| part(index < appends, input)).collect();
@@ -222,33 +197,17 @@ impl World {
             _ => {}
         }
         let parts = if shape == 255 { std::ptr::null() } else { parts.as_ptr() };
-        let options = self.append_options(set, input);
+        let plain = KmbAppendOptions { attributes: set, ..appending(KMB_ANY_OFFSET, key) };
+        let varied = self.append_options(set, input);
+        let options = varied.as_ref().map_or(&plain, |(options, _)| options);
         let done: Option<*mut KmbTransacted> = self.either(
             submit,
             input,
             |out, detail| unsafe {
-                if let Some((options, _)) = &options {
-                    return kmb_transact_with(
-                        client, parts, appends, unchanged, data, len, lens, options, call, out,
-                        detail,
-                    );
-                }
-                kmb_transact(
-                    client, producer, sequence, parts, appends, unchanged, data, len, lens, set,
-                    call, out, detail,
-                )
+                kmb_transact_with(client, parts, appends, unchanged, data, len, lens, options, call, out, detail)
             },
             |queue, out, detail| unsafe {
-                if let Some((options, _)) = &options {
-                    return kmb_submit_transact_with(
-                        client, queue, parts, appends, unchanged, data, len, lens, options, call,
-                        0, out, detail,
-                    );
-                }
-                kmb_submit_transact(
-                    client, queue, producer, sequence, parts, appends, unchanged, data, len, lens,
-                    set, call, 0, out, detail,
-                )
+                kmb_submit_transact_with(client, queue, parts, appends, unchanged, data, len, lens, options, call, 0, out, detail)
             },
         );
         if let Some(done) = done {

@@ -6,6 +6,7 @@ use kimberlite_ffi::*;
 
 use super::World;
 use super::arguments::{ABSURD, Arena, Slot};
+use super::options::{reading, subscribing};
 use super::results::check_text;
 use super::writing::stream_id;
 use crate::input::Input;
@@ -87,12 +88,12 @@ impl World {
         let (stream, from, call) = (stream_id(input), input.number(), self.arena.call(input));
         let (max, bytes) = (input.number().wrapping_add(1), input.number());
         let filter = filter(&mut self.arena, input);
-        let filter = pointer(filter.as_ref());
+        let options = &KmbReadOptions { filter: pointer(filter.as_ref()), ..reading(from, max, bytes) };
         if by_pages {
             let mut slot = Slot::new(input);
             let error = self.called(|detail| unsafe {
                 let out = slot.pointer();
-                kmb_reader_new_filtered(client, stream, from, filter, max, call, out, detail)
+                kmb_reader_open(client, stream, options, call, out, detail)
             });
             return self.readers.extend(slot.take(error));
         }
@@ -100,11 +101,11 @@ impl World {
             submit,
             input,
             |out, detail| unsafe {
-                kmb_read_filtered(client, stream, from, filter, max, bytes, call, out, detail)
+                kmb_stream_read(client, stream, options, call, out, detail)
             },
             |queue, out, detail| unsafe {
-                kmb_submit_read_filtered(
-                    client, queue, stream, from, filter, max, bytes, call, 0, out, detail,
+                kmb_submit_stream_read(
+                    client, queue, stream, options, call, 0, out, detail,
                 )
             },
         );
@@ -118,27 +119,20 @@ impl World {
         let (name, len) = self.arena.text(input, READERS);
         let (place, filter) = (place(input), filter(&mut self.arena, input));
         let (place, filter) = (pointer(place.as_ref()), pointer(filter.as_ref()));
-        let short = if call.is_null() { std::ptr::from_ref(&SHORT_CALL) } else { call };
+        let short = if call.is_null() && kind == 2 { std::ptr::from_ref(&SHORT_CALL) } else { call };
+        let start = KmbPlace { position: from, stream_id: 0, offset: 0 };
+        let all_streams = KmbSubscribeOptions { filter, ..KmbSubscribeOptions::from_packed(KMB_SUBSCRIBE_ALL_STREAMS, []) };
+        let options = &match kind {
+            0 => KmbSubscribeOptions { filter, ..subscribing(stream, from) },
+            1 => KmbSubscribeOptions { from: place, ..all_streams },
+            _ => KmbSubscribeOptions { from: &raw const start, name, name_len: len, ..all_streams },
+        };
         let subscription = self.either(
             submit,
             input,
-            |out, detail| unsafe {
-                match kind {
-                    0 => kmb_subscribe_filtered(client, stream, from, filter, call, out, detail),
-                    1 => kmb_follow(client, place, filter, call, out, detail),
-                    _ => kmb_named_reader_open(client, name, len, from, filter, short, out, detail),
-                }
-            },
+            |out, detail| unsafe { kmb_subscription_open(client, options, short, out, detail) },
             |queue, out, detail| unsafe {
-                match kind {
-                    0 => kmb_submit_subscribe_filtered(
-                        client, queue, stream, from, filter, call, 0, out, detail,
-                    ),
-                    1 => kmb_submit_follow(client, queue, place, filter, call, 0, out, detail),
-                    _ => kmb_submit_named_reader_open(
-                        client, queue, name, len, from, filter, call, 0, out, detail,
-                    ),
-                }
+                kmb_submit_subscription_open(client, queue, options, call, 0, out, detail)
             },
         );
         self.subscriptions.extend(subscription);

@@ -16,6 +16,7 @@ mod events;
 mod following;
 mod library;
 mod live;
+mod options;
 mod results;
 mod writing;
 

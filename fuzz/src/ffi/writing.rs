@@ -3,6 +3,7 @@
 use kimberlite_ffi::*;
 
 use super::arguments::Slot;
+use super::options::appending;
 use super::{STREAM, World};
 use crate::input::Input;
 
@@ -111,7 +112,7 @@ impl World {
                 let mut slot = Slot::<u64>::new(input);
                 let error = self.called(|detail| unsafe {
                     let out = slot.pointer();
-                    kmb_create_stream(client, name, name_len, class, call, out, detail)
+                    kmb_stream_create(client, name, name_len, class, 0, call, out, detail)
                 });
                 slot.take(error);
             }
@@ -166,18 +167,11 @@ impl World {
         let (data, data_len) = self.arena.data(input);
         let (lens, count) = self.arena.lens(input, data_len);
         let (stream, expected, call) = (stream_id(input), expected(input), self.arena.call(input));
-        let (producer, sequence) = self.key(input);
+        let options = &appending(expected, with_key.then_some(self.key(input)));
         let mut slot = Slot::<KmbAppended>::new(input);
         let error = self.called(|detail| unsafe {
             let out = slot.pointer();
-            if with_key {
-                kmb_append_with_key(
-                    client, producer, sequence, stream, expected, data, data_len, lens, count,
-                    call, out, detail,
-                )
-            } else {
-                kmb_append(client, stream, expected, data, data_len, lens, count, call, out, detail)
-            }
+            kmb_stream_append(client, stream, data, data_len, lens, count, options, call, out, detail)
         });
         if let Some(appended) = slot.take(error) {
             assert_eq!(appended.count as usize, count, "another number of events");

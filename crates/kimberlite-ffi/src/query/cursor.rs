@@ -24,13 +24,7 @@ fn query_cursor(
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         let Statement { bound, at } = statement;
-        let rows = match client.query_cursor(&bound.sql, &bound.params, at, &options).await {
-            Ok(rows) => rows,
-            Err(error) => {
-                let (sql, params) = bound.for_older_server(error, &client, &options).await?;
-                Box::pin(client.query_cursor(sql, params, at, &options)).await?
-            }
-        };
+        let rows = client.query_cursor(&bound.sql, &bound.params, at, &options).await?;
         Ok(ResultPointer(CURSORS.insert(Arc::new(CursorState::new(client, rows)))?))
     })
 }

@@ -189,13 +189,7 @@ fn query(
 ) -> Result<(), Error> {
     call.run(client::get(client)?, async move |client, options| {
         let Statement { bound, at } = statement;
-        let rows = match client.query(&bound.sql, &bound.params, at, &options).await {
-            Ok(rows) => rows,
-            Err(error) => {
-                let (sql, params) = bound.for_older_server(error, &client, &options).await?;
-                Box::pin(client.query(sql, params, at, &options)).await?
-            }
-        };
+        let rows = client.query(&bound.sql, &bound.params, at, &options).await?;
         result_pointer(&rows)
     })
 }

@@ -1,7 +1,6 @@
 //! Reading events: by page, into the caller's memory, with a reader to the stream's end, or with a
 //! subscription as the stream grows. Only the exports are used from outside.
 
-mod compatibility;
 mod delivery;
 mod filter;
 mod generated_options;
@@ -15,7 +14,6 @@ mod subscription;
 mod subscription_watch;
 mod workers;
 
-pub use compatibility::*;
 pub use delivery::*;
 pub use filter::{KmbFilter, KmbPlace};
 pub use generated_options::{KmbReadOptions, KmbSubscribeOptions};

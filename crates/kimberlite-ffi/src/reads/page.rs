@@ -16,7 +16,7 @@ use crate::owned::ResultPointer;
 use crate::queue::KmbQueue;
 use crate::results::{KmbPage, page_pointer};
 
-pub(super) fn read(
+fn read(
     call: Call<ResultPointer<KmbPage>>,
     client: *mut KmbClient,
     stream: StreamArgument,

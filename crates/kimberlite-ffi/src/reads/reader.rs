@@ -22,7 +22,7 @@ use crate::results::{KmbPage, page_pointer};
 
 /// # Safety
 /// The pointers must be valid as kmb_reader_open describes.
-pub(super) unsafe fn open_reader(
+unsafe fn open_reader(
     client: *mut KmbClient,
     stream: StreamArgument,
     read: ReadOptions,

@@ -20,7 +20,7 @@ use crate::owned::ResultPointer;
 use crate::queue::{self, KmbQueue};
 use crate::results::{KmbPage, page_pointer};
 
-pub(super) fn open(
+fn open(
     call: Call<ResultPointer<KmbSubscription>>,
     client: *mut KmbClient,
     selection: SubscribeOptions,

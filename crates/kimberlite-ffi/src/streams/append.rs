@@ -43,7 +43,7 @@ impl CallResult for KmbAppended {
 
     fn into_payload(self) -> CompletionPayload {
         let values = [self.first_offset, self.position, self.timestamp_ns];
-        // The released struct has no fourth value.
+        // KmbCompletion has no fourth value, so the repeat takes the place of the result.
         CompletionPayload {
             values,
             result: std::ptr::without_provenance_mut(self.reserved as usize),

@@ -19,12 +19,6 @@ pub(super) struct WriteOptions {
     pub(super) reports_repeat: bool,
 }
 
-impl From<AppendOptions> for WriteOptions {
-    fn from(core: AppendOptions) -> WriteOptions {
-        WriteOptions { core, reports_repeat: false }
-    }
-}
-
 /// How the caller has packed the events.
 pub(super) struct Packing {
     pub(super) attributes: u32,

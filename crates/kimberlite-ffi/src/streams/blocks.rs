@@ -43,8 +43,8 @@ fn read_blocks(
 /// block may begin before from_offset, and the last may go beyond the bounds. kmb_verify_blocks
 /// verifies their hashes.
 ///
-/// The arguments are those of kmb_read_page. blocks_out: receives the blocks; the caller frees them
-/// with kmb_blocks_free.
+/// from_offset, max_events, max_bytes: as in KmbReadOptions. blocks_out: receives the blocks; the
+/// caller frees them with kmb_blocks_free.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_read_blocks(
     client: *mut KmbClient,

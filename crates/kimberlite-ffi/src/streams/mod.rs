@@ -2,7 +2,7 @@
 
 mod aggregate;
 mod append;
-mod append_compatibility;
+mod append_array;
 mod append_options;
 mod blocks;
 mod generated_options;
@@ -17,7 +17,7 @@ use kimberlite_wire::{CompletionKind, Error};
 
 pub use aggregate::*;
 pub use append::*;
-pub use append_compatibility::*;
+pub use append_array::*;
 pub use blocks::*;
 pub use generated_options::{KmbAppendOptions, KmbSubjectCondition};
 pub use send_buffer::*;
@@ -141,48 +141,6 @@ pub unsafe extern "C" fn kmb_client_create_stream(
     boundary!({
         let call = Call::blocking(OutParam::new("stream_id_out", stream_id_out)?);
         create_stream(call, client, c_text("name", name)?, data_class, 0)
-    })
-}
-
-/// Creates a stream, or returns the one with the same name and data class. STREAM_EXISTS if the
-/// stream of that name has another class.
-///
-/// name: UTF-8 of name_len bytes, 1 to `KMB_LIMIT_STREAM_NAME_BYTES`. data_class:
-/// `KMB_DATA_CLASS_*`. stream_id_out: receives the stream's id.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_create_stream(
-    client: *mut KmbClient,
-    name: *const c_char,
-    name_len: usize,
-    data_class: u8,
-    call: *const KmbCallOptions,
-    stream_id_out: *mut u64,
-    detail_out: *mut *mut KmbDetail,
-) -> KmbError {
-    boundary!(detail_out, {
-        let stream_id_out = OutParam::new("stream_id_out", stream_id_out)?;
-        let call = Call::blocking(stream_id_out).with_options(call)?;
-        create_stream(call, client, text("name", name, name_len)?, data_class, 0)
-    })
-}
-
-/// Submits kmb_create_stream. The completion's values: the stream's id.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn kmb_submit_create_stream(
-    client: *mut KmbClient,
-    queue: *mut KmbQueue,
-    name: *const c_char,
-    name_len: usize,
-    data_class: u8,
-    call: *const KmbCallOptions,
-    tag: u64,
-    operation_out: *mut u64,
-    detail_out: *mut *mut KmbDetail,
-) -> KmbError {
-    boundary!(detail_out, {
-        let kind = CompletionKind::CreateStream;
-        let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
-        create_stream(call, client, text("name", name, name_len)?, data_class, 0)
     })
 }
 

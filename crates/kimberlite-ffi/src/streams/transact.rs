@@ -30,7 +30,7 @@ pub struct KmbStreamPart {
 
 /// # Safety
 /// As kmb_transact_with says.
-pub(super) unsafe fn transaction_of(
+unsafe fn transaction_of(
     (parts, append_count, unchanged_count): (*const KmbStreamPart, usize, usize),
     data: *const u8,
     data_len: usize,
@@ -72,7 +72,7 @@ pub(super) unsafe fn transaction_of(
     Ok(Transaction::from_parts(request.appends, request.unchanged, events))
 }
 
-pub(super) fn transact(
+fn transact(
     mut call: Call<ResultPointer<KmbTransacted>>,
     client: *mut KmbClient,
     append: AppendOptions,

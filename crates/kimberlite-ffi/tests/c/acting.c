@@ -70,15 +70,15 @@ void test_acting(const Backend *backend) {
   KmbCompletion ended = {0};
   size_t count = 0;
   OK(kmb_queue_new(false, &queue, DETAIL));
-  OK(kmb_subscribe(acting, s, 0, NULL, &subscription, DETAIL));
+  OK(kmb_subscription_open(acting, STREAM_FROM(s, 0), NULL, &subscription, DETAIL));
   OK(kmb_submit_subscription_next(subscription, queue, KMB_FOREVER, 1, NULL, DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   /* The close has waited for the completion, as for one of the connected client. */
   OK(kmb_queue_poll(queue, &ended, 1, 0, &count, DETAIL));
   CHECK(count == 1 && ended.error == KMB_ERR_CLOSED);
   kmb_completion_free(&ended);
-  EXPECT(KMB_ERR_CLOSED, kmb_read_page(acting, s, 0, 1, 0, NULL, &page, DETAIL));
-  EXPECT(KMB_ERR_CLOSED, kmb_submit_read_page(acting, queue, s, 0, 1, 0, NULL, 2, NULL, DETAIL));
+  EXPECT(KMB_ERR_CLOSED, kmb_stream_read(acting, s, RANGE(0, 1), NULL, &page, DETAIL));
+  EXPECT(KMB_ERR_CLOSED, kmb_submit_stream_read(acting, queue, s, RANGE(0, 1), NULL, 2, NULL, DETAIL));
   OK(kmb_subscription_close(subscription, DETAIL));
   OK(kmb_client_close(acting, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_queue_close(queue, DETAIL));

@@ -196,7 +196,7 @@ static void send_buffers(Way w) {
     static uint8_t wanted[EVENTS * EVENT_BYTES];
     memset(wanted, 'a' + i, sizeof wanted);
     KmbPage *page = NULL;
-    OK(kmb_read_page(w.client, s, (uint64_t)i * EVENTS, EVENTS, 0, NULL, &page, DETAIL));
+    OK(kmb_stream_read(w.client, s, RANGE((uint64_t)i * EVENTS, EVENTS), NULL, &page, DETAIL));
     CHECK(page->count == EVENTS && memcmp(page->data, wanted, sizeof wanted) == 0);
     kmb_page_free(page);
   }

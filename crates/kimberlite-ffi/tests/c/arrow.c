@@ -173,7 +173,7 @@ static void check_events(KmbClient *client, uint64_t stream_id) {
   KmbPage *page = NULL;
   ArrowArrayStream stream;
   char found[64];
-  OK(kmb_read_page(client, stream_id, 10, 5, 0, NULL, &page, DETAIL));
+  OK(kmb_stream_read(client, stream_id, RANGE(10, 5), NULL, &page, DETAIL));
   OK(kmb_page_arrow(page, &stream, DETAIL));
   uint64_t at = page->timestamps[0];
   NULLED("page", kmb_page_arrow(NULL, &stream, DETAIL));
@@ -195,7 +195,7 @@ static void check_events(KmbClient *client, uint64_t stream_id) {
   end(&stream);
 
   KmbReader *reader = NULL;
-  OK(kmb_reader_new(client, stream_id, 0, 1000, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, RANGE(0, 1000), NULL, &reader, DETAIL));
   NULLED("reader", kmb_reader_arrow(NULL, &stream, DETAIL));
   NULLED("stream_out", kmb_reader_arrow(reader, NULL, DETAIL));
   OK(kmb_reader_arrow(reader, &stream, DETAIL));
@@ -210,7 +210,7 @@ static void check_events(KmbClient *client, uint64_t stream_id) {
   NAMES(KMB_ERR_CLOSED, "reader", kmb_reader_next(reader, &page, DETAIL));
   OK(kmb_reader_close(reader, DETAIL));
 
-  OK(kmb_reader_new(client, stream_id, 0, 1000, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, RANGE(0, 1000), NULL, &reader, DETAIL));
   OK(kmb_reader_arrow(reader, &stream, DETAIL));
   OK(kmb_reader_close(reader, DETAIL));
   CHECK(stream.get_next(&stream, &batch) == ECANCELED);
@@ -226,7 +226,7 @@ static void check_filtered(KmbClient *client) {
   KmbReader *reader = NULL;
   ArrowArrayStream stream;
   append_typed(client, stream_id, "axbbx");
-  OK(kmb_reader_new_filtered(client, stream_id, 0, &filter, 10, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, READING(.max_events = 10, .filter = &filter), NULL, &reader, DETAIL));
   OK(kmb_reader_arrow(reader, &stream, DETAIL));
   Array batch = next(&stream);
   const uint64_t *offsets = batch.children[0]->buffers[1];
@@ -282,7 +282,7 @@ static void check_attribute_columns(KmbClient *client) {
   ArrowArrayStream stream;
   char found[64];
   append_typed(client, stream_id, "ab");
-  OK(kmb_reader_new(client, stream_id, 0, 10, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, RANGE(0, 10), NULL, &reader, DETAIL));
   NULLED("reader", kmb_reader_arrow_with_attributes(NULL, selected, &stream, DETAIL));
   NULLED("stream_out", kmb_reader_arrow_with_attributes(reader, selected, NULL, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "attributes",

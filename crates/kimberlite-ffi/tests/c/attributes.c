@@ -27,21 +27,15 @@ static int is_submitted(Target t) { return t.way == SUBMITTED || t.way == SUBMIT
 static KmbError start(Target t, const char *text, size_t len, const uint32_t *lens, size_t count,
                       uint32_t attributes, KmbDetail **detail) {
   const uint8_t *data = (const uint8_t *)text;
-  switch (t.way) {
-    case BLOCKING:
-      return kmb_append_events(t.client, t.stream_id, 0, data, len, lens, count, attributes, NULL,
-                               t.appended_out, detail);
-    case WITH_KEY:
-      return kmb_append_events_with_key(t.client, t.producer_id, 1, t.stream_id, 0, data, len, lens,
-                                        count, attributes, NULL, t.appended_out, detail);
-    case SUBMITTED:
-      return kmb_submit_append_events(t.client, t.queue, t.stream_id, 0, data, len, lens, count,
-                                      attributes, NULL, 1, NULL, detail);
-    default:
-      return kmb_submit_append_events_with_key(t.client, t.queue, t.producer_id, 1, t.stream_id, 0,
-                                               data, len, lens, count, attributes, NULL, 1, NULL,
-                                               detail);
+  KmbAppendOptions options = *AT_OFFSET(0);
+  if (t.way == WITH_KEY || t.way == SUBMITTED_WITH_KEY) options = *KEYED_AT(t.producer_id, 1, 0);
+  options.attributes = attributes;
+  if (is_submitted(t)) {
+    return kmb_submit_stream_append(t.client, t.queue, t.stream_id, data, len, lens, count,
+                                    &options, NULL, 1, NULL, detail);
   }
+  return kmb_stream_append(t.client, t.stream_id, data, len, lens, count, &options, NULL,
+                           t.appended_out, detail);
 }
 
 /* Appends from memory that is freed at once, and waits for the outcome. */
@@ -73,7 +67,7 @@ static void renew(Target *t, const char *prefix) {
 static KmbPage *read_from(Target t, uint64_t offset, KmbAttributes *found) {
   KmbPage *page = NULL;
   memset(found, 0xee, sizeof *found);
-  OK(kmb_read_page(t.client, t.stream_id, offset, 10, 0, NULL, &page, DETAIL));
+  OK(kmb_stream_read(t.client, t.stream_id, RANGE(offset, 10), NULL, &page, DETAIL));
   OK(kmb_page_attributes(page, found, DETAIL));
   return page;
 }

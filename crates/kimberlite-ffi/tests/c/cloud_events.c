@@ -40,28 +40,27 @@ static void writes_json(void) {
   const uint8_t data[] = {'1', '2', 't'};
   const uint32_t lens[] = {1, 1, /* type */ 0, 1};
   KmbPage *page = NULL;
-  NULLED("data", kmb_to_cloud_events(NULL, 3, lens, 2, TYPE, 0, TEXT("/s"), &page, DETAIL));
-  NULLED("lens", kmb_to_cloud_events(data, 3, NULL, 2, TYPE, 0, TEXT("/s"), &page, DETAIL));
-  NULLED("source", kmb_to_cloud_events(data, 3, lens, 2, TYPE, 0, NULL, 2, &page, DETAIL));
-  NULLED("page_out", kmb_to_cloud_events(data, 3, lens, 2, TYPE, 0, TEXT("/s"), NULL, DETAIL));
-  NOT_UTF8("source", kmb_to_cloud_events(data, 3, lens, 2, TYPE, 0, TEXT(BAD_TEXT), &page, DETAIL));
+  NULLED("data", kmb_to_cloud_events_at(NULL, 3, lens, 2, TYPE, 0, 0, TEXT("/s"), &page, DETAIL));
+  NULLED("lens", kmb_to_cloud_events_at(data, 3, NULL, 2, TYPE, 0, 0, TEXT("/s"), &page, DETAIL));
+  NULLED("source", kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, NULL, 2, &page, DETAIL));
+  NULLED("page_out", kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, TEXT("/s"), NULL, DETAIL));
+  NOT_UTF8("source", kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, TEXT(BAD_TEXT), &page, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "source",
-        kmb_to_cloud_events(data, 3, lens, 2, TYPE, 0, NULL, 0, &page, DETAIL));
+        kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, NULL, 0, &page, DETAIL));
   NAMES(KMB_ERR_LIMIT_EXCEEDED, "source",
-        kmb_to_cloud_events(data, 3, lens, 2, TYPE, 0, "/s", SIZE_MAX, &page, DETAIL));
+        kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, "/s", SIZE_MAX, &page, DETAIL));
   NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of events",
-        kmb_to_cloud_events(data, 3, lens, SIZE_MAX, TYPE, 0, TEXT("/s"), &page, DETAIL));
+        kmb_to_cloud_events_at(data, 3, lens, SIZE_MAX, TYPE, 0, 0, TEXT("/s"), &page, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "lens",
-        kmb_to_cloud_events(data, 2, lens, 2, TYPE, 0, TEXT("/s"), &page, DETAIL));
+        kmb_to_cloud_events_at(data, 2, lens, 2, TYPE, 0, 0, TEXT("/s"), &page, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "attributes",
-        kmb_to_cloud_events(data, 3, lens, 2, UINT32_MAX, 0, TEXT("/s"), &page, DETAIL));
+        kmb_to_cloud_events_at(data, 3, lens, 2, UINT32_MAX, 0, 0, TEXT("/s"), &page, DETAIL));
   /* The first line is written before the second event's metadata turns out not to be JSON. */
   NAMES(KMB_ERR_INVALID_ARGUMENT, "metadata",
-        kmb_to_cloud_events(data, 3, lens, 2, 1u << KMB_ATTRIBUTE_METADATA, 0, TEXT("/s"), &page,
-                            DETAIL));
+        kmb_to_cloud_events_at(data, 3, lens, 2, 1u << KMB_ATTRIBUTE_METADATA, 0, 0, TEXT("/s"), &page, DETAIL));
   CHECK(page == NULL);
 
-  if (!OK(kmb_to_cloud_events(data, 3, lens, 2, TYPE, 7, TEXT("/s"), &page, DETAIL))) return;
+  if (!OK(kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 7, 0, TEXT("/s"), &page, DETAIL))) return;
   CHECK(page->count == 2);
   CHECK(is(page->data + page->ends[0], page->lens[1],
            "{\"specversion\":\"1.0\",\"id\":\"8\",\"source\":\"/s\",\"type\":\"t\",\"data\":2}"));

@@ -61,14 +61,14 @@ void test_handles(const Backend *backend) {
   size_t count;
   int32_t fd;
   OK(kmb_queue_new(false, &queue, DETAIL));
-  OK(kmb_reader_new(client, stream_id, 0, 10, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, RANGE(0, 10), NULL, &reader, DETAIL));
 
   NAMES(KMB_ERR_INVALID_ARGUMENT, "client",
-        kmb_read_page((KmbClient *)(void *)queue, stream_id, 0, 1, 0, NULL, &page, DETAIL));
+        kmb_stream_read((KmbClient *)(void *)queue, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "queue",
         kmb_queue_fd((KmbQueue *)(void *)client, &fd, DETAIL));
   EXPECT(KMB_ERR_CLOSED,
-         kmb_read_page((KmbClient *)(uintptr_t)0x7fff1, stream_id, 0, 1, 0, NULL, &page, DETAIL));
+         kmb_stream_read((KmbClient *)(uintptr_t)0x7fff1, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
 
   OK(kmb_reader_close(reader, DETAIL));
   OK(kmb_reader_close(reader, DETAIL));
@@ -79,7 +79,7 @@ void test_handles(const Backend *backend) {
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   kmb_client_disconnect(client);
-  NAMES(KMB_ERR_CLOSED, "client", kmb_read_page(client, stream_id, 0, 1, 0, NULL, &page, DETAIL));
+  NAMES(KMB_ERR_CLOSED, "client", kmb_stream_read(client, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
   CHECK(kmb_client_create_stream(client, "x", 1, &stream_id) == KMB_ERR_CLOSED);
   NULLED("client", kmb_client_close(NULL, 0, DETAIL));
   NULLED("queue", kmb_queue_close(NULL, DETAIL));
@@ -88,7 +88,7 @@ void test_handles(const Backend *backend) {
   /* The old client's handle does not reach a new client. */
   KmbClient *next = client_for(backend);
   CHECK(next != client);
-  EXPECT(KMB_ERR_CLOSED, kmb_read_page(client, stream_id, 0, 1, 0, NULL, &page, DETAIL));
+  EXPECT(KMB_ERR_CLOSED, kmb_stream_read(client, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
   OK(kmb_client_close(next, CLOSE_TIMEOUT_MS, DETAIL));
   CHECK(page == NULL);
 }

@@ -11,16 +11,16 @@ void test_streams(const Backend *backend) {
   KmbStreamList *list = NULL;
   CHECK(kmb_client_create_stream(client, "streams", KMB_DATA_CLASS_PHI, &first) == KMB_OK);
   CHECK(kmb_last_error_detail() == NULL);
-  OK(kmb_create_stream(client, TEXT("Streams"), KMB_DATA_CLASS_PHI, NULL, &again, DETAIL));
+  OK(kmb_stream_create(client, TEXT("Streams"), KMB_DATA_CLASS_PHI, 0, NULL, &again, DETAIL));
   CHECK(first == again && first != 0);
   CHECK(kmb_client_create_stream(client, "streams", KMB_DATA_CLASS_NON_PHI, &other) ==
         KMB_ERR_STREAM_EXISTS);
   CHECK(kmb_last_error_detail()->message_len > 0);
   LAST(KMB_ERR_INVALID_DATA_CLASS, "data_class", kmb_client_create_stream(client, "x", 3, &other));
   NAMES(KMB_ERR_INVALID_DATA_CLASS, "data_class",
-        kmb_create_stream(client, TEXT("x"), 9, NULL, &other, DETAIL));
+        kmb_stream_create(client, TEXT("x"), 9, 0, NULL, &other, DETAIL));
   EXPECT(KMB_ERR_INVALID_ARGUMENT,
-         kmb_create_stream(client, NULL, 0, KMB_DATA_CLASS_PHI, NULL, &other, DETAIL));
+         kmb_stream_create(client, NULL, 0, KMB_DATA_CLASS_PHI, 0, NULL, &other, DETAIL));
   CHECK(other == 0);
 
   uint64_t before = append_some(client, first, 2);
@@ -69,22 +69,22 @@ void test_append(const Backend *backend) {
   const uint32_t lens[] = {1, 2};
   const uint8_t data[] = {'a', 'b', 'c'};
   memset(&appended, 0xee, sizeof appended);
-  OK(kmb_append(client, stream_id, 3, data, 3, lens, 2, NULL, &appended, DETAIL));
+  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(3), NULL, &appended, DETAIL));
   CHECK(appended.first_offset == 3 && appended.count == 2 && appended.position > 0);
   CHECK(appended.timestamp_ns > 1600000000000000000u);
   EXPECT(KMB_ERR_OFFSET_MISMATCH,
-         kmb_append(client, stream_id, 3, data, 3, lens, 2, NULL, &appended, DETAIL));
+         kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(3), NULL, &appended, DETAIL));
   CHECK(last_detail->value == 5 && !(last_detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN));
   EXPECT(KMB_ERR_INVALID_ARGUMENT,
-         kmb_append(client, stream_id, 5, data, 2, lens, 2, NULL, &appended, DETAIL));
+         kmb_stream_append(client, stream_id, data, 2, lens, 2, AT_OFFSET(5), NULL, &appended, DETAIL));
   EXPECT(KMB_ERR_INVALID_ARGUMENT,
-         kmb_append(client, stream_id, 5, NULL, 0, NULL, 0, NULL, &appended, DETAIL));
+         kmb_stream_append(client, stream_id, NULL, 0, NULL, 0, AT_OFFSET(5), NULL, &appended, DETAIL));
   EXPECT(KMB_ERR_STREAM_NOT_FOUND,
-         kmb_append(client, 1u << 30, 0, data, 3, lens, 2, NULL, &appended, DETAIL));
+         kmb_stream_append(client, 1u << 30, data, 3, lens, 2, AT_OFFSET(0), NULL, &appended, DETAIL));
   uint32_t huge = KMB_LIMIT_EVENT_BYTES + 1;
   uint8_t *big = calloc(huge, 1);
   EXPECT(KMB_ERR_LIMIT_EXCEEDED,
-         kmb_append(client, stream_id, KMB_ANY_OFFSET, big, huge, &huge, 1, NULL, &appended, DETAIL));
+         kmb_stream_append(client, stream_id, big, huge, &huge, 1, NULL, NULL, &appended, DETAIL));
   CHECK(last_detail->value == KMB_LIMIT_EVENT_BYTES);
   free(big);
 
@@ -92,23 +92,22 @@ void test_append(const Backend *backend) {
   uint64_t producer = 0;
   KmbAppended once, twice;
   OK(kmb_open_producer(client, NULL, &producer, DETAIL));
-  OK(kmb_append_with_key(client, producer, 1, stream_id, 5, data, 3, lens, 2, NULL, &once, DETAIL));
-  OK(kmb_append_with_key(client, producer, 1, stream_id, 5, data, 3, lens, 2, NULL, &twice, DETAIL));
+  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, KEYED_AT(producer, 1, 5), NULL, &once, DETAIL));
+  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, KEYED_AT(producer, 1, 5), NULL, &twice, DETAIL));
   CHECK(once.first_offset == 5 && memcmp(&once, &twice, sizeof once) == 0);
-  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_append_with_key(client, producer, 1, stream_id, 5, data, 3,
-                                                       lens + 1, 1, NULL, &twice, DETAIL));
+  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_stream_append(client, stream_id, data, 3, lens + 1, 1, KEYED_AT(producer, 1, 5), NULL, &twice, DETAIL));
 
   /* Call options take effect; unknown flags and reserved fields that are not 0 are refused. */
   KmbCallOptions call = {0, 0, 0, 0, 0};
   call.timeout_ms = LONG_TIMEOUT_MS;
-  OK(kmb_append(client, stream_id, 7, data, 3, lens, 2, &call, &appended, DETAIL));
+  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(7), &call, &appended, DETAIL));
   call.flags = 1u << 31;
   NAMES(KMB_ERR_INVALID_ARGUMENT, "call.flags",
-        kmb_append(client, stream_id, 9, data, 3, lens, 2, &call, &appended, DETAIL));
+        kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(9), &call, &appended, DETAIL));
   call.flags = 0;
   call.reserved = 1;
   NAMES(KMB_ERR_INVALID_ARGUMENT, "call.reserved",
-        kmb_append(client, stream_id, 9, data, 3, lens, 2, &call, &appended, DETAIL));
+        kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(9), &call, &appended, DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
@@ -136,14 +135,12 @@ void test_counts(const Backend *backend) {
          kmb_client_append(client, stream_id, KMB_ANY_OFFSET, events, lengths, n, &offset));
     CHECK(kmb_last_error_detail()->value == KMB_LIMIT_BATCH_EVENTS);
     NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of events",
-          kmb_append(client, stream_id, KMB_ANY_OFFSET, data, 1, lens, n, NULL, &appended, DETAIL));
+          kmb_stream_append(client, stream_id, data, 1, lens, n, NULL, NULL, &appended, DETAIL));
     CHECK(last_detail->value == KMB_LIMIT_BATCH_EVENTS);
     NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of events",
-          kmb_append_with_key(client, 1, 1, stream_id, KMB_ANY_OFFSET, data, 1, lens, n, NULL,
-                              &appended, DETAIL));
+          kmb_stream_append(client, stream_id, data, 1, lens, n, KEYED(1, 1), NULL, &appended, DETAIL));
     NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of events",
-          kmb_submit_append(client, queue, stream_id, KMB_ANY_OFFSET, data, 1, lens, n, NULL, 1,
-                            &operation, DETAIL));
+          kmb_submit_stream_append(client, queue, stream_id, data, 1, lens, n, NULL, NULL, 1, &operation, DETAIL));
     LAST(KMB_ERR_LIMIT_EXCEEDED, "number of parameters",
          kmb_client_query(client, "SELECT ?", &param, n, &result));
     NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of parameters",
@@ -187,25 +184,25 @@ void test_read(const Backend *backend) {
   KmbClient *client = client_for(backend);
   uint64_t stream_id = stream_for(client, "read");
   KmbPage *page = NULL;
-  OK(kmb_read_page(client, stream_id, 0, 10, 0, NULL, &page, DETAIL));
+  OK(kmb_stream_read(client, stream_id, RANGE(0, 10), NULL, &page, DETAIL));
   check_page(page, 0, 0);
   kmb_page_free(page);
   CHECK(append_some(client, stream_id, 25) == 0);
 
-  OK(kmb_read_page(client, stream_id, 5, 10, 0, NULL, &page, DETAIL));
+  OK(kmb_stream_read(client, stream_id, RANGE(5, 10), NULL, &page, DETAIL));
   check_page(page, 5, 10);
   CHECK(page->end_offset == 25 && page->position > 0);
   KmbCallOptions call = {0, 0, 0, 0, 0};
   call.min_position = page->position;
   call.flags = KMB_CALL_STALE;
   kmb_page_free(page);
-  OK(kmb_read_page(client, stream_id, 20, 10, 4, &call, &page, DETAIL));
+  OK(kmb_stream_read(client, stream_id, READING(.from_offset = 20, .max_events = 10, .max_bytes = 4), &call, &page, DETAIL));
   CHECK(page->count >= 1 && page->count <= 2 && page->first_offset == 20);
   kmb_page_free(page);
   EXPECT(KMB_ERR_OFFSET_OUT_OF_RANGE,
-         kmb_read_page(client, stream_id, 26, 1, 0, NULL, &page, DETAIL));
+         kmb_stream_read(client, stream_id, RANGE(26, 1), NULL, &page, DETAIL));
   CHECK(last_detail->value == 25);
-  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_read_page(client, stream_id, 0, 0, 0, NULL, &page, DETAIL));
+  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_stream_read(client, stream_id, RANGE(0, 0), NULL, &page, DETAIL));
 
   KmbReadResult *result = NULL;
   CHECK(kmb_client_read(client, stream_id, 3, 20, &result) == KMB_OK);
@@ -241,8 +238,8 @@ void test_read(const Backend *backend) {
   /* A reader pages by itself, and ends. */
   KmbReader *reader = NULL;
   NAMES(KMB_ERR_INVALID_ARGUMENT, "page_events",
-        kmb_reader_new(client, stream_id, 0, 0, NULL, &reader, DETAIL));
-  OK(kmb_reader_new(client, stream_id, 0, 10, NULL, &reader, DETAIL));
+        kmb_reader_open(client, stream_id, RANGE(0, 0), NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, RANGE(0, 10), NULL, &reader, DETAIL));
   for (uint64_t offset = 0; offset < 25; offset += 10) {
     OK(kmb_reader_next(reader, &page, DETAIL));
     check_page(page, offset, offset == 20 ? 5 : 10);

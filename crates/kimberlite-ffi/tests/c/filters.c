@@ -16,7 +16,7 @@ static void by_pages(Way w, uint64_t stream_id) {
   KmbReader *reader = NULL;
   KmbPage *page = NULL;
   Origin found[2];
-  OK(kmb_reader_new_filtered(w.client, stream_id, 0, &filter, 2, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(w.client, stream_id, READING(.max_events = 2, .filter = &filter), NULL, &reader, DETAIL));
   free((void *)filter.text);
   OK(kmb_reader_next(reader, &page, DETAIL));
   take_page(page, found, 2);
@@ -44,8 +44,6 @@ static void one_stream(Way w) {
   CHECK(same_place(found[1].after, (KmbPlace){second, s, 5}) && found[1].data == 'y');
   CHECK(strcmp(found[2].stream, own_name(w, "filtered")) == 0 && found[2].written_by[0] != 0);
   CHECK(found[2].acting_for[0] == 0 && found[2].purpose[0] == 0);
-  OK(read_filtered(w, s, 0, NULL, 10, &page, DETAIL));
-  take_page(page, found, 7);
   OK(read_filtered(w, s, 0, &(KmbFilter){0}, 10, &page, DETAIL));
   take_page(page, found, 7);
   if (!OK(read_filtered(w, s, 6, &filter, 10, &page, DETAIL))) return;
@@ -53,7 +51,7 @@ static void one_stream(Way w) {
   take_page(page, found, 0);
   by_pages(w, s);
 
-  OK(kmb_read_page(w.client, s, 0, 10, 0, NULL, &page, DETAIL));
+  OK(kmb_stream_read(w.client, s, RANGE(0, 10), NULL, &page, DETAIL));
   OK(kmb_page_origins(page, &none, DETAIL));
   CHECK(none.count == 0 && none.source_count == 0 && none.text_len == 0);
   CHECK(none.offsets && none.positions && none.sources && none.stream_ids && none.text);
@@ -86,7 +84,7 @@ static void refused(Way w, uint64_t s, KmbError number, const char *argument, Km
   NAMES(number, argument, follow(w, &start, &filter, &subscription, DETAIL));
   NAMES(number, argument, open_reader(w, TEXT("never"), 0, &filter, &subscription, DETAIL));
   /* A reader may refuse it only with the first page. */
-  KmbError error = kmb_reader_new_filtered(w.client, s, 0, &filter, 1, NULL, &reader, DETAIL);
+  KmbError error = kmb_reader_open(w.client, s, READING(.max_events = 1, .filter = &filter), NULL, &reader, DETAIL);
   NAMES(number, argument, error != KMB_OK ? error : kmb_reader_next(reader, &page, DETAIL));
   if (reader != NULL) OK(kmb_reader_close(reader, DETAIL));
   CHECK(subscription == NULL && page == NULL);
@@ -134,7 +132,7 @@ static void bad_filters(Way w) {
         subscribe_filtered(w, s, 0, &prefix, &subscription, DETAIL));
   EXPECT(KMB_ERR_INVALID_DATA_CLASS, follow(w, &start, &unknown, &subscription, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "page_events",
-        kmb_reader_new_filtered(w.client, s, 0, NULL, 0, NULL, &reader, DETAIL));
+        kmb_reader_open(w.client, s, RANGE(0, 0), NULL, &reader, DETAIL));
   /* The id 0 does not stand for all streams. */
   EXPECT(KMB_ERR_STREAM_NOT_FOUND, read_filtered(w, 0, 0, NULL, 1, &page, DETAIL));
   EXPECT(KMB_ERR_INVALID_ARGUMENT, subscribe_filtered(w, 0, 0, NULL, &subscription, DETAIL));
@@ -171,7 +169,11 @@ static void many_streams(Way w) {
   OK(kmb_subscription_place(from_now, &place, DETAIL));
   CHECK(place.position > second && place.position != KMB_FROM_NOW);
   EXPECT(KMB_ERR_OFFSET_OUT_OF_RANGE, follow(w, &future, &filter, &all, DETAIL));
-  NULLED("from", follow(w, NULL, &filter, &all, DETAIL));
+  KmbSubscription *from_start = NULL;
+  OK(follow(w, NULL, &filter, &from_start, DETAIL));
+  take_events(from_start, found, 3);
+  CHECK(found[0].data == 'p');
+  OK(kmb_subscription_close(from_start, DETAIL));
 
   append_typed(w.client, stream_for(w.client, own_name(w, "followed later")), "s");
   KmbSubscription *followers[] = {all, within, resumed, from_now};

@@ -65,13 +65,13 @@ static int connects(Parent *parent) {
     return 0;
   }
   REQUIRE(error == KMB_OK);
-  REQUIRE(kmb_read_page(client, parent->stream_id, 0, 1, 0, NULL, &page, NULL) == KMB_OK);
+  REQUIRE(kmb_stream_read(client, parent->stream_id, RANGE(0, 1), NULL, &page, NULL) == KMB_OK);
   REQUIRE(page->count == 1);
   kmb_page_free(page);
 
   /* This wait ends only if the child has timers of its own. */
   uint64_t quiet = stream_for(client, "fork-quiet");
-  REQUIRE(kmb_subscribe(client, quiet, 0, NULL, &subscription, NULL) == KMB_OK);
+  REQUIRE(kmb_subscription_open(client, STREAM_FROM(quiet, 0), NULL, &subscription, NULL) == KMB_OK);
   REQUIRE(kmb_subscription_next(subscription, 5, &page, NULL) == KMB_OK && page == NULL);
   REQUIRE(kmb_client_close(client, CLOSE_TIMEOUT_MS, NULL) == KMB_OK);
   return 0;
@@ -90,7 +90,7 @@ static void *keep_reading(void *argument) {
   Parent *parent = argument;
   while (!atomic_load(&parent->stop)) {
     KmbPage *page = NULL;
-    if (kmb_read_page(parent->client, parent->stream_id, 0, 1, 0, NULL, &page, NULL) != KMB_OK) {
+    if (kmb_stream_read(parent->client, parent->stream_id, RANGE(0, 1), NULL, &page, NULL) != KMB_OK) {
       return argument;
     }
     kmb_page_free(page);
@@ -104,7 +104,7 @@ void test_fork(const Backend *backend) {
   Parent parent = {.backend = backend, .client = client_for(backend)};
   parent.stream_id = stream_for(parent.client, "fork");
   append_some(parent.client, parent.stream_id, 1);
-  OK(kmb_read_page(parent.client, parent.stream_id, 0, 1, 0, NULL, &parent.page, DETAIL));
+  OK(kmb_stream_read(parent.client, parent.stream_id, RANGE(0, 1), NULL, &parent.page, DETAIL));
   OK(kmb_queue_new(true, &parent.queue, DETAIL));
   pthread_t reader;
   CHECK(pthread_create(&reader, NULL, keep_reading, &parent) == 0);

@@ -55,6 +55,27 @@ int last_names(const char *argument);
 /* A text with a byte that UTF-8 does not have. */
 #define BAD_TEXT "ab\xff"
 
+/* Pointers to option structs with the given fields, valid until the enclosing block ends. */
+#define APPENDING(...) (&(KmbAppendOptions){.size = sizeof(KmbAppendOptions), __VA_ARGS__})
+#define READING(...) (&(KmbReadOptions){.size = sizeof(KmbReadOptions), __VA_ARGS__})
+#define SUBSCRIBING(...) (&(KmbSubscribeOptions){.size = sizeof(KmbSubscribeOptions), __VA_ARGS__})
+
+/* The most common options. */
+#define AT_OFFSET(offset) APPENDING(.flags = KMB_APPEND_EXPECT_OFFSET, .expected_offset = (offset))
+#define KEYED(producer_id, sequence)                                                               \
+  APPENDING(.flags = KMB_APPEND_WITH_KEY, .key_producer_id = (producer_id),                        \
+            .key_sequence = (sequence))
+#define KEYED_AT(producer_id, sequence, offset)                                                    \
+  APPENDING(.flags = KMB_APPEND_WITH_KEY | KMB_APPEND_EXPECT_OFFSET, .expected_offset = (offset),  \
+            .key_producer_id = (producer_id), .key_sequence = (sequence))
+#define RANGE(from, count) READING(.from_offset = (from), .max_events = (count))
+#define STREAM_FROM(id, from) SUBSCRIBING(.stream_id = (id), .from_offset = (from))
+/* A named reader that starts with new events. The argument is a TEXT. */
+#define NEW_READER(...) NEW_READER_NAMED(__VA_ARGS__)
+#define NEW_READER_NAMED(text, len)                                                                \
+  SUBSCRIBING(.flags = KMB_SUBSCRIBE_ALL_STREAMS, .from = &(KmbPlace){.position = KMB_FROM_NOW},   \
+              .name = (text), .name_len = (len))
+
 KmbOptions *options_for(const Backend *backend);
 KmbClient *client_for(const Backend *backend);
 uint64_t stream_for(KmbClient *client, const char *name);

@@ -21,7 +21,7 @@ static void watched(KmbClient *client, uint64_t stream_id, uint64_t offset) {
   uint64_t watch = 0;
   size_t count = 0;
   OK(kmb_queue_new(false, &queue, DETAIL));
-  OK(kmb_subscribe(client, stream_id, offset, NULL, &subscription, DETAIL));
+  OK(kmb_subscription_open(client, STREAM_FROM(stream_id, offset), NULL, &subscription, DETAIL));
   OK(kmb_subscription_watch(subscription, queue, 5, &watch, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "watched",
         kmb_subscription_watch(subscription, queue, 6, NULL, DETAIL));
@@ -66,10 +66,10 @@ void test_subscription(const Backend *backend) {
   KmbSubscription *subscription = NULL;
   append_some(client, stream_id, 100);
   EXPECT(KMB_ERR_OFFSET_OUT_OF_RANGE,
-         kmb_subscribe(client, stream_id, 101, NULL, &subscription, DETAIL));
+         kmb_subscription_open(client, STREAM_FROM(stream_id, 101), NULL, &subscription, DETAIL));
   EXPECT(KMB_ERR_STREAM_NOT_FOUND,
-         kmb_subscribe(client, 1u << 30, 0, NULL, &subscription, DETAIL));
-  OK(kmb_subscribe(client, stream_id, 0, NULL, &subscription, DETAIL));
+         kmb_subscription_open(client, STREAM_FROM(1u << 30, 0), NULL, &subscription, DETAIL));
+  OK(kmb_subscription_open(client, STREAM_FROM(stream_id, 0), NULL, &subscription, DETAIL));
   take(subscription, &offset, 100);
   OK(kmb_subscription_next(subscription, 0, &page, DETAIL));
   CHECK(page == NULL);

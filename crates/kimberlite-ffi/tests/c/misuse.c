@@ -28,7 +28,7 @@ static void wrong_handle(Way w, KmbError number, KmbClient *client, KmbSubscript
   KmbPlace place = start;
   all_fail(by_client(w, client), number, "client");
   NAMES(number, "client", kmb_client_acting_for(client, TEXT("u"), NULL, 0, &acting, DETAIL));
-  NAMES(number, "client", kmb_reader_new_filtered(client, 1, 0, NULL, 1, NULL, &reader, DETAIL));
+  NAMES(number, "client", kmb_reader_open(client, 1, RANGE(0, 1), NULL, &reader, DETAIL));
   NAMES(number, "subscription", kmb_subscription_place(subscription, &place, DETAIL));
   NAMES(number, "subscription", commit(w, subscription, &place, DETAIL));
   CHECK(acting == NULL && reader == NULL);
@@ -43,7 +43,7 @@ static void null_outputs(Way w) {
   NULLED("subscription_out", follow(w, &now, NULL, NULL, DETAIL));
   NULLED("subscription_out", open_reader(w, TEXT("n"), 0, NULL, NULL, DETAIL));
   NULLED("list_out", list_readers(w, NULL, DETAIL));
-  NULLED("reader_out", kmb_reader_new_filtered(w.client, 1, 0, NULL, 1, NULL, NULL, DETAIL));
+  NULLED("reader_out", kmb_reader_open(w.client, 1, RANGE(0, 1), NULL, NULL, DETAIL));
 }
 
 static void wrong_handles(Way w) {
@@ -90,13 +90,11 @@ enum { OPERATIONS = 8 };
 static void submit_all(KmbClient *c, KmbQueue *q, uint64_t s, KmbSubscription *reader,
                        uint64_t *ops) {
   KmbStreamPart part = {s, KMB_ANY_OFFSET, 1};
-  OK(kmb_submit_transact(c, q, 0, 0, &part, 1, 0, (const uint8_t *)"x", 1, &one, 0, NULL, 1, ops++,
-                         DETAIL));
-  OK(kmb_submit_read_filtered(c, q, s, 0, NULL, 10, 0, NULL, 1, ops++, DETAIL));
-  OK(kmb_submit_subscribe_filtered(c, q, s, 0, NULL, NULL, 1, ops++, DETAIL));
-  OK(kmb_submit_follow(c, q, &now, NULL, NULL, 1, ops++, DETAIL));
-  OK(kmb_submit_named_reader_open(c, q, TEXT("abandoned"), KMB_FROM_NOW, NULL, NULL, 1, ops++,
-                                  DETAIL));
+  OK(kmb_submit_transact_with(c, q, &part, 1, 0, (const uint8_t *)"x", 1, &one, NULL, NULL, 1, ops++, DETAIL));
+  OK(kmb_submit_stream_read(c, q, s, READING(.max_events = 10, .filter = &(KmbFilter){0}), NULL, 1, ops++, DETAIL));
+  OK(kmb_submit_subscription_open(c, q, SUBSCRIBING(.stream_id = s, .filter = &(KmbFilter){0}), NULL, 1, ops++, DETAIL));
+  OK(kmb_submit_subscription_open(c, q, SUBSCRIBING(.flags = KMB_SUBSCRIBE_ALL_STREAMS, .from = &now), NULL, 1, ops++, DETAIL));
+  OK(kmb_submit_subscription_open(c, q, NEW_READER(TEXT("abandoned")), NULL, 1, ops++, DETAIL));
   OK(kmb_submit_named_reader_commit(reader, q, &start, NULL, 1, ops++, DETAIL));
   OK(kmb_submit_list_readers(c, q, NULL, 1, ops++, DETAIL));
   OK(kmb_submit_delete_reader(c, q, TEXT("nobody"), NULL, 1, ops++, DETAIL));
@@ -109,7 +107,7 @@ void test_abandoned(const Backend *backend) {
   KmbClient *client = client_for(backend);
   uint64_t s = stream_for(client, "abandoned");
   KmbSubscription *reader = NULL;
-  OK(kmb_named_reader_open(client, TEXT("held"), KMB_FROM_NOW, NULL, NULL, &reader, DETAIL));
+  OK(kmb_subscription_open(client, NEW_READER(TEXT("held")), NULL, &reader, DETAIL));
   for (int fate = 0; fate < FATES; fate++) {
     KmbQueue *queue = NULL;
     uint64_t operations[OPERATIONS] = {0};

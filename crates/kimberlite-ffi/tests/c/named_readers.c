@@ -44,7 +44,7 @@ static void keeps_its_place(Way w) {
   EXPECT(KMB_ERR_READER_TAKEN, commit(w, reader, &found[0].after, DETAIL));
   OK(delete_reader(w, NAME, DETAIL));
   OK(kmb_subscription_close(reader, DETAIL));
-  OK(kmb_subscribe(w.client, s, 0, NULL, &plain, DETAIL));
+  OK(kmb_subscription_open(w.client, STREAM_FROM(s, 0), NULL, &plain, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "named reader", commit(w, plain, &(KmbPlace){0}, DETAIL));
   OK(kmb_subscription_close(plain, DETAIL));
 }
@@ -84,8 +84,7 @@ void test_named_readers(const Backend *backend) {
 
 static uint64_t submit_open(KmbClient *client, KmbQueue *queue) {
   uint64_t operation = 0;
-  OK(kmb_submit_named_reader_open(client, queue, NAME, KMB_FROM_NOW, NULL, NULL, 1, &operation,
-                                  DETAIL));
+  OK(kmb_submit_subscription_open(client, queue, NEW_READER(NAME), NULL, 1, &operation, DETAIL));
   return operation;
 }
 

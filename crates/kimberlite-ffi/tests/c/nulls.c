@@ -58,21 +58,21 @@ void test_nulls(const Backend *backend) {
   LAST(KMB_ERR_NULL_POINTER, "result_out",
        kmb_client_query_at_timestamp(c, "SELECT 1", NULL, 0, 1, NULL));
 
-  NULLED("client", kmb_create_stream(NULL, TEXT("n"), 1, NULL, &u, DETAIL));
-  NULLED("name", kmb_create_stream(c, NULL, 1, 1, NULL, &u, DETAIL));
-  NULLED("stream_id_out", kmb_create_stream(c, TEXT("n"), 1, NULL, NULL, DETAIL));
-  NULLED("client", kmb_append(NULL, s, 0, data, 1, lens, 1, NULL, &a, DETAIL));
-  NULLED("data", kmb_append(c, s, 0, NULL, 1, lens, 1, NULL, &a, DETAIL));
-  NULLED("lens", kmb_append(c, s, 0, data, 1, NULL, 1, NULL, &a, DETAIL));
-  NULLED("appended_out", kmb_append(c, s, 0, data, 1, lens, 1, NULL, NULL, DETAIL));
-  NULLED("client", kmb_append_with_key(NULL, 1, 1, s, 0, data, 1, lens, 1, NULL, &a, DETAIL));
-  NULLED("data", kmb_append_with_key(c, 1, 1, s, 0, NULL, 1, lens, 1, NULL, &a, DETAIL));
-  NULLED("lens", kmb_append_with_key(c, 1, 1, s, 0, data, 1, NULL, 1, NULL, &a, DETAIL));
-  NULLED("appended_out", kmb_append_with_key(c, 1, 1, s, 0, data, 1, lens, 1, NULL, NULL, DETAIL));
+  NULLED("client", kmb_stream_create(NULL, TEXT("n"), 1, 0, NULL, &u, DETAIL));
+  NULLED("name", kmb_stream_create(c, NULL, 1, 1, 0, NULL, &u, DETAIL));
+  NULLED("stream_id_out", kmb_stream_create(c, TEXT("n"), 1, 0, NULL, NULL, DETAIL));
+  NULLED("client", kmb_stream_append(NULL, s, data, 1, lens, 1, AT_OFFSET(0), NULL, &a, DETAIL));
+  NULLED("data", kmb_stream_append(c, s, NULL, 1, lens, 1, AT_OFFSET(0), NULL, &a, DETAIL));
+  NULLED("lens", kmb_stream_append(c, s, data, 1, NULL, 1, AT_OFFSET(0), NULL, &a, DETAIL));
+  NULLED("appended_out", kmb_stream_append(c, s, data, 1, lens, 1, AT_OFFSET(0), NULL, NULL, DETAIL));
+  NULLED("client", kmb_stream_append(NULL, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, &a, DETAIL));
+  NULLED("data", kmb_stream_append(c, s, NULL, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, &a, DETAIL));
+  NULLED("lens", kmb_stream_append(c, s, data, 1, NULL, 1, KEYED_AT(1, 1, 0), NULL, &a, DETAIL));
+  NULLED("appended_out", kmb_stream_append(c, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, NULL, DETAIL));
   NULLED("client", kmb_open_producer(NULL, NULL, &u, DETAIL));
   NULLED("producer_id_out", kmb_open_producer(c, NULL, NULL, DETAIL));
-  NULLED("client", kmb_read_page(NULL, s, 0, 1, 0, NULL, &page, DETAIL));
-  NULLED("page_out", kmb_read_page(c, s, 0, 1, 0, NULL, NULL, DETAIL));
+  NULLED("client", kmb_stream_read(NULL, s, RANGE(0, 1), NULL, &page, DETAIL));
+  NULLED("page_out", kmb_stream_read(c, s, RANGE(0, 1), NULL, NULL, DETAIL));
   NULLED("client", kmb_read_into(NULL, s, 0, 1, NULL, hash, 32, &into, DETAIL));
   NULLED("buffer", kmb_read_into(c, s, 0, 1, NULL, NULL, 32, &into, DETAIL));
   NULLED("read_out", kmb_read_into(c, s, 0, 1, NULL, hash, 32, NULL, DETAIL));
@@ -102,14 +102,14 @@ void test_nulls(const Backend *backend) {
   NULLED("client", kmb_delete_tenant(NULL, 9, NULL, DETAIL));
   NULLED("client", kmb_list_tenants(NULL, NULL, &tenants, DETAIL));
   NULLED("list_out", kmb_list_tenants(c, NULL, NULL, DETAIL));
-  NULLED("client", kmb_reader_new(NULL, s, 0, 1, NULL, &reader, DETAIL));
-  NULLED("reader_out", kmb_reader_new(c, s, 0, 1, NULL, NULL, DETAIL));
+  NULLED("client", kmb_reader_open(NULL, s, RANGE(0, 1), NULL, &reader, DETAIL));
+  NULLED("reader_out", kmb_reader_open(c, s, RANGE(0, 1), NULL, NULL, DETAIL));
   NULLED("client", kmb_query_cursor(NULL, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, &cursor, DETAIL));
   NULLED("sql", kmb_query_cursor(c, NULL, 3, NULL, 0, 0, 0, NULL, &cursor, DETAIL));
   NULLED("params", kmb_query_cursor(c, TEXT("SELECT ?"), NULL, 1, 0, 0, NULL, &cursor, DETAIL));
   NULLED("cursor_out", kmb_query_cursor(c, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, NULL, DETAIL));
-  NULLED("client", kmb_subscribe(NULL, s, 0, NULL, &subscription, DETAIL));
-  NULLED("subscription_out", kmb_subscribe(c, s, 0, NULL, NULL, DETAIL));
+  NULLED("client", kmb_subscription_open(NULL, STREAM_FROM(s, 0), NULL, &subscription, DETAIL));
+  NULLED("subscription_out", kmb_subscription_open(c, STREAM_FROM(s, 0), NULL, NULL, DETAIL));
 
   LAST(KMB_ERR_NULL_POINTER, "result", kmb_query_result_get_i64(NULL, 0, 0, &i));
   LAST(KMB_ERR_NULL_POINTER, "result", kmb_query_result_get_string(NULL, 0, 0, &t));
@@ -143,7 +143,7 @@ void test_nulls(const Backend *backend) {
   kmb_query_result_free(r);
 
   /* Without a detail_out the caller gets the error's number alone. */
-  CHECK(kmb_read_page(NULL, s, 0, 1, 0, NULL, &page, NULL) == KMB_ERR_NULL_POINTER);
+  CHECK(kmb_stream_read(NULL, s, RANGE(0, 1), NULL, &page, NULL) == KMB_ERR_NULL_POINTER);
   CHECK(read == NULL && page == NULL && blocks == NULL && streams == NULL && tenants == NULL);
   CHECK(reader == NULL && cursor == NULL && subscription == NULL && t == NULL && d == NULL);
   OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
@@ -168,9 +168,9 @@ void test_submitted_nulls(const Backend *backend) {
   KmbOptions *options = options_for(backend);
   NULLED("queue_out", kmb_queue_new(false, NULL, DETAIL));
   OK(kmb_queue_new(false, &q, DETAIL));
-  OK(kmb_reader_new(c, s, 0, 10, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(c, s, RANGE(0, 10), NULL, &reader, DETAIL));
   OK(kmb_query_cursor(c, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, &cursor, DETAIL));
-  OK(kmb_subscribe(c, s, 0, NULL, &subscription, DETAIL));
+  OK(kmb_subscription_open(c, STREAM_FROM(s, 0), NULL, &subscription, DETAIL));
 
   NULLED("queue", kmb_queue_fd(NULL, &fd, DETAIL));
   NULLED("fd_out", kmb_queue_fd(q, NULL, DETAIL));
@@ -198,25 +198,25 @@ void test_submitted_nulls(const Backend *backend) {
   NULLED("queue", kmb_submit_connect(options, NULL, 1, NULL, DETAIL));
   NULLED("client", kmb_submit_close(NULL, q, 1, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_close(c, NULL, 1, 1, NULL, DETAIL));
-  NULLED("client", kmb_submit_create_stream(NULL, q, TEXT("n"), 1, NULL, 1, NULL, DETAIL));
-  NULLED("queue", kmb_submit_create_stream(c, NULL, TEXT("n"), 1, NULL, 1, NULL, DETAIL));
-  NULLED("name", kmb_submit_create_stream(c, q, NULL, 1, 1, NULL, 1, NULL, DETAIL));
-  NULLED("client", kmb_submit_append(NULL, q, s, 0, data, 1, lens, 1, NULL, 1, NULL, DETAIL));
-  NULLED("queue", kmb_submit_append(c, NULL, s, 0, data, 1, lens, 1, NULL, 1, NULL, DETAIL));
-  NULLED("data", kmb_submit_append(c, q, s, 0, NULL, 1, lens, 1, NULL, 1, NULL, DETAIL));
-  NULLED("lens", kmb_submit_append(c, q, s, 0, data, 1, NULL, 1, NULL, 1, NULL, DETAIL));
+  NULLED("client", kmb_submit_stream_create(NULL, q, TEXT("n"), 1, 0, NULL, 1, NULL, DETAIL));
+  NULLED("queue", kmb_submit_stream_create(c, NULL, TEXT("n"), 1, 0, NULL, 1, NULL, DETAIL));
+  NULLED("name", kmb_submit_stream_create(c, q, NULL, 1, 1, 0, NULL, 1, NULL, DETAIL));
+  NULLED("client", kmb_submit_stream_append(NULL, q, s, data, 1, lens, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
+  NULLED("queue", kmb_submit_stream_append(c, NULL, s, data, 1, lens, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
+  NULLED("data", kmb_submit_stream_append(c, q, s, NULL, 1, lens, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
+  NULLED("lens", kmb_submit_stream_append(c, q, s, data, 1, NULL, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
   NULLED("client", kmb_submit_open_producer(NULL, q, NULL, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_open_producer(c, NULL, NULL, 1, NULL, DETAIL));
   NULLED("client",
-         kmb_submit_append_with_key(NULL, q, 1, 1, s, 0, data, 1, lens, 1, NULL, 1, NULL, DETAIL));
+         kmb_submit_stream_append(NULL, q, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, 1, NULL, DETAIL));
   NULLED("queue",
-         kmb_submit_append_with_key(c, NULL, 1, 1, s, 0, data, 1, lens, 1, NULL, 1, NULL, DETAIL));
+         kmb_submit_stream_append(c, NULL, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, 1, NULL, DETAIL));
   NULLED("data",
-         kmb_submit_append_with_key(c, q, 1, 1, s, 0, NULL, 1, lens, 1, NULL, 1, NULL, DETAIL));
+         kmb_submit_stream_append(c, q, s, NULL, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, 1, NULL, DETAIL));
   NULLED("lens",
-         kmb_submit_append_with_key(c, q, 1, 1, s, 0, data, 1, NULL, 1, NULL, 1, NULL, DETAIL));
-  NULLED("client", kmb_submit_read_page(NULL, q, s, 0, 1, 0, NULL, 1, NULL, DETAIL));
-  NULLED("queue", kmb_submit_read_page(c, NULL, s, 0, 1, 0, NULL, 1, NULL, DETAIL));
+         kmb_submit_stream_append(c, q, s, data, 1, NULL, 1, KEYED_AT(1, 1, 0), NULL, 1, NULL, DETAIL));
+  NULLED("client", kmb_submit_stream_read(NULL, q, s, RANGE(0, 1), NULL, 1, NULL, DETAIL));
+  NULLED("queue", kmb_submit_stream_read(c, NULL, s, RANGE(0, 1), NULL, 1, NULL, DETAIL));
   NULLED("client", kmb_submit_read_blocks(NULL, q, s, 0, 1, 0, NULL, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_read_blocks(c, NULL, s, 0, 1, 0, NULL, 1, NULL, DETAIL));
   NULLED("client", kmb_submit_query(NULL, q, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, 1, NULL, DETAIL));
@@ -234,8 +234,8 @@ void test_submitted_nulls(const Backend *backend) {
   NULLED("queue", kmb_submit_cursor_next(cursor, NULL, 1, NULL, DETAIL));
   NULLED("reader", kmb_submit_reader_next(NULL, q, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_reader_next(reader, NULL, 1, NULL, DETAIL));
-  NULLED("client", kmb_submit_subscribe(NULL, q, s, 0, NULL, 1, NULL, DETAIL));
-  NULLED("queue", kmb_submit_subscribe(c, NULL, s, 0, NULL, 1, NULL, DETAIL));
+  NULLED("client", kmb_submit_subscription_open(NULL, q, STREAM_FROM(s, 0), NULL, 1, NULL, DETAIL));
+  NULLED("queue", kmb_submit_subscription_open(c, NULL, STREAM_FROM(s, 0), NULL, 1, NULL, DETAIL));
   NULLED("subscription", kmb_submit_subscription_next(NULL, q, 0, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_subscription_next(subscription, NULL, 0, 1, NULL, DETAIL));
   NULLED("client", kmb_submit_verify(NULL, q, s, NULL, 1, NULL, DETAIL));
@@ -286,12 +286,12 @@ void test_texts(const Backend *backend) {
   LAST(KMB_ERR_INVALID_UTF8, "params[0]", kmb_client_query(c, "SELECT ?", &text, 1, &r));
   LAST(KMB_ERR_INVALID_UTF8, "sql", kmb_client_query_at(c, BAD_TEXT, NULL, 0, 1, &r));
   LAST(KMB_ERR_INVALID_UTF8, "sql", kmb_client_query_at_timestamp(c, BAD_TEXT, NULL, 0, 1, &r));
-  NOT_UTF8("name", kmb_create_stream(c, TEXT(BAD_TEXT), 1, NULL, &u, DETAIL));
+  NOT_UTF8("name", kmb_stream_create(c, TEXT(BAD_TEXT), 1, 0, NULL, &u, DETAIL));
   NOT_UTF8("name", kmb_stream_by_name(c, TEXT(BAD_TEXT), NULL, &streams, DETAIL));
   NOT_UTF8("name", kmb_genesis_hash(1, 1, TEXT(BAD_TEXT), 1, hash, DETAIL));
   NOT_UTF8("sql", kmb_query(c, TEXT(BAD_TEXT), NULL, 0, 0, 0, NULL, &r, DETAIL));
   NOT_UTF8("sql", kmb_query_cursor(c, TEXT(BAD_TEXT), NULL, 0, 0, 0, NULL, &cursor, DETAIL));
-  NOT_UTF8("name", kmb_submit_create_stream(c, q, TEXT(BAD_TEXT), 1, NULL, 1, NULL, DETAIL));
+  NOT_UTF8("name", kmb_submit_stream_create(c, q, TEXT(BAD_TEXT), 1, 0, NULL, 1, NULL, DETAIL));
   NOT_UTF8("name", kmb_submit_stream_by_name(c, q, TEXT(BAD_TEXT), NULL, 1, NULL, DETAIL));
   NOT_UTF8("sql", kmb_submit_query(c, q, TEXT(BAD_TEXT), NULL, 0, 0, 0, NULL, 1, NULL, DETAIL));
   NOT_UTF8("sql",

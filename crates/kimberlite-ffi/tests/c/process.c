@@ -138,11 +138,11 @@ void test_shutdown(const Backend *backend) {
   KmbCompletion completion;
   size_t count = 0;
   OK(kmb_queue_new(true, &queue, DETAIL));
-  OK(kmb_reader_new(client, stream_id, 0, 1, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, RANGE(0, 1), NULL, &reader, DETAIL));
   OK(kmb_query_cursor(client, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, &cursor, DETAIL));
-  OK(kmb_subscribe(client, stream_id, 0, NULL, &subscription, DETAIL));
+  OK(kmb_subscription_open(client, STREAM_FROM(stream_id, 0), NULL, &subscription, DETAIL));
   OK(kmb_submit_subscription_next(subscription, queue, UINT64_MAX, 1, NULL, DETAIL));
-  OK(kmb_read_page(client, stream_id, 0, 1, 0, NULL, &page, DETAIL));
+  OK(kmb_stream_read(client, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
   OK(kmb_shutdown(CLOSE_TIMEOUT_MS, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_queue_poll(queue, &completion, 1, 0, &count, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_cursor_next(cursor, &result, DETAIL));

@@ -18,7 +18,7 @@ static KmbCompletion done(KmbQueue *queue, uint64_t tag, uint32_t kind, uint64_t
 static void submit_reads(KmbClient *c, KmbQueue *q, uint64_t s) {
   uint64_t op = 0;
   KmbCompletion done_now;
-  OK(kmb_submit_read_page(c, q, s, 1, 5, 0, NULL, 10, &op, DETAIL));
+  OK(kmb_submit_stream_read(c, q, s, RANGE(1, 5), NULL, 10, &op, DETAIL));
   done_now = done(q, 10, KMB_COMPLETION_READ_PAGE, op);
   KmbPage *page = done_now.result;
   CHECK(page->count == 2 && page->first_offset == 1);
@@ -29,7 +29,7 @@ static void submit_reads(KmbClient *c, KmbQueue *q, uint64_t s) {
   CHECK(blocks->end_offset == 3);
   kmb_blocks_free(blocks);
   KmbReader *reader = NULL;
-  OK(kmb_reader_new(c, s, 0, 10, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(c, s, RANGE(0, 10), NULL, &reader, DETAIL));
   OK(kmb_submit_reader_next(reader, q, 12, &op, DETAIL));
   done_now = done(q, 12, KMB_COMPLETION_READER_NEXT, op);
   CHECK(((KmbPage *)done_now.result)->count == 3);
@@ -107,7 +107,7 @@ static void submit_administration(KmbClient *c, KmbQueue *q, uint64_t s) {
 
 static void submit_subscription(KmbClient *c, KmbQueue *q, uint64_t s) {
   uint64_t op = 0;
-  OK(kmb_submit_subscribe(c, q, s, 0, NULL, 40, &op, DETAIL));
+  OK(kmb_submit_subscription_open(c, q, STREAM_FROM(s, 0), NULL, 40, &op, DETAIL));
   KmbSubscription *subscription = done(q, 40, KMB_COMPLETION_SUBSCRIBE, op).result;
   OK(kmb_submit_subscription_next(subscription, q, LONG_TIMEOUT_MS, 41, &op, DETAIL));
   KmbCompletion page = done(q, 41, KMB_COMPLETION_SUBSCRIPTION_NEXT, op);
@@ -118,7 +118,7 @@ static void submit_subscription(KmbClient *c, KmbQueue *q, uint64_t s) {
   kmb_completion_free(&page);
   OK(kmb_subscription_close(subscription, DETAIL));
   /* Freeing the completion closes its subscription. */
-  OK(kmb_submit_subscribe(c, q, s, 0, NULL, 43, &op, DETAIL));
+  OK(kmb_submit_subscription_open(c, q, STREAM_FROM(s, 0), NULL, 43, &op, DETAIL));
   page = done(q, 43, KMB_COMPLETION_SUBSCRIBE, op);
   subscription = page.result;
   kmb_completion_free(&page);
@@ -133,13 +133,13 @@ void test_submit(const Backend *backend) {
   OK(kmb_queue_new(true, &q, DETAIL));
   OK(kmb_submit_connect(options, q, 1, &op, DETAIL));
   KmbClient *c = done(q, 1, KMB_COMPLETION_CONNECT, op).result;
-  OK(kmb_submit_create_stream(c, q, TEXT("submit"), 1, NULL, 2, &op, DETAIL));
+  OK(kmb_submit_stream_create(c, q, TEXT("submit"), 1, 0, NULL, 2, &op, DETAIL));
   uint64_t s = done(q, 2, KMB_COMPLETION_CREATE_STREAM, op).values[0];
 
   const uint32_t lens[] = {1};
   for (uint64_t i = 0; i < 2; i++) {
     uint8_t byte = (uint8_t)i;
-    OK(kmb_submit_append(c, q, s, i, &byte, 1, lens, 1, NULL, 3, &op, DETAIL));
+    OK(kmb_submit_stream_append(c, q, s, &byte, 1, lens, 1, AT_OFFSET(i), NULL, 3, &op, DETAIL));
     CHECK(op > last);
     last = op;
     KmbCompletion appended = done(q, 3, KMB_COMPLETION_APPEND, op);
@@ -148,8 +148,7 @@ void test_submit(const Backend *backend) {
   OK(kmb_submit_open_producer(c, q, NULL, 4, &op, DETAIL));
   uint64_t producer = done(q, 4, KMB_COMPLETION_OPEN_PRODUCER, op).values[0];
   for (int i = 0; i < 2; i++) {
-    OK(kmb_submit_append_with_key(c, q, producer, 1, s, 2, (const uint8_t *)"k", 1, lens, 1, NULL,
-                                  5, &op, DETAIL));
+    OK(kmb_submit_stream_append(c, q, s, (const uint8_t *)"k", 1, lens, 1, KEYED_AT(producer, 1, 2), NULL, 5, &op, DETAIL));
     CHECK(done(q, 5, KMB_COMPLETION_APPEND, op).values[0] == 2);
   }
   submit_reads(c, q, s);
@@ -157,7 +156,7 @@ void test_submit(const Backend *backend) {
   submit_administration(c, q, s);
   submit_subscription(c, q, s);
   /* Any number may be a tag, and operation_out may be NULL. */
-  OK(kmb_submit_read_page(c, q, s, 0, 1, 0, NULL, UINT64_MAX, NULL, DETAIL));
+  OK(kmb_submit_stream_read(c, q, s, RANGE(0, 1), NULL, UINT64_MAX, NULL, DETAIL));
   KmbCompletion untold = completion_of(q, UINT64_MAX);
   kmb_completion_free(&untold);
 
@@ -165,7 +164,7 @@ void test_submit(const Backend *backend) {
   done(q, 6, KMB_COMPLETION_CLOSE, op);
   OK(kmb_submit_close(c, q, CLOSE_TIMEOUT_MS, 7, &op, DETAIL));
   done(q, 7, KMB_COMPLETION_CLOSE, op);
-  EXPECT(KMB_ERR_CLOSED, kmb_submit_read_page(c, q, s, 0, 1, 0, NULL, 8, &op, DETAIL));
+  EXPECT(KMB_ERR_CLOSED, kmb_submit_stream_read(c, q, s, RANGE(0, 1), NULL, 8, &op, DETAIL));
   /* Freeing the completion closes its client. */
   OK(kmb_submit_connect(options, q, 9, &op, DETAIL));
   KmbCompletion unwanted = done(q, 9, KMB_COMPLETION_CONNECT, op);
@@ -205,8 +204,7 @@ void test_queue(const Backend *backend) {
 
   const uint32_t lens[] = {8};
   for (uint64_t i = 0; i < MANY; i++) {
-    OK(kmb_submit_append(client, queue, stream_id, KMB_ANY_OFFSET, (const uint8_t *)&i, 8, lens, 1,
-                         NULL, i, NULL, DETAIL));
+    OK(kmb_submit_stream_append(client, queue, stream_id, (const uint8_t *)&i, 8, lens, 1, NULL, NULL, i, NULL, DETAIL));
   }
   unsigned char seen[MANY] = {0};
   for (size_t total = 0; total < MANY;) {
@@ -241,7 +239,7 @@ void test_polling_caller(const Backend *backend) {
   OK(kmb_queue_new(false, &q, DETAIL));
 
   KmbSubscription *subscription = NULL;
-  OK(kmb_subscribe(c, s, 0, NULL, &subscription, DETAIL));
+  OK(kmb_subscription_open(c, STREAM_FROM(s, 0), NULL, &subscription, DETAIL));
   OK(kmb_submit_subscription_next(subscription, q, LONG_TIMEOUT_MS, 0, &op, DETAIL));
   OK(kmb_queue_poll(q, &taken, 1, 5, &count, DETAIL));
   CHECK(count == 0);
@@ -252,7 +250,7 @@ void test_polling_caller(const Backend *backend) {
   OK(kmb_subscription_close(subscription, DETAIL));
 
   for (uint64_t i = 1; i <= 2 * ROUND; i++) {
-    OK(kmb_submit_append(c, q, s, i, (const uint8_t *)"x", 1, lens, 1, NULL, i, &op, DETAIL));
+    OK(kmb_submit_stream_append(c, q, s, (const uint8_t *)"x", 1, lens, 1, AT_OFFSET(i), NULL, i, &op, DETAIL));
     if (i == 2 * ROUND) OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
     uint64_t timeout_ms = i % ROUND == 0 ? 0 : LONG_TIMEOUT_MS;
     while (kmb_queue_poll(q, &taken, 1, timeout_ms, &count, NULL) == KMB_OK && count == 0) {
@@ -280,7 +278,7 @@ void test_quiet_queue(const Backend *backend) {
   OK(kmb_queue_set_quiet(queue, true, DETAIL));
   for (uint64_t i = 0; i < MANY; i++) {
     /* A read ends within its submission in memory, and later with a server. */
-    OK(kmb_submit_read_page(client, queue, stream_id, 0, 1, 0, NULL, i, NULL, DETAIL));
+    OK(kmb_submit_stream_read(client, queue, stream_id, RANGE(0, 1), NULL, i, NULL, DETAIL));
     OK(kmb_queue_poll(queue, taken, MANY, 0, &count, DETAIL));
     if (count == 0) {
       CHECK(readable(fd, LONG_TIMEOUT_MS));
@@ -355,7 +353,7 @@ static void close_within_callback(const Backend *backend) {
   uint64_t stream_id = stream_for(closing.client, "wake");
   OK(kmb_queue_new(false, &closing.queue, DETAIL));
   OK(kmb_submit_callback(closing.queue, on_wake_close, &closing, DETAIL));
-  OK(kmb_submit_read_page(closing.client, closing.queue, stream_id, 0, 1, 0, NULL, 1, NULL, DETAIL));
+  OK(kmb_submit_stream_read(closing.client, closing.queue, stream_id, RANGE(0, 1), NULL, 1, NULL, DETAIL));
   int finished = 0;
   while (!finished) {
     poll_pause();
@@ -376,7 +374,7 @@ void test_wake(const Backend *backend) {
   OK(kmb_queue_new(false, &woken.queue, DETAIL));
   OK(kmb_submit_callback(woken.queue, on_wake, &woken, DETAIL));
   for (unsigned i = 0; i < 50; i++) {
-    OK(kmb_submit_read_page(client, woken.queue, stream_id, 0, 1, 0, NULL, i, NULL, DETAIL));
+    OK(kmb_submit_stream_read(client, woken.queue, stream_id, RANGE(0, 1), NULL, i, NULL, DETAIL));
   }
   pthread_mutex_lock(&woken.lock);
   while (woken.completed < 50) pthread_cond_wait(&woken.changed, &woken.lock);
@@ -387,12 +385,12 @@ void test_wake(const Backend *backend) {
   OK(kmb_submit_callback(woken.queue, NULL, NULL, DETAIL));
   /* A last call, which finds nothing left to take, may have run until here. */
   unsigned calls = woken.calls;
-  OK(kmb_submit_read_page(client, woken.queue, stream_id, 0, 1, 0, NULL, 77, NULL, DETAIL));
+  OK(kmb_submit_stream_read(client, woken.queue, stream_id, RANGE(0, 1), NULL, 77, NULL, DETAIL));
   KmbCompletion completion = completion_of(woken.queue, 77);
   kmb_completion_free(&completion);
   CHECK(woken.calls == calls);
   /* A new callback is called at once if the queue holds completions. */
-  OK(kmb_submit_read_page(client, woken.queue, stream_id, 0, 1, 0, NULL, 78, NULL, DETAIL));
+  OK(kmb_submit_stream_read(client, woken.queue, stream_id, RANGE(0, 1), NULL, 78, NULL, DETAIL));
   OK(kmb_submit_callback(woken.queue, on_wake, &woken, DETAIL));
   unsigned completed = 0;
   while (completed < 51) {
@@ -418,16 +416,14 @@ static void cancel_appends(KmbClient *client, KmbQueue *queue, uint64_t stream_i
   kmb_stream_list_free(before);
   for (uint64_t i = 0; i < 40; i++) {
     uint64_t op = 0;
-    OK(kmb_submit_append(client, queue, stream_id, KMB_ANY_OFFSET, data, 1, lens, 1, NULL, i, &op,
-                         DETAIL));
+    OK(kmb_submit_stream_append(client, queue, stream_id, data, 1, lens, 1, NULL, NULL, i, &op, DETAIL));
     OK(kmb_cancel(op, DETAIL));
     KmbCompletion ended = completion_of(queue, i);
     CHECK(ended.error == KMB_OK || ended.error == KMB_ERR_CANCELLED);
     if (ended.error == KMB_OK) wanted++;
     if (ended.error == KMB_ERR_CANCELLED && (ended.detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN)) {
       KmbAppended settled;
-      OK(kmb_append_with_key(client, ended.detail->key_producer_id, ended.detail->key_sequence,
-                             stream_id, KMB_ANY_OFFSET, data, 1, lens, 1, NULL, &settled, DETAIL));
+      OK(kmb_stream_append(client, stream_id, data, 1, lens, 1, KEYED(ended.detail->key_producer_id, ended.detail->key_sequence), NULL, &settled, DETAIL));
       wanted++;
     }
     kmb_completion_free(&ended);
@@ -446,7 +442,7 @@ void test_cancel(const Backend *backend) {
   uint64_t op = 0;
   size_t count = 0;
   OK(kmb_queue_new(false, &queue, DETAIL));
-  OK(kmb_subscribe(client, stream_id, 0, NULL, &subscription, DETAIL));
+  OK(kmb_subscription_open(client, STREAM_FROM(stream_id, 0), NULL, &subscription, DETAIL));
   OK(kmb_submit_subscription_next(subscription, queue, UINT64_MAX, 1, &op, DETAIL));
   OK(kmb_cancel(op, DETAIL));
   KmbCompletion cancelled = completion_of(queue, 1);
@@ -494,7 +490,7 @@ void test_close_in_flight(const Backend *backend) {
   size_t count = 0;
   OK(kmb_queue_new(false, &queue, DETAIL));
   for (uint64_t i = 0; i < PENDING; i++) {
-    OK(kmb_subscribe(client, stream_id, 0, NULL, &subscriptions[i], DETAIL));
+    OK(kmb_subscription_open(client, STREAM_FROM(stream_id, 0), NULL, &subscriptions[i], DETAIL));
     OK(kmb_submit_subscription_next(subscriptions[i], queue, UINT64_MAX, i, NULL, DETAIL));
   }
   Waiter waiter;
@@ -526,8 +522,7 @@ typedef struct {
 } Loop;
 
 static void submit_read(const Loop *loop) {
-  OK(kmb_submit_read_page(loop->client, loop->queue, loop->stream_id, 0, 1, 0, NULL, 0, NULL,
-                          DETAIL));
+  OK(kmb_submit_stream_read(loop->client, loop->queue, loop->stream_id, RANGE(0, 1), NULL, 0, NULL, DETAIL));
 }
 
 /* Takes one completion as an event loop does. Returns whether the poll itself produced it. */

@@ -50,52 +50,58 @@ static KmbError awaited(Way way, uint32_t kind, void *out, KmbDetail **detail, K
 
 KmbError transact(Way w, Transaction t, KmbTransacted **out, KmbDetail **detail) {
   const uint8_t *data = (const uint8_t *)t.data;
+  KmbAppendOptions options = *KEYED(t.producer_id, t.sequence);
+  if (t.producer_id == 0 && t.sequence == 0) options.flags = 0;
+  options.attributes = t.attributes;
   if (!w.is_submitted) {
-    return kmb_transact(w.client, t.producer_id, t.sequence, t.parts, t.append_count,
-                        t.unchanged_count, data, t.data_len, t.lens, t.attributes, w.call, out,
-                        detail);
+    return kmb_transact_with(w.client, t.parts, t.append_count, t.unchanged_count, data, t.data_len,
+                             t.lens, &options, w.call, out, detail);
   }
   return awaited(w, KMB_COMPLETION_TRANSACT, out, detail,
-                 kmb_submit_transact(w.client, w.queue, t.producer_id, t.sequence, t.parts,
-                                     t.append_count, t.unchanged_count, data, t.data_len, t.lens,
-                                     t.attributes, w.call, TAG, NULL, detail));
+                 kmb_submit_transact_with(w.client, w.queue, t.parts, t.append_count,
+                                          t.unchanged_count, data, t.data_len, t.lens, &options,
+                                          w.call, TAG, NULL, detail));
 }
 
 KmbError read_filtered(Way w, uint64_t stream_id, uint64_t from, const KmbFilter *filter,
                        uint64_t max_events, KmbPage **out, KmbDetail **detail) {
-  if (!w.is_submitted) {
-    return kmb_read_filtered(w.client, stream_id, from, filter, max_events, 0, w.call, out, detail);
-  }
-  return awaited(w, KMB_COMPLETION_READ_PAGE, out, detail,
-                 kmb_submit_read_filtered(w.client, w.queue, stream_id, from, filter, max_events, 0,
-                                          w.call, TAG, NULL, detail));
+  const KmbReadOptions *options =
+      READING(.from_offset = from, .max_events = max_events, .filter = filter);
+  if (!w.is_submitted) return kmb_stream_read(w.client, stream_id, options, w.call, out, detail);
+  return awaited(
+      w, KMB_COMPLETION_READ_PAGE, out, detail,
+      kmb_submit_stream_read(w.client, w.queue, stream_id, options, w.call, TAG, NULL, detail));
+}
+
+static KmbError subscribe(Way w, const KmbSubscribeOptions *options, KmbSubscription **out,
+                          KmbDetail **detail) {
+  if (!w.is_submitted) return kmb_subscription_open(w.client, options, w.call, out, detail);
+  return awaited(
+      w, KMB_COMPLETION_SUBSCRIBE, out, detail,
+      kmb_submit_subscription_open(w.client, w.queue, options, w.call, TAG, NULL, detail));
 }
 
 KmbError subscribe_filtered(Way w, uint64_t stream_id, uint64_t from, const KmbFilter *filter,
                             KmbSubscription **out, KmbDetail **detail) {
-  if (!w.is_submitted) {
-    return kmb_subscribe_filtered(w.client, stream_id, from, filter, w.call, out, detail);
-  }
-  return awaited(w, KMB_COMPLETION_SUBSCRIBE, out, detail,
-                 kmb_submit_subscribe_filtered(w.client, w.queue, stream_id, from, filter, w.call,
-                                               TAG, NULL, detail));
+  const KmbSubscribeOptions *options =
+      SUBSCRIBING(.stream_id = stream_id, .from_offset = from, .filter = filter);
+  return subscribe(w, options, out, detail);
 }
 
 KmbError follow(Way w, const KmbPlace *from, const KmbFilter *filter, KmbSubscription **out,
                 KmbDetail **detail) {
-  if (!w.is_submitted) return kmb_follow(w.client, from, filter, w.call, out, detail);
-  return awaited(w, KMB_COMPLETION_SUBSCRIBE, out, detail,
-                 kmb_submit_follow(w.client, w.queue, from, filter, w.call, TAG, NULL, detail));
+  const KmbSubscribeOptions *options =
+      SUBSCRIBING(.flags = KMB_SUBSCRIBE_ALL_STREAMS, .from = from, .filter = filter);
+  return subscribe(w, options, out, detail);
 }
 
 KmbError open_reader(Way w, const char *name, size_t name_len, uint64_t from,
                      const KmbFilter *filter, KmbSubscription **out, KmbDetail **detail) {
-  if (!w.is_submitted) {
-    return kmb_named_reader_open(w.client, name, name_len, from, filter, w.call, out, detail);
-  }
-  return awaited(w, KMB_COMPLETION_SUBSCRIBE, out, detail,
-                 kmb_submit_named_reader_open(w.client, w.queue, name, name_len, from, filter,
-                                              w.call, TAG, NULL, detail));
+  const KmbPlace place = {.position = from};
+  const KmbSubscribeOptions *options =
+      SUBSCRIBING(.flags = KMB_SUBSCRIBE_ALL_STREAMS, .from = &place, .filter = filter,
+                  .name = name, .name_len = name_len);
+  return subscribe(w, options, out, detail);
 }
 
 KmbError commit(Way w, KmbSubscription *reader, const KmbPlace *place, KmbDetail **detail) {
@@ -124,8 +130,7 @@ KmbAppended append_typed(KmbClient *client, uint64_t stream_id, const char *lett
   size_t count = strlen(letters);
   snprintf(data, sizeof data, "%s%s", letters, letters);
   for (size_t i = 0; i < sizeof data; i++) lens[i] = 1;
-  OK(kmb_append_events(client, stream_id, KMB_ANY_OFFSET, (const uint8_t *)data, 2 * count, lens,
-                       count, 1u << KMB_ATTRIBUTE_TYPE, NULL, &appended, DETAIL));
+  OK(kmb_stream_append(client, stream_id, (const uint8_t *)data, 2 * count, lens, count, APPENDING(.attributes = 1u << KMB_ATTRIBUTE_TYPE), NULL, &appended, DETAIL));
   return appended;
 }
 

@@ -22,7 +22,7 @@ Way by_queue(Way way, KmbQueue *queue);
 /* A name that the other way does not use; valid until the next call. */
 const char *own_name(Way way, const char *name);
 
-/* The arguments of kmb_transact. */
+/* The arguments of kmb_transact_with. */
 typedef struct {
   const KmbStreamPart *parts;
   size_t append_count, unchanged_count;

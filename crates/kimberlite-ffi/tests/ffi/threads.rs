@@ -47,7 +47,7 @@ fn create_stream(client: Shared<KmbClient>) -> u64 {
     let text = name.as_ptr().cast();
     // SAFETY: the name is as long as told; the client is open.
     let error = unsafe {
-        kmb_create_stream(client.get(), text, name.len(), class, null(), &mut stream, null_mut())
+        kmb_stream_create(client.get(), text, name.len(), class, 0, null(), &mut stream, null_mut())
     };
     assert_eq!(error, OK);
     stream
@@ -59,14 +59,14 @@ fn append(client: Shared<KmbClient>, stream: u64) -> KmbError {
     let mut appended = std::mem::MaybeUninit::uninit();
     // SAFETY: data and lengths fit each other and live until the call returns.
     unsafe {
-        kmb_append(
+        kmb_stream_append(
             client.get(),
             stream,
-            KMB_ANY_OFFSET,
             data.as_ptr(),
             data.len(),
             lens.as_ptr(),
             lens.len(),
+            null(),
             null(),
             appended.as_mut_ptr(),
             null_mut(),
@@ -77,10 +77,12 @@ fn append(client: Shared<KmbClient>, stream: u64) -> KmbError {
 /// How many events a page from this offset has, after a look at every byte.
 fn read(client: Shared<KmbClient>, stream: u64, from: u64) -> (KmbError, usize) {
     let mut page = null_mut();
+    let options =
+        KmbReadOptions { from_offset: from, max_events: 100, ..KmbReadOptions::from_packed(0, []) };
     // SAFETY: the client may be closed, which the call tells; the page is freed once.
     unsafe {
         let error =
-            kmb_read_page(client.get(), stream, from, 100, 0, null(), &mut page, null_mut());
+            kmb_stream_read(client.get(), stream, &raw const options, null(), &mut page, null_mut());
         if error != OK {
             return (error, 0);
         }
@@ -198,15 +200,15 @@ fn submit(client: Shared<KmbClient>, queue: Shared<KmbQueue>, stream: u64) {
     let mut operation = 0;
     // SAFETY: as for an append; what is passed is copied before the call returns.
     let error = unsafe {
-        kmb_submit_append(
+        kmb_submit_stream_append(
             client.get(),
             queue.get(),
             stream,
-            KMB_ANY_OFFSET,
             data.as_ptr(),
             data.len(),
             lens.as_ptr(),
             lens.len(),
+            null(),
             null(),
             7,
             &mut operation,
