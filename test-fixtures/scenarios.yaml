@@ -529,11 +529,11 @@ scenarios:
       - append: {stream: s, events: [e]}
       - append: {stream: s, events: [f, g], types: [x, y], subjects: [p/ü, null], times: [-5000000000, null], save_position: p}
     steps:
-      - read_filtered: {stream: s, with_types: [x], expected_offsets: [0, 2, 5], expected_events: [a, c, f], expected_subjects: [p/1, p/2, p/ü], expected_times: [null, null, -5000000000], expected_next_offset: 7}
+      - read_filtered: {stream: s, with_types: [x], expected_offsets: [0, 2, 5], expected_events: [a, c, f], expected_subjects: [p/1, p/2, p/ü], expected_times: [null, null, -5000000000], expected_resume_offset: 7}
       - read_filtered: {stream: s, with_types: [x, z], with_subjects: [p/2], expected_offsets: [2, 3], expected_streams: [s, s]}
       - read_filtered: {stream: s, with_subjects: [p/ü], expected_events: [f], expected_positions: [$p], expected_acting_for: [null]}
       - read_filtered: {stream: s, with_types: [x], from_offset: 1, max_events: 1, expected_offsets: [2]}
-      - read_filtered: {stream: s, with_types: [X], expected_count: 0, expected_next_offset: 7}
+      - read_filtered: {stream: s, with_types: [X], expected_count: 0, expected_resume_offset: 7}
       - read_all: {stream: s, with_types: [y, z], page_events: 1, expected_offsets: [1, 3, 6], expected_events: [b, d, g]}
       - read_filtered: {stream: s, with_types: [x], from_offset: 8, expected_error: OFFSET_OUT_OF_RANGE}
       - read_filtered: {stream: s, with_types: [""], expected_error: INVALID_ARGUMENT}

@@ -15,8 +15,7 @@ const payments = await client.createStream('payments', DataClass.NonPHI);
 const payment = { data: '{"amount": 100}', subject: 'account/7', eventId: 'payment-17' };
 const first = await client.appendResult(payments, [payment], { idempotent: true });
 const repeat = await client.appendResult(payments, [payment], { idempotent: true });
-assert.deepEqual(repeat, first);
-assert.equal(repeat.repeated, true);
+assert.deepEqual(repeat, { ...first, repeated: true });
 // cut-end
 
 // cut-begin condition

@@ -28,29 +28,29 @@ func TestEveryCallNamesThePerson(t *testing.T) {
 		return kimberlite.AppendKey{ProducerID: producer, Sequence: n}
 	}
 	must(as("ann").Append(ctx, id, batch("a")))
-	must(as("ann").AppendWithKey(ctx, key(1), id, batch("a")))
+	must(as("ann").AppendEvents(ctx, id, newEvents("a"), kimberlite.Key(key(1))))
 	must(as("ann").AppendEvents(ctx, id, events))
 	must(as("ann").Transact(ctx, kimberlite.AppendTo(id, batch("a"))))
-	must(as("ann").TransactWithKey(ctx, key(2), kimberlite.AppendEventsTo(id, events)))
+	must(as("ann").TransactWith(ctx, []kimberlite.Step{kimberlite.AppendEventsTo(id, events)}, kimberlite.Key(key(2))))
 
-	all, options := kimberlite.Filter{}, kimberlite.FollowOptions{}
-	page := must(as("filter").ReadFiltered(ctx, id, all, kimberlite.ReadOptions{}))
+	all, options := kimberlite.Filter{}, kimberlite.SubscribeParams{}
+	page := must(as("filter").ReadWith(ctx, id, kimberlite.ReadParams{Filter: &all}))
 	for i := range 5 {
 		if event := page.Event(i); event.ActingFor() != "ann" || event.Purpose() != "care" {
 			t.Errorf("event %d: %+v", i, event.Attributes.Source)
 		}
 	}
 	must(as("read").Read(ctx, id, kimberlite.ReadOptions{}))
-	for event, err := range as("events").Events(ctx, id, kimberlite.IterOptions{}) {
+	for event, err := range as("events").EventsWith(ctx, id, kimberlite.ReadParams{}) {
 		must(event, err)
 	}
-	for page, err := range as("pages").PagesFiltered(ctx, id, all, kimberlite.IterOptions{}) {
+	for page, err := range as("pages").PagesWith(ctx, id, kimberlite.ReadParams{Filter: &all}) {
 		must(page, err)
 	}
 	must(must(as("subscribe").Subscribe(ctx, id, 0)).Next(ctx))
-	must(must(as("some").SubscribeFiltered(ctx, id, 0, all)).Next(ctx))
-	must(must(as("follow").Follow(ctx, options)).Next(ctx))
-	must(must(as("reader").Reader(ctx, "r", options)).Next(ctx))
+	must(must(as("some").SubscribeWith(ctx, id, kimberlite.SubscribeParams{Filter: &all})).Next(ctx))
+	must(must(as("follow").FollowWith(ctx, options)).Next(ctx))
+	must(must(as("reader").ReaderWith(ctx, "r", options)).Next(ctx))
 	must(kimberlite.QueryAs[[]byte](ctx, as("query"), "SELECT data FROM visits"))
 	batches := kimberlite.QueryOptions{Batches: true}
 	must(kimberlite.CollectRows[[]byte](

@@ -39,7 +39,7 @@ const (
 	RepeatNo Repeat = native.RepeatNo
 	// RepeatYes means that they were already stored.
 	RepeatYes Repeat = native.RepeatYes
-	// RepeatUnknown means that the server is too old to report it.
+	// RepeatUnknown means that the server did not report it.
 	RepeatUnknown Repeat = native.RepeatUnknown
 )
 

@@ -132,7 +132,7 @@ func TestAttributesOutliveABorrowedPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	var subjects []string
-	for event, err := range client.Events(background, id, kimberlite.IterOptions{PageEvents: 10, Borrow: true}) {
+	for event, err := range client.EventsWith(background, id, kimberlite.ReadParams{MaxEvents: 10, Borrow: true}) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -53,7 +53,7 @@ func BenchmarkEvents(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for range b.N {
-		for _, err := range client.Events(background, id, kimberlite.IterOptions{}) {
+		for _, err := range client.EventsWith(background, id, kimberlite.ReadParams{}) {
 			if err != nil {
 				b.Fatal(err)
 			}

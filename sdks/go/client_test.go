@@ -38,6 +38,14 @@ func stream(t testing.TB, client *kimberlite.Client, events ...string) kimberlit
 	return id
 }
 
+func newEvents(events ...string) []kimberlite.NewEvent {
+	all := make([]kimberlite.NewEvent, len(events))
+	for i, event := range events {
+		all[i].Data = []byte(event)
+	}
+	return all
+}
+
 func batch(events ...string) [][]byte {
 	all := make([][]byte, len(events))
 	for i, event := range events {
@@ -60,18 +68,18 @@ func TestReadsWhatWasAppended(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	before := time.Now().Add(-time.Second)
 	id := stream(t, client, "a", "", "ccc")
-	page, err := client.ReadPage(background, id, kimberlite.ReadOptions{MaxEvents: 2})
+	page, err := client.ReadWith(background, id, kimberlite.ReadParams{MaxEvents: 2})
 	if err != nil || texts(page.Events()) != "0:a 1:" || page.Len() != 2 {
 		t.Fatalf("%v %v", page, err)
 	}
-	if page.NextOffset != 2 || page.EndOffset != 3 || page.Position == 0 {
+	if page.ResumeOffset != 2 || page.StreamEndOffset != 3 || page.Position == 0 {
 		t.Errorf("%+v", page)
 	}
 	if at := page.Event(0).Timestamp; at.Before(before) || at.After(time.Now().Add(time.Second)) {
 		t.Errorf("committed at %s", at)
 	}
 	var all []kimberlite.Event
-	for event, err := range client.Events(background, id, kimberlite.IterOptions{PageEvents: 1}) {
+	for event, err := range client.EventsWith(background, id, kimberlite.ReadParams{MaxEvents: 1}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,9 +94,9 @@ func TestReadsWhatWasAppended(t *testing.T) {
 func TestPagesAreBorrowed(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	id := stream(t, client, "a", "bb", "ccc", "d")
-	options := kimberlite.IterOptions{PageEvents: 3, Borrow: true}
+	options := kimberlite.ReadParams{MaxEvents: 3, Borrow: true}
 	var all []string
-	for page, err := range client.Pages(background, id, options) {
+	for page, err := range client.PagesWith(background, id, options) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +106,7 @@ func TestPagesAreBorrowed(t *testing.T) {
 		t.Error(all)
 	}
 	all = nil
-	for event, err := range client.Events(background, id, options) {
+	for event, err := range client.EventsWith(background, id, options) {
 		if errors.Is(err, kimberlite.ErrClosed) {
 			break
 		}
@@ -285,7 +293,7 @@ func TestZeroValuesAreRefused(t *testing.T) {
 		_, verified := client.VerifyLocally(ctx, 1)
 		_, tenants := client.Tenants(ctx)
 		errs := []error{created, appended, read, queried, typed, subscribed, verified, tenants}
-		for _, err := range client.Events(ctx, 1, kimberlite.IterOptions{}) {
+		for _, err := range client.EventsWith(ctx, 1, kimberlite.ReadParams{}) {
 			errs = append(errs, err)
 		}
 		for i, err := range errs {
@@ -399,15 +407,15 @@ func TestKeysSettleAppends(t *testing.T) {
 		t.Fatal(err)
 	}
 	key := kimberlite.AppendKey{ProducerID: producer, Sequence: 1}
-	first, err := client.AppendWithKey(background, key, id, batch("a"))
+	first, err := client.AppendEvents(background, id, newEvents("a"), kimberlite.Key(key))
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := client.AppendWithKey(background, key, id, batch("a"))
+	again, err := client.AppendEvents(background, id, newEvents("a"), kimberlite.Key(key))
 	if err != nil || again != first {
 		t.Errorf("%+v and %+v, %v", first, again, err)
 	}
-	_, err = client.AppendWithKey(background, key, id, batch("b"))
+	_, err = client.AppendEvents(background, id, newEvents("b"), kimberlite.Key(key))
 	if !errors.Is(err, kimberlite.ErrInvalidArgument) {
 		t.Errorf("other events under the same key returned %v", err)
 	}

@@ -28,13 +28,13 @@ func mixed(t *testing.T, client *kimberlite.Client) kimberlite.StreamID {
 func TestFilteredPagesKeepTheirOffsets(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	id := mixed(t, client)
-	page := must(client.ReadFiltered(background, id, yes, kimberlite.ReadOptions{}))
-	if got := texts(page.Events()); got != "1:y 3:y 4:y" || page.NextOffset != 6 {
-		t.Errorf("%s, then %d", got, page.NextOffset)
+	page := must(client.ReadWith(background, id, kimberlite.ReadParams{Filter: &yes}))
+	if got := texts(page.Events()); got != "1:y 3:y 4:y" || page.ResumeOffset != 6 {
+		t.Errorf("%s, then %d", got, page.ResumeOffset)
 	}
 	var kept []kimberlite.Event
-	borrow := kimberlite.IterOptions{Borrow: true, PageEvents: 2}
-	for event, err := range client.EventsFiltered(background, id, yes, borrow) {
+	borrow := kimberlite.ReadParams{Borrow: true, MaxEvents: 2, Filter: &yes}
+	for event, err := range client.EventsWith(background, id, borrow) {
 		event.Data = nil
 		kept = append(kept, must(event, err))
 	}
@@ -51,7 +51,7 @@ func TestFilteredPagesKeepTheirOffsets(t *testing.T) {
 func TestThePlaceIsAfterWhatWasDelivered(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	id := mixed(t, client)
-	follower := must(client.Follow(background, kimberlite.FollowOptions{Types: yes.Types}))
+	follower := must(client.FollowWith(background, kimberlite.SubscribeParams{Filter: &yes}))
 	ended, cancel := context.WithCancel(background)
 	cancel()
 	expect := func(s *kimberlite.Subscription, offset kimberlite.Offset) {
@@ -98,28 +98,28 @@ func TestBadFiltersAndTransactions(t *testing.T) {
 	client, ctx := kimberlitetest.Open(t), background
 	id := stream(t, client, "a")
 	second := func(_ any, err error) error { return err }
-	follow := func(o kimberlite.FollowOptions) error { return second(client.Follow(ctx, o)) }
+	follow := func(o kimberlite.SubscribeParams) error { return second(client.FollowWith(ctx, o)) }
 	none, step := kimberlite.Filter{Types: []string{}}, kimberlite.AppendTo(id, batch("b"))
 	var iterated error
-	for _, err := range client.EventsFiltered(ctx, id, none, kimberlite.IterOptions{}) {
+	for _, err := range client.EventsWith(ctx, id, kimberlite.ReadParams{Filter: &none}) {
 		iterated = err
 	}
-	reader := must(client.Reader(ctx, "r", kimberlite.FollowOptions{}))
-	within := kimberlite.FollowOptions{From: kimberlite.Place{Offset: 1}}
+	reader := must(client.ReaderWith(ctx, "r", kimberlite.SubscribeParams{}))
+	within := kimberlite.SubscribeParams{From: kimberlite.Place{Offset: 1}}
 	last := kimberlite.AppendTo(id, batch("b"), kimberlite.ExpectedOffset(math.MaxUint64))
-	classes := func(list ...kimberlite.DataClass) kimberlite.FollowOptions {
-		return kimberlite.FollowOptions{DataClasses: append([]kimberlite.DataClass{}, list...)}
+	classes := func(list ...kimberlite.DataClass) kimberlite.SubscribeParams {
+		return kimberlite.SubscribeParams{DataClasses: append([]kimberlite.DataClass{}, list...)}
 	}
 	for code, cases := range map[kimberlite.ErrorCode]map[string]error{
 		kimberlite.ErrInvalidArgument: {
-			"Types":           second(client.ReadFiltered(ctx, id, none, kimberlite.ReadOptions{})),
-			"Types is":        second(client.SubscribeFiltered(ctx, id, 0, none)),
+			"Types":           second(client.ReadWith(ctx, id, kimberlite.ReadParams{Filter: &none})),
+			"Types is":        second(client.SubscribeWith(ctx, id, kimberlite.SubscribeParams{Filter: &none})),
 			"Types is empty":  iterated,
-			"Subjects":        follow(kimberlite.FollowOptions{Subjects: []string{}}),
+			"Subjects":        follow(kimberlite.SubscribeParams{Filter: &kimberlite.Filter{Subjects: []string{}}}),
 			"DataClasses":     follow(classes()),
-			"From":            second(client.Reader(ctx, "other", within)),
+			"From":            second(client.ReaderWith(ctx, "other", within)),
 			"source":          reader.Commit(ctx, kimberlite.Event{}),
-			"key.ProducerID":  second(client.TransactWithKey(ctx, kimberlite.AppendKey{}, step)),
+			"key.ProducerID":  second(client.TransactWith(ctx, []kimberlite.Step{step}, kimberlite.Key(kimberlite.AppendKey{}))),
 			"expected offset": second(client.Transact(ctx, last)),
 			"":                second(client.Transact(ctx, step, kimberlite.Step{})),
 		},
@@ -127,7 +127,7 @@ func TestBadFiltersAndTransactions(t *testing.T) {
 			"data_classes": follow(classes(9)), "DataClasses[0]": follow(classes(200)),
 		},
 		kimberlite.ErrInvalidUTF8: {
-			"filter": follow(kimberlite.FollowOptions{Prefix: "\xff"}),
+			"filter": follow(kimberlite.SubscribeParams{Prefix: "\xff"}),
 			"user":   second(client.ActingFor("\xff", "")),
 		},
 		kimberlite.ErrClosed: {

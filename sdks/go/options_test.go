@@ -14,14 +14,8 @@ import (
 	"github.com/kimberlitedb/kimberlite-go/kimberlitetest"
 )
 
-// Unkeyed literals of released structs keep compiling, and append options remain comparable.
-var _ = []any{
-	kimberlite.ReadOptions{0, 1, 2, 3, true},
-	kimberlite.IterOptions{0, 1, true},
-	kimberlite.FollowOptions{kimberlite.Place{1, 2, 3}, "", nil, nil, nil},
-	kimberlite.Filter{nil, nil},
-	map[kimberlite.AppendOption]bool{},
-}
+// Append options are comparable.
+var _ = map[kimberlite.AppendOption]bool{}
 
 // An option that does not apply is rejected rather than ignored.
 func TestMisplacedOptionsAreRejected(t *testing.T) {

@@ -20,10 +20,6 @@ type Page struct {
 	ResumeOffset Offset
 	// StreamEndOffset is the stream's next offset at the time of the read.
 	StreamEndOffset Offset
-	// NextOffset is the deprecated name of [Page.ResumeOffset].
-	NextOffset Offset
-	// EndOffset is the deprecated name of [Page.StreamEndOffset].
-	EndOffset Offset
 	// Position is the position that the page reflects.
 	Position Position
 
@@ -147,8 +143,6 @@ func viewed(address uintptr, hasOrigins bool) (page Page, err error) {
 		FirstOffset:     Offset(from.FirstOffset),
 		ResumeOffset:    Offset(from.NextOffset),
 		StreamEndOffset: Offset(from.EndOffset),
-		NextOffset:      Offset(from.NextOffset),
-		EndOffset:       Offset(from.EndOffset),
 		Position:        Position(from.Position),
 		data:            native.Slice[byte](from.Data, from.DataLen),
 		ends:            native.Slice[uint32](from.Ends, from.Count),

@@ -113,15 +113,11 @@ func (r *readRequest) pinned(pinner *runtime.Pinner) *native.ReadOptions {
 // that was acknowledged before it began. It returns [ErrOffsetOutOfRange] if the offset is beyond
 // the end. To read more than one page, use [Client.EventsWith].
 func (c *Client) Read(ctx context.Context, stream StreamID, options ReadOptions) ([]Event, error) {
-	page, err := c.ReadWith(ctx, stream, options.params(nil))
+	page, err := c.ReadWith(ctx, stream, ReadParams{
+		FromOffset: options.FromOffset, MaxEvents: options.MaxEvents, MaxBytes: options.MaxBytes,
+		MinPosition: options.MinPosition, Stale: options.Stale,
+	})
 	return page.Events(), err
-}
-
-func (o ReadOptions) params(filter *Filter) ReadParams {
-	return ReadParams{
-		FromOffset: o.FromOffset, MaxEvents: o.MaxEvents, MaxBytes: o.MaxBytes,
-		MinPosition: o.MinPosition, Stale: o.Stale, Filter: filter,
-	}
 }
 
 // ReadWith reads one page, like [Client.Read]. The page is empty only if no matching event remains.

@@ -15,7 +15,7 @@ import (
 func Ptr[T any](value T) *T { return &value }
 
 // record is the encoded arguments or result of an administrative call. Results are read in order;
-// fields that an older library lacks are zero.
+// fields that the library lacks are zero.
 type record []byte
 
 func (r *record) put(name string, kind byte, number uint64) {

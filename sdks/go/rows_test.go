@@ -228,7 +228,7 @@ func TestRowsReturnTheirError(t *testing.T) {
 func TestQueriesSeeThePast(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	id := stream(t, client)
-	first, err := client.AppendResult(background, id, batch("a"))
+	first, err := client.AppendEvents(background, id, newEvents("a"))
 	if err != nil {
 		t.Fatal(err)
 	}

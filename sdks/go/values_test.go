@@ -46,7 +46,7 @@ func refused[T any](t *testing.T, client *kimberlite.Client, word, statement str
 func TestTimesMeanTheSameMoment(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	id := stream(t, client)
-	appended, err := client.AppendResult(background, id, batch("a"))
+	appended, err := client.AppendEvents(background, id, newEvents("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -175,7 +175,7 @@ func TestRowsInJSON(t *testing.T) {
 func TestEventsInJSON(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	id := stream(t, client, `{"patient": 7}`, "\x00\xff")
-	page, err := client.ReadPage(background, id, kimberlite.ReadOptions{})
+	page, err := client.ReadWith(background, id, kimberlite.ReadParams{})
 	if err != nil {
 		t.Fatal(err)
 	}

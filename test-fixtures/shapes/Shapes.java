@@ -6,7 +6,6 @@ import java.util.List;
 class Shapes {
     static long lastComponent(Object value) {
         return switch (value) {
-            // A record has one pattern, which is that of commit c4f462cc.
             case ExpireResult(var a, var b, var c, var d, var e, var f, var g, long deleted) ->
                     deleted;
             case ProvenEvent(
@@ -31,12 +30,11 @@ class Shapes {
     public static void main(String[] arguments) {
         var id = new StreamId(1);
         var data = new byte[0];
-        // The constructors of commit 792be703 leave the added components zero.
-        var expired = new ExpireResult(1, 2, 3, List.of(), true, List.of(), 4);
+        var expired = new ExpireResult(1, 2, 3, List.of(), true, List.of(), 4, 5);
         var proven =
-                new ProvenEvent(1, id, "s", 2, 3, data, "", "", "", "", "", "", "", "", true, 4);
-        var newer = new ExpireResult(1, 2, 3, List.of(), true, List.of(), 4, 5);
-        if (lastComponent(expired) + lastComponent(proven) != 0 || lastComponent(newer) != 5) {
+                new ProvenEvent(
+                        1, id, "s", 2, 3, data, "", "", "", "", "", "", "", "", true, 4, 5, 6);
+        if (lastComponent(expired) != 5 || lastComponent(proven) != 6) {
             throw new AssertionError("a component has moved");
         }
         System.out.println("the shapes are unchanged");

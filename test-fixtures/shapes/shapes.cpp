@@ -7,19 +7,9 @@ using namespace kimberlite;
 using namespace std::chrono_literals;
 
 static void options() {
-  // Commit 792be703 has the timeout in the tenth place, and c4f462cc has delete_empty there.
-  const SetPolicyOptions older{{}, "a/", 1h, false, false, {}, false, false, true, 5s};
-  assert(older.replace && !older.delete_empty && older.timeout == 5s);
-  const SetPolicyOptions untimed{{}, {}, {}, false, false, {}, false, false, true, std::nullopt};
-  assert(!untimed.delete_empty && !untimed.timeout);
-  SetPolicyOptions newer{{}, "a/", 1h, false, false, {}, false, false, false, true, 5s};
-  assert(newer.delete_empty == true && newer.timeout == 5s);
-  bool *flag = &newer.delete_empty;
-  *flag = false;
-  assert(!newer.delete_empty);
-  newer.delete_empty |= true;
+  const SetPolicyOptions policy{{}, "a/", 1h, false, false, {}, false, false, false, true, 5s};
   const auto &[stream, prefix, keep, locked, dry, after, whole, pack, replace, empty, timeout] =
-      newer;
+      policy;
   assert(empty && timeout == 5s);
   const SetPolicyOptions named{.delete_empty = true, .timeout = 5s};
   assert(named.delete_empty && named.timeout == 5s);
@@ -30,11 +20,9 @@ static void options() {
 }
 
 static void results() {
-  // Initializers can omit what c4f462cc added. Structured bindings have only that commit's size.
-  const ExpireResult older{1, 2, 3, {}, true, {}, 4};
-  const ExpireResult newer{1, 2, 3, {}, true, {}, 4, 5};
-  const auto [expired, bytes, kept, ranges, truncated, readers, position, deleted] = newer;
-  assert(older.position == 4 && older.deleted_streams == 0 && position == 4 && deleted == 5);
+  const ExpireResult result{1, 2, 3, {}, true, {}, 4, 5};
+  const auto [expired, bytes, kept, ranges, truncated, readers, position, deleted] = result;
+  assert(position == 4 && deleted == 5);
 
   const ProvenEvent proven{1,  StreamId{2}, "s", 3,  {}, "d", "",   "",
                            "", "",          "",  "", "", "",  true, 4};

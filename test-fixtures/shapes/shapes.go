@@ -18,8 +18,6 @@ var _ = []any{
 	k.Column{"", ""},
 	k.Event{1, now, nil, nil},
 	k.Filter{nil, nil},
-	k.FollowOptions{k.Place{1, 2, 3}, "", nil, nil, nil},
-	k.IterOptions{1, 2, true},
 	k.NewEvent{nil, "", "", "", now, ""},
 	k.QueryOptions{k.Moment{}, 1, true, true},
 	k.ReadOptions{1, 2, 3, 4, true},

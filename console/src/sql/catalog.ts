@@ -1,7 +1,6 @@
 /** The tables that the user can query. They are searched on the server, as there can be many. */
 
 import { SQLite } from '@codemirror/lang-sql';
-import { QuerySyntaxError } from '@kimberlite/wasm';
 import type { Session } from '../auth/session.js';
 import type { Rights } from '../server.js';
 import { IS_READABLE } from '../streams/reads.js';
@@ -59,11 +58,7 @@ export async function findTables(
   const find = (sql: string): Promise<TableName[]> =>
     client.query<TableName>(sql, [search], { signal });
   const [views, streams] = await Promise.all([
-    find(VIEWS).catch((error: unknown) => {
-      // During an upgrade, the leader may not have views yet.
-      if (error instanceof QuerySyntaxError) return [];
-      throw error;
-    }),
+    find(VIEWS),
     rights.may.read ? find(STREAMS) : [],
   ]);
   const system = Object.entries(REQUIRED_RIGHTS)

@@ -1,11 +1,6 @@
 /** Erasure in three steps: a dry run, a typed confirmation and the receipt. */
 
-import {
-  type Client,
-  type EraseSubjectsOptions,
-  type ErasureOutcome,
-  VersionMismatchError,
-} from '@kimberlite/wasm';
+import type { EraseSubjectsOptions, ErasureOutcome } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
@@ -20,24 +15,6 @@ import { SaveAccessReport } from './access.js';
 
 type Options = Pick<EraseSubjectsOptions, 'dryRun' | 'signal'>;
 
-async function fileRequest(
-  client: Client,
-  reference: string,
-  subjects: readonly string[],
-  given: Options,
-): Promise<ErasureOutcome> {
-  const options = { timeoutMs: TIMEOUT_MS, ...given };
-  try {
-    return await client.eraseSubjects(reference, subjects, options);
-  } catch (error) {
-    // A cluster that still has an older member can erase a single subject.
-    const subject = subjects.length === 1 ? subjects[0] : undefined;
-    if (!(error instanceof VersionMismatchError) || subject === undefined) throw error;
-    const receipt = await client.eraseSubject(reference, subject, options);
-    return { receipt, subjects: [], heldMentions: [], newEvents: 0, unconfirmed: 0 };
-  }
-}
-
 export function Erasure({ subjects }: { subjects: readonly string[] }): VNode {
   const { client } = useSession();
   const [reference, setReference] = useState('');
@@ -49,7 +26,8 @@ export function Erasure({ subjects }: { subjects: readonly string[] }): VNode {
     setTyped('');
     setReference(value);
   };
-  const erase = (options: Options) => fileRequest(client, reference, subjects, options);
+  const erase = (options: Options) =>
+    client.eraseSubjects(reference, subjects, { timeoutMs: TIMEOUT_MS, ...options });
   if (erasure.value) return <Receipt reference={reference} outcome={erasure.value} />;
   return (
     <>

@@ -159,12 +159,7 @@ fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
         "transact" => transact(client, a)?,
         "read" => {
             let page = client.read_with(a["stream"].stream(), &read_options(a)?, options)?;
-            json!([
-                stored(&page, a),
-                page.next_offset(),
-                page.resume_offset(),
-                page.stream_end_offset()
-            ])
+            json!([stored(&page, a), page.resume_offset(), page.stream_end_offset()])
         }
         "read_all" => {
             let pages = client.pages_with(a["stream"].stream(), read_options(a)?);

@@ -229,14 +229,9 @@ impl World {
                 Packed::new(&mut self.arena, count, input);
             self.called(|detail| unsafe {
                 let out = slot.pointer();
-                match first % 2 {
-                    0 => kmb_to_cloud_events(
-                        data, len, lens, count, set, first, source, source_len, out, detail,
-                    ),
-                    _ => kmb_to_cloud_events_at(
-                        data, len, lens, count, set, first, !first, source, source_len, out, detail,
-                    ),
-                }
+                kmb_to_cloud_events_at(
+                    data, len, lens, count, set, first, !first, source, source_len, out, detail,
+                )
             })
         } else {
             let (json, len) = self.arena.text(input, CLOUD_EVENTS);

@@ -269,7 +269,7 @@ Binding kfdw_append_condition(Statement *statement, Condition *condition, ExprCo
   } else {
     kfdw_bind_integer(statement, 0);
   }
-  // The mark makes the audit trail's record of the value erasable. Earlier servers ignore it.
+  // The mark makes the audit trail's record of the value erasable.
   const char *param = is_found ? "?/*found*/" : "?";
   appendStringInfo(sql, " %s %s ", keyword, condition->target);
   if (!condition->is_exact) {

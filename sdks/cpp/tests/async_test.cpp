@@ -35,8 +35,8 @@ using kimberlite::ErrorCode;
 class AsyncTest : public testing::Test {
  protected:
   /// Options of a read that waits for a position that is never reached.
-  static kimberlite::ReadOptions endless() {
-    kimberlite::ReadOptions options;
+  static kimberlite::PageOptions endless() {
+    kimberlite::PageOptions options;
     options.min_position = std::uint64_t{1} << 40;
     options.timeout = 10min;
     return options;
@@ -173,7 +173,7 @@ TEST_F(AsyncTest, ThreadsShareAClient) {
       try {
         for (;;) {
           const auto appended = client.append(stream, {"a", "b"});
-          kimberlite::ReadOptions options;
+          kimberlite::PageOptions options;
           options.from_offset = appended.first_offset;
           if (client.read(stream, options).empty()) {
             break;

@@ -65,7 +65,7 @@ TEST_F(AttributesTest, MixesWithPlainEvents) {
   auto async = kimberlite::AsyncClient::of(client);
   async.append(stream, {NewEvent{"x", "async"}}, {4}).get();
   const kimberlite::AppendKey key{client.open_producer(), 1};
-  async.append_with_key(key, stream, std::vector<NewEvent>{{"y", ""}, {"z", "key"}}).get();
+  async.append(stream, std::vector<NewEvent>{{"y", ""}, {"z", "key"}}, {std::nullopt, key}).get();
   EXPECT_THAT(typed(async.read(stream).get()),
               ElementsAre("a:none", "n:t", "b:none", "s:none", "x:async", "y:none", "z:key"));
 }

@@ -72,7 +72,7 @@ TEST_F(ClientTest, AppendsTextAndBytes) {
     batch.add(text);
     client.append(stream, batch);
   }
-  kimberlite::ReadOptions options;
+  kimberlite::PageOptions options;
   options.from_offset = 3;
   EXPECT_THAT(texts(client.read(stream, options)), ElementsAre("3:d", "4:", std::string("5:e\0", 4),
                                                                "6:f", "7:g", "8:h", "9:i", "10:j"));
@@ -80,15 +80,15 @@ TEST_F(ClientTest, AppendsTextAndBytes) {
 
 // A page also has its events as columns, and outlives its client.
 TEST_F(ClientTest, PagesOutliveTheirClient) {
-  kimberlite::ReadOptions options;
+  kimberlite::PageOptions options;
   options.max_events = 2;
   kimberlite::Page page = client.read(stream, options);
   client.close();
   EXPECT_EQ(page.size(), 2U);
   EXPECT_EQ(page.data(), R"({"n": 1}{"n": 2})");
   EXPECT_EQ(page.lengths()[1], 8U);
-  EXPECT_EQ(page.next_offset(), 2U);
-  EXPECT_EQ(page.end_offset(), 3U);
+  EXPECT_EQ(page.resume_offset(), 2U);
+  EXPECT_EQ(page.stream_end_offset(), 3U);
   EXPECT_EQ(page[1].timestamp, first.timestamp);
   page.drop_front(1);
   EXPECT_THAT(texts(page), ElementsAre("1:{\"n\": 2}"));
@@ -114,7 +114,7 @@ TEST_F(ClientTest, LoopsContinueWhereTheyStopped) {
 
 // A subscription delivers existing events, then new ones, and nothing if none arrive in time.
 TEST_F(ClientTest, SubscriptionsFollow) {
-  auto subscription = client.subscribe(stream, 2);
+  auto subscription = client.subscribe(stream, {2});
   EXPECT_THAT(texts(*subscription.next()), ElementsAre("2:c"));
   EXPECT_EQ(subscription.next(1ms), std::nullopt);
   std::thread writer([this] { client.append(stream, {"d"}); });
@@ -225,8 +225,8 @@ TEST_F(ClientTest, ExpectedOffsetsAreChecked) {
 // A key makes an append repeatable.
 TEST_F(ClientTest, AppendsWithAKeyHappenOnce) {
   const kimberlite::AppendKey key{client.open_producer(), 1};
-  const auto once = client.append_with_key(key, stream, {"d"});
-  EXPECT_EQ(client.append_with_key(key, stream, {"d"}).first_offset, once.first_offset);
+  const auto once = client.append(stream, {"d"}, {std::nullopt, key});
+  EXPECT_EQ(client.append(stream, {"d"}, {std::nullopt, key}).first_offset, once.first_offset);
   EXPECT_EQ(client.stream_info(stream).next_offset, 4U);
 }
 
@@ -305,7 +305,7 @@ static_assert(
 
 // A deadline reaches the library, also one that has already passed.
 TEST_F(ClientTest, DeadlinesEndCalls) {
-  kimberlite::ReadOptions options;
+  kimberlite::PageOptions options;
   options.min_position = 1U << 30;
   for (const auto timeout : {20ms, 0ms, -5ms}) {
     options.timeout = timeout;

@@ -1,4 +1,4 @@
-// Tests of the options structs, the overloads that they supersede, retries and stored values.
+// Tests of the options structs, retries and stored values.
 
 #include <gtest/gtest.h>
 
@@ -106,22 +106,19 @@ TEST_F(OptionsTest, NamesSelectStreams) {
   EXPECT_THROW(async.append_named("missing", {"a"}).get(), kimberlite::StreamNotFoundError);
 }
 
-// Released initializers are still constant expressions, and braced lists keep their meaning.
-TEST_F(OptionsTest, ReleasedInitializersCompile) {
-  constexpr kimberlite::AppendOptions empty{0, 1min};
-  constexpr kimberlite::ReadOptions second{1, 1, 0, 0, false, 1min};
-  constexpr kimberlite::IterationOptions single{0, 1, 1min};
+// Braced lists select the intended overload and members.
+TEST_F(OptionsTest, BracedOptionsCompile) {
   EXPECT_EQ(client.create_stream("S", kimberlite::DataClass::NonPHI, {1min}), stream);
   EXPECT_EQ(async.create_stream("S", kimberlite::DataClass::NonPHI, {}).get(), stream);
-  client.append(stream, {"a"}, empty);
+  client.append(stream, {"a"}, {0});
   client.append(stream, {"b"}, {});
   client.transact({{stream, {"c"}}}, {}, {std::nullopt});
   EXPECT_EQ(async.append(stream, {"d"}, {1}).wait().error().stream_id(), stream);
-  EXPECT_EQ(client.read(stream, second).data(), "b");
+  EXPECT_EQ(client.read(stream, {1, 1}).data(), "b");
   EXPECT_EQ(client.read(stream, {}).size(), 3U);
-  EXPECT_EQ(client.events(stream, single).next().value().data(), "a");
+  EXPECT_EQ(client.events(stream, {0, 1}).next().value().data(), "a");
   EXPECT_EQ(client.subscribe(stream, {}).place().offset, 0U);
-  EXPECT_EQ(client.subscribe(stream, 2, {1min}).next().value().data(), "c");
+  EXPECT_EQ(client.subscribe(stream, {2}).next().value().data(), "c");
 #if __cplusplus >= 202002L
   EXPECT_EQ(client.read(stream, {.from_offset = 2}).data(), "c");
   EXPECT_EQ(client.read(stream, {.max_events = 1, .backwards = true}).data(), "c");

@@ -205,7 +205,7 @@ Json call_client(Client &client, const std::string &op, const Json &a) {
   }
   if (op == "read") {
     const kimberlite::Page page = client.read(stream(a["stream"]), page_options(a));
-    return row(each(page, [&](const Event &event) { return stored(event, a); }), page.next_offset(),
+    return row(each(page, [&](const Event &event) { return stored(event, a); }),
                page.resume_offset(), page.stream_end_offset());
   }
   if (op == "read_all") {

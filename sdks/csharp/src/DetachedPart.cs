@@ -14,6 +14,8 @@ namespace Kimberlite.Client
         {
             CommittedNs = part?.TimestampNs(index) ?? 0;
             Bytes = part?.Data(index) ?? default;
+            OwnSource = part?.Source(index) ?? new Source();
+            OwnPosition = part?.Position(index);
             for (uint attribute = 0; attribute < values.Length; attribute++)
             {
                 values[attribute] = part?.Value(attribute, index).ToArray();
@@ -24,6 +26,10 @@ namespace Kimberlite.Client
 
         internal ReadOnlyMemory<byte> Bytes { get; set; }
 
+        internal Source OwnSource { get; set; }
+
+        internal long? OwnPosition { get; set; }
+
         internal void SetText(uint attribute, string? text) =>
             values[attribute] = Text.Utf8(text ?? "", "an attribute");
 
@@ -33,6 +39,10 @@ namespace Kimberlite.Client
             BinaryPrimitives.WriteInt64LittleEndian(value, timeNs ?? 0);
             values[Abi.AttributeTime] = timeNs == null ? null : value;
         }
+
+        internal override Source? Source(int index) => OwnSource;
+
+        internal override long? Position(int index) => OwnPosition;
 
         internal override long TimestampNs(int index) => CommittedNs;
 

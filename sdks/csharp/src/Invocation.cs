@@ -100,7 +100,7 @@ namespace Kimberlite.Client
         }
     }
 
-    /// <summary>Reads a result's fields in order. Those that an older library lacks are zero or
+    /// <summary>Reads a result's fields in order. Those that the library lacks are zero or
     /// empty.</summary>
     internal sealed class RecordReader
     {

@@ -3,9 +3,13 @@ using System;
 namespace Kimberlite.Client
 {
     /// <summary>A stream and a writer, which many events share.</summary>
-    internal sealed class Source
+    internal sealed record Source
     {
         private const int Texts = 4;
+
+        internal Source()
+        {
+        }
 
         internal unsafe Source(in KmbOrigins origins, int number)
         {
@@ -16,15 +20,15 @@ namespace Kimberlite.Client
             Purpose = TextOf(origins, (number * Texts) + 3);
         }
 
-        internal StreamId StreamId { get; }
+        internal StreamId? StreamId { get; init; }
 
-        internal string? Stream { get; }
+        internal string? Stream { get; init; }
 
-        internal string? WrittenBy { get; }
+        internal string? WrittenBy { get; init; }
 
-        internal string? ActingFor { get; }
+        internal string? ActingFor { get; init; }
 
-        internal string? Purpose { get; }
+        internal string? Purpose { get; init; }
 
         private static unsafe string? TextOf(in KmbOrigins origins, int at)
         {

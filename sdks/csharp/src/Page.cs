@@ -2,7 +2,6 @@ using System;
 using System.Buffers.Binary;
 using System.Collections;
 using System.Collections.Generic;
-using System.ComponentModel;
 using System.Runtime.Serialization;
 using System.Text;
 #if NETCOREAPP
@@ -16,8 +15,7 @@ namespace Kimberlite.Client
     /// <remarks>It refers to memory shared with other events, up to 80 KB. To keep an event for a
     /// long time, keep a copy of its data, <c>Data.ToArray()</c>, or <see cref="ToNewEvent"/>. Its
     /// attributes are decoded on each access. Only the events of filters, followers and named
-    /// readers have an origin, which says where they are and who wrote them; JSON leaves it
-    /// out.</remarks>
+    /// readers have an origin, which says where they are and who wrote them.</remarks>
     [Serializable]
     public readonly struct Event : ISerializable
     {
@@ -111,61 +109,85 @@ namespace Kimberlite.Client
 
         /// <summary>The id of its stream; null without an origin.</summary>
 #if NETCOREAPP
-        [JsonIgnore]
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
-        public StreamId? StreamId => Source?.StreamId;
+        public StreamId? StreamId
+        {
+            get => Source?.StreamId;
+            init => this = WithSource(source => source with { StreamId = value });
+        }
 
         /// <summary>Its stream id, offset and commit time, separated by hyphens; null without an
         /// origin. No other event has this identity, even after a restore.</summary>
 #if NETCOREAPP
-        [JsonIgnore]
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public string? Identity =>
             StreamId is StreamId id ? $"{id.Value}-{Offset}-{TimestampNs}" : null;
 
         /// <summary>The name of its stream; null without an origin.</summary>
 #if NETCOREAPP
-        [JsonIgnore]
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
-        public string? Stream => Source?.Stream;
+        public string? Stream
+        {
+            get => Source?.Stream;
+            init => this = WithSource(source => source with { Stream = value });
+        }
 
         /// <summary>The position of its append or transaction; null without an origin.</summary>
 #if NETCOREAPP
-        [JsonIgnore]
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
-        public long? Position => part.Origins?.Position(index);
+        public long? Position
+        {
+            get => part.Position(index);
+            init => this = Changed(copy => copy.OwnPosition = value);
+        }
 
         /// <summary>The place right after it, to commit or to follow from; null without an
         /// origin.</summary>
 #if NETCOREAPP
-        [JsonIgnore]
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
-        public Place? NextPlace => Position is long position
-            ? new Place(position, Source!.StreamId, Offset + 1)
+        public Place? NextPlace => Position is long position && StreamId is StreamId id
+            ? new Place(position, id, Offset + 1)
             : (Place?)null;
 
         /// <summary>The principal of the token with which it was written; null without an origin,
         /// or if that was not recorded.</summary>
 #if NETCOREAPP
-        [JsonIgnore]
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
-        public string? WrittenBy => Source?.WrittenBy;
+        public string? WrittenBy
+        {
+            get => Source?.WrittenBy;
+            init => this = WithSource(source => source with { WrittenBy = value });
+        }
 
         /// <summary>The person for whom it was written, as its writer claims; null without an
         /// origin, or if none was named.</summary>
 #if NETCOREAPP
-        [JsonIgnore]
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
-        public string? ActingFor => Source?.ActingFor;
+        public string? ActingFor
+        {
+            get => Source?.ActingFor;
+            init => this = WithSource(source => source with { ActingFor = value });
+        }
 
         /// <summary>Why it was written, as its writer claims; null without an origin, or if no
         /// purpose was named.</summary>
 #if NETCOREAPP
-        [JsonIgnore]
+        [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
-        public string? Purpose => Source?.Purpose;
+        public string? Purpose
+        {
+            get => Source?.Purpose;
+            init => this = WithSource(source => source with { Purpose = value });
+        }
 
-        /// <summary>Returns a changed copy without an origin; other events may share the original's
+        /// <summary>Returns a changed copy, because other events may share the original's
         /// memory.</summary>
         private Event Changed(Action<DetachedPart> change)
         {
@@ -174,7 +196,10 @@ namespace Kimberlite.Client
             return new Event(copy, 0);
         }
 
-        private Source? Source => part.Origins?.Source(index);
+        private Event WithSource(Func<Source, Source> change) =>
+            Changed(copy => copy.OwnSource = change(copy.OwnSource));
+
+        private Source? Source => part.Source(index);
 
         private string? TextOf(uint attribute)
         {
@@ -220,6 +245,17 @@ namespace Kimberlite.Client
             info.AddValue(nameof(TimeNs), TimeNs);
             info.AddValue(nameof(Time), Time);
             info.AddValue(nameof(Metadata), Metadata);
+            if (StreamId != null)
+            {
+                info.AddValue(nameof(StreamId), StreamId);
+                info.AddValue(nameof(Identity), Identity);
+                info.AddValue(nameof(Stream), Stream);
+                info.AddValue(nameof(Position), Position);
+                info.AddValue(nameof(NextPlace), NextPlace);
+                info.AddValue(nameof(WrittenBy), WrittenBy);
+                info.AddValue(nameof(ActingFor), ActingFor);
+                info.AddValue(nameof(Purpose), Purpose);
+            }
         }
 
         /// <summary>Returns the offset and the size, but no data, so that the text can be
@@ -277,14 +313,6 @@ namespace Kimberlite.Client
 
         /// <summary>The stream's next offset at the time of the read.</summary>
         public long StreamEndOffset { get; }
-
-        /// <summary>The deprecated name of <see cref="ResumeOffset"/>.</summary>
-        [EditorBrowsable(EditorBrowsableState.Never)]
-        public long NextOffset => ResumeOffset;
-
-        /// <summary>The deprecated name of <see cref="StreamEndOffset"/>.</summary>
-        [EditorBrowsable(EditorBrowsableState.Never)]
-        public long EndOffset => StreamEndOffset;
 
         /// <summary>The position that the page reflects.</summary>
         public long Position { get; }

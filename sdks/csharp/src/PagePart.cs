@@ -25,6 +25,10 @@ namespace Kimberlite.Client
         internal long Offset(int index) =>
             Origins == null ? FirstOffset + index : Origins.Offset(index);
 
+        internal virtual Source? Source(int index) => Origins?.Source(index);
+
+        internal virtual long? Position(int index) => Origins?.Position(index);
+
         internal abstract long TimestampNs(int index);
 
         internal abstract ReadOnlyMemory<byte> Data(int index);

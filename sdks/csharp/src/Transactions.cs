@@ -99,7 +99,7 @@ namespace Kimberlite.Client
         public long Position { get; init; }
 
         /// <summary>Whether an idempotent transaction found its events already stored; null if the
-        /// server is too old to report it.</summary>
+        /// server did not report it.</summary>
         public bool? Repeated { get; init; }
     }
 }

@@ -21,11 +21,12 @@ namespace Kimberlite.Client.Tests
             var appends = new[] { new StreamAppend(stream, "a") };
             long producer = await ann.OpenProducerAsync();
             await ann.AppendAsync(stream, "a");
-            await ann.WithTimeout(TimeSpan.FromHours(1)).AppendAtAsync(stream, 1, "a");
-            await ann.AppendWithKeyAsync(new AppendKey(producer, 1), stream, "a");
+            await ann.WithTimeout(TimeSpan.FromHours(1)).AppendWithAsync(
+                stream, "a", new() { ExpectedOffset = 1 });
+            await ann.AppendWithAsync(stream, "a", new() { Key = new AppendKey(producer, 1) });
             await ann.TransactAsync(appends);
-            await ann.TransactWithKeyAsync(new AppendKey(producer, 2), appends);
-            Page page = await client.ReadFilteredAsync(stream, EventFilter.All);
+            await ann.TransactWithAsync(appends, new() { Key = new AppendKey(producer, 2) });
+            Page page = await client.ReadWithAsync(stream, new() { Filter = EventFilter.All });
             Check.Same(
                 Enumerable.Repeat("ann care", 5),
                 page.Select(one => $"{one.ActingFor} {one.Purpose}"));
@@ -41,12 +42,13 @@ namespace Kimberlite.Client.Tests
             var reads = new Func<KimberliteClient, Task>[]
             {
                 one => one.ReadAsync(stream),
-                one => one.ReadFilteredAsync(stream, EventFilter.All),
+                one => one.ReadWithAsync(stream, new() { Filter = EventFilter.All }),
                 one => FirstAsync(one.WithStaleReads().ReadAllAsync(stream)),
-                one => FirstAsync(one.ReadAllFilteredAsync(stream, EventFilter.All)),
+                one => FirstAsync(one.ReadAllWithAsync(stream, new() { Filter = EventFilter.All })),
                 one => one.ForEachPageAsync(stream, page => { }),
                 one => TakeOneAsync(one.SubscribeAsync(stream)),
-                one => TakeOneAsync(one.SubscribeFilteredAsync(stream, EventFilter.All)),
+                one => TakeOneAsync(one.SubscribeWithAsync(
+                    stream, new() { Filter = EventFilter.All })),
                 one => TakeOneAsync(one.FollowAsync()),
                 one => TakeOneAsync(one.OpenReaderAsync("r")),
                 one => one.QueryAsync("SELECT data FROM s"),

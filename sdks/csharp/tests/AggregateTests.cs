@@ -70,7 +70,7 @@ namespace Kimberlite.Client.Tests
             Executed<long[]> first = await Account.ExecuteWithAsync(
                 client, id, _ => Enumerable.Repeat(new Deposited(1), 2), options);
             Check.Equal((2L, false), (first.Snapshot.State[0], first.Repeated));
-            Page page = await client.ReadFilteredAsync(id.Stream, EventFilter.All);
+            Page page = await client.ReadWithAsync(id.Stream, new() { Filter = EventFilter.All });
             Check.Same(new[] { "ada", "ada" }, page.Select(e => $"{e.ParseMetadata()["by"]}"));
             Check.Equal(page[0].Position, first.CommitPosition);
             foreach (Snapshot<long[]>? saved in new[] { null, await DepositAsync(1) })

@@ -36,7 +36,8 @@ namespace Kimberlite.Client.Tests
             (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
             await using var _ = client;
             await client.AppendAsync(stream, Full);
-            await client.AppendAtAsync(stream, 1, new[] { Full, "a", new byte[] { 98 } });
+            await client.AppendWithAsync(
+                stream, new[] { Full, "a", new byte[] { 98 } }, new() { ExpectedOffset = 1 });
             var list = new List<NewEvent> { new NewEvent(Plain.Data, type: ""), "" };
             Check.Equal(2, (await client.AppendAsync(stream, list)).Count);
             Page page = await client.ReadAsync(stream);

@@ -87,12 +87,13 @@ namespace Kimberlite.Client.Tests
                 (c, s) => c.AppendAsync(s, new byte[Limits.EventBytes + 1])),
             Bad<LimitExceededException>("AppendAsync", $"{Limits.BatchBytes}",
                 (c, s) => c.AppendAsync(s, Enumerable.Repeat(new byte[1 << 23], 300).ToArray())),
-            Bad<InvalidArgumentException>("AppendAtAsync", "expectedOffset",
-                (c, s) => c.AppendAtAsync(s, -1, "x")),
-            Bad<InvalidArgumentException>("AppendWithKeyAsync", "",
-                (c, s) => c.AppendWithKeyAsync(default, s, "x")),
-            Bad<InvalidArgumentException>("AppendWithKeyAsync", "expectedOffset",
-                (c, s) => c.AppendWithKeyAsync(default, s, "x", -1)),
+            Bad<InvalidArgumentException>("AppendWithAsync", "expectedOffset",
+                (c, s) => c.AppendWithAsync(s, "x", new() { ExpectedOffset = -1 })),
+            Bad<InvalidArgumentException>("AppendWithAsync", "",
+                (c, s) => c.AppendWithAsync(s, "x", new() { Key = default(AppendKey) })),
+            Bad<InvalidArgumentException>("AppendWithAsync", "expectedOffset",
+                (c, s) => c.AppendWithAsync(
+                    s, "x", new() { Key = default(AppendKey), ExpectedOffset = -1 })),
             Bad<OffsetOutOfRangeException>("ReadAsync", "", (c, s) => c.ReadAsync(s, 1)),
             Bad<InvalidArgumentException>("ReadAsync", "max_events",
                 (c, s) => c.ReadAsync(s, 0, 0)),
@@ -118,18 +119,17 @@ namespace Kimberlite.Client.Tests
             Bad<InvalidArgumentException>("TransactAsync", "unchanged[0].Offset is -1",
                 (c, s) => c.TransactAsync(
                     new[] { new StreamAppend(s, "x") }, new[] { new StreamOffset(Nobody, -1) })),
-            Bad<InvalidArgumentException>("TransactWithKeyAsync", "key.ProducerId is 0",
-                (c, s) => c.TransactWithKeyAsync(default, new[] { new StreamAppend(s, "x") })),
-            Bad<InvalidArgumentException>("ReadFilteredAsync", "filter is null",
-                (c, s) => c.ReadFilteredAsync(s, null!)),
-            Bad<InvalidArgumentException>("ReadAllFilteredAsync", "filter is null",
-                (c, s) => AllAsync(c.ReadAllFilteredAsync(s, null!))),
-            Bad<InvalidArgumentException>("ReadFilteredPagesAsync", "fromOffset is -1",
-                (c, s) => AllAsync(c.ReadFilteredPagesAsync(s, EventFilter.All, -1))),
-            Bad<InvalidArgumentException>("ForEachFilteredPageAsync", "body",
-                (c, s) => c.ForEachFilteredPageAsync(s, EventFilter.All, null!)),
-            Bad<InvalidArgumentException>("SubscribeFilteredAsync", "prefix",
-                (c, s) => c.SubscribeFilteredAsync(s, EventFilter.All.WithPrefix("s"))),
+            Bad<InvalidArgumentException>("TransactWithAsync", "key.ProducerId is 0",
+                (c, s) => c.TransactWithAsync(
+                    new[] { new StreamAppend(s, "x") }, new() { Key = default(AppendKey) })),
+            Bad<InvalidArgumentException>("ReadPagesWithAsync", "fromOffset is -1",
+                (c, s) => AllAsync(c.ReadPagesWithAsync(
+                    s, new() { Filter = EventFilter.All, FromOffset = -1 }))),
+            Bad<InvalidArgumentException>("ForEachPageWithAsync", "body",
+                (c, s) => c.ForEachPageWithAsync(s, new() { Filter = EventFilter.All }, null!)),
+            Bad<InvalidArgumentException>("SubscribeWithAsync", "prefix",
+                (c, s) => c.SubscribeWithAsync(
+                    s, new() { Filter = EventFilter.All.WithPrefix("s") })),
             Bad<InvalidArgumentException>("FollowAsync", "types is empty",
                 (c, s) => c.FollowAsync(EventFilter.All.WithTypes())),
             Bad<InvalidArgumentException>("FollowAsync", "subjects is empty",
@@ -263,7 +263,7 @@ namespace Kimberlite.Client.Tests
             (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
             await using var _ = client;
             var error = await Check.ThrowsAsync<OffsetMismatchException>(
-                () => client.AppendAtAsync(stream, 5, "x"));
+                () => client.AppendWithAsync(stream, "x", new() { ExpectedOffset = 5 }));
             Check.Equal(16, error.Code);
             Check.Equal("OFFSET_MISMATCH", error.ErrorName);
             var page = ".github.io/kimberlite/errors/OFFSET_MISMATCH.html";

@@ -50,8 +50,8 @@ namespace Kimberlite.Client.Tests
             Check.True(
                 (DateTimeOffset.UtcNow - second.Timestamp).Duration() < TimeSpan.FromMinutes(5),
                 $"the event was committed at {second.Timestamp}");
-            Check.Equal(11L, page.NextOffset);
-            Check.Equal(11L, page.EndOffset);
+            Check.Equal(11L, page.ResumeOffset);
+            Check.Equal(11L, page.StreamEndOffset);
             Check.Throws<ArgumentOutOfRangeException>(() => page[11].ToString());
         }
 
@@ -293,8 +293,8 @@ namespace Kimberlite.Client.Tests
             (KimberliteClient client, StreamId stream) = await OpenAsync();
             await using var _ = client;
             var key = new AppendKey(await client.OpenProducerAsync(), 1);
-            AppendResult first = await client.AppendWithKeyAsync(key, stream, "once");
-            AppendResult again = await client.AppendWithKeyAsync(key, stream, "once");
+            AppendResult first = await client.AppendWithAsync(stream, "once", new() { Key = key });
+            AppendResult again = await client.AppendWithAsync(stream, "once", new() { Key = key });
             Check.Equal(first.FirstOffset, again.FirstOffset);
             Check.Equal(1L, (await client.GetStreamAsync("EVENTS")).NextOffset);
         }

@@ -36,18 +36,19 @@ namespace Kimberlite.Client.Tests
             StreamId stream = await FillAsync(client, 21, 30_000);
             string[] expected =
                 Enumerable.Range(0, 10).Select(i => $"s {(2 * i) + 1} {(2 * i) + 1}").ToArray();
-            Page page = await client.ReadFilteredAsync(stream, X);
+            Page page = await client.ReadWithAsync(stream, new() { Filter = X });
             Check.Same(expected, page.Select(Shown));
             Check.Same(expected, Enumerable.Range(0, page.Count).Select(i => Shown(page[i])));
-            Check.Equal((1L, 21L), (page.FirstOffset, page.NextOffset));
+            Check.Equal((1L, 21L), (page.FirstOffset, page.ResumeOffset));
             Check.Contains($"\"id\":\"19-{page[9].TimestampNs}\"", page[9].ToCloudEvent("/s"));
             var read = new List<string>();
-            await foreach (Event one in client.ReadAllFilteredAsync(stream, X))
+            await foreach (Event one in client.ReadAllWithAsync(stream, new() { Filter = X }))
             {
                 read.Add(Shown(one));
             }
-            await client.ForEachFilteredPageAsync(
-                stream, X, lent => read.AddRange(lent.Select(Shown)), pageEvents: 3);
+            await client.ForEachPageWithAsync(
+                stream, new() { Filter = X, MaxEvents = 3 },
+                lent => read.AddRange(lent.Select(Shown)));
             Check.Same(expected.Concat(expected), read);
         }
 

@@ -371,7 +371,7 @@ namespace Kimberlite.Client.Tests
                     // Without a key nothing was sent, so a new append cannot duplicate the event.
                     var key = (e.InnerException as CallCancelledException)?.AppendKey;
                     AppendResult result = key is AppendKey known
-                        ? await client.AppendWithKeyAsync(known, stream, $"{appended}")
+                        ? await client.AppendWithAsync(stream, $"{appended}", new() { Key = known })
                         : await client.AppendAsync(stream, $"{appended}");
                     Check.Equal(appended, result.FirstOffset);
                     settled += key == null ? 0 : 1;

@@ -14,7 +14,7 @@ namespace Kimberlite.Client.Tests
             (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
             await using var _ = client;
             long time = (await client.AppendAsync(stream, new[] { "a", "b" })).TimestampNs;
-            Event one = (await client.ReadFilteredAsync(stream, EventFilter.All))[1];
+            Event one = (await client.ReadWithAsync(stream, new() { Filter = EventFilter.All }))[1];
             Check.Equal($"{stream.Value}-1-{time}", one.Identity);
             Check.Equal(null, (await client.ReadAsync(stream))[1].Identity);
             string json =

@@ -41,8 +41,27 @@ namespace Kimberlite.Client.Tests
             Check.Equal(true, Stored(new TransactResult { Repeated = true }).Repeated);
         }
 
-        /// <summary>Ids, keys, places and results are unchanged after a round trip, and the JSON of
-        /// earlier releases is readable.</summary>
+        /// <summary>JSON and changed copies keep an event's origin.</summary>
+        [Test]
+        public async Task OriginsSurvive()
+        {
+            (KimberliteClient client, StreamId stream) = await ClientTests.OpenAsync();
+            await using var _ = client;
+            await client.ActingFor("ann", "care").AppendAsync(stream, "a");
+            Event read = (await client.ReadWithAsync(stream, new() { Backwards = true }))[0];
+            foreach (Event copy in new[] { Stored(read), read with { Type = "changed" } })
+            {
+                Check.Equal(("events", "ann", "care"), (copy.Stream, copy.ActingFor, copy.Purpose));
+                Check.Equal((read.Identity, read.NextPlace), (copy.Identity, copy.NextPlace));
+            }
+
+            string json = Newtonsoft.Json.JsonConvert.SerializeObject(read);
+            Check.Equal(true, json.Contains("\"ActingFor\":\"ann\""));
+            Check.Equal(null, Stored((await client.ReadAsync(stream))[0]).Identity);
+        }
+
+        /// <summary>Ids, keys, places and results are unchanged after a round trip, and their stored
+        /// JSON is readable.</summary>
         [Test]
         public async Task ValuesSurvive()
         {

@@ -86,7 +86,7 @@ namespace Kimberlite.Client.Tests
             }
             KimberliteClient acting = client.ActingFor("ann");
             await acting.TransactAsync(new[] { new StreamAppend(stream, new byte[100]) });
-            await acting.ReadFilteredAsync(stream, EventFilter.All, 0, 10);
+            await acting.ReadWithAsync(stream, new() { Filter = EventFilter.All, MaxEvents = 10 });
             await acting.ListReadersAsync();
             await client.VerifyAsync(stream);
             await client.ListStreamsAsync();

@@ -86,7 +86,7 @@ func (c *conn) QueryContext(
 	return newRows(result, types, span), nil
 }
 
-// describe returns the types of a query's columns, or nil if the server cannot describe it.
+// describe returns the types of a query's columns, or nil if it cannot be described.
 func (c *conn) describe(ctx context.Context, in scope, query string, args []any) ([]string, error) {
 	result, err := in.query(ctx, c.client, "DESCRIBE "+query, args...)
 	if errors.Is(err, kimberlite.ErrQuerySyntax) {

@@ -142,7 +142,7 @@ class Driver:
     async def read(self, client: Any, a: Args) -> Any:
         options = keywords(a, "read", "max_bytes", "min_position")
         page = await of(client.read(a["stream"], a["from_offset"], a["max_events"], **options))
-        return [stored(page, a), page.resume_offset, page.resume_offset, page.stream_end_offset]
+        return [stored(page, a), page.resume_offset, page.stream_end_offset]
 
     async def read_all(self, client: Any, a: Args) -> Any:
         options = {**keywords(a, "read"), "page_events": a["max_events"]}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import inspect
+from collections.abc import AsyncIterator, Iterator
 import io
 import weakref
 from typing import Any, Callable
@@ -33,10 +34,10 @@ READS: dict[str, Call] = {
 WRITES: list[Callable[[Any, StreamId, int], Any]] = [
     lambda c, s, _: c.append(s, [b"a"]),
     lambda c, s, _: c.append_result(s, [b"a"]),
-    lambda c, s, producer: c.append_with_key(AppendKey(producer, 1), s, [b"a"]),
+    lambda c, s, producer: c.append_result(s, [b"a"], key=AppendKey(producer, 1)),
     lambda c, s, _: c.import_events(s, [b"a"]),
     lambda c, s, _: c.transact([(s, [b"a"])]),
-    lambda c, s, producer: c.transact_with_key(AppendKey(producer, 2), [(s, [b"a"])]),
+    lambda c, s, producer: c.transact([(s, [b"a"])], key=AppendKey(producer, 2)),
 ]
 
 
@@ -53,9 +54,9 @@ async def done(value: Any) -> Any:
         return page
     if hasattr(value, "next_batch"):
         return await done(value.next_batch())
-    if inspect.isasyncgen(value):
+    if isinstance(value, AsyncIterator):
         return [item async for item in value]
-    return list(value) if inspect.isgenerator(value) else value
+    return list(value) if isinstance(value, Iterator) else value
 
 
 @pytest.mark.parametrize("kind", [Client, AsyncClient])

@@ -108,30 +108,6 @@ def test_a_state_that_cannot_be_copied_is_loaded_again(client: Client) -> None:
     assert locked.execute(client, "sums", decide, subject="a").state[1:] == [1, 2]
 
 
-def test_a_wrapper_with_a_released_signature_still_works(client: Client) -> None:
-    def read(
-        stream: Any,
-        from_offset: int,
-        max_events: int,
-        *,
-        subjects: Any,
-        skip_expired: bool,
-        timeout_ms: Any,
-        backwards: bool = False,
-        before_offset: Any = None,
-    ) -> Any:
-        options = {"skip_expired": skip_expired, "timeout_ms": timeout_ms, "subjects": subjects}
-        options.update(backwards=backwards, before_offset=before_offset)
-        return client.read(stream, from_offset, max_events, **options)
-
-    wrapper = Mock(wraps=client, read=read)
-    saved = add(wrapper, "a", 1, 2)
-    assert is_used(wrapper, saved)
-    client.erase_offsets("r", client.stream_info("sums").stream_id, [0])
-    with pytest.raises(RemovedError):
-        is_used(wrapper, saved)
-
-
 def test_a_wrapper_sees_a_transaction_and_the_marks(client: Client) -> None:
     spy = Mock(wraps=client)
     parts = [SUM.part("sums", subject="a"), SUM.part("totals")]

@@ -48,8 +48,8 @@ def test_every_method() -> None:
         assert await client.append(stream, [b"a", b"b"]) == 0
         result = await client.append_result(stream, [b"c"], expected_offset=2)
         key = AppendKey(await client.open_producer(), 1)
-        first = await client.append_with_key(key, stream, [b"d"])
-        assert await client.append_with_key(key, stream, [b"d"]) == first
+        first = await client.append_result(stream, [b"d"], key=key)
+        assert await client.append_result(stream, [b"d"], key=key) == first
         assert (await client.read(stream, 1)).payloads() == [b"b", b"c", b"d"]
         assert [e.data async for e in client.events(stream, page_events=3)] == [
             b"a",

@@ -57,7 +57,7 @@ def test_append_and_read_back(client: Client, stream: StreamId) -> None:
     assert list(map(bytes, page.views())) == page.payloads()
     age = datetime.datetime.now(datetime.timezone.utc) - page[0].timestamp
     assert abs(age) < datetime.timedelta(minutes=1)
-    assert page.end_offset == page.next_offset == 3
+    assert page.resume_offset == page.stream_end_offset == 3
     assert repr(page) == "Page(3 events from offset 0, 18 bytes)"
 
 
@@ -69,7 +69,7 @@ def test_a_page_has_its_offsets_and_position(client: Client, stream: StreamId, s
     client.append(stream, [b"x" * size] * 3)
     last = client.append_result(stream, [b"y"])
     page = client.read(stream, max_events=2)
-    assert (page.end_offset, page.next_offset) == (2, 4)
+    assert (page.resume_offset, page.stream_end_offset) == (2, 4)
     assert page.position == last.position
 
 
@@ -370,11 +370,11 @@ def test_tenants(client: Client) -> None:
 def test_settling_an_append_with_its_key(client: Client, stream: StreamId) -> None:
     """A key makes an append repeatable: the second attempt returns the outcome of the first."""
     key = AppendKey(client.open_producer(), 1)
-    first = client.append_with_key(key, stream, [b"once"])
-    assert client.append_with_key(key, stream, [b"once"]) == first
+    first = client.append_result(stream, [b"once"], key=key)
+    assert client.append_result(stream, [b"once"], key=key) == first
     assert len(client.read(stream)) == 1
     with pytest.raises(InvalidArgumentError):
-        client.append_with_key(key, stream, [b"other"])
+        client.append_result(stream, [b"other"], key=key)
 
 
 @pytest.mark.parametrize(
@@ -400,7 +400,7 @@ def test_an_invalid_key_appends_nothing(client: Client, stream: StreamId, key: A
     """
     named = r"key must be an AppendKey|key\.(producer_id|sequence)"
     with pytest.raises((TypeError, InvalidArgumentError), match=named):
-        client.append_with_key(key, stream, [b"once"])
+        client.append_result(stream, [b"once"], key=key)
     assert client.stream_info(stream).next_offset == 0
 
 

@@ -52,12 +52,12 @@ def test_rows_round_trip(client: Client, stream: StreamId, count: int) -> None:
     assert [row[0] for row in client.query("SELECT data FROM events")] == [e[2] for e in expected]
 
 
-def test_the_deprecated_offsets_keep_their_values(client: Client, stream: StreamId) -> None:
+def test_a_page_says_where_to_resume_and_where_the_stream_ends(client: Client, stream: StreamId) -> None:
     """Their meanings are the reverse of those in the C ABI."""
     client.append(stream, [b"x"] * 5)
     page = client.read(stream, 1, 2)
-    assert page.resume_offset == page.end_offset == 3
-    assert page.stream_end_offset == page.next_offset == 5
+    assert page.resume_offset == 3
+    assert page.stream_end_offset == 5
 
 
 def test_backwards_as_arrow(client: Client, stream: StreamId) -> None:

@@ -39,7 +39,7 @@ def test_a_filtered_page_keeps_its_offsets(client: Client, mixed: StreamId) -> N
     read = client.read(mixed, types="yes")
     for page in (read, pickle.loads(pickle.dumps(read))):
         assert [(e.offset, e.data) for e in page] == [(1, b"1"), (3, b"3"), (4, b"4")]
-        assert (page.offsets, page.first_offset, page.end_offset) == ((1, 3, 4), 1, 6)
+        assert (page.offsets, page.first_offset, page.resume_offset) == ((1, 3, 4), 1, 6)
         assert (page[1].offset, page[1].stream, page[1].type) == (3, "events", "yes")
     assert f'"id":"3-{read[1].timestamp_ns}"' in to_cloud_event(read[1], "/")
 
@@ -79,7 +79,7 @@ def test_the_place_is_after_what_was_delivered(client: Client, mixed: StreamId) 
         assert follower.place == rest[-1].next_place
         assert follower.next_page(0) is None
         beyond = follower.place
-        assert beyond > Place(first.position, mixed, rest.end_offset)
+        assert beyond > Place(first.position, mixed, rest.resume_offset)
     assert follower.place == beyond
     with client.subscribe(mixed, 2) as plain:
         assert plain.place.offset == 2
@@ -153,8 +153,8 @@ BAD: list[tuple[Callable[[Any, Any], object], type[Exception], str]] = [
     (lambda c, s: c.transact([(s, [b"a"]), (9, ["b"])]), TypeError, r"appends\[1\].events\[0\]"),
     (lambda c, s: c.transact([(s, [b"a"], 2**64 - 1)]), InvalidArgumentError, "expected_offset"),
     (lambda c, s: c.transact([(s, [b"a"])], unchanged={9: 0}), TypeError, r"unchanged\[0\]"),
-    (lambda c, s: c.transact_with_key(None, [(s, [b"a"])]), TypeError, "key"),
-    (lambda c, s: c.transact_with_key(AppendKey(0, 0), [(s, [b"a"])]), InvalidArgumentError, "key"),
+    (lambda c, s: c.transact([(s, [b"a"])], key=1), TypeError, "key"),
+    (lambda c, s: c.transact([(s, [b"a"])], key=AppendKey(0, 0)), InvalidArgumentError, "key"),
 ]
 
 

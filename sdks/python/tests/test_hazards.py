@@ -505,7 +505,7 @@ def test_the_library_is_looked_for_inside_the_package(
 def test_another_abi_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     """A library with another ABI version is refused; the error has both versions and the path."""
     monkeypatch.setattr(_native, "ABI_VERSION", 99)
-    with pytest.raises(VersionMismatchError, match=r"99.*has 1"):
+    with pytest.raises(VersionMismatchError, match=r"99.*has 2"):
         _native.Library(_native.library.path)
 
 

@@ -118,8 +118,8 @@ def test_an_append_whose_outcome_is_unknown_is_settled(server: Server) -> None:
             server.go_on()
         key = caught.value.append_key
         assert key is not None
-        settled = client.append_with_key(key, stream, [b"once"])
-        assert settled == client.append_with_key(key, stream, [b"once"])
+        settled = client.append_result(stream, [b"once"], key=key)
+        assert settled == client.append_result(stream, [b"once"], key=key)
         assert client.read(stream).payloads() == [b"before", b"once"]
 
 

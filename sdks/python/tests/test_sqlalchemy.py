@@ -252,16 +252,3 @@ def test_bad_urls_do_not_reveal_tokens(rest: str) -> None:
     with pytest.raises(exc.ArgumentError) as caught:
         sa.create_engine(f"kimberlite://{rest}")
     assert "secret" not in str(caught.value)
-
-
-def test_a_server_without_describe(engine: sa.Engine, monkeypatch: pytest.MonkeyPatch) -> None:
-    """An unknown keyword gets the error with which older servers reject DESCRIBE."""
-    query = Client.query
-
-    def older(client: Client, sql: str, params: Any = ()) -> Any:
-        return query(client, sql.replace("DESCRIBE", "UNKNOWN"), params)
-
-    monkeypatch.setattr(Client, "query", older)
-    with pytest.warns(dbapi.Warning, match="time columns are numbers"):
-        frame = pd.read_sql("visits", engine)
-    assert (frame.shape, frame.timestamp.dtype) == ((121, 3), "int64")

@@ -295,11 +295,17 @@ def test_a_request_id_makes_a_command_safe_to_repeat(
         creating.execute(client, "new", decide, request_id="r" * 201)
 
 
-def test_a_stored_snapshot_has_only_its_fields(client: Client, stream: StreamId) -> None:
+def test_copies_of_a_snapshot_keep_the_outcome(client: Client, stream: StreamId) -> None:
+    first, again = (
+        AMOUNTS.execute(client, stream, lambda _: [Deposited(1)], request_id="r") for _ in range(2)
+    )
+    for copied in (replace(again), Snapshot(**asdict(again)), pickle.loads(pickle.dumps(again))):
+        assert (copied.repeated, copied.commit_position) == (True, first.commit_position)
+        assert copied == again
+
+
+def test_a_snapshot_stored_without_an_outcome_can_be_used(client: Client, stream: StreamId) -> None:
     result = AMOUNTS.execute(client, stream, lambda _: [Deposited(1)])
-    plain = Snapshot(**vars(result))
-    assert (plain, asdict(plain)) == (result, vars(result))
-    for protocol in range(pickle.HIGHEST_PROTOCOL + 1):
-        assert pickle.dumps(result, protocol) == pickle.dumps(plain, protocol)
-        assert pickle.loads(pickle.dumps(result, protocol)) == result
-    assert not hasattr(plain, "commit_position")
+    del result.commit_position, result.repeated
+    for stored in (pickle.loads(pickle.dumps(result)), Snapshot(**vars(result))):
+        assert (stored.repeated, AMOUNTS.load(client, stream, snapshot=stored).state) == (False, [1])

@@ -236,11 +236,3 @@ def test_copies_keep_repeated(client: Client, stream: StreamId, transaction: boo
             assert copied.repeated is repeated
             assert (copied, hash(copied)) == (first, hash(first))
         assert jsonable_encoder(result)["repeated"] is repeated
-
-
-@pytest.mark.parametrize(("number", "repeated"), [(1, True), (2, None)])
-def test_a_released_pickle_keeps_repeated(number: int, repeated: bool | None) -> None:
-    """Commit c4f462cc pickled the library's number in the attribute `_repeat`."""
-    released = AppendResult.__new__(AppendResult)
-    vars(released).update(first_offset=0, count=1, timestamp_ns=2, position=3, _repeat=number)
-    assert pickle.loads(pickle.dumps(released)).repeated is repeated

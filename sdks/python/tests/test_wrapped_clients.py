@@ -207,17 +207,6 @@ def test_the_error_of_an_override_is_raised(client: Client, error: Exception, ca
         assert (raised.value, append.call_count) == (error, calls)
 
 
-def test_a_server_that_cannot_check_the_read_position(client: Client) -> None:
-    def append(stream: str, events: Any, *, read_position: int, **options: Any) -> Any:
-        if read_position:
-            raise VersionMismatchError
-        return client.append_result(stream, events, **options)
-
-    NOTES.execute(client, "notes", note("a"))
-    old = Mock(wraps=client, append_result=append)
-    assert NOTES.execute(old, "notes", note("b")).state == ["a", "b"]
-
-
 @pytest.mark.parametrize(
     "options", [{"subject": ""}, {"request_id": "r" * 201}, {"subject": "a", "metadata": "[]"}]
 )

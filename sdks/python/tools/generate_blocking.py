@@ -15,7 +15,6 @@ PACKAGE = Path(__file__).resolve().parents[1] / "src" / "kimberlite"
 
 SOURCES = {
     "client.py": "aio.py",
-    "_generated_compatibility.py": "_async_compatibility.py",
     "_generated_cursors.py": "_async_cursors.py",
     "_generated_subscriptions.py": "_async_subscriptions.py",
     "_generated_workers.py": "_async_workers.py",

@@ -141,21 +141,22 @@ export class Command<S, E extends TypedEvent> {
   /** `outcome` is the part that knows the position of the command. */
   result(outcome: Command<S, E> = this): Executed<S> {
     const progress = this.#progress;
-    const result: Snapshot<S> = {
+    const eventCount = Number(progress[5]);
+    const lastOffset = Number(progress[6]);
+    const lastTimestampNs = String(progress[7]);
+    const micros = Number(BigInt(lastTimestampNs) / 1000n);
+    return {
       state: this.state,
       stream: this.part.stream,
       subject: this.part.subject,
       resumeOffset: Number(progress[3]),
       position: Number(progress[4]),
-      eventCount: Number(progress[5]),
-      lastOffset: Number(progress[6]),
-      lastTimestampNs: String(progress[7]),
+      eventCount,
+      lastOffset,
+      lastTimestampNs,
+      commitPosition: Number(outcome.#progress[8]),
+      repeated: outcome.isRepeated,
+      version: eventCount === 0 ? 0 : lastOffset + 1 + micros,
     };
-    const micros = Number(BigInt(result.lastTimestampNs) / 1000n);
-    return Object.defineProperties(result, {
-      commitPosition: { value: Number(outcome.#progress[8]) },
-      repeated: { value: outcome.isRepeated },
-      version: { value: result.eventCount === 0 ? 0 : result.lastOffset + 1 + micros },
-    }) as Executed<S>;
   }
 }

@@ -196,7 +196,6 @@ const transact: PlainCall = async (client, { options }, response) => {
     })),
     historyPosition: response.number(),
     idempotent: response.number() !== 0,
-    reportRepeat: true,
     ...options,
   });
   return {

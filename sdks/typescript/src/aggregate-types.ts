@@ -23,10 +23,7 @@ export interface Snapshot<S> {
   lastTimestampNs: string;
 }
 
-/**
- * A snapshot, and the outcome of the call that returned it. The additional properties are not
- * enumerable, so the snapshot is compared, copied and stored without them.
- */
+/** A snapshot, and the outcome of the call that returned it. */
 export interface Executed<S> extends Snapshot<S> {
   /**
    * The position of the command's events, for `waitForReader`, even if they are those of an earlier
@@ -35,8 +32,8 @@ export interface Executed<S> extends Snapshot<S> {
   readonly commitPosition: Position;
   /** Whether an earlier command had the request id, so that nothing was appended. */
   readonly repeated: boolean;
-  /** Identifies the state for `expectedVersion`; 0 without events. Every result has it. */
-  readonly version?: number;
+  /** Identifies the state for `expectedVersion`; 0 without events. */
+  readonly version: number;
 }
 
 /** The definition of an `Aggregate`. */

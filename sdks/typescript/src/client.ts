@@ -303,7 +303,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   ): Promise<AppendResult> {
     checkKnown(options, 'options', OPTIONS.append);
     const list = isOwn(Batch, events) ? events : listOf(events);
-    return await this.#append(stream, list, options, appendedOf(list.length, options));
+    return await this.#append(stream, list, options, appendedOf(list.length));
   }
 
   /** The methods that aggregates call, from before a program could replace them. */
@@ -413,7 +413,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
         const batch = [packed.data, packed.lengths, packed.attributes] as const;
         return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);
       },
-      transactedOf(options),
+      transactedOf,
       options,
     );
   }

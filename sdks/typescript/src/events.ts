@@ -85,7 +85,7 @@ export class StreamEvent implements EventAttributes {
   declare readonly purpose?: string | undefined;
   /**
    * Whether it is the last event that its subscription delivers of a transaction or append. It is
-   * undefined for the events of a read, and is not copied by spreading or JSON.
+   * undefined for the events of a read.
    */
   declare readonly endsTransaction?: boolean | undefined;
   /**
@@ -100,10 +100,6 @@ export class StreamEvent implements EventAttributes {
       get(this: StreamEvent): string | undefined {
         const { streamId, offset, timestampNs } = this;
         return streamId === undefined ? undefined : `${streamId}-${offset}-${timestampNs}`;
-      },
-      // Programs can have their own property of this name.
-      set(this: StreamEvent, value: unknown): void {
-        Object.defineProperty(this, 'identity', { value, enumerable: true, writable: true });
       },
     });
   }

@@ -8,7 +8,6 @@ export * from './generated-admin-exports.js';
 export { Batch } from './batch.js';
 export { Client, type ConnectOptions } from './client.js';
 export { fromCloudEvents, toCloudEvent } from './cloud-events.js';
-export type { CompatibilityMethods } from './compatibility.js';
 export type * from './consume-options.js';
 export type { WorkerMethods } from './worker-methods.js';
 export { type AppendKey, type ErrorFacts, type ErrorKind, KimberliteError } from './error-base.js';

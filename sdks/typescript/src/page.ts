@@ -22,8 +22,8 @@ export class Page implements Iterable<StreamEvent> {
   constructor(
     /** The offset of the first event. */
     readonly firstOffset: Offset,
-    /** Deprecated: use {@link Page.streamEndOffset}, which has the same value. */
-    readonly endOffset: Offset,
+    /** The offset that the stream's next event would have had at the time of the read. */
+    readonly streamEndOffset: Offset,
     /** The position that the page reflects. */
     readonly position: Position,
     /** The data of all events, concatenated. */
@@ -71,16 +71,6 @@ export class Page implements Iterable<StreamEvent> {
    */
   get resumeOffset(): Offset {
     return this.#resumeOffset ?? this.firstOffset + this.length;
-  }
-
-  /** The offset that the stream's next event would have had at the time of the read. */
-  get streamEndOffset(): Offset {
-    return this.endOffset;
-  }
-
-  /** Deprecated: use {@link Page.resumeOffset}, which has the same value. */
-  get nextOffset(): Offset {
-    return this.resumeOffset;
   }
 
   /**

@@ -42,7 +42,7 @@ function encode(fields: readonly Field[]): Buffer {
   return record;
 }
 
-/** Reads a record's fields in order. Those that an older library lacks are empty. @internal */
+/** Reads a record's fields in order. Those that the library lacks are empty. @internal */
 export class RecordReader {
   readonly #view: DataView;
   #at = 0;

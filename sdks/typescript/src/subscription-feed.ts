@@ -13,7 +13,6 @@ import type { Delivery, NativePlace, Started, U64 } from './native.js';
 import { pageOf } from './page.js';
 import { PendingCalls } from './pending-calls.js';
 import { queue, run } from './queue.js';
-import { markTransactionEnd } from './transaction-ends.js';
 import type { Place, StateOptions } from './types.js';
 
 /** After this time without waiting, a consumer lets the event loop run before it polls again. */
@@ -84,7 +83,7 @@ export class SubscriptionFeed<E extends StreamEvent> implements Feed<E> {
       throw new RangeError('the subscription has no buffered event');
     }
     const event = events.next() as E;
-    markTransactionEnd(event, events.atTransactionEnd);
+    (event as { endsTransaction?: boolean }).endsTransaction = events.atTransactionEnd;
     this.#last = event;
     if (events.remaining === 0) {
       this.#events = this.#last = undefined;

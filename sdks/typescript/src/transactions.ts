@@ -2,11 +2,11 @@
 
 import { REPEAT_UNKNOWN, REPEAT_YES } from './generated-abi.js';
 import { type Packed, listOf, pack } from './append.js';
-import { expectedOffsetOf, flag, keyOf, list, targetStream, text, u64 } from './arguments.js';
+import { expectedOffsetOf, keyOf, list, targetStream, text, u64 } from './arguments.js';
 import { hasAppendOptions, packAppend } from './generated-options.js';
 import { InvalidArgumentError } from './generated.js';
 import type { StreamId } from './ids.js';
-import { withJson, withJsonOf } from './json.js';
+import { withJson } from './json.js';
 import type { NativeCondition, NativePart, NativeWrite, U64 } from './native.js';
 import { checkKnown } from './options.js';
 import { type Answer, counted } from './queue.js';
@@ -19,7 +19,6 @@ import type {
   StreamCondition,
   TransactOptions,
   TransactResult,
-  WriteOptions,
 } from './types.js';
 
 /** @internal */
@@ -109,58 +108,29 @@ export function packTransaction(
   return { ...pack(events), parts: [...written, ...conditions], appendCount: written.length, more };
 }
 
-/** Where `repeated` appears, in addition to the property itself. */
-type RepeatReport = 'enumerable' | 'json' | 'nowhere';
-
-function reportOf(options: AppendOptions<StreamId | string>): RepeatReport {
-  if (flag(options.reportRepeat, 'reportRepeat')) {
-    return 'enumerable';
-  }
-  return options.idempotent === true || options.requestId !== undefined ? 'json' : 'nowhere';
-}
-
-/**
- * Deep equality compares the same properties that a spread copies. A repeat must equal the
- * original, so `repeated` is only enumerable on request.
- */
-function writeResult<T extends Record<string, unknown>>(
-  answer: Answer,
-  report: RepeatReport,
-  fields: T,
-): T {
+function repeatedOf(answer: Answer): boolean | undefined {
   const repeat = answer.number(3);
-  const repeated = repeat === REPEAT_UNKNOWN ? undefined : repeat === REPEAT_YES;
-  if (report === 'enumerable') {
-    return withJson({ ...fields, repeated });
-  }
-  Object.defineProperty(fields, 'repeated', { value: repeated });
-  return report === 'json' ? withJsonOf(fields, { ...fields, repeated }) : withJson(fields);
+  return repeat === REPEAT_UNKNOWN ? undefined : repeat === REPEAT_YES;
 }
 
 /** Returns the decoder for an append of this many events. @internal */
-export function appendedOf(
-  count: number,
-  options: WriteOptions<StreamId | string>,
-): (answer: Answer) => AppendResult {
-  const report = reportOf(options);
+export function appendedOf(count: number): (answer: Answer) => AppendResult {
   return (answer) =>
-    writeResult(answer, report, {
+    withJson({
       firstOffset: answer.number(0),
       count,
       timestampNs: answer.big(2),
       position: answer.number(1),
+      repeated: repeatedOf(answer),
     });
 }
 
-/** Returns the decoder for a transaction. @internal */
-export function transactedOf(
-  options: WriteOptions<StreamId | string>,
-): (answer: Answer) => TransactResult {
-  const report = reportOf(options);
-  return (answer) =>
-    writeResult(answer, report, {
-      firstOffsets: (answer.payload as U64[]).map(counted),
-      timestampNs: answer.big(1),
-      position: answer.number(0),
-    });
+/** Decodes the result of a transaction. @internal */
+export function transactedOf(answer: Answer): TransactResult {
+  return withJson({
+    firstOffsets: (answer.payload as U64[]).map(counted),
+    timestampNs: answer.big(1),
+    position: answer.number(0),
+    repeated: repeatedOf(answer),
+  });
 }

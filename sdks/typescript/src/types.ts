@@ -138,10 +138,7 @@ export interface WriteOptions<Stream extends StreamId | string = StreamId> exten
   // /generated
   /** Throws {@link OffsetMismatchError} unless all of these hold. */
   conditions?: readonly SubjectCondition<Stream>[] | undefined;
-  /**
-   * Makes the result's `repeated` an enumerable property, which spreading, `structuredClone` and
-   * `postMessage` keep. A repeat then no longer deeply equals the original.
-   */
+  /** Has no effect, because every result has `repeated`. The guides of 0.1.1 pass it. */
   reportRepeat?: boolean | undefined;
 }
 
@@ -443,8 +440,8 @@ export interface AppendResult {
   /** The position of the append. */
   readonly position: Position;
   /**
-   * Whether an idempotent append found its events already stored; undefined if the server is
-   * too old to report it. JSON has it too, but a copy needs {@link WriteOptions.reportRepeat}.
+   * Whether an idempotent append found its events already stored; undefined if the server
+   * did not report it.
    */
   readonly repeated?: boolean | undefined;
 }
@@ -458,8 +455,8 @@ export interface TransactResult {
   /** Its position, which no other events have. */
   readonly position: Position;
   /**
-   * Whether an idempotent transaction found its events already stored; undefined if the server is
-   * too old to report it. JSON has it too, but a copy needs {@link WriteOptions.reportRepeat}.
+   * Whether an idempotent transaction found its events already stored; undefined if the server
+   * did not report it.
    */
   readonly repeated?: boolean | undefined;
 }

@@ -15,10 +15,10 @@ const key = async (client: Client) => ({ producerId: await client.openProducer()
 const WRITES: Calls = {
   append: (client, s) => client.append(s, [X]),
   appendResult: (client, s) => client.appendResult(s, [X]),
-  appendWithKey: async (client, s) => client.appendWithKey(await key(client), s, [X]),
+  appendWithKey: async (client, s) => client.appendResult(s, [X], { key: await key(client) }),
   transact: (client, streamId) => client.transact([{ streamId, events: [X] }]),
   transactWithKey: async (client, streamId) =>
-    client.transactWithKey(await key(client), [{ streamId, events: [X] }]),
+    client.transact([{ streamId, events: [X] }], { key: await key(client) }),
 };
 
 const READS: Calls = {

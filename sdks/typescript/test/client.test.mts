@@ -57,7 +57,7 @@ withStream('a page also has its events as columns', async (client, stream) => {
   assert.equal(page.data.toString(), '{"n": 1}{"n": 2}');
   assert.deepEqual([...page.lengths], [8, 8]);
   assert.equal(page.timestampsNs.length, 2);
-  assert.deepEqual([page.firstOffset, page.nextOffset, page.endOffset], [0, 2, 3]);
+  assert.deepEqual([page.firstOffset, page.resumeOffset, page.streamEndOffset], [0, 2, 3]);
   assert.deepEqual([...page], page.toArray());
 });
 
@@ -340,10 +340,10 @@ withStream('deadlines and signals end a call in the library', async (client) => 
 
 withStream('an append is settled with its key, and never repeated', async (client, stream) => {
   const key = { producerId: await client.openProducer(), sequence: 1 };
-  const first = await client.appendWithKey(key, stream, ['once']);
-  assert.deepEqual(await client.appendWithKey(key, stream, ['once']), first);
+  const first = await client.appendResult(stream, ['once'], { key });
+  assert.deepEqual(await client.appendResult(stream, ['once'], { key }), first);
   const none = undefined as unknown as esm.AppendKey;
-  await assert.rejects(client.appendWithKey(none, stream, ['x']), /key must be/);
+  await assert.rejects(client.appendResult(stream, ['x'], { key: none }), /key must be/);
   assert.equal((await client.streamInfo(stream)).nextOffset, 4);
 });
 
@@ -465,7 +465,7 @@ withStream('a single event is not accepted as a list', async (client, stream) =>
   await assert.rejects(client.append(stream, one), /put one event into an array/);
   await assert.rejects(client.appendResult(stream, one), /put one event into an array/);
   const key = { producerId: await client.openProducer(), sequence: 1 };
-  await assert.rejects(client.appendWithKey(key, stream, one), /put one event into an array/);
+  await assert.rejects(client.appendResult(stream, one, { key }), /put one event into an array/);
   assert.equal((await client.streamInfo(stream)).nextOffset, 3);
 });
 

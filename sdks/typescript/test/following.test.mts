@@ -35,7 +35,7 @@ async function next(subscription: Subscription<FollowedEvent>): Promise<Followed
 
 withEvents('the events of a filter have their own offsets in every form', async (client, s) => {
   const page = await client.readPage(s, { types: ['x'] });
-  assert.deepEqual([page.offsets, page.nextOffset], [new BigUint64Array([0n, 2n, 3n]), 5]);
+  assert.deepEqual([page.offsets, page.resumeOffset], [new BigUint64Array([0n, 2n, 3n]), 5]);
   const [, event] = page.events;
   assert.ok(event);
   assert.match(toCloudEvent(event, '/s'), /"id":"2-\d+"/);
@@ -192,7 +192,7 @@ withEvents('a transaction takes any list of events, and refuses bad parts', asyn
   const unchanged = [{ streamId: other }] as never;
   await assert.rejects(client.transact([good], { unchanged }), /unchanged\[0]\.expectedOffset/);
   await assert.rejects(client.transact([{ ...good, expectedOffset: 2n ** 64n - 1n }]), INVALID);
-  await assert.rejects(client.transactWithKey(undefined as never, [good]), TypeError);
-  await assert.rejects(client.transactWithKey({ producerId: 0, sequence: 0n }, [good]), INVALID);
+  await assert.rejects(client.transact([good], { key: 1 as never }), TypeError);
+  await assert.rejects(client.transact([good], { key: { producerId: 0, sequence: 0n } }), INVALID);
   assert.equal((await client.streamInfo(s)).nextOffset, 7);
 });

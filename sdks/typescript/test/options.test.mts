@@ -19,7 +19,6 @@ async function callsOf(client: Client): Promise<Calls> {
     actingFor: async (o) => client.actingFor('ann', o).streams(),
     append: (o) => client.append(s, ['x'], o),
     appendResult: (o) => client.appendResult(s, ['x'], o),
-    appendWithKey: (o) => client.appendWithKey(key, s, ['x'], o),
     commit: (o) => reader.commit(reader.place, o),
     createStream: (o) => client.createStream('t', DataClass.PHI, o),
     createTenant: (o) => client.createTenant(2, o),
@@ -43,7 +42,6 @@ async function callsOf(client: Client): Promise<Calls> {
     subscribe: (o) => client.subscribe(s, o),
     tenants: (o) => client.tenants(o),
     transact: (o) => client.transact(appends, o),
-    transactWithKey: (o) => client.transactWithKey(key, appends, o),
     verify: (o) => client.verify(s, o),
     verifyLocally: (o) => client.verifyLocally(s, o),
   };

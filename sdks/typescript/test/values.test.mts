@@ -164,7 +164,7 @@ withStream('an object binds parameters by name', async (client) => {
   await assert.rejects(client.query(sql, new Map() as never), /plain object/);
 });
 
-withStream('`repeated` survives JSON, and with reportRepeat every copy', async (client, stream) => {
+withStream('every copy of a result keeps `repeated`', async (client, stream) => {
   type Write = (eventId: string, options: WriteOptions) => Promise<AppendResult | TransactResult>;
   const writes: Write[] = [
     (eventId, options) => client.appendResult(stream, [{ data: '', eventId }], options),
@@ -173,18 +173,11 @@ withStream('`repeated` survives JSON, and with reportRepeat every copy', async (
   ];
   const inJson = (result: object): unknown => Reflect.get(parsed(result) as object, 'repeated');
   for (const [index, write] of writes.entries()) {
-    const first = await write(`plain-${index}`, { idempotent: true });
-    const repeat = await write(`plain-${index}`, { idempotent: true });
-    assert.deepEqual([inJson(first), inJson(repeat)], [false, true]);
-    assert.deepEqual(repeat, first);
-    // A copy that cannot have the flag reports it as unknown, and never as false.
-    assert.equal(structuredClone(repeat).repeated, undefined);
     for (const expected of [false, true]) {
-      const result = await write(`reported-${index}`, { idempotent: true, reportRepeat: true });
+      const result = await write(`id-${index}`, { idempotent: true });
       const copies = [{ ...result }.repeated, structuredClone(result).repeated, inJson(result)];
       assert.deepEqual(copies, [expected, expected, expected]);
     }
-    await assert.rejects(write('wrong', { reportRepeat: 1 as never }), /must be a boolean/);
   }
 });
 

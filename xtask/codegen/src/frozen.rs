@@ -303,10 +303,7 @@ mod tests {
     fn changed_shapes_are_refused() {
         let result = broken_by(|c| c.results[0].positional = None);
         let options = broken_by(|c| c.calls[0].positional = Some(11));
-        let required = broken_by(|c| {
-            let fields = c.results.iter_mut().flat_map(|result| &mut result.fields);
-            fields.filter(|field| field.added).take(1).for_each(|field| field.added = false);
-        });
+        let required = broken_by(|c| c.results[0].fields[0].added = true);
         for broken in [result, options, required] {
             assert!(broken.len() == 1 && broken[0].starts_with("shape "), "{broken:?}");
         }

@@ -46,9 +46,7 @@ pub fn success(
     names: &Names,
 ) -> Result<Fields, String> {
     let layout = match shape.name {
-        "read" | "read_filtered" => {
-            vec!["stored", "next_offset", "resume_offset", "stream_end_offset"]
-        }
+        "read" | "read_filtered" => vec!["stored", "resume_offset", "stream_end_offset"],
         "read_all" => vec!["stored"],
         "next" => vec!["stored", "state"],
         "take" => vec!["stored", "transaction_ends", "state"],

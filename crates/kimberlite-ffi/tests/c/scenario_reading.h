@@ -43,7 +43,6 @@ static KmbError op_read(const cJSON *a, cJSON *result) {
   TRY(kmb_stream_read(client, number(a, "stream"), &options, &call, &page, &detail));
   cJSON *events = put_list(result);
   put_number(result, page->next_offset);
-  put_number(result, page->next_offset);
   put_number(result, page->end_offset);
   put_page(events, page, a);
   return KMB_OK;

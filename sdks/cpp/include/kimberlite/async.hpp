@@ -22,7 +22,7 @@ inline namespace KIMBERLITE_MODE {
 /// It has the calls of `Client`, except for connecting and closing, which the client does, and
 /// `events`, which sends no request. Arguments are copied before a call
 /// returns. Appends from one thread to one stream happen in the order of the calls.
-class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls<AsyncClient> {
+class AsyncClient : public AdminCalls<AsyncClient> {
   /// Returns a function that submits a packed request. It comes first because its type is deduced.
   template <typename T, typename Submit>
   auto sender(Submit submit, typename internal::Pending<T>::Decode decode) {
@@ -43,14 +43,6 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
   }
 
  public:
-  /// @cond
-  using internal::LegacyCalls<AsyncClient>::append;
-  using internal::LegacyCalls<AsyncClient>::create_stream;
-  using internal::LegacyCalls<AsyncClient>::read;
-  using internal::LegacyCalls<AsyncClient>::subscribe;
-  using internal::LegacyCalls<AsyncClient>::transact;
-  /// @endcond
-
   /// Which thread receives completions.
   enum class Completions {
     /// A thread of this client.
@@ -144,8 +136,13 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
         });
   }
 
+  /// `create_stream` with only a deadline: `client.create_stream(name, data_class, {5s})`. The other
+  /// overload is a template, so that `{}` selects this one instead of being ambiguous.
+  Call<StreamId> create_stream(std::string_view name, DataClass data_class, const CallOptions &options) {
+    return create_stream(name, data_class, CreateStreamOptions{false, options.timeout});
+  }
+
   /// Appends events, all or none; completes once they are durable.
-  template <typename = void>
   Call<AppendResult> append(StreamId stream, const Batch &events,
                             const WriteOptions &options = {}) {
     return append_to(internal::StreamArgument(stream), events, options);
@@ -158,7 +155,6 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
   }
 
   /// Appends to several streams, all or nothing; see `Client::transact`.
-  template <typename = void>
   Call<TransactResult> transact(const std::vector<StreamAppend> &appends,
                                 const std::vector<Unchanged> &unchanged = {},
                                 const WriteOptions &options = {}) {
@@ -170,7 +166,6 @@ class AsyncClient : public internal::LegacyCalls<AsyncClient>, public AdminCalls
   }
 
   /// Reads one page; see `Client::read`.
-  template <typename = void>
   Call<Page> read(StreamId stream, const PageOptions &options = {}) {
     return read_from(internal::StreamArgument(stream), options);
   }

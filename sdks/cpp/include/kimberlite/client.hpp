@@ -20,7 +20,6 @@
 #include "error.hpp"
 #include "feeds.hpp"
 #include "filter.hpp"
-#include "legacy.hpp"
 #include "named_reader.hpp"
 #include "page.hpp"
 #include "param.hpp"
@@ -54,6 +53,13 @@ inline StreamInfo take_stream_info(KmbStreamList *list) {
 /// Converts a program's options to those of the library.
 inline Result<std::unique_ptr<KmbOptions, Freed<kmb_options_free>>> raw_options(
     const Options &options) {
+  // Any other function may have different arguments in another version.
+  if (const std::uint32_t found = kmb_abi_version(); found != KMB_ABI_VERSION) {
+    return Error(ErrorCode::VersionMismatch,
+                 "these headers need version " + std::to_string(KMB_ABI_VERSION) +
+                     " of the C ABI, but the library has " + std::to_string(found) +
+                     "; use the headers and the library of the same version");
+  }
   KmbOptions *made = nullptr;
   KmbDetail *detail = nullptr;
   KmbError error = kmb_options_new(&made, &detail);
@@ -111,8 +117,7 @@ class AsyncClient;
 /// `Client` throws errors, and `TryClient` returns a Result from each call. In a program without
 /// exceptions, both return results.
 template <typename Failures>
-class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
-                    public AdminCalls<BasicClient<Failures>> {
+class BasicClient : public AdminCalls<BasicClient<Failures>> {
  public:
   /// What a call returns: its value, or a Result.
   template <typename T>
@@ -127,16 +132,6 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
   using NamedReader = BasicNamedReader<Failures>;
   /// A member of a worker group.
   using Worker = BasicWorker<Failures>;
-
-  /// @cond
-  using internal::LegacyCalls<BasicClient>::append;
-  using internal::LegacyCalls<BasicClient>::create_stream;
-  using internal::LegacyCalls<BasicClient>::events;
-  using internal::LegacyCalls<BasicClient>::events_filtered;
-  using internal::LegacyCalls<BasicClient>::read;
-  using internal::LegacyCalls<BasicClient>::subscribe;
-  using internal::LegacyCalls<BasicClient>::transact;
-  /// @endcond
 
   /// It can be moved.
   BasicClient(BasicClient &&) noexcept = default;
@@ -191,11 +186,16 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
     return finish(error, detail, [&] { return id; });
   }
 
+  /// `create_stream` with only a deadline: `client.create_stream(name, data_class, {5s})`. The other
+  /// overload is a template, so that `{}` selects this one instead of being ambiguous.
+  Returned<StreamId> create_stream(std::string_view name, DataClass data_class, const CallOptions &options) {
+    return create_stream(name, data_class, CreateStreamOptions{false, options.timeout});
+  }
+
   /// Appends events, all or none, and returns once they are durable.
   ///
   /// If a connection is lost, the library may send a batch again; it is still appended only once.
   /// If the outcome remains unknown, the error has an `append_key()` for `WriteOptions::key`.
-  template <typename = void>
   Returned<AppendResult> append(StreamId stream, const Batch &events,
                                 const WriteOptions &options = {}) {
     return append_to(internal::StreamArgument(stream), events, options);
@@ -210,7 +210,6 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
   /// Appends to several streams, all or nothing, if every expected offset and condition holds.
   /// Otherwise the error is OFFSET_MISMATCH, whose `value()` is that stream's next offset:
   /// `client.transact({{from, {"-30"}, 4}, {to, {"+30"}}}, {{frozen, 0}})`.
-  template <typename = void>
   Returned<TransactResult> transact(const std::vector<StreamAppend> &appends,
                                     const std::vector<Unchanged> &unchanged = {},
                                     const WriteOptions &options = {}) {
@@ -221,7 +220,6 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
 
   /// Reads one page, which is empty only if no event remains. The next read continues at its
   /// `resume_offset()`.
-  template <typename = void>
   Returned<Page> read(StreamId stream, const PageOptions &options = {}) {
     return read_from(internal::StreamArgument(stream), options);
   }
@@ -233,7 +231,6 @@ class BasicClient : public internal::LegacyCalls<BasicClient<Failures>>,
 
   /// Returns the events up to the end of the stream, which are read page by page:
   /// `for (const auto event : client.events(visits))`.
-  template <typename = void>
   Returned<Events> events(StreamId stream, const PageOptions &options = {}) {
     return events_of(internal::StreamArgument(stream), options);
   }

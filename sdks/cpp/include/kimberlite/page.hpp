@@ -121,10 +121,6 @@ class Page {
   Offset resume_offset() const noexcept { return page_ ? page_->next_offset : 0; }
   /// The stream's next offset at the time of the read.
   Offset stream_end_offset() const noexcept { return page_ ? page_->end_offset : 0; }
-  /// A deprecated name for `resume_offset`.
-  Offset next_offset() const noexcept { return resume_offset(); }
-  /// A deprecated name for `stream_end_offset`.
-  Offset end_offset() const noexcept { return stream_end_offset(); }
   /// The position that the page reflects. For a subscription, that of the last event, or 0 if the
   /// events have no origins.
   Position position() const noexcept { return page_ ? page_->position : 0; }

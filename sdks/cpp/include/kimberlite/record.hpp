@@ -62,7 +62,7 @@ class RecordWriter {
   std::string record_;
 };
 
-/// Reads a result's fields in order. Those that an older library lacks are zero or empty.
+/// Reads a result's fields in order. Those that the library lacks are zero or empty.
 class RecordReader {
  public:
   explicit RecordReader(std::string_view record) noexcept : rest_(record) {}

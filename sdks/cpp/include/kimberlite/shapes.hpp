@@ -18,28 +18,6 @@ struct Extensible {
   char reserved = 0;
 };
 
-/// A `bool` member in the place where an earlier release had `timeout`. Its initializer can be
-/// either, and the default initializer of `timeout` takes the deadline from here.
-class FlagOrTimeout {
- public:
-  constexpr FlagOrTimeout(bool flag = false) noexcept : flag_(flag) {}
-  template <typename Value, std::enable_if_t<std::is_convertible_v<Value, Timeout>, int> = 0>
-  constexpr FlagOrTimeout(Value timeout) noexcept : timeout_(timeout) {}
-
-  constexpr operator bool &() noexcept { return flag_; }
-  constexpr operator const bool &() const noexcept { return flag_; }
-  constexpr bool *operator&() noexcept { return &flag_; }
-  constexpr const bool *operator&() const noexcept { return &flag_; }
-  constexpr bool &operator|=(bool other) noexcept { return flag_ |= other; }
-  constexpr bool &operator&=(bool other) noexcept { return flag_ &= other; }
-
-  constexpr Timeout timeout() const noexcept { return timeout_; }
-
- private:
-  bool flag_ = false;
-  Timeout timeout_;
-};
-
 /// Specialized by KIMBERLITE_BINDINGS.
 template <typename Type>
 struct Bindings {};

@@ -18,7 +18,7 @@ enum class Repeat : std::uint8_t {
   No = KMB_REPEAT_NO,
   /// They were already stored.
   Yes = KMB_REPEAT_YES,
-  /// The server is too old to report it.
+  /// The server did not report it.
   Unknown = KMB_REPEAT_UNKNOWN,
 };
 

@@ -92,7 +92,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                     return Row(await c.CreateStreamWithAsync(a.Text("name"), kind, options));
                 case "read":
                     Page p = await c.ReadWithAsync(a.Stream("stream"), Read(a));
-                    return Row(Stored(p, a), p.NextOffset, p.ResumeOffset, p.StreamEndOffset);
+                    return Row(Stored(p, a), p.ResumeOffset, p.StreamEndOffset);
                 case "read_all":
                     var events = new List<Event>();
                     await foreach (Event one in c.ReadAllWithAsync(a.Stream("stream"), Read(a)))

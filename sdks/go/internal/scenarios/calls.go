@@ -71,7 +71,7 @@ func callClient(ctx context.Context, c *kimberlite.Client, op string, a argument
 		return transact(ctx, c, a)
 	case "read":
 		p, err := c.ReadWith(ctx, a.stream("stream"), a.readParams())
-		return list{a.stored(p.Events()), p.NextOffset, p.ResumeOffset, p.StreamEndOffset}, err
+		return list{a.stored(p.Events()), p.ResumeOffset, p.StreamEndOffset}, err
 	case "read_all":
 		var events []kimberlite.Event
 		for event, err := range c.EventsWith(ctx, a.stream("stream"), a.readParams()) {
@@ -228,12 +228,10 @@ func appendEvents(ctx context.Context, c *kimberlite.Client, a arguments) (_ any
 	var repeat kimberlite.Repeat
 	var r kimberlite.AppendResult
 	options := a.writeOptions(&repeat)
-	if events, plain := a.events(); a.has("stream_name") {
+	if events, _ := a.events(); a.has("stream_name") {
 		r, err = c.AppendNamed(ctx, a.text("stream_name"), events, options...)
-	} else if plain == nil {
-		r, err = c.AppendEvents(ctx, a.stream("stream"), events, options...)
 	} else {
-		r, err = c.AppendResult(ctx, a.stream("stream"), plain, options...)
+		r, err = c.AppendEvents(ctx, a.stream("stream"), events, options...)
 	}
 	return list{r.FirstOffset, r.Count, r.Timestamp, r.Position, repeat == kimberlite.RepeatYes}, err
 }

@@ -24,7 +24,7 @@ func mistakes(
 	visits, _ := kimberlite.QueryAs[visit](ctx, client, "SELECT reason FROM visits")
 	_ = visits[0].Patient        // want "visits[0].Patient undefined"
 	var _ int = visits[0].Reason // want "as int"
-	for event, _ := range client.Events(ctx, id, kimberlite.IterOptions{}) {
+	for event, _ := range client.EventsWith(ctx, id, kimberlite.ReadParams{}) {
 		var _ string = event.Data // want "as string"
 	}
 	_ = kimberlite.Config{Timeout: "30s"} // want "Duration"

@@ -16,7 +16,7 @@ from kimberlite._attributes import NewEvent
 from kimberlite._clock import pause
 from kimberlite._error_base import KimberliteError
 from kimberlite._events import Event, StreamId
-from kimberlite._generated import DataClass, VersionMismatchError
+from kimberlite._generated import DataClass
 from kimberlite._generated_abi import (
     AGGREGATE,
     AGGREGATE_CHECKED_BYTES,
@@ -31,9 +31,6 @@ T = TypeVar("T")
 
 _Call = tuple[Callable[[], Any], Callable[[Any], Any]]
 """A call, and the function that records its result."""
-
-# An override with a fixed signature may predate these options, as may a server.
-_LATER_OPTIONS: Final = ("whole_history", "history_position")
 
 
 class Target(NamedTuple):
@@ -62,7 +59,7 @@ class Relay(Generic[T]):
         while call := self._next_call(lambda duration_ms: run(pause(duration_ms))):
             try:
                 result = call[0]()
-            except (KimberliteError, TypeError) as error:
+            except KimberliteError as error:
                 self._failed(error)
             else:
                 self._succeeded(call, result)
@@ -75,7 +72,7 @@ class Relay(Generic[T]):
         while call := self._next_call(sleep):
             try:
                 result = await call[0]()
-            except (KimberliteError, TypeError) as error:
+            except KimberliteError as error:
                 self._failed(error)
             else:
                 self._succeeded(call, result)
@@ -97,11 +94,7 @@ class Relay(Generic[T]):
         record.text("subject", subject or "")
         record.text("request_id", "" if settings.request_id is None else settings.request_id)
 
-    def _failed(self, error: KimberliteError | TypeError) -> None:
-        if not isinstance(error, KimberliteError):
-            if not any(f"keyword argument '{name}'" in str(error) for name in _LATER_OPTIONS):
-                raise error
-            error = VersionMismatchError(str(error))
+    def _failed(self, error: KimberliteError) -> None:
         self._numbers(error.code, error.reason, error.value)
         self._outcomes.append(error)
 

@@ -37,28 +37,9 @@ E = TypeVar("E")
 MAX_ATTEMPTS = AGGREGATE_MAX_ATTEMPTS
 
 
-class _CommandResult:
-    """Uses slots, so that ``vars``, ``asdict`` and pickle store a snapshot without these values."""
-
-    __slots__ = ("commit_position", "repeated")
-
-    if TYPE_CHECKING:
-        commit_position: int
-        repeated: bool
-
-    def __getstate__(self) -> dict[str, Any]:
-        return vars(self)
-
-
 @dataclass
-class Snapshot(_CommandResult, Generic[S]):
-    """The state of a stream or subject, from which a later call can continue.
-
-    A snapshot that a call returns has two more attributes, which are not compared, copied or
-    stored. ``commit_position`` is the position of the command's events, or of its read if there
-    are none; pass it to ``wait_for_reader``. ``repeated`` is whether an earlier command had the
-    same ``request_id``.
-    """
+class Snapshot(Generic[S]):
+    """The state of a stream or subject, from which a later call can continue."""
 
     state: S = field(repr=False)
     """The result of applying the events."""
@@ -76,6 +57,10 @@ class Snapshot(_CommandResult, Generic[S]):
     """The offset of the last of them, or 0."""
     last_timestamp_ns: int
     """Its commit time, which identifies it after a restore."""
+    commit_position: int = 0
+    """The position of the command's events, or of its read without any, for ``wait_for_reader``."""
+    repeated: bool = False
+    """Whether an earlier command had the same ``request_id``."""
 
     @property
     def version(self) -> int:
@@ -365,9 +350,7 @@ class Command(Generic[S, E]):
 
     def snapshot(self) -> Snapshot[S]:
         numbers = AGGREGATE.unpack(self._progress)
-        result = Snapshot(self.state, self._stream, self._subject, *numbers[4:9])
-        result.commit_position, result.repeated = numbers[9], self.is_repeated
-        return result
+        return Snapshot(self.state, self._stream, self._subject, *numbers[4:10], self.is_repeated)
 
 
 def _check_decision(decision: object) -> None:

@@ -7,7 +7,7 @@ import sys
 from collections.abc import AsyncGenerator, Awaitable, Iterator
 from contextlib import suppress
 from math import ceil
-from types import AsyncGeneratorType, CoroutineType
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
 
 from kimberlite import _operations as operations
@@ -63,10 +63,6 @@ class AsyncClientBase(AnyClient):
 
 class _Items(AsyncGenerator[Any, None]):
     """Iterates over offered items. Unlike a generator, it continues after a cancellation."""
-
-    if not TYPE_CHECKING:
-        # Earlier versions returned a generator, which programs test for with inspect.isasyncgen.
-        __class__ = AsyncGeneratorType
 
     def __init__(
         self,

@@ -10,7 +10,7 @@ from kimberlite import errors
 
 
 class Warning(UserWarning):  # noqa: A001 -- PEP 249 defines the name.
-    """Issued if the server is too old to report which columns are times."""
+    """Required by PEP 249; this driver issues none."""
 
 
 class Error(Exception):

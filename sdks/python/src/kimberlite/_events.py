@@ -117,12 +117,6 @@ class EventWithAttributes(Event):
     def _values(self) -> Values:
         return ((self.type or "").encode(), (self.subject or "").encode(), *self._extras)
 
-    def __setstate__(self, state: dict[str, Any]) -> None:
-        vars(self).update(state)
-        # Earlier versions pickled the encoded values.
-        if "_values" in state:
-            vars(self).update(attribute_dict(vars(self).pop("_values")))
-
     def _replace(self, /, **fields: Any) -> Event:  # type: ignore[override]  # pyright: ignore[reportIncompatibleMethodOverride]
         event = tuple.__new__(type(self), Event(*self)._replace(**fields))
         vars(event).update(vars(self))

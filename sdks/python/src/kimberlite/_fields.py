@@ -98,7 +98,7 @@ def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
 
 
 def _hint(row_type: type[Any], name: str) -> Any:
-    """Returns a field's type. Released programs import some types only for type checkers."""
+    """Returns a field's type. A program may import it only for type checkers."""
     try:
         return field_type(row_type, name)
     except TypeError as error:

@@ -94,16 +94,6 @@ class Page(Sequence[Event], ArrowSource):
         return self._columns.resume_offset
 
     @property
-    def end_offset(self) -> Offset:
-        """Deprecated alias of ``resume_offset``; in other SDKs this name is the stream's end."""
-        return self.resume_offset
-
-    @property
-    def next_offset(self) -> Offset:
-        """Deprecated alias of ``stream_end_offset``. Do not use it for paging: it skips events."""
-        return self.stream_end_offset
-
-    @property
     def offsets(self) -> Sequence[int]:
         """The offset of each event."""
         if self._columns.origins is not None:

@@ -22,7 +22,7 @@ _VALUE: Final = Struct("<BQ")
 
 
 class Reader:
-    """Reads a record's fields in order. Those that an older library lacks are zero or empty."""
+    """Reads a record's fields in order. Those that the library lacks are zero or empty."""
 
     def __init__(self, record: bytes) -> None:
         self._record = record

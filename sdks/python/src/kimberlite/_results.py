@@ -21,16 +21,8 @@ Value = Union[None, bool, int, float, Decimal, str, bytes]
 _REPEATED = {REPEAT_NO: False, REPEAT_YES: True}
 
 
-class _WriteResult:
-    def __setstate__(self, state: dict[str, Any]) -> None:
-        vars(self).update(state)
-        # Earlier versions pickled the library's number.
-        if "_repeat" in state:
-            vars(self)["repeated"] = _REPEATED.get(vars(self).pop("_repeat"))
-
-
 @dataclasses.dataclass(frozen=True)
-class AppendResult(_WriteResult):
+class AppendResult:
     """The result of an append."""
 
     first_offset: Offset
@@ -44,12 +36,12 @@ class AppendResult(_WriteResult):
     repeated: Optional[bool] = dataclasses.field(default=False, compare=False)
     """Whether an idempotent append found its events already stored.
 
-    It is None if the server is too old to report it. A repeat equals the original.
+    It is None if the server did not report it. A repeat equals the original.
     """
 
 
 @dataclasses.dataclass(frozen=True)
-class TransactResult(_WriteResult):
+class TransactResult:
     """The result of a transaction."""
 
     first_offsets: tuple[Offset, ...]
@@ -61,21 +53,16 @@ class TransactResult(_WriteResult):
     repeated: Optional[bool] = dataclasses.field(default=False, compare=False)
     """Whether an idempotent transaction found its events already stored.
 
-    It is None if the server is too old to report it. A repeat equals the original.
+    It is None if the server did not report it. A repeat equals the original.
     """
 
 
-def _repeated(rest: tuple[int, ...]) -> bool | None:
-    # The result in a pickled key of an earlier version lacks the number.
-    return _REPEATED.get(rest[0] if rest else REPEAT_NO)
-
-
 def append_result(fields: tuple[Any, ...]) -> AppendResult:
-    return AppendResult(fields[0], fields[1], fields[2], fields[3], _repeated(fields[4:]))
+    return AppendResult(fields[0], fields[1], fields[2], fields[3], _REPEATED.get(fields[4]))
 
 
 def transact_result(fields: tuple[Any, ...]) -> TransactResult:
-    return TransactResult(fields[0], fields[1], fields[2], _repeated(fields[3:]))
+    return TransactResult(fields[0], fields[1], fields[2], _REPEATED.get(fields[3]))
 
 
 @dataclasses.dataclass(frozen=True)

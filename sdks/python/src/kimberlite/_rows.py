@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, cast, overload
 
 from kimberlite._accelerator import accelerated
 from kimberlite._arrow import ArrowSource, capsule, schema_address
@@ -82,10 +82,8 @@ class Row:
 
     def _agree(self, column: int) -> bool:
         values, last = self._values, self._values[column]
-        # A row that an earlier version pickled does not know the other columns.
-        earlier: tuple[int, ...] = getattr(column, "earlier", ())
-        others = [values[index] for index in earlier]
-        return bool(others) and all(type(one) is type(last) and one == last for one in others)
+        others = [values[index] for index in cast(_RepeatedIndex, column).earlier]
+        return all(type(one) is type(last) and one == last for one in others)
 
     def __len__(self) -> int:
         return len(self._values)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterable, Iterator
 from itertools import chain
-from types import CoroutineType, GeneratorType
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
 
 from kimberlite import _operations as operations
@@ -66,21 +66,9 @@ class ClientBase(AnyClient):
 
 
 class _Items(chain):  # type: ignore[type-arg]  # pyright: ignore[reportMissingTypeArgument]
-    """An iterator with the interface of a generator, which earlier versions returned."""
+    """An iterator that can be closed."""
 
     close: Callable[[], None]
-
-    if not TYPE_CHECKING:
-        # Existing programs test for it with inspect.isgenerator and inspect.isawaitable.
-        __class__ = GeneratorType
-        gi_code = (item for item in ()).gi_code
-
-    def send(self: Any, _value: None) -> Any:
-        return next(self)
-
-    def throw(self, typ: Any, val: Any = None, _tb: Any = None) -> Any:
-        self.close()
-        raise typ if val is None else val
 
 
 def iterate(

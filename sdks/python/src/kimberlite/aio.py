@@ -13,7 +13,6 @@ from kimberlite import _queries as queries
 from kimberlite import _reads as reads
 from kimberlite._appends import Appends, StreamAppend, SubjectCondition, Transaction, Unchanged
 from kimberlite._arrow import AsyncEventTable
-from kimberlite._async_compatibility import AsyncDeprecatedMethods
 from kimberlite._async_cursors import AsyncBatches, AsyncCursor, with_arrow_types
 from kimberlite._async_runtime import AsyncClientBase, iterate
 from kimberlite._async_subscriptions import (
@@ -56,7 +55,7 @@ _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
 @remember_methods
-class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods, AsyncDeprecatedMethods):
+class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
     """A connection to a database, on a server or embedded in this process.
 
     Use it as a context manager, or call ``close``::

@@ -8,7 +8,6 @@ mapping for ``:name``. There are no transactions: each statement sees the newest
 from __future__ import annotations
 
 import threading
-import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -240,11 +239,6 @@ class Cursor:
         # If the statement itself is wrong, running it reports the error with the right byte offset.
         with suppress(QuerySyntaxError):
             return [row["type"] for row in self._client.query(f"DESCRIBE {sql}", params)]
-        try:
-            self._client.query("DESCRIBE SELECT 1")
-        except QuerySyntaxError:
-            message = "time columns are numbers, because the server lacks DESCRIBE; upgrade it"
-            warnings.warn(message, Warning, stacklevel=3)
         return ()
 
     def _run(self, sql: str, params: Params) -> QueryResult[Row] | RowStream:

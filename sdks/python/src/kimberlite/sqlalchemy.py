@@ -28,9 +28,6 @@ from kimberlite.errors import PermissionDeniedError, QuerySyntaxError
 if TYPE_CHECKING:
     from sqlalchemy.engine.interfaces import ReflectedColumn, ReflectedPrimaryKeyConstraint
 
-# What every server has, as it is returned without DESCRIBE.
-_BASIC_COLUMNS: Final = [("id", "integer"), ("timestamp", "integer"), ("data", "blob")]
-
 
 def _folded(name: str) -> bytes:
     # Like the database, bytes.lower folds only ASCII letters.
@@ -43,16 +40,14 @@ def _cache(options: dict[str, Any]) -> dict[object, Any]:
 
 
 def _pairs(connection: Connection, sql: str) -> list[tuple[str, str]]:
-    """Runs a query about the schema; one that an older server lacks has no rows."""
+    """Runs a query about the schema."""
     try:
         return [(row[0], row[1]) for row in connection.exec_driver_sql(sql)]
     except exc.DBAPIError as error:
         cause = getattr(error.orig, "__cause__", None)
-        if isinstance(cause, PermissionDeniedError):
+        if isinstance(cause, (PermissionDeniedError, QuerySyntaxError)):
             raise exc.UnreflectableTableError(f"cannot describe the table: {cause}") from error
-        if not isinstance(cause, QuerySyntaxError):
-            raise
-        return []
+        raise
 
 
 def _views(connection: Connection, options: dict[str, Any]) -> dict[bytes, tuple[str, str]]:
@@ -201,12 +196,7 @@ class KimberliteDialect(DefaultDialect):
             raise exc.NoSuchTableError(table_name)
         select_list, key = _layout(connection, table_name, kw)
         table = self.identifier_preparer.quote_identifier(table_name)
-        # An older server lacks some hidden columns, and the oldest lack DESCRIBE.
-        columns = _describe(connection, table, select_list) or _describe(connection, table, ["*"])
-        if not columns:
-            if (select_list, key) != STREAM_TABLE:
-                raise exc.UnreflectableTableError(f"cannot describe {table}; query it to see why")
-            columns = _BASIC_COLUMNS
+        columns = _describe(connection, table, select_list)
         return [
             {
                 "name": name,

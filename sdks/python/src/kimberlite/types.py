@@ -24,7 +24,7 @@ from kimberlite._events import (
     StreamId,
 )
 from kimberlite._generated import AtKind, DataClass, LogLevel, Role, SubscriptionState
-from kimberlite._pages import Page, restore_page
+from kimberlite._pages import Page
 from kimberlite._results import (
     AppendResult,
     Column,
@@ -34,7 +34,7 @@ from kimberlite._results import (
     Value,
     Verification,
 )
-from kimberlite._rows import QueryResult, Row, restore_result
+from kimberlite._rows import QueryResult, Row
 
 Param = Union[
     None,
@@ -60,11 +60,6 @@ Param = Union[
 
 Params = Union[Sequence[Param], Mapping[str, Param]]
 """All parameters of a statement: a sequence for ``?``, or a mapping for ``:name``."""
-
-# Pickles of earlier versions refer to these names.
-_EventWithAttributes = EventWithAttributes
-_page_of = restore_page
-_result_of = restore_result
 
 __all__ = [
     "Append",

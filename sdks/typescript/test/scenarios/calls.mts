@@ -127,7 +127,7 @@ async function callClient(client: Client, op: string, a: Arguments): Promise<unk
       const limits = { maxEvents: a.number('max_events'), maxBytes: a.number('max_bytes') };
       const options = { ...range(a), ...limits, minPosition: a.number('min_position') };
       const page = await client.readPage(stream, options);
-      return [stored(page.events, a), page.nextOffset, page.resumeOffset, page.streamEndOffset];
+      return [stored(page.events, a), page.resumeOffset, page.streamEndOffset];
     }
     case 'read_all': {
       const options = { ...range(a), pageEvents: a.number('max_events') };

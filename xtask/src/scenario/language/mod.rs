@@ -102,7 +102,6 @@ const SOURCED_PAGE: &[Key] = &[
     ("acting_for", VALUES),
     ("purposes", VALUES),
     // Only of `read_filtered`.
-    ("next_offset", Number),
     ("resume_offset", Number),
     ("stream_end_offset", Number),
     // Only of `next`.

@@ -127,7 +127,7 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      * @return the first event's offset, the position and the time
      */
     public CompletableFuture<AppendResult> append(StreamId stream, Collection<byte[]> events) {
-        return appendBatch(stream, Batch.of(events), AppendOptions.DEFAULT);
+        return appendBatch(new StreamArgument(stream), Batch.of(events), AppendOptions.DEFAULT);
     }
 
     /**
@@ -153,13 +153,7 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      */
     public CompletableFuture<AppendResult> append(
             StreamId stream, Collection<NewEvent> events, AppendOptions options) {
-        return appendBatch(stream, Batch.ofEvents(events), options);
-    }
-
-    @Override
-    CompletableFuture<AppendResult> appendBatch(
-            StreamId stream, Batch batch, AppendOptions options) {
-        return appendBatch(new StreamArgument(stream), batch, options);
+        return appendBatch(new StreamArgument(stream), Batch.ofEvents(events), options);
     }
 
     /**
@@ -192,7 +186,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      * @param options the options
      * @return the first offset of each append, the position and the time
      */
-    @Override
     public CompletableFuture<TransactResult> transact(
             List<StreamAppend> appends, List<StreamOffset> unchanged, AppendOptions options) {
         return Call.startWrite(operations.transact(appends, unchanged, options), executor());
@@ -205,7 +198,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      * @param options the options
      * @return the events; empty only if none remains
      */
-    @Override
     public CompletableFuture<Page> read(StreamId stream, ReadOptions options) {
         return start(operations.read(new StreamArgument(stream), options));
     }
@@ -217,7 +209,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      * @param options the options
      * @return a publisher that reads the stream for each subscriber
      */
-    @Override
     public Flow.Publisher<Event> events(StreamId stream, ReadOptions options) {
         return publisher(new StreamArgument(stream), options);
     }
@@ -241,7 +232,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      * @param options the options
      * @return the subscription, which must be closed
      */
-    @Override
     public CompletableFuture<AsyncSubscription> follow(SubscribeOptions options) {
         return start(operations.follow(options, AsyncSubscription::new));
     }
@@ -253,7 +243,6 @@ public final class AsyncKimberliteClient extends AsyncStreamNameMethods {
      * @param options the options
      * @return the reader, which must be closed
      */
-    @Override
     public CompletableFuture<AsyncNamedReader> reader(String name, SubscribeOptions options) {
         return start(operations.namedReader(name, options, AsyncNamedReader::new));
     }

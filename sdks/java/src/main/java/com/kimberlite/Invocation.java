@@ -108,7 +108,7 @@ final class Invocation {
         }
     }
 
-    /** Reads a result's fields in order. Those that an older library lacks are zero or empty. */
+    /** Reads a result's fields in order. Those that the library lacks are zero or empty. */
     static final class Reader {
         private final ByteBuffer rest;
 

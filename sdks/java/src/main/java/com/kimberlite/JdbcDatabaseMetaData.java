@@ -45,13 +45,6 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
 
     private static final JdbcContract.Table VIEW = new JdbcContract.Table(List.of("*"), List.of());
 
-    /** A stream's columns on an older server without DESCRIBE, where times remain numbers. */
-    private static final List<JdbcColumns.Entry> BASIC_COLUMNS =
-            List.of(
-                    new JdbcColumns.Entry("id", JdbcType.INTEGER),
-                    new JdbcColumns.Entry("timestamp", JdbcType.INTEGER),
-                    new JdbcColumns.Entry("data", JdbcType.BLOB));
-
     private record Relation(String type, String name, JdbcContract.Table table) {
         /** Relations with the same key have the same columns. */
         Object columnsKey() {
@@ -88,19 +81,7 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
     private List<String> names(String table, String pattern) {
         String sql = "SELECT name FROM " + table + " WHERE name LIKE ? ESCAPE '\\'";
         List<String> params = List.of(pattern == null ? "%" : pattern);
-        try {
-            return connection
-                    .call(0, client -> client.queryAt(connection.moment(), sql, params))
-                    .stream()
-                    .map(row -> row.getString(0))
-                    .toList();
-        } catch (QuerySyntaxException e) {
-            // Older servers have no _views.
-            if (e.reason() == ErrorReason.UNKNOWN_TABLE) {
-                return List.of();
-            }
-            throw e;
-        }
+        return connection.call(0, client -> client.queryAt(connection.moment(), sql, params)).stream().map(row -> row.getString(0)).toList();
     }
 
     /** The empty name matches too, because no table needs a qualifier. */
@@ -195,9 +176,7 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
             if (e.reason() == ErrorReason.ACTOR_REQUIRED) {
                 throw e;
             }
-            boolean cannotDescribe =
-                    e instanceof QuerySyntaxException && e.reason() != ErrorReason.UNKNOWN_TABLE;
-            return cannotDescribe && relation.type().equals("TABLE") ? BASIC_COLUMNS : null;
+            return null;
         }
     }
 

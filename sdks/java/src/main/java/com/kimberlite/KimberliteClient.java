@@ -218,7 +218,7 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @return the first event's offset, the position and the time
      */
     public AppendResult append(StreamId stream, Collection<byte[]> events) {
-        return appendBatch(stream, Batch.of(events), AppendOptions.DEFAULT);
+        return operations.appendAndWait(new StreamArgument(stream), Batch.of(events), AppendOptions.DEFAULT);
     }
 
     /**
@@ -244,12 +244,7 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      */
     public AppendResult append(
             StreamId stream, Collection<NewEvent> events, AppendOptions options) {
-        return appendBatch(stream, Batch.ofEvents(events), options);
-    }
-
-    @Override
-    AppendResult appendBatch(StreamId stream, Batch batch, AppendOptions options) {
-        return operations.appendAndWait(new StreamArgument(stream), batch, options);
+        return operations.appendAndWait(new StreamArgument(stream), Batch.ofEvents(events), options);
     }
 
     /**
@@ -285,7 +280,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @param options the options
      * @return the first offset of each append, the position and the time
      */
-    @Override
     public TransactResult transact(
             List<StreamAppend> appends, List<StreamOffset> unchanged, AppendOptions options) {
         return Waiting.run(operations.transact(appends, unchanged, options));
@@ -311,7 +305,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @return the events; empty only if none remains
      * @throws OffsetOutOfRangeException beyond the end of the stream
      */
-    @Override
     public Page read(StreamId stream, ReadOptions options) {
         return Waiting.run(operations.read(new StreamArgument(stream), options));
     }
@@ -324,7 +317,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @param options the options
      * @return a stream; if it is not read to its end, closing it frees memory earlier
      */
-    @Override
     public Stream<Event> events(StreamId stream, ReadOptions options) {
         return operations.reader(new StreamArgument(stream), options).events();
     }
@@ -336,7 +328,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @param options the options
      * @return a stream; if it is not read to its end, closing it frees memory earlier
      */
-    @Override
     public Stream<Page> pages(StreamId stream, ReadOptions options) {
         return operations.reader(new StreamArgument(stream), options).pages();
     }
@@ -352,7 +343,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @param options the options
      * @param action the action for each page
      */
-    @Override
     public void forEachPage(StreamId stream, ReadOptions options, Consumer<? super Page> action) {
         operations.reader(new StreamArgument(stream), options).forEachPage(action);
     }
@@ -366,7 +356,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @param options the options
      * @return the subscription, which must be closed
      */
-    @Override
     public Subscription subscribe(StreamId stream, SubscribeOptions options) {
         return Waiting.run(
                 operations.subscribe(new StreamArgument(stream), options, Subscription::new));
@@ -379,7 +368,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @param options the options
      * @return the subscription, which must be closed
      */
-    @Override
     public Subscription follow(SubscribeOptions options) {
         return Waiting.run(operations.follow(options, Subscription::new));
     }
@@ -393,7 +381,6 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @return the reader, which must be closed
      * @throws ReaderTakenException if it still has another owner at the deadline
      */
-    @Override
     public NamedReader reader(String name, SubscribeOptions options) {
         return Waiting.run(operations.namedReader(name, options, NamedReader::new));
     }

@@ -194,24 +194,6 @@ public final class Page extends AbstractList<Event> implements RandomAccess {
     }
 
     /**
-     * A deprecated name for {@link #resumeOffset}.
-     *
-     * @return the offset
-     */
-    public long nextOffset() {
-        return nextOffset;
-    }
-
-    /**
-     * A deprecated name for {@link #streamEndOffset}.
-     *
-     * @return the offset
-     */
-    public long endOffset() {
-        return endOffset;
-    }
-
-    /**
      * The position that the page reflects.
      *
      * @return the position; for a subscription, that of the last event, or 0 if the events have no

@@ -18,7 +18,7 @@ public final class RepeatReport {
      *
      * @return false if it appended its events
      * @throws IllegalStateException if the write has not succeeded
-     * @throws VersionMismatchException if the server is too old to report repeats
+     * @throws VersionMismatchException if the server did not report it
      */
     public boolean repeated() {
         long found = repeat;
@@ -27,7 +27,7 @@ public final class RepeatReport {
         }
         if (found == Abi.REPEAT_UNKNOWN) {
             throw new VersionMismatchException(
-                    "the events are stored, but the server is too old to report repeats");
+                    "the events are stored, but the server did not report whether this was a repeat");
         }
         return found == Abi.REPEAT_YES;
     }

@@ -35,14 +35,14 @@ class ActingTest {
         long producer = ann.openProducer();
         ann.append(stream, ONE);
         ann.withTimeout(Duration.ofDays(1)).append(stream, NewEvent.of("a").withType("t"));
-        ann.appendWithKey(new AppendKey(producer, 1), stream, ONE);
+        ann.append(stream, List.of(NewEvent.of("a")), AppendOptions.DEFAULT.withKey(new AppendKey(producer, 1)));
         ann.transact(appends, List.of());
-        ann.transactWithKey(new AppendKey(producer, 2), appends, List.of());
+        ann.transact(appends, List.of(), AppendOptions.DEFAULT.withKey(new AppendKey(producer, 2)));
         ann.async().append(stream, ONE).join();
         client.async().actingFor("ann", "care").transact(appends, List.of()).join();
         assertEquals(
                 Collections.nCopies(7, "ann care"),
-                client.events(stream, 0, ALL)
+                client.events(stream, ReadOptions.DEFAULT.withFilter(ALL))
                         .map(
                                 event ->
                                         event.actingFor().orElse("")
@@ -59,19 +59,19 @@ class ActingTest {
         List<Consumer<KimberliteClient>> reads =
                 List.of(
                         c -> c.read(stream),
-                        c -> c.read(stream, 0, 1, ALL),
-                        c -> c.withStaleReads().events(stream, 0).forEach(Event::size),
-                        c -> c.events(stream, 0, ALL).forEach(Event::size),
-                        c -> c.forEachPage(stream, 0, 1, page -> {}),
-                        c -> first(c.subscribe(stream, 0)),
-                        c -> first(c.subscribe(stream, 0, ALL)),
-                        c -> first(c.follow(ALL)),
-                        c -> first(c.reader("r", ALL)),
+                        c -> c.read(stream, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(ALL)),
+                        c -> c.withStaleReads().events(stream, ReadOptions.DEFAULT).forEach(Event::size),
+                        c -> c.events(stream, ReadOptions.DEFAULT.withFilter(ALL)).forEach(Event::size),
+                        c -> c.forEachPage(stream, ReadOptions.DEFAULT.withMaxEvents(1), page -> {}),
+                        c -> first(c.subscribe(stream, SubscribeOptions.DEFAULT)),
+                        c -> first(c.subscribe(stream, SubscribeOptions.DEFAULT.withFilter(ALL))),
+                        c -> first(c.follow(SubscribeOptions.DEFAULT.withFilter(ALL))),
+                        c -> first(c.reader("r", SubscribeOptions.DEFAULT.withFilter(ALL))),
                         c -> c.query(sql),
                         c -> c.queryCursor(sql, List.of()).forEach(row -> {}),
                         c -> c.verifyLocally(stream),
-                        c -> c.async().read(stream, 0, 1).join(),
-                        c -> Collector.all(c.async().events(stream, 0)));
+                        c -> c.async().read(stream, ReadOptions.DEFAULT.withMaxEvents(1)).join(),
+                        c -> Collector.all(c.async().events(stream, ReadOptions.DEFAULT)));
         List<String> users = IntStream.range(0, reads.size()).mapToObj(i -> "user" + i).toList();
         for (int i = 0; i < reads.size(); i++) {
             reads.get(i).accept(client.actingFor(users.get(i)));
@@ -93,7 +93,7 @@ class ActingTest {
     @Test
     void closingEndsNothingElse() {
         KimberliteClient ann = client.actingFor("ann");
-        try (NamedReader reader = ann.reader("r", ALL)) {
+        try (NamedReader reader = ann.reader("r", SubscribeOptions.DEFAULT.withFilter(ALL))) {
             ann.close();
             assertThrows(ClosedException.class, () -> ann.read(stream));
             client.append(stream, ONE);

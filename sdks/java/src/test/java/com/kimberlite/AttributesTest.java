@@ -139,8 +139,8 @@ class AttributesTest {
         refused(unicode, "json has a lone surrogate", () -> NewEvent.fromCloudEvents("\ud800"));
         Class<InvalidArgumentException> invalid = InvalidArgumentException.class;
         refused(invalid, "events[1] is null", () -> client.append(stream, FULL, null, FULL));
-        refused(invalid, "events is empty", () -> client.appendEvents(stream, List.of()));
-        refused(invalid, "expectedOffset", () -> client.appendEventsAt(stream, -1, List.of(FULL)));
+        refused(invalid, "events is empty", () -> client.append(stream, List.of(), AppendOptions.DEFAULT));
+        refused(invalid, "expectedOffset", () -> client.append(stream, List.of(FULL), AppendOptions.DEFAULT.withExpectedOffset(-1)));
         refused(invalid, "not JSON", () -> NewEvent.fromCloudEvents(""));
         assertEquals(0, client.stream(stream).nextOffset());
     }
@@ -150,17 +150,17 @@ class AttributesTest {
     void expectedOffsetsHold() {
         List<NewEvent> events = List.of(FULL);
         long producer = client.openProducer();
-        client.appendEventsAt(stream, 0, events);
-        client.async().appendEventsAt(stream, 1, events).join();
-        client.appendEventsWithKeyAt(new AppendKey(producer, 1), stream, 2, events);
-        client.async().appendEventsWithKeyAt(new AppendKey(producer, 2), stream, 3, events).join();
+        client.append(stream, events, AppendOptions.DEFAULT.withExpectedOffset(0));
+        client.async().append(stream, events, AppendOptions.DEFAULT.withExpectedOffset(1)).join();
+        client.append(stream, events, AppendOptions.DEFAULT.withKey(new AppendKey(producer, 1)).withExpectedOffset(2));
+        client.async().append(stream, events, AppendOptions.DEFAULT.withKey(new AppendKey(producer, 2)).withExpectedOffset(3)).join();
         client.async().append(stream, FULL).join();
         assertThrows(
                 OffsetMismatchException.class,
-                () -> client.appendEventsWithKeyAt(new AppendKey(producer, 3), stream, 0, events));
+                () -> client.append(stream, events, AppendOptions.DEFAULT.withKey(new AppendKey(producer, 3)).withExpectedOffset(0)));
         assertEquals(
                 List.of(FULL, FULL, FULL, FULL, FULL),
-                client.events(stream, 0).map(Event::toNewEvent).toList());
+                client.events(stream, ReadOptions.DEFAULT).map(Event::toNewEvent).toList());
     }
 
     private List<NewEvent> appendNumbered() {
@@ -168,7 +168,7 @@ class AttributesTest {
                 IntStream.range(0, 10)
                         .mapToObj(i -> PLAIN.withEventId("e-" + i).withTimeNs(i))
                         .toList();
-        client.appendEvents(stream, events);
+        client.append(stream, events, AppendOptions.DEFAULT);
         return events;
     }
 
@@ -176,7 +176,7 @@ class AttributesTest {
     @Test
     void aBegunPageKeepsItsPlace() {
         List<NewEvent> events = appendNumbered();
-        try (Subscription subscription = client.subscribe(stream, 2)) {
+        try (Subscription subscription = client.subscribe(stream, SubscribeOptions.DEFAULT.withFromOffset(2))) {
             assertEquals(events.get(2), subscription.iterator().next().toNewEvent());
             Page rest = subscription.nextPage(Duration.ZERO).orElseThrow();
             assertEquals(events.subList(3, 10), rest.stream().map(Event::toNewEvent).toList());
@@ -189,11 +189,7 @@ class AttributesTest {
         List<NewEvent> events = appendNumbered();
         List<NewEvent> copies = new ArrayList<>();
         List<Event> kept = new ArrayList<>();
-        client.forEachPage(
-                stream,
-                1,
-                4,
-                page -> {
+        client.forEachPage(stream, ReadOptions.DEFAULT.withFromOffset(1).withMaxEvents(4), page -> {
                     kept.addAll(page);
                     page.forEach(event -> copies.add(event.toNewEvent()));
                 });

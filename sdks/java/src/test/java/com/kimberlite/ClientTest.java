@@ -62,10 +62,10 @@ class ClientTest {
         assertEquals(6, second.buffer().remaining());
         assertTrue(second.buffer().isReadOnly());
         assertEquals(result.timestamp(), second.timestamp());
-        assertEquals(second, client.read(stream, 1, 1).get(0));
+        assertEquals(second, client.read(stream, ReadOptions.DEFAULT.withFromOffset(1).withMaxEvents(1)).get(0));
         assertNotEquals(page.get(0), second);
-        assertEquals(2, page.nextOffset());
-        assertEquals(2, page.endOffset());
+        assertEquals(2, page.resumeOffset());
+        assertEquals(2, page.streamEndOffset());
         assertThrows(IndexOutOfBoundsException.class, () -> page.get(2));
     }
 
@@ -87,20 +87,20 @@ class ClientTest {
     @Test
     void streamsOfEventsReadPageByPage() {
         client.append(stream, numbers(1000));
-        try (Stream<Event> events = client.events(stream, 10)) {
+        try (Stream<Event> events = client.events(stream, ReadOptions.DEFAULT.withFromOffset(10))) {
             assertEquals(990, events.count());
         }
-        try (Stream<Page> pages = client.pages(stream, 0, 7)) {
+        try (Stream<Page> pages = client.pages(stream, ReadOptions.DEFAULT.withMaxEvents(7))) {
             assertEquals(List.of(7, 7), pages.limit(2).map(Page::size).toList());
         }
-        assertEquals(143, client.pages(stream, 0, 7).count());
+        assertEquals(143, client.pages(stream, ReadOptions.DEFAULT.withMaxEvents(7)).count());
     }
 
     /** After a loop that was left early, the next loop or page continues at the same point. */
     @Test
     void subscriptionsLoseNothing() {
         client.append(stream, numbers(5));
-        try (Subscription subscription = client.subscribe(stream, 0)) {
+        try (Subscription subscription = client.subscribe(stream, SubscribeOptions.DEFAULT)) {
             Iterator<Event> first = subscription.iterator();
             assertEquals("0", first.next().text());
             assertEquals("1", subscription.iterator().next().text());
@@ -116,13 +116,13 @@ class ClientTest {
     /** Closing a subscription ends a waiting loop; closing the client causes an error in it. */
     @Test
     void closingEndsALoop() throws Exception {
-        Subscription subscription = client.subscribe(stream, 0);
+        Subscription subscription = client.subscribe(stream, SubscribeOptions.DEFAULT);
         Thread closer = new Thread(subscription::close);
         Iterator<Event> events = subscription.iterator();
         closer.start();
         assertFalse(events.hasNext());
         closer.join();
-        try (Subscription other = client.subscribe(stream, 0)) {
+        try (Subscription other = client.subscribe(stream, SubscribeOptions.DEFAULT)) {
             client.close();
             assertThrows(ClosedException.class, () -> other.iterator().next());
         }
@@ -279,7 +279,7 @@ class ClientTest {
         // The offset before 0 is the number that means any offset.
         assertThrows(
                 InvalidArgumentException.class,
-                () -> client.appendAt(stream, client.stream(stream).nextOffset() - 1, numbers(1)));
+                () -> client.append(stream, List.of(NewEvent.of("0")), AppendOptions.DEFAULT.withExpectedOffset(client.stream(stream).nextOffset() - 1)));
         Instant late = Instant.parse("9999-01-01T00:00:00Z");
         assertThrows(
                 InvalidArgumentException.class,
@@ -308,7 +308,7 @@ class ClientTest {
         OffsetMismatchException error =
                 assertThrows(
                         OffsetMismatchException.class,
-                        () -> client.appendAt(stream, 5, numbers(1)));
+                        () -> client.append(stream, List.of(NewEvent.of("0")), AppendOptions.DEFAULT.withExpectedOffset(5)));
         assertEquals(16, error.code());
         assertEquals("OFFSET_MISMATCH", error.errorName());
         assertTrue(error.helpUrl().endsWith(".github.io/kimberlite/errors/OFFSET_MISMATCH.html"));

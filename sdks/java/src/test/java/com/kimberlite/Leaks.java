@@ -61,19 +61,19 @@ final class Leaks {
     /** Makes one call of each kind. */
     private static void mixed(KimberliteClient client, StreamId stream) {
         client.append(stream, new byte[100]);
-        client.forEachPage(stream, 0, 10, page -> page.forEach(Event::size));
-        Page first = client.async().read(stream, 0, 10).join();
+        client.forEachPage(stream, ReadOptions.DEFAULT.withMaxEvents(10), page -> page.forEach(Event::size));
+        Page first = client.async().read(stream, ReadOptions.DEFAULT.withMaxEvents(10)).join();
         // Converting the large event takes longer than all other calls together.
         NewEvent.fromCloudEvents(first.get(Programs.LONG ? 0 : 1).toCloudEvent("/events"));
-        client.async().read(stream, 0, 10).cancel(true);
+        client.async().read(stream, ReadOptions.DEFAULT.withMaxEvents(10)).cancel(true);
         client.query("SELECT data, text FROM events LIMIT 5").get(0).get(0);
-        client.events(stream, 0).limit(2).forEach(Event::size);
-        try (Subscription subscription = client.subscribe(stream, 0)) {
+        client.events(stream, ReadOptions.DEFAULT).limit(2).forEach(Event::size);
+        try (Subscription subscription = client.subscribe(stream, SubscribeOptions.DEFAULT)) {
             subscription.nextPage(Duration.ofSeconds(1));
         }
         KimberliteClient acting = client.actingFor("ann");
         acting.transact(StreamAppend.of(stream, new byte[100]));
-        acting.read(stream, 0, 10, EventFilter.ALL);
+        acting.read(stream, ReadOptions.DEFAULT.withMaxEvents(10).withFilter(EventFilter.ALL));
         acting.readers();
         client.verify(stream);
         client.streams();

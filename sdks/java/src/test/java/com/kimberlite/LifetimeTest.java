@@ -28,7 +28,7 @@ class LifetimeTest {
             for (int i = 0; i < 5; i++) {
                 KimberliteClient client = KimberliteClient.connect("memory:");
                 StreamId stream = client.createStream("events", DataClass.NON_PHI);
-                Subscription subscription = client.subscribe(stream, 0);
+                Subscription subscription = client.subscribe(stream, SubscribeOptions.DEFAULT);
                 Thread waiting = new Thread(() -> subscription.iterator().next());
                 waiting.setDaemon(true);
                 waiting.start();
@@ -87,7 +87,7 @@ class LifetimeTest {
         KimberliteClient client = KimberliteClient.connect("memory:");
         StreamId stream = client.createStream("events", DataClass.NON_PHI);
         client.append(stream, new byte[10]);
-        return client.subscribe(stream, 0);
+        return client.subscribe(stream, SubscribeOptions.DEFAULT);
     }
 
     /**

@@ -83,27 +83,25 @@ class OptionsTest {
         assertEquals(result, three.readValue(two.writeValueAsString(result), BlockingEvents.class));
     }
 
-    /** The older append methods pass on their key and their expected offset. */
+    /** Both clients pass on the key and the expected offset. */
     @Test
-    void olderMethodsForward() {
-        List<byte[]> data = List.of(new byte[1]);
+    void keysAndOffsetsApply() {
         List<NewEvent> events = List.of(NewEvent.of("a").withType("t"));
         long producer = client.openProducer();
         AsyncKimberliteClient async = client.async();
         AppendKey first = new AppendKey(producer, 1);
         assertEquals(
-                client.appendWithKeyAt(first, stream, 0, data),
-                async.appendWithKeyAt(first, stream, 0, data).join());
+                client.append(stream, events, AppendOptions.DEFAULT.withKey(first).withExpectedOffset(0)),
+                async.append(stream, events, AppendOptions.DEFAULT.withKey(first).withExpectedOffset(0)).join());
         AppendKey second = new AppendKey(producer, 2);
         assertEquals(
-                client.appendEventsWithKey(second, stream, events),
-                async.appendEventsWithKey(second, stream, events).join());
+                client.append(stream, events, AppendOptions.DEFAULT.withKey(second)),
+                async.append(stream, events, AppendOptions.DEFAULT.withKey(second)).join());
         KimberliteException error =
                 assertThrows(
                         OffsetMismatchException.class,
                         () ->
-                                client.appendEventsWithKeyAt(
-                                        new AppendKey(producer, 3), stream, 0, events));
+                                client.append(stream, events, AppendOptions.DEFAULT.withKey(new AppendKey(producer, 3)).withExpectedOffset(0)));
         assertEquals(Optional.of(stream), error.streamId());
         assertEquals(2, error.value());
     }

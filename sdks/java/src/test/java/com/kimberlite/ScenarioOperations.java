@@ -58,7 +58,7 @@ final class ScenarioOperations {
             case "read" -> {
                 ReadOptions options = a.readOptions();
                 Page p = of(c -> c.read(stream, options), c -> c.read(stream, options));
-                yield List.of(stored(p, a), p.nextOffset(), p.resumeOffset(), p.streamEndOffset());
+                yield List.of(stored(p, a), p.resumeOffset(), p.streamEndOffset());
             }
             case "read_all" -> {
                 List<Event> events =

@@ -73,7 +73,7 @@ class ThreadsTest {
             waiting.add(
                     threads.submit(
                             () -> {
-                                try (Subscription events = client.subscribe(signal, 0)) {
+                                try (Subscription events = client.subscribe(signal, SubscribeOptions.DEFAULT)) {
                                     return events.iterator().next().text();
                                 }
                             }));
@@ -85,7 +85,7 @@ class ThreadsTest {
                     threads.submit(
                             () -> {
                                 long offset = client.append(stream, event).firstOffset();
-                                return client.read(stream, offset, 1).firstOffset() - offset;
+                                return client.read(stream, ReadOptions.DEFAULT.withFromOffset(offset).withMaxEvents(1)).firstOffset() - offset;
                             }));
         }
         for (Future<Long> append : appends) {
@@ -103,7 +103,7 @@ class ThreadsTest {
     @MethodSource("kinds")
     void interruptsEndAWait(Threads kind) throws Exception {
         ExecutorService threads = kind.call();
-        try (Subscription subscription = client.subscribe(stream, 0)) {
+        try (Subscription subscription = client.subscribe(stream, SubscribeOptions.DEFAULT)) {
             CountDownLatch begun = new CountDownLatch(1);
             CountDownLatch ended = new CountDownLatch(1);
             Future<Boolean> waiting =
