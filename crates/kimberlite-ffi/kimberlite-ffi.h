@@ -87,7 +87,7 @@ struct ArrowArrayStream {
  * The version of this C ABI: the number that kmb_abi_version gives. It grows when a function or a
  * layout changes incompatibly, never when one is added.
  */
-#define KMB_ABI_VERSION 1
+#define KMB_ABI_VERSION 2
 
 /**
  * Protected health information: every read and query is audited.
@@ -342,7 +342,7 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_CONNECT 1
 
 /**
- * kmb_submit_create_stream; values: stream id.
+ * kmb_submit_stream_create; values: stream id.
  */
 #define KMB_COMPLETION_CREATE_STREAM 2
 
@@ -357,8 +357,7 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_READ_PAGE 4
 
 /**
- * kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
- * kmb_submit_named_reader_open; result: KmbSubscription.
+ * kmb_submit_subscription_open; result: KmbSubscription.
  */
 #define KMB_COMPLETION_SUBSCRIBE 5
 
@@ -557,7 +556,7 @@ struct ArrowArrayStream {
 #define KMB_REPEAT_YES 1
 
 /**
- * The server is too old to report whether an idempotent write was a repeat.
+ * The server did not report whether an idempotent write was a repeat.
  */
 #define KMB_REPEAT_UNKNOWN 2
 
@@ -879,8 +878,7 @@ struct ArrowArrayStream {
 /**
  * Files an erasure request with all subjects of a person, and permanently erases their events,
  * unless a hold or retention period protects them. The database finishes a filed request by
- * itself, also after a crash. Until all servers are upgraded, the call fails with VERSION_MISMATCH
- * and has no effect.
+ * itself, also after a crash.
  */
 #define KMB_INVOKE_ERASE_SUBJECTS 82
 
@@ -1451,8 +1449,7 @@ typedef struct {
   size_t traceparent_len;
   /**
    * Fails the append with KMB_ERR_REMOVED if any of the stream's events were erased after this
-   * position. Pass that of the first page from which the new events are derived. With a server
-   * before protocol version 4, the append fails with KMB_ERR_VERSION_MISMATCH.
+   * position. Pass that of the first page from which the new events are derived.
    */
   uint64_t read_position;
   /**
@@ -1669,32 +1666,6 @@ typedef struct {
 } KmbDetail;
 
 /**
- * The result of an append.
- */
-typedef struct {
-  /**
-   * The offset of the first event; the others follow without gaps.
-   */
-  uint64_t first_offset;
-  /**
-   * The position of the append.
-   */
-  uint64_t position;
-  /**
-   * The commit time, in nanoseconds since the Unix epoch.
-   */
-  uint64_t timestamp_ns;
-  /**
-   * How many events were appended.
-   */
-  uint32_t count;
-  /**
-   * With KMB_APPEND_REPORT_REPEAT, one of `KMB_REPEAT_*`; otherwise 0.
-   */
-  uint32_t reserved;
-} KmbAppended;
-
-/**
  * Whole raw blocks of one stream, in order. docs/PROTOCOL.md describes their format.
  *
  * Ownership: freed once by kmb_blocks_free; data is valid until then. Threads: any thread may read
@@ -1881,61 +1852,6 @@ typedef struct {
 } KmbCompletion;
 
 /**
- * A point in the order of a tenant's events, which is by position, stream id and offset. Reading
- * resumes at this point, inclusive. A stream_id and offset of 0 include the whole position.
- */
-typedef struct {
-  /**
-   * A position.
-   */
-  uint64_t position;
-  /**
-   * A stream within that position.
-   */
-  uint64_t stream_id;
-  /**
-   * An offset of that stream.
-   */
-  uint64_t offset;
-} KmbPlace;
-
-/**
- * Selects events by stream prefix, data class, type and subject; all four must match. Functions
- * copy it before they return. A NULL pointer or a zeroed struct matches every event.
- */
-typedef struct {
-  /**
-   * Concatenated UTF-8: the stream name prefix, which ignores ASCII case, then the types to
-   * match, then the subjects to match.
-   */
-  const char *text;
-  /**
-   * Bytes of text.
-   */
-  size_t text_len;
-  /**
-   * The lengths of the types, then those of the subjects, in bytes.
-   */
-  const uint32_t *lens;
-  /**
-   * The length of the prefix in bytes; 0 for any name.
-   */
-  uint32_t prefix_len;
-  /**
-   * The number of types; 0 for any.
-   */
-  uint32_t type_count;
-  /**
-   * The number of subjects; 0 for any.
-   */
-  uint32_t subject_count;
-  /**
-   * The data classes to match, as a mask of 1 << KMB_DATA_CLASS_…; 0 for any.
-   */
-  uint32_t data_classes;
-} KmbFilter;
-
-/**
  * The encoded arguments or result of an administrative call.
  *
  * Ownership: freed once by kmb_record_free; data is valid until then. Threads: any thread may read
@@ -2115,6 +2031,25 @@ typedef void (*KmbLogCallback)(void *user_data,
                                size_t message_len);
 
 /**
+ * A point in the order of a tenant's events, which is by position, stream id and offset. Reading
+ * resumes at this point, inclusive. A stream_id and offset of 0 include the whole position.
+ */
+typedef struct {
+  /**
+   * A position.
+   */
+  uint64_t position;
+  /**
+   * A stream within that position.
+   */
+  uint64_t stream_id;
+  /**
+   * An offset of that stream.
+   */
+  uint64_t offset;
+} KmbPlace;
+
+/**
  * The attributes of a page's events. With n events in the page, the value of event i in column c
  * ends before `data[ends[c * n + i]]` and begins where the value before it ends, or at 0. It is
  * empty if the event lacks the attribute, and otherwise valid UTF-8, or a time, which may be
@@ -2263,6 +2198,42 @@ typedef struct {
 } KmbReadInto;
 
 /**
+ * Selects events by stream prefix, data class, type and subject; all four must match. Functions
+ * copy it before they return. A NULL pointer or a zeroed struct matches every event.
+ */
+typedef struct {
+  /**
+   * Concatenated UTF-8: the stream name prefix, which ignores ASCII case, then the types to
+   * match, then the subjects to match.
+   */
+  const char *text;
+  /**
+   * Bytes of text.
+   */
+  size_t text_len;
+  /**
+   * The lengths of the types, then those of the subjects, in bytes.
+   */
+  const uint32_t *lens;
+  /**
+   * The length of the prefix in bytes; 0 for any name.
+   */
+  uint32_t prefix_len;
+  /**
+   * The number of types; 0 for any.
+   */
+  uint32_t type_count;
+  /**
+   * The number of subjects; 0 for any.
+   */
+  uint32_t subject_count;
+  /**
+   * The data classes to match, as a mask of 1 << KMB_DATA_CLASS_…; 0 for any.
+   */
+  uint32_t data_classes;
+} KmbFilter;
+
+/**
  * Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
  * selects the first 1,000 events. It is copied before the call returns.
  */
@@ -2343,6 +2314,32 @@ typedef struct {
    */
   uint64_t number;
 } KmbField;
+
+/**
+ * The result of an append.
+ */
+typedef struct {
+  /**
+   * The offset of the first event; the others follow without gaps.
+   */
+  uint64_t first_offset;
+  /**
+   * The position of the append.
+   */
+  uint64_t position;
+  /**
+   * The commit time, in nanoseconds since the Unix epoch.
+   */
+  uint64_t timestamp_ns;
+  /**
+   * How many events were appended.
+   */
+  uint32_t count;
+  /**
+   * With KMB_APPEND_REPORT_REPEAT, one of `KMB_REPEAT_*`; otherwise 0.
+   */
+  uint32_t reserved;
+} KmbAppended;
 
 /**
  * Called when a queue becomes non-empty; NULL for none. It runs on a thread of the library, one
@@ -2853,81 +2850,6 @@ KmbError kmb_aggregate_step(KmbClient *client,
                             KmbDetail **detail_out);
 
 /**
- * Appends packed events atomically, and returns when they are durable.
- *
- * expected_offset: the required offset of the first event, or KMB_ANY_OFFSET. On OFFSET_MISMATCH,
- * the detail's value is the actual next offset. data: data_len bytes of concatenated event data.
- * lens: the length of each of the count events; their sum is data_len. appended_out: receives the
- * result. TIMEOUT, CANCELLED and CLOSED may leave the outcome unknown: see
- * KMB_DETAIL_OUTCOME_UNKNOWN.
- */
-KmbError kmb_append(KmbClient *client,
-                    uint64_t stream_id,
-                    uint64_t expected_offset,
-                    const uint8_t *data,
-                    size_t data_len,
-                    const uint32_t *lens,
-                    size_t count,
-                    const KmbCallOptions *call,
-                    KmbAppended *appended_out,
-                    KmbDetail **detail_out);
-
-/**
- * Appends events with attributes, as kmb_append does.
- *
- * attributes: a mask of 1 << KMB_ATTRIBUTE_… that selects the columns; 0 for none. data, lens: the
- * data of the count events, followed by count values for each column, in attribute number order.
- * The lengths add up to data_len. A length of 0 means that the event lacks the attribute.
- */
-KmbError kmb_append_events(KmbClient *client,
-                           uint64_t stream_id,
-                           uint64_t expected_offset,
-                           const uint8_t *data,
-                           size_t data_len,
-                           const uint32_t *lens,
-                           size_t count,
-                           uint32_t attributes,
-                           const KmbCallOptions *call,
-                           KmbAppended *appended_out,
-                           KmbDetail **detail_out);
-
-/**
- * Like kmb_append_with_key, with attributes as in kmb_append_events.
- */
-KmbError kmb_append_events_with_key(KmbClient *client,
-                                    uint64_t key_producer_id,
-                                    uint64_t key_sequence,
-                                    uint64_t stream_id,
-                                    uint64_t expected_offset,
-                                    const uint8_t *data,
-                                    size_t data_len,
-                                    const uint32_t *lens,
-                                    size_t count,
-                                    uint32_t attributes,
-                                    const KmbCallOptions *call,
-                                    KmbAppended *appended_out,
-                                    KmbDetail **detail_out);
-
-/**
- * Retries an append whose outcome is unknown. Pass the same events and the key from the error's
- * detail. If the append already committed, appended_out receives the original result.
- * INVALID_ARGUMENT if the key belongs to other events. The other arguments are those of
- * kmb_append.
- */
-KmbError kmb_append_with_key(KmbClient *client,
-                             uint64_t key_producer_id,
-                             uint64_t key_sequence,
-                             uint64_t stream_id,
-                             uint64_t expected_offset,
-                             const uint8_t *data,
-                             size_t data_len,
-                             const uint32_t *lens,
-                             size_t count,
-                             const KmbCallOptions *call,
-                             KmbAppended *appended_out,
-                             KmbDetail **detail_out);
-
-/**
  * Returns the Arrow type for a type name from DESCRIBE, such as date32 for calendar_date. SDKs use
  * it to convert the times, dates and booleans that kmb_cursor_arrow exports as numbers and
  * strings. It is the null type if the name is unknown or the type depends on the values.
@@ -3122,21 +3044,6 @@ void kmb_completion_free(KmbCompletion *completion);
 KmbError kmb_connect(const KmbOptions *options, KmbClient **client_out, KmbDetail **detail_out);
 
 /**
- * Creates a stream, or returns the one with the same name and data class. STREAM_EXISTS if the
- * stream of that name has another class.
- *
- * name: UTF-8 of name_len bytes, 1 to `KMB_LIMIT_STREAM_NAME_BYTES`. data_class:
- * `KMB_DATA_CLASS_*`. stream_id_out: receives the stream's id.
- */
-KmbError kmb_create_stream(KmbClient *client,
-                           const char *name,
-                           size_t name_len,
-                           uint8_t data_class,
-                           const KmbCallOptions *call,
-                           uint64_t *stream_id_out,
-                           KmbDetail **detail_out);
-
-/**
  * Creates a tenant. The token must have the role admin on it or on every tenant.
  *
  * created_out: receives whether this call created it; may be NULL.
@@ -3278,20 +3185,6 @@ const char *kmb_error_name(KmbError error);
 const char *kmb_error_remedy(KmbError error);
 
 /**
- * Subscribes to all of the tenant's streams that match a filter, including future ones. Events are
- * ordered by position, stream id and offset. Get these from kmb_page_origins, and ignore the
- * offsets in KmbPage.
- *
- * from: where to begin: zeros for all events, the position KMB_FROM_NOW for new ones only.
- */
-KmbError kmb_follow(KmbClient *client,
-                    const KmbPlace *from,
-                    const KmbFilter *filter,
-                    const KmbCallOptions *call,
-                    KmbSubscription **subscription_out,
-                    KmbDetail **detail_out);
-
-/**
  * Reads one CloudEvent in JSON, or an array of them, as events with attributes. It needs no client.
  *
  * json: json_len bytes of UTF-8. page_out: receives the events, with offsets from 0 and timestamps
@@ -3415,24 +3308,6 @@ KmbError kmb_named_reader_commit(KmbSubscription *subscription,
                                  const KmbPlace *place,
                                  const KmbCallOptions *call,
                                  KmbDetail **detail_out);
-
-/**
- * Like kmb_follow, but resumes at a named reader's saved place. A reader has one owner at a time:
- * this waits until another has closed it or is unresponsive for KMB_READER_LEASE_MS, and fails
- * with READER_TAKEN at the deadline. The library renews the lease until the subscription is
- * closed.
- *
- * name: UTF-8 by pointer and length, copied. from_position: where a new reader begins: 0, a
- * position, or KMB_FROM_NOW.
- */
-KmbError kmb_named_reader_open(KmbClient *client,
-                               const char *name,
-                               size_t name_len,
-                               uint64_t from_position,
-                               const KmbFilter *filter,
-                               const KmbCallOptions *call,
-                               KmbSubscription **subscription_out,
-                               KmbDetail **detail_out);
 
 /**
  * Opens a producer, whose appends the caller numbers itself, from 1, with KMB_APPEND_WITH_KEY.
@@ -3810,8 +3685,8 @@ KmbError kmb_queue_set_quiet(KmbQueue *queue, bool quiet, KmbDetail **detail_out
  * block may begin before from_offset, and the last may go beyond the bounds. kmb_verify_blocks
  * verifies their hashes.
  *
- * The arguments are those of kmb_read_page. blocks_out: receives the blocks; the caller frees them
- * with kmb_blocks_free.
+ * from_offset, max_events, max_bytes: as in KmbReadOptions. blocks_out: receives the blocks; the
+ * caller frees them with kmb_blocks_free.
  */
 KmbError kmb_read_blocks(KmbClient *client,
                          uint64_t stream_id,
@@ -3821,20 +3696,6 @@ KmbError kmb_read_blocks(KmbClient *client,
                          const KmbCallOptions *call,
                          KmbBlocks **blocks_out,
                          KmbDetail **detail_out);
-
-/**
- * Like kmb_read_page, with a filter on types and subjects. The page is empty only if no match
- * remains. Continue at its next_offset. kmb_page_origins returns the offsets and the writers.
- */
-KmbError kmb_read_filtered(KmbClient *client,
-                           uint64_t stream_id,
-                           uint64_t from_offset,
-                           const KmbFilter *filter,
-                           uint64_t max_events,
-                           uint64_t max_bytes,
-                           const KmbCallOptions *call,
-                           KmbPage **page_out,
-                           KmbDetail **detail_out);
 
 /**
  * Reads as many whole events as fit into the caller's buffer. LIMIT_EXCEEDED if not even the first
@@ -3851,22 +3712,6 @@ KmbError kmb_read_into(KmbClient *client,
                        uint8_t *buffer,
                        size_t buffer_len,
                        KmbReadInto *read_out,
-                       KmbDetail **detail_out);
-
-/**
- * Reads a page of events in order, as many as the bounds allow. At the end of the stream the page
- * is empty; beyond it, OFFSET_OUT_OF_RANGE.
- *
- * max_events: at least 1. max_bytes: the approximate maximum size, which the first event may
- * exceed; 0 for the limit. page_out: receives the page; the caller frees it with kmb_page_free.
- */
-KmbError kmb_read_page(KmbClient *client,
-                       uint64_t stream_id,
-                       uint64_t from_offset,
-                       uint64_t max_events,
-                       uint64_t max_bytes,
-                       const KmbCallOptions *call,
-                       KmbPage **page_out,
                        KmbDetail **detail_out);
 
 /**
@@ -3906,33 +3751,6 @@ KmbError kmb_reader_close(KmbReader *reader, KmbDetail **detail_out);
  * Frees a list of named readers. Call it only once; NULL is ignored.
  */
 void kmb_reader_list_free(KmbReaderList *list);
-
-/**
- * Creates a reader for a stream. It sends no request yet, so the first page reports an invalid
- * stream or offset.
- *
- * page_events: the maximum number of events per page; at least 1. call: applies to each page.
- * reader_out: receives the reader; the caller closes it with kmb_reader_close.
- */
-KmbError kmb_reader_new(KmbClient *client,
-                        uint64_t stream_id,
-                        uint64_t from_offset,
-                        uint64_t page_events,
-                        const KmbCallOptions *call,
-                        KmbReader **reader_out,
-                        KmbDetail **detail_out);
-
-/**
- * Like kmb_reader_new, with a filter as in kmb_read_filtered.
- */
-KmbError kmb_reader_new_filtered(KmbClient *client,
-                                 uint64_t stream_id,
-                                 uint64_t from_offset,
-                                 const KmbFilter *filter,
-                                 uint64_t page_events,
-                                 const KmbCallOptions *call,
-                                 KmbReader **reader_out,
-                                 KmbDetail **detail_out);
 
 /**
  * Returns the next page, or NULL with OK at the end of the stream. After an error, the next call
@@ -4095,78 +3913,6 @@ KmbError kmb_submit_aggregate_step(KmbClient *client,
                                    KmbDetail **detail_out);
 
 /**
- * Submits kmb_append. The data is copied before this returns, and one thread's appends to a stream
- * happen in the order of their submission. The completion's values: first offset, position,
- * commit time in nanoseconds.
- */
-KmbError kmb_submit_append(KmbClient *client,
-                           KmbQueue *queue,
-                           uint64_t stream_id,
-                           uint64_t expected_offset,
-                           const uint8_t *data,
-                           size_t data_len,
-                           const uint32_t *lens,
-                           size_t count,
-                           const KmbCallOptions *call,
-                           uint64_t tag,
-                           uint64_t *operation_out,
-                           KmbDetail **detail_out);
-
-/**
- * Submits kmb_append_events, as kmb_submit_append does.
- */
-KmbError kmb_submit_append_events(KmbClient *client,
-                                  KmbQueue *queue,
-                                  uint64_t stream_id,
-                                  uint64_t expected_offset,
-                                  const uint8_t *data,
-                                  size_t data_len,
-                                  const uint32_t *lens,
-                                  size_t count,
-                                  uint32_t attributes,
-                                  const KmbCallOptions *call,
-                                  uint64_t tag,
-                                  uint64_t *operation_out,
-                                  KmbDetail **detail_out);
-
-/**
- * Submits kmb_append_events_with_key. The completion's values are those of kmb_submit_append.
- */
-KmbError kmb_submit_append_events_with_key(KmbClient *client,
-                                           KmbQueue *queue,
-                                           uint64_t key_producer_id,
-                                           uint64_t key_sequence,
-                                           uint64_t stream_id,
-                                           uint64_t expected_offset,
-                                           const uint8_t *data,
-                                           size_t data_len,
-                                           const uint32_t *lens,
-                                           size_t count,
-                                           uint32_t attributes,
-                                           const KmbCallOptions *call,
-                                           uint64_t tag,
-                                           uint64_t *operation_out,
-                                           KmbDetail **detail_out);
-
-/**
- * Submits kmb_append_with_key. The completion's values are those of kmb_submit_append.
- */
-KmbError kmb_submit_append_with_key(KmbClient *client,
-                                    KmbQueue *queue,
-                                    uint64_t key_producer_id,
-                                    uint64_t key_sequence,
-                                    uint64_t stream_id,
-                                    uint64_t expected_offset,
-                                    const uint8_t *data,
-                                    size_t data_len,
-                                    const uint32_t *lens,
-                                    size_t count,
-                                    const KmbCallOptions *call,
-                                    uint64_t tag,
-                                    uint64_t *operation_out,
-                                    KmbDetail **detail_out);
-
-/**
  * Sets the function to call whenever the queue becomes non-empty, for programs that cannot watch a
  * descriptor. If the queue holds completions already, it is called at once. KmbWakeCallback says
  * what it may do. NULL removes it. Waits until the previous callback has returned, unless called
@@ -4198,19 +3944,6 @@ KmbError kmb_submit_connect(const KmbOptions *options,
                             uint64_t tag,
                             uint64_t *operation_out,
                             KmbDetail **detail_out);
-
-/**
- * Submits kmb_create_stream. The completion's values: the stream's id.
- */
-KmbError kmb_submit_create_stream(KmbClient *client,
-                                  KmbQueue *queue,
-                                  const char *name,
-                                  size_t name_len,
-                                  uint8_t data_class,
-                                  const KmbCallOptions *call,
-                                  uint64_t tag,
-                                  uint64_t *operation_out,
-                                  KmbDetail **detail_out);
 
 /**
  * Submits kmb_create_tenant. The completion's values: 1 if this call created it, else 0.
@@ -4254,18 +3987,6 @@ KmbError kmb_submit_delete_tenant(KmbClient *client,
                                   uint64_t tag,
                                   uint64_t *operation_out,
                                   KmbDetail **detail_out);
-
-/**
- * Submits kmb_follow. The completion's result: the KmbSubscription.
- */
-KmbError kmb_submit_follow(KmbClient *client,
-                           KmbQueue *queue,
-                           const KmbPlace *from,
-                           const KmbFilter *filter,
-                           const KmbCallOptions *call,
-                           uint64_t tag,
-                           uint64_t *operation_out,
-                           KmbDetail **detail_out);
 
 /**
  * Submits kmb_invoke. The completion's result: a KmbRecord, to be freed.
@@ -4322,20 +4043,6 @@ KmbError kmb_submit_named_reader_commit(KmbSubscription *subscription,
                                         KmbDetail **detail_out);
 
 /**
- * Submits kmb_named_reader_open. The completion's result: the KmbSubscription.
- */
-KmbError kmb_submit_named_reader_open(KmbClient *client,
-                                      KmbQueue *queue,
-                                      const char *name,
-                                      size_t name_len,
-                                      uint64_t from_position,
-                                      const KmbFilter *filter,
-                                      const KmbCallOptions *call,
-                                      uint64_t tag,
-                                      uint64_t *operation_out,
-                                      KmbDetail **detail_out);
-
-/**
  * Submits kmb_open_producer. The completion's values: the producer's id.
  */
 KmbError kmb_submit_open_producer(KmbClient *client,
@@ -4390,35 +4097,6 @@ KmbError kmb_submit_read_blocks(KmbClient *client,
                                 uint64_t tag,
                                 uint64_t *operation_out,
                                 KmbDetail **detail_out);
-
-/**
- * Submits kmb_read_filtered. The completion's result: the KmbPage.
- */
-KmbError kmb_submit_read_filtered(KmbClient *client,
-                                  KmbQueue *queue,
-                                  uint64_t stream_id,
-                                  uint64_t from_offset,
-                                  const KmbFilter *filter,
-                                  uint64_t max_events,
-                                  uint64_t max_bytes,
-                                  const KmbCallOptions *call,
-                                  uint64_t tag,
-                                  uint64_t *operation_out,
-                                  KmbDetail **detail_out);
-
-/**
- * Submits kmb_read_page. The completion's result: the KmbPage.
- */
-KmbError kmb_submit_read_page(KmbClient *client,
-                              KmbQueue *queue,
-                              uint64_t stream_id,
-                              uint64_t from_offset,
-                              uint64_t max_events,
-                              uint64_t max_bytes,
-                              const KmbCallOptions *call,
-                              uint64_t tag,
-                              uint64_t *operation_out,
-                              KmbDetail **detail_out);
 
 /**
  * Submits kmb_reader_next. The completion's result: the KmbPage, NULL at the end.
@@ -4497,31 +4175,6 @@ KmbError kmb_submit_stream_read(KmbClient *client,
                                 KmbDetail **detail_out);
 
 /**
- * Submits kmb_subscribe. The completion's result: the KmbSubscription.
- */
-KmbError kmb_submit_subscribe(KmbClient *client,
-                              KmbQueue *queue,
-                              uint64_t stream_id,
-                              uint64_t from_offset,
-                              const KmbCallOptions *call,
-                              uint64_t tag,
-                              uint64_t *operation_out,
-                              KmbDetail **detail_out);
-
-/**
- * Submits kmb_subscribe_filtered. The completion's result: the KmbSubscription.
- */
-KmbError kmb_submit_subscribe_filtered(KmbClient *client,
-                                       KmbQueue *queue,
-                                       uint64_t stream_id,
-                                       uint64_t from_offset,
-                                       const KmbFilter *filter,
-                                       const KmbCallOptions *call,
-                                       uint64_t tag,
-                                       uint64_t *operation_out,
-                                       KmbDetail **detail_out);
-
-/**
  * Submits kmb_subscription_leave. The completion's kind is KMB_COMPLETION_COMMIT_READER.
  */
 KmbError kmb_submit_subscription_leave(KmbSubscription *subscription,
@@ -4564,25 +4217,6 @@ KmbError kmb_submit_subscription_wait(KmbSubscription *subscription,
                                       KmbDetail **detail_out);
 
 /**
- * Submits kmb_transact. The completion's result: the KmbTransacted.
- */
-KmbError kmb_submit_transact(KmbClient *client,
-                             KmbQueue *queue,
-                             uint64_t key_producer_id,
-                             uint64_t key_sequence,
-                             const KmbStreamPart *parts,
-                             size_t append_count,
-                             size_t unchanged_count,
-                             const uint8_t *data,
-                             size_t data_len,
-                             const uint32_t *lens,
-                             uint32_t attributes,
-                             const KmbCallOptions *call,
-                             uint64_t tag,
-                             uint64_t *operation_out,
-                             KmbDetail **detail_out);
-
-/**
  * Submits kmb_transact_with. The completion's result: the KmbTransacted.
  */
 KmbError kmb_submit_transact_with(KmbClient *client,
@@ -4621,31 +4255,6 @@ KmbError kmb_submit_verify_locally(KmbClient *client,
                                    uint64_t tag,
                                    uint64_t *operation_out,
                                    KmbDetail **detail_out);
-
-/**
- * Subscribes to a stream. After a lost connection it resumes without gaps or duplicates. The
- * call's deadline applies only to opening it.
- *
- * subscription_out: receives the subscription; the caller closes it with kmb_subscription_close.
- */
-KmbError kmb_subscribe(KmbClient *client,
-                       uint64_t stream_id,
-                       uint64_t from_offset,
-                       const KmbCallOptions *call,
-                       KmbSubscription **subscription_out,
-                       KmbDetail **detail_out);
-
-/**
- * Like kmb_subscribe, with a filter on types and subjects. kmb_page_origins returns their offsets
- * and writers.
- */
-KmbError kmb_subscribe_filtered(KmbClient *client,
-                                uint64_t stream_id,
-                                uint64_t from_offset,
-                                const KmbFilter *filter,
-                                const KmbCallOptions *call,
-                                KmbSubscription **subscription_out,
-                                KmbDetail **detail_out);
 
 /**
  * Ends a subscription. Waiting calls get CLOSED; pages stay valid. Closing it again has no effect.
@@ -4772,24 +4381,9 @@ KmbError kmb_subscription_watch(KmbSubscription *subscription,
 void kmb_tenant_list_free(KmbTenantList *list);
 
 /**
- * Like kmb_to_cloud_events_at, without a commit time. Its generated ids repeat in a stream that was
- * recreated or restored, so prefer that function.
- */
-KmbError kmb_to_cloud_events(const uint8_t *data,
-                             size_t data_len,
-                             const uint32_t *lens,
-                             size_t count,
-                             uint32_t attributes,
-                             uint64_t first_offset,
-                             const char *source,
-                             size_t source_len,
-                             KmbPage **page_out,
-                             KmbDetail **detail_out);
-
-/**
  * Writes events as CloudEvents in JSON. It needs no client.
  *
- * data, data_len, lens, count, attributes: as for kmb_append_events. first_offset, timestamp_ns:
+ * data, data_len, lens, count, attributes: as for kmb_stream_append. first_offset, timestamp_ns:
  * the offset of the first event and the commit time, from which missing ids are derived. source:
  * source_len bytes of UTF-8, a URI such as /clinic/visits, for events whose metadata has no source.
  * page_out: receives a page with one line of JSON as the data of each event; the caller frees it
@@ -4806,29 +4400,6 @@ KmbError kmb_to_cloud_events_at(const uint8_t *data,
                                 size_t source_len,
                                 KmbPage **page_out,
                                 KmbDetail **detail_out);
-
-/**
- * Appends to several streams atomically and exactly once if all conditions hold, at a position of
- * its own. Otherwise OFFSET_MISMATCH names a stream, whose next offset is the detail's value.
- *
- * key_producer_id, key_sequence: both 0, or a key as for kmb_append_with_key. parts: append_count
- * appends to distinct streams, then unchanged_count conditions. data, data_len, lens, attributes:
- * the events of all appends in order, as for one call of kmb_append_events. transacted_out:
- * receives the result; the caller frees it with kmb_transacted_free.
- */
-KmbError kmb_transact(KmbClient *client,
-                      uint64_t key_producer_id,
-                      uint64_t key_sequence,
-                      const KmbStreamPart *parts,
-                      size_t append_count,
-                      size_t unchanged_count,
-                      const uint8_t *data,
-                      size_t data_len,
-                      const uint32_t *lens,
-                      uint32_t attributes,
-                      const KmbCallOptions *call,
-                      KmbTransacted **transacted_out,
-                      KmbDetail **detail_out);
 
 /**
  * Appends to several streams atomically if all conditions hold, at a position of its own.

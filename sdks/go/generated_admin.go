@@ -638,8 +638,7 @@ type EraseSubjectsOptions struct {
 
 // EraseSubjects files an erasure request with all subjects of a person, and permanently erases
 // their events, unless a hold or retention period protects them. The database finishes a filed
-// request by itself, also after a crash. Until all servers are upgraded, the call fails with
-// VERSION_MISMATCH and has no effect.
+// request by itself, also after a crash.
 //
 // reference: identifies the request, such as a ticket number. It is kept permanently, so it must
 // not name a person.
@@ -1416,8 +1415,7 @@ type HoldEventsResult struct {
 	// The number of existing events that the hold protects, without audit records. It also protects
 	// later events.
 	Events uint64
-	// False if the server is too old to count, or counting failed or took too long. `events` is
-	// then 0.
+	// False if counting failed or took too long. `events` is then 0.
 	IsCounted bool
 }
 
@@ -1621,8 +1619,7 @@ type VerifiedStream struct {
 	Count uint64
 	// The hash at the end of the chain.
 	Head []byte
-	// The number of stored events whose writer the hash chain does not cover. A server that does
-	// not count them reports all events.
+	// The number of stored events whose writer the hash chain does not cover.
 	UnhashedWriters uint64
 }
 

@@ -78,8 +78,7 @@ func Traceparent(value string) AppendOption {
 }
 
 // ReadPosition fails the append with [ErrRemoved] if any of the stream's events were erased after
-// this position. Pass that of the first page from which the new events are derived. With a server
-// before protocol version 4, the append fails with [ErrVersionMismatch].
+// this position. Pass that of the first page from which the new events are derived.
 func ReadPosition(value uint64) AppendOption {
 	return AppendOption{generated: 4, number: value}
 }

@@ -57,10 +57,7 @@ export async function findTables(
 ): Promise<TableName[]> {
   const find = (sql: string): Promise<TableName[]> =>
     client.query<TableName>(sql, [search], { signal });
-  const [views, streams] = await Promise.all([
-    find(VIEWS),
-    rights.may.read ? find(STREAMS) : [],
-  ]);
+  const [views, streams] = await Promise.all([find(VIEWS), rights.may.read ? find(STREAMS) : []]);
   const system = Object.entries(REQUIRED_RIGHTS)
     .filter(([name, right]) => rights.may[right] && name.includes(search.toLowerCase()))
     .map(([name]): TableName => ({ kind: 'system', name }));

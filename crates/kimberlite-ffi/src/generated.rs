@@ -4,7 +4,7 @@ use crate::numbers::{KmbError, KmbParamType};
 
 /// The version of this C ABI: the number that kmb_abi_version gives. It grows when a function or a
 /// layout changes incompatibly, never when one is added.
-pub const KMB_ABI_VERSION: u32 = 1;
+pub const KMB_ABI_VERSION: u32 = 2;
 
 /// Success.
 pub const KMB_OK: KmbError = 0;
@@ -290,7 +290,7 @@ pub const KMB_LOG_LEVEL_TRACE: u32 = 5;
 /// kmb_submit_connect; result: KmbClient.
 pub const KMB_COMPLETION_CONNECT: u32 = 1;
 
-/// kmb_submit_create_stream; values: stream id.
+/// kmb_submit_stream_create; values: stream id.
 pub const KMB_COMPLETION_CREATE_STREAM: u32 = 2;
 
 /// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
@@ -299,8 +299,7 @@ pub const KMB_COMPLETION_APPEND: u32 = 3;
 /// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
 pub const KMB_COMPLETION_READ_PAGE: u32 = 4;
 
-/// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
-/// kmb_submit_named_reader_open; result: KmbSubscription.
+/// kmb_submit_subscription_open; result: KmbSubscription.
 pub const KMB_COMPLETION_SUBSCRIBE: u32 = 5;
 
 /// kmb_submit_query; result: KmbQueryResult.
@@ -421,7 +420,7 @@ pub const KMB_REPEAT_NO: u32 = 0;
 /// An idempotent write found its events already stored.
 pub const KMB_REPEAT_YES: u32 = 1;
 
-/// The server is too old to report whether an idempotent write was a repeat.
+/// The server did not report whether an idempotent write was a repeat.
 pub const KMB_REPEAT_UNKNOWN: u32 = 2;
 
 /// KmbDetail flag: a retry may succeed and cannot create duplicates.
@@ -652,8 +651,7 @@ pub const KMB_INVOKE_SETTLE_ERASURE: u32 = 19;
 
 /// Files an erasure request with all subjects of a person, and permanently erases their events,
 /// unless a hold or retention period protects them. The database finishes a filed request by
-/// itself, also after a crash. Until all servers are upgraded, the call fails with VERSION_MISMATCH
-/// and has no effect.
+/// itself, also after a crash.
 pub const KMB_INVOKE_ERASE_SUBJECTS: u32 = 82;
 
 /// Makes the decisions that an open erasure request waits for. At least one decision is required;

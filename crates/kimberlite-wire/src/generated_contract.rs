@@ -7,7 +7,7 @@ pub const MINIMUM_PROTOCOL_VERSION: u16 = 1;
 /// The port of an address that names none.
 pub const DEFAULT_PORT: u16 = 5432;
 /// The version of the C ABI.
-pub const ABI_VERSION: u32 = 1;
+pub const ABI_VERSION: u32 = 2;
 
 /// The constants of the contract.
 pub mod constant {
@@ -47,7 +47,7 @@ pub mod constant {
     pub const REPEAT_NO: u32 = 0;
     /// An idempotent write found its events already stored.
     pub const REPEAT_YES: u32 = 1;
-    /// The server is too old to report whether an idempotent write was a repeat.
+    /// The server did not report whether an idempotent write was a repeat.
     pub const REPEAT_UNKNOWN: u32 = 2;
     /// KmbDetail flag: a retry may succeed and cannot create duplicates.
     pub const DETAIL_RETRYABLE: u32 = 1;
@@ -1252,13 +1252,13 @@ impl LogLevel {
 pub enum CompletionKind {
     /// kmb_submit_connect; result: KmbClient.
     Connect = 1,
-    /// kmb_submit_create_stream; values: stream id.
+    /// kmb_submit_stream_create; values: stream id.
     CreateStream = 2,
     /// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
     Append = 3,
     /// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
     ReadPage = 4,
-    /// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription.
+    /// kmb_submit_subscription_open; result: KmbSubscription.
     Subscribe = 5,
     /// kmb_submit_query; result: KmbQueryResult.
     Query = 6,

@@ -65,7 +65,14 @@ impl World {
         let (call, mut slot) = (self.arena.call(input), Slot::new(input));
         let error = self.called(|detail| unsafe {
             let out = slot.pointer();
-            kmb_stream_read(client, stream, &reading(from, max_events, max_bytes), call, out, detail)
+            kmb_stream_read(
+                client,
+                stream,
+                &reading(from, max_events, max_bytes),
+                call,
+                out,
+                detail,
+            )
         });
         self.pages.extend(slot.take(error));
     }

@@ -168,10 +168,14 @@ impl World {
             submit,
             input,
             |out, detail| unsafe {
-                kmb_stream_append(client, stream, data, len, lens, count, options, call, out, detail)
+                kmb_stream_append(
+                    client, stream, data, len, lens, count, options, call, out, detail,
+                )
             },
             |queue, out, detail| unsafe {
-                kmb_submit_stream_append(client, queue, stream, data, len, lens, count, options, call, 0, out, detail)
+                kmb_submit_stream_append(
+                    client, queue, stream, data, len, lens, count, options, call, 0, out, detail,
+                )
             },
         );
         self.called(|detail| unsafe { kmb_buffer_reserve(0, &raw mut buffer, detail) });
@@ -204,10 +208,15 @@ impl World {
             submit,
             input,
             |out, detail| unsafe {
-                kmb_transact_with(client, parts, appends, unchanged, data, len, lens, options, call, out, detail)
+                kmb_transact_with(
+                    client, parts, appends, unchanged, data, len, lens, options, call, out, detail,
+                )
             },
             |queue, out, detail| unsafe {
-                kmb_submit_transact_with(client, queue, parts, appends, unchanged, data, len, lens, options, call, 0, out, detail)
+                kmb_submit_transact_with(
+                    client, queue, parts, appends, unchanged, data, len, lens, options, call, 0,
+                    out, detail,
+                )
             },
         );
         if let Some(done) = done {

@@ -88,7 +88,8 @@ impl World {
         let (stream, from, call) = (stream_id(input), input.number(), self.arena.call(input));
         let (max, bytes) = (input.number().wrapping_add(1), input.number());
         let filter = filter(&mut self.arena, input);
-        let options = &KmbReadOptions { filter: pointer(filter.as_ref()), ..reading(from, max, bytes) };
+        let options =
+            &KmbReadOptions { filter: pointer(filter.as_ref()), ..reading(from, max, bytes) };
         if by_pages {
             let mut slot = Slot::new(input);
             let error = self.called(|detail| unsafe {
@@ -100,13 +101,9 @@ impl World {
         let page = self.either(
             submit,
             input,
-            |out, detail| unsafe {
-                kmb_stream_read(client, stream, options, call, out, detail)
-            },
+            |out, detail| unsafe { kmb_stream_read(client, stream, options, call, out, detail) },
             |queue, out, detail| unsafe {
-                kmb_submit_stream_read(
-                    client, queue, stream, options, call, 0, out, detail,
-                )
+                kmb_submit_stream_read(client, queue, stream, options, call, 0, out, detail)
             },
         );
         self.pages.extend(page);
@@ -119,9 +116,13 @@ impl World {
         let (name, len) = self.arena.text(input, READERS);
         let (place, filter) = (place(input), filter(&mut self.arena, input));
         let (place, filter) = (pointer(place.as_ref()), pointer(filter.as_ref()));
-        let short = if call.is_null() && kind == 2 { std::ptr::from_ref(&SHORT_CALL) } else { call };
+        let short =
+            if call.is_null() && kind == 2 { std::ptr::from_ref(&SHORT_CALL) } else { call };
         let start = KmbPlace { position: from, stream_id: 0, offset: 0 };
-        let all_streams = KmbSubscribeOptions { filter, ..KmbSubscribeOptions::from_packed(KMB_SUBSCRIBE_ALL_STREAMS, []) };
+        let all_streams = KmbSubscribeOptions {
+            filter,
+            ..KmbSubscribeOptions::from_packed(KMB_SUBSCRIBE_ALL_STREAMS, [])
+        };
         let options = &match kind {
             0 => KmbSubscribeOptions { filter, ..subscribing(stream, from) },
             1 => KmbSubscribeOptions { from: place, ..all_streams },

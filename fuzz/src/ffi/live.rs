@@ -138,10 +138,20 @@ impl World {
         let error = self.called(|detail| unsafe {
             let out = slot.pointer();
             match kind {
-                0..=2 => kmb_submit_stream_append(client, queue, stream, data, data_len, lens, count, append, call, tag, out, detail),
+                0..=2 => kmb_submit_stream_append(
+                    client, queue, stream, data, data_len, lens, count, append, call, tag, out,
+                    detail,
+                ),
                 3 => kmb_submit_open_producer(client, queue, call, tag, out, detail),
                 4 => kmb_submit_stream_read(
-                    client, queue, stream, &reading(from, max, 0), call, tag, out, detail,
+                    client,
+                    queue,
+                    stream,
+                    &reading(from, max, 0),
+                    call,
+                    tag,
+                    out,
+                    detail,
                 ),
                 5 => kmb_submit_read_blocks(
                     client, queue, stream, from, max, max, call, tag, out, detail,
@@ -180,9 +190,19 @@ impl World {
                 11 => kmb_submit_stream_by_name(client, queue, text, len, call, tag, out, detail),
                 12 => kmb_submit_create_tenant(client, queue, tenant, call, tag, out, detail),
                 13 => kmb_submit_list_tenants(client, queue, call, tag, out, detail),
-                14 => kmb_submit_subscription_open(client, queue, &subscribing(stream, from), call, tag, out, detail),
+                14 => kmb_submit_subscription_open(
+                    client,
+                    queue,
+                    &subscribing(stream, from),
+                    call,
+                    tag,
+                    out,
+                    detail,
+                ),
                 15 => kmb_submit_connect(options, queue, tag, out, detail),
-                _ => kmb_submit_stream_create(client, queue, text, len, tag as u8, 0, call, tag, out, detail),
+                _ => kmb_submit_stream_create(
+                    client, queue, text, len, tag as u8, 0, call, tag, out, detail,
+                ),
             }
         });
         self.operations.extend(slot.take(error));
@@ -251,7 +271,14 @@ impl World {
                 let (stream, from, events) = (stream_id(input), input.number(), input.number());
                 let (call, mut slot) = (self.arena.call(input), Slot::new(input));
                 let error = self.called(|detail| unsafe {
-                    kmb_reader_open(client, stream, &reading(from, events, 0), call, slot.pointer(), detail)
+                    kmb_reader_open(
+                        client,
+                        stream,
+                        &reading(from, events, 0),
+                        call,
+                        slot.pointer(),
+                        detail,
+                    )
                 });
                 self.readers.extend(slot.take(error));
             }
@@ -285,7 +312,13 @@ impl World {
                 let (stream, from) = (stream_id(input), input.number());
                 let (call, mut slot) = (self.arena.call(input), Slot::new(input));
                 let error = self.called(|detail| unsafe {
-                    kmb_subscription_open(client, &subscribing(stream, from), call, slot.pointer(), detail)
+                    kmb_subscription_open(
+                        client,
+                        &subscribing(stream, from),
+                        call,
+                        slot.pointer(),
+                        detail,
+                    )
                 });
                 self.subscriptions.extend(slot.take(error));
             }

@@ -171,7 +171,9 @@ impl World {
         let mut slot = Slot::<KmbAppended>::new(input);
         let error = self.called(|detail| unsafe {
             let out = slot.pointer();
-            kmb_stream_append(client, stream, data, data_len, lens, count, options, call, out, detail)
+            kmb_stream_append(
+                client, stream, data, data_len, lens, count, options, call, out, detail,
+            )
         });
         if let Some(appended) = slot.take(error) {
             assert_eq!(appended.count as usize, count, "another number of events");

@@ -79,11 +79,14 @@ TEST_F(FollowingTest, EveryWriteNamesThePerson) {
   client.acting_for("1").append(a, {"x"});
   client.acting_for("2").append(a, {"x"}, {std::nullopt, kimberlite::AppendKey{producer, 1}});
   client.acting_for("3").transact({{a, {"x"}}});
-  client.acting_for("-").acting_for("4").transact({{a, {"x"}}}, {}, {std::nullopt, kimberlite::AppendKey{producer, 2}});
+  client.acting_for("-").acting_for("4").transact(
+      {{a, {"x"}}}, {}, {std::nullopt, kimberlite::AppendKey{producer, 2}});
   async.acting_for("5").append(a, {"x"}).get();
   async.acting_for("6").append(a, {"x"}, {std::nullopt, kimberlite::AppendKey{producer, 3}}).get();
   async.acting_for("7").transact({{a, {"x"}}}).get();
-  async.acting_for("8").transact({{a, {"x"}}}, {}, {std::nullopt, kimberlite::AppendKey{producer, 4}}).get();
+  async.acting_for("8")
+      .transact({{a, {"x"}}}, {}, {std::nullopt, kimberlite::AppendKey{producer, 4}})
+      .get();
   auto outlives = AsyncClient::of(client.acting_for("9"));
   outlives.append(a, {"x"}).get();
   async.append(a, {"x"}).get();
@@ -94,25 +97,38 @@ TEST_F(FollowingTest, EveryWriteNamesThePerson) {
 TEST_F(FollowingTest, EveryReadNamesThePerson) {
   client.append(a, {"x"});
   const char *sql = "SELECT * FROM a";
-  expect_audited<Client>(
-      client, {{"read", [&](Client c) { c.read(a); }},
-               {"read_filtered", [&](Client c) { c.read(a, {0, std::nullopt, 0, kimberlite::Filter{}}); }},
-               {"events", [&](Client c) { c.events(a).next(); }},
-               {"events_filtered", [&](Client c) { c.events(a, {0, std::nullopt, 0, kimberlite::Filter{}}).next(); }},
-               {"subscribe", [&](Client c) { c.subscribe(a).next(); }},
-               {"subscribe_filtered", [&](Client c) { c.subscribe(a, {0, kimberlite::Filter{}}).next(); }},
-               {"follow", [&](Client c) { c.follow().next(); }},
-               {"reader", [&](Client c) { c.reader("one").next(); }},
-               {"query", [&](Client c) { c.query(sql); }},
-               {"query_cursor", [&](Client c) { c.query_cursor(sql).next(); }},
-               {"verify_locally", [&](Client c) { c.verify_locally(a); }}});
+  expect_audited<Client>(client, {{"read", [&](Client c) { c.read(a); }},
+                                  {"read_filtered",
+                                   [&](Client c) {
+                                     c.read(a, {0, std::nullopt, 0, kimberlite::Filter{}});
+                                   }},
+                                  {"events", [&](Client c) { c.events(a).next(); }},
+                                  {"events_filtered",
+                                   [&](Client c) {
+                                     c.events(a, {0, std::nullopt, 0, kimberlite::Filter{}}).next();
+                                   }},
+                                  {"subscribe", [&](Client c) { c.subscribe(a).next(); }},
+                                  {"subscribe_filtered",
+                                   [&](Client c) {
+                                     c.subscribe(a, {0, kimberlite::Filter{}}).next();
+                                   }},
+                                  {"follow", [&](Client c) { c.follow().next(); }},
+                                  {"reader", [&](Client c) { c.reader("one").next(); }},
+                                  {"query", [&](Client c) { c.query(sql); }},
+                                  {"query_cursor", [&](Client c) { c.query_cursor(sql).next(); }},
+                                  {"verify_locally", [&](Client c) { c.verify_locally(a); }}});
   auto async = AsyncClient::of(client);
   expect_audited<AsyncClient>(
       async, {{"async read", [&](AsyncClient c) { c.read(a).get(); }},
-              {"async read_filtered", [&](AsyncClient c) { c.read(a, {0, std::nullopt, 0, kimberlite::Filter{}}).get(); }},
+              {"async read_filtered",
+               [&](AsyncClient c) {
+                 c.read(a, {0, std::nullopt, 0, kimberlite::Filter{}}).get();
+               }},
               {"async subscribe", [&](AsyncClient c) { c.subscribe(a).get().next(); }},
               {"async subscribe_filtered",
-               [&](AsyncClient c) { c.subscribe(a, {0, kimberlite::Filter{}}).get().next(); }},
+               [&](AsyncClient c) {
+                 c.subscribe(a, {0, kimberlite::Filter{}}).get().next();
+               }},
               {"async follow", [&](AsyncClient c) { c.follow().get().next(); }},
               {"async reader", [&](AsyncClient c) { c.reader("two").get().next(); }},
               {"async query", [&](AsyncClient c) { c.query(sql).get(); }},
@@ -185,7 +201,8 @@ TEST_F(FollowingTest, TransactionRefusesWhatItCannotConvert) {
       },
       ThrowsMessage<InvalidArgumentError>(HasSubstr("event 1's time")));
   EXPECT_THROW(client.transact({{a, {"x"}, KMB_ANY_OFFSET}}), InvalidArgumentError);
-  EXPECT_THROW(client.transact({{a, {"x"}}}, {}, {std::nullopt, kimberlite::AppendKey{}}), InvalidArgumentError);
+  EXPECT_THROW(client.transact({{a, {"x"}}}, {}, {std::nullopt, kimberlite::AppendKey{}}),
+               InvalidArgumentError);
   auto async = AsyncClient::of(client);
   EXPECT_EQ(async.transact({}).wait().error().code(), ErrorCode::InvalidArgument);
   EXPECT_EQ(async.transact({{a, {"x"}}}, {{b, 1}}).wait().error().code(),
@@ -197,8 +214,11 @@ TEST_F(FollowingTest, TransactionRefusesWhatItCannotConvert) {
 TEST_F(FollowingTest, EmptyListsAreRefused) {
   Filter filter;
   filter.subjects = std::set<std::string>();
-  EXPECT_THAT([&] { client.read(a, {0, std::nullopt, 0, filter}); },
-              ThrowsMessage<InvalidArgumentError>(HasSubstr("subjects is empty")));
+  EXPECT_THAT(
+      [&] {
+        client.read(a, {0, std::nullopt, 0, filter});
+      },
+      ThrowsMessage<InvalidArgumentError>(HasSubstr("subjects is empty")));
   filter = Filter();
   filter.types = {};
   EXPECT_THROW(client.events(a, {0, std::nullopt, 0, filter}), InvalidArgumentError);
@@ -216,7 +236,10 @@ TEST_F(FollowingTest, EmptyListsAreRefused) {
 TEST_F(FollowingTest, FilteredEventsHaveGaps) {
   client.acting_for("ann", "care")
       .append(a, {"0", NewEvent{"1", "x"}, "2", NewEvent{"3", "y"}, "4"});
-  EXPECT_EQ(client.read(a, {0, std::nullopt, 0, kimberlite::Filter{std::vector<std::string_view>{"y"}}}).first_offset(), 3U);
+  EXPECT_EQ(
+      client.read(a, {0, std::nullopt, 0, kimberlite::Filter{std::vector<std::string_view>{"y"}}})
+          .first_offset(),
+      3U);
   auto events = client.events(a, {0, std::nullopt, 0, kimberlite::Filter{{"x", "y"}}});
   EXPECT_EQ((*events.begin()).offset, 1U);
   const Page rest = events.next().value();

@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import gc
 import inspect
-from collections.abc import AsyncIterator, Iterator
 import io
 import weakref
+from collections.abc import AsyncIterator, Iterator
 from typing import Any, Callable
 
 import pytest

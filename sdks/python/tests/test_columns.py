@@ -52,7 +52,9 @@ def test_rows_round_trip(client: Client, stream: StreamId, count: int) -> None:
     assert [row[0] for row in client.query("SELECT data FROM events")] == [e[2] for e in expected]
 
 
-def test_a_page_says_where_to_resume_and_where_the_stream_ends(client: Client, stream: StreamId) -> None:
+def test_a_page_says_where_to_resume_and_where_the_stream_ends(
+    client: Client, stream: StreamId
+) -> None:
     """Their meanings are the reverse of those in the C ABI."""
     client.append(stream, [b"x"] * 5)
     page = client.read(stream, 1, 2)

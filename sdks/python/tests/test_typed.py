@@ -308,4 +308,7 @@ def test_a_snapshot_stored_without_an_outcome_can_be_used(client: Client, stream
     result = AMOUNTS.execute(client, stream, lambda _: [Deposited(1)])
     del result.commit_position, result.repeated
     for stored in (pickle.loads(pickle.dumps(result)), Snapshot(**vars(result))):
-        assert (stored.repeated, AMOUNTS.load(client, stream, snapshot=stored).state) == (False, [1])
+        assert (stored.repeated, AMOUNTS.load(client, stream, snapshot=stored).state) == (
+            False,
+            [1],
+        )

@@ -21,7 +21,6 @@ from pydantic import TypeAdapter
 
 import kimberlite
 from kimberlite import (
-    AppendResult,
     Client,
     InvalidArgumentError,
     NewEvent,

@@ -21,7 +21,6 @@ from kimberlite import (
     OffsetMismatchError,
     RemovedError,
     TimedOutError,
-    VersionMismatchError,
 )
 from kimberlite.typed import Aggregate, EventCodec
 

@@ -42,7 +42,7 @@ import {
 } from './generated.js';
 
 /** The version of the C ABI. */
-export const ABI_VERSION = 1;
+export const ABI_VERSION = 2;
 
 /** The expected offset of an unconditional append. */
 export const ANY_OFFSET = 18446744073709551615n;
@@ -98,7 +98,7 @@ export const REPEAT_NO = 0;
 /** An idempotent write found its events already stored. */
 export const REPEAT_YES = 1;
 
-/** The server is too old to report whether an idempotent write was a repeat. */
+/** The server did not report whether an idempotent write was a repeat. */
 export const REPEAT_UNKNOWN = 2;
 
 /** KmbDetail flag: a retry may succeed and cannot create duplicates. */
@@ -297,13 +297,13 @@ export type AtKind = (typeof AtKind)[keyof typeof AtKind];
 export const CompletionKind = {
   /** kmb_submit_connect; result: KmbClient. */
   Connect: 1,
-  /** kmb_submit_create_stream; values: stream id. */
+  /** kmb_submit_stream_create; values: stream id. */
   CreateStream: 2,
   /** kmb_submit_stream_append; values: first offset, position, timestamp_ns. */
   Append: 3,
   /** kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage. */
   ReadPage: 4,
-  /** kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription. */
+  /** kmb_submit_subscription_open; result: KmbSubscription. */
   Subscribe: 5,
   /** kmb_submit_query; result: KmbQueryResult. */
   Query: 6,

@@ -154,8 +154,7 @@ export interface AppendOptions<
   createStream?: DataClass | undefined;
   /**
    * Fails the append with {@link RemovedError} if any of the stream's events were erased after this
-   * position. Pass that of the first page from which the new events are derived. With a server
-   * before protocol version 4, the append fails with {@link VersionMismatchError}.
+   * position. Pass that of the first page from which the new events are derived.
    */
   readPosition?: number | bigint | undefined;
   /**

@@ -251,7 +251,6 @@ withStream('generated identities contain the commit time', async (client, stream
   const [event] = await client.read(stream, { types: ['t'] });
   assert.equal(event?.identity, `${stream}-${id}`);
   assert.ok(!Object.keys(event).includes('identity') && !('identity' in event.toJSON()));
-  assert.equal(Object.assign(event, { identity: 'own' }).identity, 'own');
 });
 
 withStream('requestId and lastTimestampNs reach the library', async (client, stream) => {

@@ -159,7 +159,10 @@ test('events know the end of their transaction behind a buffer', async (client, 
     assert.deepEqual(ends, [false, true, false, true]);
     if (source === plain) {
       const read = await client.read(s);
-      assert.deepEqual(events.map((event) => ({ ...event }).endsTransaction), ends);
+      assert.deepEqual(
+        events.map((event) => ({ ...event }).endsTransaction),
+        ends,
+      );
       assert.equal(JSON.stringify(events), JSON.stringify(read));
       assert.equal(read[1]?.endsTransaction, undefined);
     }

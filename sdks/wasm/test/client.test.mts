@@ -190,7 +190,9 @@ withClient('a cancelled transaction is settled with its key', async (client) => 
   aborted.abort();
   const error: unknown = await sent.catch((thrown: unknown) => thrown);
   assert.ok(error instanceof CancelledError && error.appendKey !== undefined);
-  const { firstOffsets } = await client.actingFor('ann').transact(appends, { key: error.appendKey });
+  const { firstOffsets } = await client
+    .actingFor('ann')
+    .transact(appends, { key: error.appendKey });
   assert.deepEqual([firstOffsets, (await client.streamInfo(streamId)).nextOffset], [[1], 2]);
 });
 

@@ -704,8 +704,7 @@ pub struct HoldEventsResult {
     /// The number of existing events that the hold protects, without audit records. It also
     /// protects later events.
     pub events: u64,
-    /// False if the server is too old to count, or counting failed or took too long. `events` is
-    /// then 0.
+    /// False if counting failed or took too long. `events` is then 0.
     pub is_counted: bool,
 }
 
@@ -872,8 +871,7 @@ pub struct VerifiedStream {
     pub count: u64,
     /// The hash at the end of the chain.
     pub head: Vec<u8>,
-    /// The number of stored events whose writer the hash chain does not cover. A server that does
-    /// not count them reports all events.
+    /// The number of stored events whose writer the hash chain does not cover.
     pub unhashed_writers: u64,
 }
 

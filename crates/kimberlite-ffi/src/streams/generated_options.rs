@@ -63,8 +63,7 @@ pub struct KmbAppendOptions {
     /// The length of traceparent in bytes.
     pub traceparent_len: usize,
     /// Fails the append with KMB_ERR_REMOVED if any of the stream's events were erased after this
-    /// position. Pass that of the first page from which the new events are derived. With a server
-    /// before protocol version 4, the append fails with KMB_ERR_VERSION_MISMATCH.
+    /// position. Pass that of the first page from which the new events are derived.
     pub read_position: u64,
     /// Makes the append idempotent, and gives its events ids that consist of this one and their
     /// index. They must have no ids of their own.

@@ -81,8 +81,14 @@ fn read(client: Shared<KmbClient>, stream: u64, from: u64) -> (KmbError, usize) 
         KmbReadOptions { from_offset: from, max_events: 100, ..KmbReadOptions::from_packed(0, []) };
     // SAFETY: the client may be closed, which the call tells; the page is freed once.
     unsafe {
-        let error =
-            kmb_stream_read(client.get(), stream, &raw const options, null(), &mut page, null_mut());
+        let error = kmb_stream_read(
+            client.get(),
+            stream,
+            &raw const options,
+            null(),
+            &mut page,
+            null_mut(),
+        );
         if error != OK {
             return (error, 0);
         }

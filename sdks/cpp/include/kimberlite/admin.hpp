@@ -38,11 +38,10 @@ struct SetPolicyOptions {
   bool pack_blocks = false;
   /// Clears the settings that this call omits. Without any setting, removes the policy.
   bool replace = false;
-  /// Deletes a stream once all of its events have expired. Requires an expiry period. It is used
-  /// like a `bool`.
-  internal::FlagOrTimeout delete_empty = false;
+  /// Deletes a stream once all of its events have expired. Requires an expiry period.
+  bool delete_empty = false;
   /// The call's deadline.
-  Timeout timeout = delete_empty.timeout();
+  Timeout timeout = std::nullopt;
   /// Selects the stream by its name instead of its id.
   std::optional<std::string> stream_name = std::nullopt;
 };
@@ -276,8 +275,7 @@ struct HoldEventsResult : private internal::Extensible {
   /// The number of existing events that the hold protects, without audit records. It also protects
   /// later events.
   std::uint64_t events{};
-  /// False if the server is too old to count, or counting failed or took too long. `events` is then
-  /// 0.
+  /// False if counting failed or took too long. `events` is then 0.
   bool is_counted{};
 };
 
@@ -392,8 +390,7 @@ struct VerifiedStream : private internal::Extensible {
   std::uint64_t count{};
   /// The hash at the end of the chain.
   std::string head{};
-  /// The number of stored events whose writer the hash chain does not cover. A server that does not
-  /// count them reports all events.
+  /// The number of stored events whose writer the hash chain does not cover.
   std::uint64_t unhashed_writers{};
 };
 
@@ -1389,8 +1386,7 @@ class AdminCalls {
 
   /// Files an erasure request with all subjects of a person, and permanently erases their events,
   /// unless a hold or retention period protects them. The database finishes a filed request by
-  /// itself, also after a crash. Until all servers are upgraded, the call fails with
-  /// VERSION_MISMATCH and has no effect.
+  /// itself, also after a crash.
   /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
   /// it must not name a person.
   /// @param subjects The exact subjects; at least one. A subject without any event keeps the

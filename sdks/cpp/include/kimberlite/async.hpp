@@ -136,9 +136,10 @@ class AsyncClient : public AdminCalls<AsyncClient> {
         });
   }
 
-  /// `create_stream` with only a deadline: `client.create_stream(name, data_class, {5s})`. The other
-  /// overload is a template, so that `{}` selects this one instead of being ambiguous.
-  Call<StreamId> create_stream(std::string_view name, DataClass data_class, const CallOptions &options) {
+  /// `create_stream` with only a deadline: `client.create_stream(name, data_class, {5s})`. The
+  /// other overload is a template, so that `{}` selects this one instead of being ambiguous.
+  Call<StreamId> create_stream(std::string_view name, DataClass data_class,
+                               const CallOptions &options) {
     return create_stream(name, data_class, CreateStreamOptions{false, options.timeout});
   }
 

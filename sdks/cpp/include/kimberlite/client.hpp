@@ -186,9 +186,10 @@ class BasicClient : public AdminCalls<BasicClient<Failures>> {
     return finish(error, detail, [&] { return id; });
   }
 
-  /// `create_stream` with only a deadline: `client.create_stream(name, data_class, {5s})`. The other
-  /// overload is a template, so that `{}` selects this one instead of being ambiguous.
-  Returned<StreamId> create_stream(std::string_view name, DataClass data_class, const CallOptions &options) {
+  /// `create_stream` with only a deadline: `client.create_stream(name, data_class, {5s})`. The
+  /// other overload is a template, so that `{}` selects this one instead of being ambiguous.
+  Returned<StreamId> create_stream(std::string_view name, DataClass data_class,
+                                   const CallOptions &options) {
     return create_stream(name, data_class, CreateStreamOptions{false, options.timeout});
   }
 

@@ -61,8 +61,7 @@ struct WriteOptions {
   /// Adds this W3C trace context to the metadata of each event that has none.
   std::string traceparent{};
   /// Fails the append with `REMOVED` if any of the stream's events were erased after this position.
-  /// Pass that of the first page from which the new events are derived. With a server before
-  /// protocol version 4, the append fails with `VERSION_MISMATCH`.
+  /// Pass that of the first page from which the new events are derived.
   std::uint64_t read_position = 0;
   /// Makes the append `idempotent`, and gives its events ids that consist of this one and their
   /// index. They must have no ids of their own.

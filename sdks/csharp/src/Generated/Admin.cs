@@ -474,8 +474,7 @@ namespace Kimberlite.Client
 
         /// <summary>Files an erasure request with all subjects of a person, and permanently erases
         /// their events, unless a hold or retention period protects them. The database finishes a
-        /// filed request by itself, also after a crash. Until all servers are upgraded, the call
-        /// fails with VERSION_MISMATCH and has no effect.</summary>
+        /// filed request by itself, also after a crash.</summary>
         /// <param name="reference">Identifies the request, such as a ticket number. It is kept
         /// permanently, so it must not name a person.</param>
         /// <param name="subjects">The exact subjects; at least one. A subject without any event
@@ -2053,8 +2052,7 @@ namespace Kimberlite.Client
         /// also protects later events.</summary>
         public long Events { get; init; }
 
-        /// <summary>False if the server is too old to count, or counting failed or took too long.
-        /// <c>events</c> is then 0.</summary>
+        /// <summary>False if counting failed or took too long. <c>events</c> is then 0.</summary>
         public bool IsCounted { get; init; }
 
         internal static HoldEventsResult Read(RecordReader r) => new HoldEventsResult
@@ -2294,8 +2292,8 @@ namespace Kimberlite.Client
         /// <summary>The hash at the end of the chain.</summary>
         public byte[] Head { get; init; } = Array.Empty<byte>();
 
-        /// <summary>The number of stored events whose writer the hash chain does not cover. A
-        /// server that does not count them reports all events.</summary>
+        /// <summary>The number of stored events whose writer the hash chain does not
+        /// cover.</summary>
         public long UnhashedWriters { get; init; }
 
         internal static VerifiedStream Read(RecordReader r) => new VerifiedStream

@@ -9,7 +9,7 @@ namespace Kimberlite.Client
     internal static class Abi
     {
         /// <summary>The version of the C ABI that this package was made for.</summary>
-        internal const uint Version = 1;
+        internal const uint Version = 2;
 
         /// <summary>The site's folder with a page for each error.</summary>
         internal const string ErrorPages = "https://kimberlitedb.github.io/kimberlite/errors/";
@@ -77,8 +77,7 @@ namespace Kimberlite.Client
         /// <summary>An idempotent write found its events already stored.</summary>
         internal const uint RepeatYes = 1;
 
-        /// <summary>The server is too old to report whether an idempotent write was a
-        /// repeat.</summary>
+        /// <summary>The server did not report whether an idempotent write was a repeat.</summary>
         internal const uint RepeatUnknown = 2;
 
         /// <summary>KmbDetail flag: a retry may succeed and cannot create duplicates.</summary>
@@ -438,7 +437,7 @@ namespace Kimberlite.Client
         /// <summary>kmb_submit_connect; result: KmbClient.</summary>
         internal const uint CompletionConnect = 1;
 
-        /// <summary>kmb_submit_create_stream; values: stream id.</summary>
+        /// <summary>kmb_submit_stream_create; values: stream id.</summary>
         internal const uint CompletionCreateStream = 2;
 
         /// <summary>kmb_submit_stream_append; values: first offset, position,
@@ -449,8 +448,7 @@ namespace Kimberlite.Client
         /// KmbPage.</summary>
         internal const uint CompletionReadPage = 4;
 
-        /// <summary>kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
-        /// kmb_submit_named_reader_open; result: KmbSubscription.</summary>
+        /// <summary>kmb_submit_subscription_open; result: KmbSubscription.</summary>
         internal const uint CompletionSubscribe = 5;
 
         /// <summary>kmb_submit_query; result: KmbQueryResult.</summary>
@@ -1537,30 +1535,6 @@ namespace Kimberlite.Client
         internal static extern void kmb_reader_list_free(
             KmbReaderList* @list);
 
-        /// <summary>Creates a reader for a stream. It sends no request yet, so the first page
-        /// reports an invalid stream or offset.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_reader_new(
-            IntPtr @client,
-            ulong @streamId,
-            ulong @fromOffset,
-            ulong @pageEvents,
-            KmbCallOptions* @call,
-            IntPtr* @readerOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Like kmb_reader_new, with a filter as in kmb_read_filtered.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_reader_new_filtered(
-            IntPtr @client,
-            ulong @streamId,
-            ulong @fromOffset,
-            KmbFilter* @filter,
-            ulong @pageEvents,
-            KmbCallOptions* @call,
-            IntPtr* @readerOut,
-            KmbDetail** @detailOut);
-
         /// <summary>Creates a reader that returns a stream page by page. It sends no request yet,
         /// so the first page reports an invalid stream or offset. The size limits and the call
         /// options apply to each page.</summary>
@@ -1604,80 +1578,6 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
-        /// <summary>Submits kmb_append. The data is copied before this returns, and one thread's
-        /// appends to a stream happen in the order of their submission. The completion's values:
-        /// first offset, position, commit time in nanoseconds.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_append(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @streamId,
-            ulong @expectedOffset,
-            byte* @data,
-            UIntPtr @dataLen,
-            uint* @lens,
-            UIntPtr @count,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_append_events, as kmb_submit_append does.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_append_events(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @streamId,
-            ulong @expectedOffset,
-            byte* @data,
-            UIntPtr @dataLen,
-            uint* @lens,
-            UIntPtr @count,
-            uint @attributes,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_append_events_with_key. The completion's values are those of
-        /// kmb_submit_append.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_append_events_with_key(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @keyProducerId,
-            ulong @keySequence,
-            ulong @streamId,
-            ulong @expectedOffset,
-            byte* @data,
-            UIntPtr @dataLen,
-            uint* @lens,
-            UIntPtr @count,
-            uint @attributes,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_append_with_key. The completion's values are those of
-        /// kmb_submit_append.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_append_with_key(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @keyProducerId,
-            ulong @keySequence,
-            ulong @streamId,
-            ulong @expectedOffset,
-            byte* @data,
-            UIntPtr @dataLen,
-            uint* @lens,
-            UIntPtr @count,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
         /// <summary>Sets the function to call whenever the queue becomes non-empty, for programs
         /// that cannot watch a descriptor. If the queue holds completions already, it is called at
         /// once. KmbWakeCallback says what it may do. NULL removes it. Waits until the previous
@@ -1705,19 +1605,6 @@ namespace Kimberlite.Client
         internal static extern uint kmb_submit_connect(
             IntPtr @options,
             IntPtr @queue,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_create_stream. The completion's values: the stream's id.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_create_stream(
-            IntPtr @client,
-            IntPtr @queue,
-            byte* @name,
-            UIntPtr @nameLen,
-            byte @dataClass,
-            KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
             KmbDetail** @detailOut);
@@ -1762,18 +1649,6 @@ namespace Kimberlite.Client
             IntPtr @client,
             IntPtr @queue,
             ulong @tenantId,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_follow. The completion's result: the KmbSubscription.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_follow(
-            IntPtr @client,
-            IntPtr @queue,
-            KmbPlace* @from,
-            KmbFilter* @filter,
             KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
@@ -1834,21 +1709,6 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
-        /// <summary>Submits kmb_named_reader_open. The completion's result: the
-        /// KmbSubscription.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_named_reader_open(
-            IntPtr @client,
-            IntPtr @queue,
-            byte* @name,
-            UIntPtr @nameLen,
-            ulong @fromPosition,
-            KmbFilter* @filter,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
         /// <summary>Submits kmb_open_producer. The completion's values: the producer's
         /// id.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -1895,35 +1755,6 @@ namespace Kimberlite.Client
         /// <summary>Submits kmb_read_blocks. The completion's result: the KmbBlocks.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_submit_read_blocks(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @streamId,
-            ulong @fromOffset,
-            ulong @maxEvents,
-            ulong @maxBytes,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_read_filtered. The completion's result: the KmbPage.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_read_filtered(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @streamId,
-            ulong @fromOffset,
-            KmbFilter* @filter,
-            ulong @maxEvents,
-            ulong @maxBytes,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_read_page. The completion's result: the KmbPage.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_read_page(
             IntPtr @client,
             IntPtr @queue,
             ulong @streamId,
@@ -2014,32 +1845,6 @@ namespace Kimberlite.Client
             ulong* @operationOut,
             KmbDetail** @detailOut);
 
-        /// <summary>Submits kmb_subscribe. The completion's result: the KmbSubscription.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_subscribe(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @streamId,
-            ulong @fromOffset,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_subscribe_filtered. The completion's result: the
-        /// KmbSubscription.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_subscribe_filtered(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @streamId,
-            ulong @fromOffset,
-            KmbFilter* @filter,
-            KmbCallOptions* @call,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
         /// <summary>Submits kmb_subscription_leave. The completion's kind is
         /// KMB_COMPLETION_COMMIT_READER.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
@@ -2081,25 +1886,6 @@ namespace Kimberlite.Client
             IntPtr @queue,
             ulong @ticket,
             ulong @timeoutMs,
-            ulong @tag,
-            ulong* @operationOut,
-            KmbDetail** @detailOut);
-
-        /// <summary>Submits kmb_transact. The completion's result: the KmbTransacted.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_submit_transact(
-            IntPtr @client,
-            IntPtr @queue,
-            ulong @keyProducerId,
-            ulong @keySequence,
-            KmbStreamPart* @parts,
-            UIntPtr @appendCount,
-            UIntPtr @unchangedCount,
-            byte* @data,
-            UIntPtr @dataLen,
-            uint* @lens,
-            uint @attributes,
-            KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
             KmbDetail** @detailOut);
@@ -2214,21 +2000,6 @@ namespace Kimberlite.Client
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern void kmb_tenant_list_free(
             KmbTenantList* @list);
-
-        /// <summary>Like kmb_to_cloud_events_at, without a commit time. Its generated ids repeat in
-        /// a stream that was recreated or restored, so prefer that function.</summary>
-        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
-        internal static extern uint kmb_to_cloud_events(
-            byte* @data,
-            UIntPtr @dataLen,
-            uint* @lens,
-            UIntPtr @count,
-            uint @attributes,
-            ulong @firstOffset,
-            byte* @source,
-            UIntPtr @sourceLen,
-            KmbPage** @pageOut,
-            KmbDetail** @detailOut);
 
         /// <summary>Writes events as CloudEvents in JSON. It needs no client.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]

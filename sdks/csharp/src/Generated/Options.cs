@@ -21,8 +21,7 @@ namespace Kimberlite.Client
 
         /// <summary>Fails the append with <c>RemovedException</c> if any of the stream's events
         /// were erased after this position. Pass that of the first page from which the new events
-        /// are derived. With a server before protocol version 4, the append fails with
-        /// <c>VersionMismatchException</c>.</summary>
+        /// are derived.</summary>
         public long ReadPosition { get; set; }
 
         /// <summary>Makes the append <c>Idempotent</c>, and gives its events ids that consist of

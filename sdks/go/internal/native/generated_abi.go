@@ -9,7 +9,7 @@ import (
 )
 
 // SupportedABI is the version of the C ABI that this package was made for.
-const SupportedABI = 1
+const SupportedABI = 2
 
 // Numbers that both sides must agree on.
 const (
@@ -49,7 +49,7 @@ const (
 	RepeatNo = 0x0
 	// An idempotent write found its events already stored.
 	RepeatYes = 0x1
-	// The server is too old to report whether an idempotent write was a repeat.
+	// The server did not report whether an idempotent write was a repeat.
 	RepeatUnknown = 0x2
 	// KmbDetail flag: a retry may succeed and cannot create duplicates.
 	DetailRetryable = 0x1
@@ -281,13 +281,13 @@ const (
 const (
 	// kmb_submit_connect; result: KmbClient.
 	CompletionConnect = 1
-	// kmb_submit_create_stream; values: stream id.
+	// kmb_submit_stream_create; values: stream id.
 	CompletionCreateStream = 2
 	// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
 	CompletionAppend = 3
 	// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
 	CompletionReadPage = 4
-	// kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription.
+	// kmb_submit_subscription_open; result: KmbSubscription.
 	CompletionSubscribe = 5
 	// kmb_submit_query; result: KmbQueryResult.
 	CompletionQuery = 6
@@ -688,50 +688,36 @@ const (
 	inQueueSetQuiet
 	inReaderClose
 	inReaderListFree
-	inReaderNew
-	inReaderNewFiltered
 	inReaderOpen
 	inRecordFree
 	inStreamListFree
 	inSubmitAggregateStep
-	inSubmitAppend
-	inSubmitAppendEvents
-	inSubmitAppendEventsWithKey
-	inSubmitAppendWithKey
 	inSubmitCallback
 	inSubmitClose
 	inSubmitConnect
-	inSubmitCreateStream
 	inSubmitCreateTenant
 	inSubmitCursorNext
 	inSubmitDeleteReader
 	inSubmitDeleteTenant
-	inSubmitFollow
 	inSubmitInvoke
 	inSubmitListReaders
 	inSubmitListStreams
 	inSubmitListTenants
 	inSubmitNamedReaderCommit
-	inSubmitNamedReaderOpen
 	inSubmitOpenProducer
 	inSubmitQuery
 	inSubmitQueryCursor
 	inSubmitReadBlocks
-	inSubmitReadFiltered
-	inSubmitReadPage
 	inSubmitReaderNext
 	inSubmitStreamAppend
 	inSubmitStreamByName
 	inSubmitStreamCreate
 	inSubmitStreamInfo
 	inSubmitStreamRead
-	inSubmitSubscribe
-	inSubmitSubscribeFiltered
 	inSubmitSubscriptionLeave
 	inSubmitSubscriptionNext
 	inSubmitSubscriptionOpen
 	inSubmitSubscriptionWait
-	inSubmitTransact
 	inSubmitTransactWith
 	inSubmitVerify
 	inSubmitVerifyLocally
@@ -742,7 +728,6 @@ const (
 	inSubscriptionSettleWith
 	inSubscriptionWatch
 	inTenantListFree
-	inToCloudEvents
 	inToCloudEventsAt
 	inTransactedFree
 	inTransactedRepeat
@@ -808,50 +793,36 @@ var symbols = [...]string{
 	"kmb_queue_set_quiet",
 	"kmb_reader_close",
 	"kmb_reader_list_free",
-	"kmb_reader_new",
-	"kmb_reader_new_filtered",
 	"kmb_reader_open",
 	"kmb_record_free",
 	"kmb_stream_list_free",
 	"kmb_submit_aggregate_step",
-	"kmb_submit_append",
-	"kmb_submit_append_events",
-	"kmb_submit_append_events_with_key",
-	"kmb_submit_append_with_key",
 	"kmb_submit_callback",
 	"kmb_submit_close",
 	"kmb_submit_connect",
-	"kmb_submit_create_stream",
 	"kmb_submit_create_tenant",
 	"kmb_submit_cursor_next",
 	"kmb_submit_delete_reader",
 	"kmb_submit_delete_tenant",
-	"kmb_submit_follow",
 	"kmb_submit_invoke",
 	"kmb_submit_list_readers",
 	"kmb_submit_list_streams",
 	"kmb_submit_list_tenants",
 	"kmb_submit_named_reader_commit",
-	"kmb_submit_named_reader_open",
 	"kmb_submit_open_producer",
 	"kmb_submit_query",
 	"kmb_submit_query_cursor",
 	"kmb_submit_read_blocks",
-	"kmb_submit_read_filtered",
-	"kmb_submit_read_page",
 	"kmb_submit_reader_next",
 	"kmb_submit_stream_append",
 	"kmb_submit_stream_by_name",
 	"kmb_submit_stream_create",
 	"kmb_submit_stream_info",
 	"kmb_submit_stream_read",
-	"kmb_submit_subscribe",
-	"kmb_submit_subscribe_filtered",
 	"kmb_submit_subscription_leave",
 	"kmb_submit_subscription_next",
 	"kmb_submit_subscription_open",
 	"kmb_submit_subscription_wait",
-	"kmb_submit_transact",
 	"kmb_submit_transact_with",
 	"kmb_submit_verify",
 	"kmb_submit_verify_locally",
@@ -862,7 +833,6 @@ var symbols = [...]string{
 	"kmb_subscription_settle_with",
 	"kmb_subscription_watch",
 	"kmb_tenant_list_free",
-	"kmb_to_cloud_events",
 	"kmb_to_cloud_events_at",
 	"kmb_transacted_free",
 	"kmb_transacted_repeat",
@@ -1197,18 +1167,6 @@ func ReaderListFree(list uintptr) {
 	purego.SyscallN(addresses[inReaderListFree], list)
 }
 
-// ReaderNew is kmb_reader_new: Creates a reader for a stream. It sends no request yet, so the first page reports an invalid stream or offset.
-func ReaderNew(client uintptr, streamID uint64, fromOffset uint64, pageEvents uint64, call *CallOptions, readerOut *uintptr, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inReaderNew], client, uintptr(streamID), uintptr(fromOffset), uintptr(pageEvents), uintptr(unsafe.Pointer(call)), uintptr(unsafe.Pointer(readerOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// ReaderNewFiltered is kmb_reader_new_filtered: Like kmb_reader_new, with a filter as in kmb_read_filtered.
-func ReaderNewFiltered(client uintptr, streamID uint64, fromOffset uint64, filter *Filter, pageEvents uint64, call *CallOptions, readerOut *uintptr, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inReaderNewFiltered], client, uintptr(streamID), uintptr(fromOffset), uintptr(unsafe.Pointer(filter)), uintptr(pageEvents), uintptr(unsafe.Pointer(call)), uintptr(unsafe.Pointer(readerOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
 // ReaderOpen is kmb_reader_open: Creates a reader that returns a stream page by page. It sends no request yet, so the first page reports an invalid stream or offset. The size limits and the call options apply to each page.
 func ReaderOpen(client uintptr, streamID uint64, options *ReadOptions, call *CallOptions, readerOut *uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inReaderOpen], client, uintptr(streamID), uintptr(unsafe.Pointer(options)), uintptr(unsafe.Pointer(call)), uintptr(unsafe.Pointer(readerOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -1231,30 +1189,6 @@ func SubmitAggregateStep(client uintptr, queue uintptr, streamID uint64, subject
 	return uint32(r)
 }
 
-// SubmitAppend is kmb_submit_append: Submits kmb_append. The data is copied before this returns, and one thread's appends to a stream happen in the order of their submission. The completion's values: first offset, position, commit time in nanoseconds.
-func SubmitAppend(client uintptr, queue uintptr, streamID uint64, expectedOffset uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitAppend], client, queue, uintptr(streamID), uintptr(expectedOffset), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitAppendEvents is kmb_submit_append_events: Submits kmb_append_events, as kmb_submit_append does.
-func SubmitAppendEvents(client uintptr, queue uintptr, streamID uint64, expectedOffset uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitAppendEvents], client, queue, uintptr(streamID), uintptr(expectedOffset), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitAppendEventsWithKey is kmb_submit_append_events_with_key: Submits kmb_append_events_with_key. The completion's values are those of kmb_submit_append.
-func SubmitAppendEventsWithKey(client uintptr, queue uintptr, keyProducerID uint64, keySequence uint64, streamID uint64, expectedOffset uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitAppendEventsWithKey], client, queue, uintptr(keyProducerID), uintptr(keySequence), uintptr(streamID), uintptr(expectedOffset), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitAppendWithKey is kmb_submit_append_with_key: Submits kmb_append_with_key. The completion's values are those of kmb_submit_append.
-func SubmitAppendWithKey(client uintptr, queue uintptr, keyProducerID uint64, keySequence uint64, streamID uint64, expectedOffset uint64, data *byte, dataLen uintptr, lens *uint32, count uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitAppendWithKey], client, queue, uintptr(keyProducerID), uintptr(keySequence), uintptr(streamID), uintptr(expectedOffset), uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
 // SubmitCallback is kmb_submit_callback: Sets the function to call whenever the queue becomes non-empty, for programs that cannot watch a descriptor. If the queue holds completions already, it is called at once. KmbWakeCallback says what it may do. NULL removes it. Waits until the previous callback has returned, unless called from it.
 func SubmitCallback(queue uintptr, callback uintptr, userData uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitCallback], queue, callback, userData, uintptr(unsafe.Pointer(detailOut)))
@@ -1270,12 +1204,6 @@ func SubmitClose(client uintptr, queue uintptr, timeoutMS uint64, tag uint64, op
 // SubmitConnect is kmb_submit_connect: Submits kmb_connect. The completion's result: the KmbClient.
 func SubmitConnect(options uintptr, queue uintptr, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitConnect], options, queue, uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitCreateStream is kmb_submit_create_stream: Submits kmb_create_stream. The completion's values: the stream's id.
-func SubmitCreateStream(client uintptr, queue uintptr, name *byte, nameLen uintptr, dataClass uint8, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitCreateStream], client, queue, uintptr(unsafe.Pointer(name)), nameLen, uintptr(dataClass), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -1300,12 +1228,6 @@ func SubmitDeleteReader(client uintptr, queue uintptr, name *byte, nameLen uintp
 // SubmitDeleteTenant is kmb_submit_delete_tenant: Submits kmb_delete_tenant.
 func SubmitDeleteTenant(client uintptr, queue uintptr, tenantID uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitDeleteTenant], client, queue, uintptr(tenantID), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitFollow is kmb_submit_follow: Submits kmb_follow. The completion's result: the KmbSubscription.
-func SubmitFollow(client uintptr, queue uintptr, from *Place, filter *Filter, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitFollow], client, queue, uintptr(unsafe.Pointer(from)), uintptr(unsafe.Pointer(filter)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -1339,12 +1261,6 @@ func SubmitNamedReaderCommit(subscription uintptr, queue uintptr, place *Place, 
 	return uint32(r)
 }
 
-// SubmitNamedReaderOpen is kmb_submit_named_reader_open: Submits kmb_named_reader_open. The completion's result: the KmbSubscription.
-func SubmitNamedReaderOpen(client uintptr, queue uintptr, name *byte, nameLen uintptr, fromPosition uint64, filter *Filter, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitNamedReaderOpen], client, queue, uintptr(unsafe.Pointer(name)), nameLen, uintptr(fromPosition), uintptr(unsafe.Pointer(filter)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
 // SubmitOpenProducer is kmb_submit_open_producer: Submits kmb_open_producer. The completion's values: the producer's id.
 func SubmitOpenProducer(client uintptr, queue uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitOpenProducer], client, queue, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -1366,18 +1282,6 @@ func SubmitQueryCursor(client uintptr, queue uintptr, sql *byte, sqlLen uintptr,
 // SubmitReadBlocks is kmb_submit_read_blocks: Submits kmb_read_blocks. The completion's result: the KmbBlocks.
 func SubmitReadBlocks(client uintptr, queue uintptr, streamID uint64, fromOffset uint64, maxEvents uint64, maxBytes uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitReadBlocks], client, queue, uintptr(streamID), uintptr(fromOffset), uintptr(maxEvents), uintptr(maxBytes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitReadFiltered is kmb_submit_read_filtered: Submits kmb_read_filtered. The completion's result: the KmbPage.
-func SubmitReadFiltered(client uintptr, queue uintptr, streamID uint64, fromOffset uint64, filter *Filter, maxEvents uint64, maxBytes uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitReadFiltered], client, queue, uintptr(streamID), uintptr(fromOffset), uintptr(unsafe.Pointer(filter)), uintptr(maxEvents), uintptr(maxBytes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitReadPage is kmb_submit_read_page: Submits kmb_read_page. The completion's result: the KmbPage.
-func SubmitReadPage(client uintptr, queue uintptr, streamID uint64, fromOffset uint64, maxEvents uint64, maxBytes uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitReadPage], client, queue, uintptr(streamID), uintptr(fromOffset), uintptr(maxEvents), uintptr(maxBytes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -1417,18 +1321,6 @@ func SubmitStreamRead(client uintptr, queue uintptr, streamID uint64, options *R
 	return uint32(r)
 }
 
-// SubmitSubscribe is kmb_submit_subscribe: Submits kmb_subscribe. The completion's result: the KmbSubscription.
-func SubmitSubscribe(client uintptr, queue uintptr, streamID uint64, fromOffset uint64, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitSubscribe], client, queue, uintptr(streamID), uintptr(fromOffset), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitSubscribeFiltered is kmb_submit_subscribe_filtered: Submits kmb_subscribe_filtered. The completion's result: the KmbSubscription.
-func SubmitSubscribeFiltered(client uintptr, queue uintptr, streamID uint64, fromOffset uint64, filter *Filter, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitSubscribeFiltered], client, queue, uintptr(streamID), uintptr(fromOffset), uintptr(unsafe.Pointer(filter)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
 // SubmitSubscriptionLeave is kmb_submit_subscription_leave: Submits kmb_subscription_leave. The completion's kind is KMB_COMPLETION_COMMIT_READER.
 func SubmitSubscriptionLeave(subscription uintptr, queue uintptr, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitSubscriptionLeave], subscription, queue, uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
@@ -1450,12 +1342,6 @@ func SubmitSubscriptionOpen(client uintptr, queue uintptr, options *SubscribeOpt
 // SubmitSubscriptionWait is kmb_submit_subscription_wait: Submits kmb_subscription_wait. The completion's result is NULL.
 func SubmitSubscriptionWait(subscription uintptr, queue uintptr, ticket uint64, timeoutMS uint64, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitSubscriptionWait], subscription, queue, uintptr(ticket), uintptr(timeoutMS), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
-}
-
-// SubmitTransact is kmb_submit_transact: Submits kmb_transact. The completion's result: the KmbTransacted.
-func SubmitTransact(client uintptr, queue uintptr, keyProducerID uint64, keySequence uint64, parts *StreamPart, appendCount uintptr, unchangedCount uintptr, data *byte, dataLen uintptr, lens *uint32, attributes uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inSubmitTransact], client, queue, uintptr(keyProducerID), uintptr(keySequence), uintptr(unsafe.Pointer(parts)), appendCount, unchangedCount, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), uintptr(attributes), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 
@@ -1516,12 +1402,6 @@ func SubscriptionWatch(subscription uintptr, queue uintptr, tag uint64, operatio
 // TenantListFree is kmb_tenant_list_free: Frees a list of tenants. Call it only once; NULL is ignored.
 func TenantListFree(list uintptr) {
 	purego.SyscallN(addresses[inTenantListFree], list)
-}
-
-// ToCloudEvents is kmb_to_cloud_events: Like kmb_to_cloud_events_at, without a commit time. Its generated ids repeat in a stream that was recreated or restored, so prefer that function.
-func ToCloudEvents(data *byte, dataLen uintptr, lens *uint32, count uintptr, attributes uint32, firstOffset uint64, source *byte, sourceLen uintptr, pageOut *uintptr, detailOut *uintptr) uint32 {
-	r, _, _ := purego.SyscallN(addresses[inToCloudEvents], uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), count, uintptr(attributes), uintptr(firstOffset), uintptr(unsafe.Pointer(source)), sourceLen, uintptr(unsafe.Pointer(pageOut)), uintptr(unsafe.Pointer(detailOut)))
-	return uint32(r)
 }
 
 // ToCloudEventsAt is kmb_to_cloud_events_at: Writes events as CloudEvents in JSON. It needs no client.

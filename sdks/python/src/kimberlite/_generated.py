@@ -192,7 +192,7 @@ class CompletionKind:
     """kmb_submit_connect; result: KmbClient."""
 
     CREATE_STREAM = 2
-    """kmb_submit_create_stream; values: stream id."""
+    """kmb_submit_stream_create; values: stream id."""
 
     APPEND = 3
     """kmb_submit_stream_append; values: first offset, position, timestamp_ns."""
@@ -201,7 +201,7 @@ class CompletionKind:
     """kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage."""
 
     SUBSCRIBE = 5
-    """kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and kmb_submit_named_reader_open; result: KmbSubscription."""
+    """kmb_submit_subscription_open; result: KmbSubscription."""
 
     QUERY = 6
     """kmb_submit_query; result: KmbQueryResult."""

@@ -553,8 +553,7 @@ class AdminMethods:
     ) -> ErasureOutcome:
         """Files an erasure request with all subjects of a person, and permanently erases their
         events, unless a hold or retention period protects them. The database finishes a filed
-        request by itself, also after a crash. Until all servers are upgraded, the call fails with
-        VERSION_MISMATCH and has no effect.
+        request by itself, also after a crash.
 
         :param reference:
             Identifies the request, such as a ticket number. It is kept permanently, so it must not

@@ -63,8 +63,7 @@ class HoldEventsResult:
     """The number of existing events that the hold protects, without audit records. It also protects
     later events."""
     is_counted: bool
-    """False if the server is too old to count, or counting failed or took too long. `events` is
-    then 0."""
+    """False if counting failed or took too long. `events` is then 0."""
 
     __match_args__ = ()
 
@@ -207,9 +206,9 @@ class ProvenEvent:
     erasure."""
     checkpoint_size: int
     """The size of the signed checkpoint in the proof."""
-    other_events: int = 0
+    other_events: int
     """The number of other events that can be read from the proof."""
-    other_subjects: int = 0
+    other_subjects: int
     """The number of other subjects among them. Each event without a subject counts as one."""
 
     @property
@@ -292,9 +291,8 @@ class VerifiedStream:
     """The number of events."""
     head: bytes
     """The hash at the end of the chain."""
-    unhashed_writers: int = 0
-    """The number of stored events whose writer the hash chain does not cover. A server that does
-    not count them reports all events."""
+    unhashed_writers: int
+    """The number of stored events whose writer the hash chain does not cover."""
 
     __match_args__ = ()
 
@@ -303,7 +301,7 @@ class VerifiedStream:
         *,
         count: int,
         head: bytes,
-        unhashed_writers: int = 0,
+        unhashed_writers: int,
     ) -> None:
         vars(self).update(
             count=count,
@@ -509,7 +507,7 @@ class ExpireResult:
     """The named readers that have not reached the end of the expired events."""
     position: Position
     """The position that the result reflects."""
-    deleted_streams: int = 0
+    deleted_streams: int
     """The number of streams that `delete_empty` deleted. A resent call counts only its last
     attempt."""
 

@@ -166,8 +166,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
               none.
             - ``read_position``: Fails the append with ``RemovedError`` if any of the stream's
               events were erased after this position. Pass that of the first page from which the new
-              events are derived. With a server before protocol version 4, the append fails with
-              ``VersionMismatchError``.
+              events are derived.
             - ``request_id``: Makes the append ``idempotent``, and gives its events ids that consist
               of this one and their index. They must have no ids of their own.
             - ``history_position``: Fails the write with ``RemovedError`` if events that it was

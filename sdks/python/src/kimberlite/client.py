@@ -15,7 +15,6 @@ from kimberlite import _queries as queries
 from kimberlite import _reads as reads
 from kimberlite._appends import Appends, StreamAppend, SubjectCondition, Transaction, Unchanged
 from kimberlite._arrow import EventTable
-from kimberlite._generated_compatibility import DeprecatedMethods
 from kimberlite._generated_cursors import Batches, Cursor, with_arrow_types
 from kimberlite._runtime import ClientBase, iterate
 from kimberlite._generated_subscriptions import (
@@ -58,7 +57,7 @@ _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
 @remember_methods
-class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
+class Client(ClientBase, AdminMethods, WorkerMethods):
     """A connection to a database, on a server or embedded in this process.
 
     Use it as a context manager, or call ``close``::
@@ -167,8 +166,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
               none.
             - ``read_position``: Fails the append with ``RemovedError`` if any of the stream's
               events were erased after this position. Pass that of the first page from which the new
-              events are derived. With a server before protocol version 4, the append fails with
-              ``VersionMismatchError``.
+              events are derived.
             - ``request_id``: Makes the append ``idempotent``, and gives its events ids that consist
               of this one and their index. They must have no ids of their own.
             - ``history_position``: Fails the write with ``RemovedError`` if events that it was

@@ -8,7 +8,7 @@ options ``acting_for``, ``purpose``, ``as_of`` and ``stream_results`` are passed
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from sqlalchemy import URL, Connection, Engine, event, exc, types
 from sqlalchemy.dialects import registry

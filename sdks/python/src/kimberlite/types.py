@@ -16,7 +16,6 @@ from kimberlite._attributes import NewEvent
 from kimberlite._error_base import AppendKey
 from kimberlite._events import (
     Event,
-    EventWithAttributes,
     Offset,
     Place,
     Position,

@@ -8,7 +8,7 @@ final class Abi {
     /**
      * The version of the C ABI that this package was made for.
      */
-    static final int VERSION = 1;
+    static final int VERSION = 2;
 
     /**
      * The site's folder with a page for each error.
@@ -110,7 +110,7 @@ final class Abi {
     static final int REPEAT_YES = 1;
 
     /**
-     * The server is too old to report whether an idempotent write was a repeat.
+     * The server did not report whether an idempotent write was a repeat.
      */
     static final int REPEAT_UNKNOWN = 2;
 
@@ -644,7 +644,7 @@ final class Abi {
     static final int COMPLETION_CONNECT = 1;
 
     /**
-     * kmb_submit_create_stream; values: stream id.
+     * kmb_submit_stream_create; values: stream id.
      */
     static final int COMPLETION_CREATE_STREAM = 2;
 
@@ -659,8 +659,7 @@ final class Abi {
     static final int COMPLETION_READ_PAGE = 4;
 
     /**
-     * kmb_submit_subscribe, kmb_submit_subscribe_filtered, kmb_submit_follow and
-     * kmb_submit_named_reader_open; result: KmbSubscription.
+     * kmb_submit_subscription_open; result: KmbSubscription.
      */
     static final int COMPLETION_SUBSCRIBE = 5;
 

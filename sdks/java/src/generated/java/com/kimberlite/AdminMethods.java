@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /** The administrative calls of {@link KimberliteClient}. */
-abstract class AdminMethods extends LegacyClient {
+abstract class AdminMethods {
     abstract Operations operations();
 
     /**
@@ -548,8 +548,7 @@ abstract class AdminMethods extends LegacyClient {
     /**
      * Files an erasure request with all subjects of a person, and permanently erases their events,
      * unless a hold or retention period protects them. The database finishes a filed request by
-     * itself, also after a crash. Until all servers are upgraded, the call fails with
-     * VERSION_MISMATCH and has no effect.
+     * itself, also after a crash.
      *
      * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
      * it must not name a person.

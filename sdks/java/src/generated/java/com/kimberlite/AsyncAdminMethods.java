@@ -5,7 +5,9 @@ package com.kimberlite;
 import java.util.concurrent.CompletableFuture;
 
 /** The administrative calls of {@link AsyncKimberliteClient}. */
-abstract class AsyncAdminMethods extends LegacyAsyncClient {
+abstract class AsyncAdminMethods {
+    abstract Operations operations();
+
     abstract <T> CompletableFuture<T> start(Operation<T> operation);
 
     /**
@@ -550,8 +552,7 @@ abstract class AsyncAdminMethods extends LegacyAsyncClient {
     /**
      * Files an erasure request with all subjects of a person, and permanently erases their events,
      * unless a hold or retention period protects them. The database finishes a filed request by
-     * itself, also after a crash. Until all servers are upgraded, the call fails with
-     * VERSION_MISMATCH and has no effect.
+     * itself, also after a crash.
      *
      * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
      * it must not name a person.

@@ -25,30 +25,6 @@ public record ExpireResult(
         java.util.List<String> readers,
         long position,
         long deletedStreams) {
-    /**
-     * Sets {@code deletedStreams} and any later components to 0.
-     *
-     * @param expired The number of events that expired.
-     * @param bytes The size of their data and attributes.
-     * @param kept The number of events that were due, but that a hold or retention period keeps.
-     * @param ranges The expired events, one range per stream.
-     * @param truncated Whether the list omits ranges because of the {@code removal_ranges} limit.
-     * The counts are complete.
-     * @param readers The named readers that have not reached the end of the expired events.
-     * @param position The position that the result reflects.
-     */
-    public ExpireResult(
-            long expired,
-            long bytes,
-            long kept,
-            java.util.List<EventRange> ranges,
-            boolean truncated,
-            java.util.List<String> readers,
-            long position) {
-        this(
-                expired, bytes, kept, ranges, truncated, readers, position, 0);
-    }
-
     static ExpireResult read(Invocation.Reader r) {
         return new ExpireResult(
                 r.number(),

@@ -67,8 +67,7 @@ abstract class GeneratedAppendOptions {
 
     /**
      * Fails the append with {@link RemovedException} if any of the stream's events were erased
-     * after this position. Pass that of the first page from which the new events are derived. With
-     * a server before protocol version 4, the append fails with {@link VersionMismatchException}.
+     * after this position. Pass that of the first page from which the new events are derived.
      *
      * @param readPosition 0 or more
      * @return a copy with this option

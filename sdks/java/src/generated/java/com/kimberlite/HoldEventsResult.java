@@ -73,8 +73,7 @@ public final class HoldEventsResult {
     }
 
     /**
-     * False if the server is too old to count, or counting failed or took too long. {@code events}
-     * is then 0.
+     * False if counting failed or took too long. {@code events} is then 0.
      *
      * @return the value
      */

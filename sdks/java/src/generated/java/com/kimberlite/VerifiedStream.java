@@ -59,8 +59,7 @@ public final class VerifiedStream {
     }
 
     /**
-     * The number of stored events whose writer the hash chain does not cover. A server that does
-     * not count them reports all events.
+     * The number of stored events whose writer the hash chain does not cover.
      *
      * @return the value
      */

@@ -81,7 +81,11 @@ final class JdbcDatabaseMetaData extends JdbcObject<DatabaseMetaData> {
     private List<String> names(String table, String pattern) {
         String sql = "SELECT name FROM " + table + " WHERE name LIKE ? ESCAPE '\\'";
         List<String> params = List.of(pattern == null ? "%" : pattern);
-        return connection.call(0, client -> client.queryAt(connection.moment(), sql, params)).stream().map(row -> row.getString(0)).toList();
+        return connection
+                .call(0, client -> client.queryAt(connection.moment(), sql, params))
+                .stream()
+                .map(row -> row.getString(0))
+                .toList();
     }
 
     /** The empty name matches too, because no table needs a qualifier. */

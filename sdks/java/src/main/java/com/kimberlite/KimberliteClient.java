@@ -218,7 +218,8 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * @return the first event's offset, the position and the time
      */
     public AppendResult append(StreamId stream, Collection<byte[]> events) {
-        return operations.appendAndWait(new StreamArgument(stream), Batch.of(events), AppendOptions.DEFAULT);
+        return operations.appendAndWait(
+                new StreamArgument(stream), Batch.of(events), AppendOptions.DEFAULT);
     }
 
     /**
@@ -244,7 +245,8 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      */
     public AppendResult append(
             StreamId stream, Collection<NewEvent> events, AppendOptions options) {
-        return operations.appendAndWait(new StreamArgument(stream), Batch.ofEvents(events), options);
+        return operations.appendAndWait(
+                new StreamArgument(stream), Batch.ofEvents(events), options);
     }
 
     /**

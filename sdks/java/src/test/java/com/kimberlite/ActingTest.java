@@ -35,7 +35,10 @@ class ActingTest {
         long producer = ann.openProducer();
         ann.append(stream, ONE);
         ann.withTimeout(Duration.ofDays(1)).append(stream, NewEvent.of("a").withType("t"));
-        ann.append(stream, List.of(NewEvent.of("a")), AppendOptions.DEFAULT.withKey(new AppendKey(producer, 1)));
+        ann.append(
+                stream,
+                List.of(NewEvent.of("a")),
+                AppendOptions.DEFAULT.withKey(new AppendKey(producer, 1)));
         ann.transact(appends, List.of());
         ann.transact(appends, List.of(), AppendOptions.DEFAULT.withKey(new AppendKey(producer, 2)));
         ann.async().append(stream, ONE).join();
@@ -60,9 +63,16 @@ class ActingTest {
                 List.of(
                         c -> c.read(stream),
                         c -> c.read(stream, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(ALL)),
-                        c -> c.withStaleReads().events(stream, ReadOptions.DEFAULT).forEach(Event::size),
-                        c -> c.events(stream, ReadOptions.DEFAULT.withFilter(ALL)).forEach(Event::size),
-                        c -> c.forEachPage(stream, ReadOptions.DEFAULT.withMaxEvents(1), page -> {}),
+                        c ->
+                                c.withStaleReads()
+                                        .events(stream, ReadOptions.DEFAULT)
+                                        .forEach(Event::size),
+                        c ->
+                                c.events(stream, ReadOptions.DEFAULT.withFilter(ALL))
+                                        .forEach(Event::size),
+                        c ->
+                                c.forEachPage(
+                                        stream, ReadOptions.DEFAULT.withMaxEvents(1), page -> {}),
                         c -> first(c.subscribe(stream, SubscribeOptions.DEFAULT)),
                         c -> first(c.subscribe(stream, SubscribeOptions.DEFAULT.withFilter(ALL))),
                         c -> first(c.follow(SubscribeOptions.DEFAULT.withFilter(ALL))),

@@ -58,7 +58,12 @@ class AsyncTest {
         for (int i = 0; i < appends.size(); i++) {
             assertEquals(i, appends.get(i).join().firstOffset());
         }
-        assertEquals("9999", async.read(stream, ReadOptions.DEFAULT.withFromOffset(9_999).withMaxEvents(1)).join().get(0).text());
+        assertEquals(
+                "9999",
+                async.read(stream, ReadOptions.DEFAULT.withFromOffset(9_999).withMaxEvents(1))
+                        .join()
+                        .get(0)
+                        .text());
     }
 
     /** Cancelling a future stops its call in the library, so that closing does not have to wait. */
@@ -127,7 +132,8 @@ class AsyncTest {
     @Test
     void publishersRespectTheDemand() {
         client.append(stream, IntStream.range(0, 100).mapToObj(AsyncTest::bytes).toList());
-        List<Event> events = Collector.all(async.events(stream, ReadOptions.DEFAULT.withFromOffset(10)));
+        List<Event> events =
+                Collector.all(async.events(stream, ReadOptions.DEFAULT.withFromOffset(10)));
         assertEquals(
                 IntStream.range(10, 100).mapToObj(String::valueOf).toList(),
                 events.stream().map(Event::text).toList());
@@ -142,7 +148,8 @@ class AsyncTest {
     @Test
     void publishersAcceptRequestsFromAnyThread() {
         client.append(stream, IntStream.range(0, 25_000).mapToObj(AsyncTest::bytes).toList());
-        List<Event> events = Collector.all(async.events(stream, ReadOptions.DEFAULT), ForkJoinPool.commonPool());
+        List<Event> events =
+                Collector.all(async.events(stream, ReadOptions.DEFAULT), ForkJoinPool.commonPool());
         assertEquals(25_000, events.size());
         assertEquals("24999", events.get(24_999).text());
     }
@@ -152,7 +159,8 @@ class AsyncTest {
     void livePublishersCanBeCancelled() throws InterruptedException {
         CountDownLatch three = new CountDownLatch(3);
         AtomicReference<Throwable> failure = new AtomicReference<>();
-        async.subscribe(stream, SubscribeOptions.DEFAULT).join()
+        async.subscribe(stream, SubscribeOptions.DEFAULT)
+                .join()
                 .subscribe(
                         new Flow.Subscriber<>() {
                             private Flow.Subscription subscription;

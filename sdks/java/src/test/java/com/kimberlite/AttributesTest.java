@@ -139,8 +139,18 @@ class AttributesTest {
         refused(unicode, "json has a lone surrogate", () -> NewEvent.fromCloudEvents("\ud800"));
         Class<InvalidArgumentException> invalid = InvalidArgumentException.class;
         refused(invalid, "events[1] is null", () -> client.append(stream, FULL, null, FULL));
-        refused(invalid, "events is empty", () -> client.append(stream, List.of(), AppendOptions.DEFAULT));
-        refused(invalid, "expectedOffset", () -> client.append(stream, List.of(FULL), AppendOptions.DEFAULT.withExpectedOffset(-1)));
+        refused(
+                invalid,
+                "events is empty",
+                () -> client.append(stream, List.of(), AppendOptions.DEFAULT));
+        refused(
+                invalid,
+                "expectedOffset",
+                () ->
+                        client.append(
+                                stream,
+                                List.of(FULL),
+                                AppendOptions.DEFAULT.withExpectedOffset(-1)));
         refused(invalid, "not JSON", () -> NewEvent.fromCloudEvents(""));
         assertEquals(0, client.stream(stream).nextOffset());
     }
@@ -152,12 +162,28 @@ class AttributesTest {
         long producer = client.openProducer();
         client.append(stream, events, AppendOptions.DEFAULT.withExpectedOffset(0));
         client.async().append(stream, events, AppendOptions.DEFAULT.withExpectedOffset(1)).join();
-        client.append(stream, events, AppendOptions.DEFAULT.withKey(new AppendKey(producer, 1)).withExpectedOffset(2));
-        client.async().append(stream, events, AppendOptions.DEFAULT.withKey(new AppendKey(producer, 2)).withExpectedOffset(3)).join();
+        client.append(
+                stream,
+                events,
+                AppendOptions.DEFAULT.withKey(new AppendKey(producer, 1)).withExpectedOffset(2));
+        client.async()
+                .append(
+                        stream,
+                        events,
+                        AppendOptions.DEFAULT
+                                .withKey(new AppendKey(producer, 2))
+                                .withExpectedOffset(3))
+                .join();
         client.async().append(stream, FULL).join();
         assertThrows(
                 OffsetMismatchException.class,
-                () -> client.append(stream, events, AppendOptions.DEFAULT.withKey(new AppendKey(producer, 3)).withExpectedOffset(0)));
+                () ->
+                        client.append(
+                                stream,
+                                events,
+                                AppendOptions.DEFAULT
+                                        .withKey(new AppendKey(producer, 3))
+                                        .withExpectedOffset(0)));
         assertEquals(
                 List.of(FULL, FULL, FULL, FULL, FULL),
                 client.events(stream, ReadOptions.DEFAULT).map(Event::toNewEvent).toList());
@@ -176,7 +202,8 @@ class AttributesTest {
     @Test
     void aBegunPageKeepsItsPlace() {
         List<NewEvent> events = appendNumbered();
-        try (Subscription subscription = client.subscribe(stream, SubscribeOptions.DEFAULT.withFromOffset(2))) {
+        try (Subscription subscription =
+                client.subscribe(stream, SubscribeOptions.DEFAULT.withFromOffset(2))) {
             assertEquals(events.get(2), subscription.iterator().next().toNewEvent());
             Page rest = subscription.nextPage(Duration.ZERO).orElseThrow();
             assertEquals(events.subList(3, 10), rest.stream().map(Event::toNewEvent).toList());
@@ -189,7 +216,10 @@ class AttributesTest {
         List<NewEvent> events = appendNumbered();
         List<NewEvent> copies = new ArrayList<>();
         List<Event> kept = new ArrayList<>();
-        client.forEachPage(stream, ReadOptions.DEFAULT.withFromOffset(1).withMaxEvents(4), page -> {
+        client.forEachPage(
+                stream,
+                ReadOptions.DEFAULT.withFromOffset(1).withMaxEvents(4),
+                page -> {
                     kept.addAll(page);
                     page.forEach(event -> copies.add(event.toNewEvent()));
                 });

@@ -62,7 +62,9 @@ class ClientTest {
         assertEquals(6, second.buffer().remaining());
         assertTrue(second.buffer().isReadOnly());
         assertEquals(result.timestamp(), second.timestamp());
-        assertEquals(second, client.read(stream, ReadOptions.DEFAULT.withFromOffset(1).withMaxEvents(1)).get(0));
+        assertEquals(
+                second,
+                client.read(stream, ReadOptions.DEFAULT.withFromOffset(1).withMaxEvents(1)).get(0));
         assertNotEquals(page.get(0), second);
         assertEquals(2, page.resumeOffset());
         assertEquals(2, page.streamEndOffset());
@@ -279,7 +281,12 @@ class ClientTest {
         // The offset before 0 is the number that means any offset.
         assertThrows(
                 InvalidArgumentException.class,
-                () -> client.append(stream, List.of(NewEvent.of("0")), AppendOptions.DEFAULT.withExpectedOffset(client.stream(stream).nextOffset() - 1)));
+                () ->
+                        client.append(
+                                stream,
+                                List.of(NewEvent.of("0")),
+                                AppendOptions.DEFAULT.withExpectedOffset(
+                                        client.stream(stream).nextOffset() - 1)));
         Instant late = Instant.parse("9999-01-01T00:00:00Z");
         assertThrows(
                 InvalidArgumentException.class,
@@ -308,7 +315,11 @@ class ClientTest {
         OffsetMismatchException error =
                 assertThrows(
                         OffsetMismatchException.class,
-                        () -> client.append(stream, List.of(NewEvent.of("0")), AppendOptions.DEFAULT.withExpectedOffset(5)));
+                        () ->
+                                client.append(
+                                        stream,
+                                        List.of(NewEvent.of("0")),
+                                        AppendOptions.DEFAULT.withExpectedOffset(5)));
         assertEquals(16, error.code());
         assertEquals("OFFSET_MISMATCH", error.errorName());
         assertTrue(error.helpUrl().endsWith(".github.io/kimberlite/errors/OFFSET_MISMATCH.html"));

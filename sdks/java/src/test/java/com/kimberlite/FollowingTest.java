@@ -64,11 +64,20 @@ class FollowingTest {
         Page page = client.read(stream, ReadOptions.DEFAULT.withMaxEvents(10).withFilter(X));
         assertEquals(expected, shown(page));
         assertEquals(List.of(1L, 6L), List.of(page.firstOffset(), page.resumeOffset()));
-        assertEquals(expected, shown(client.events(stream, ReadOptions.DEFAULT.withFilter(X)).toList()));
+        assertEquals(
+                expected, shown(client.events(stream, ReadOptions.DEFAULT.withFilter(X)).toList()));
         List<String> lent = new ArrayList<>();
-        client.forEachPage(stream, ReadOptions.DEFAULT.withMaxEvents(2).withFilter(X), one -> lent.addAll(shown(one)));
+        client.forEachPage(
+                stream,
+                ReadOptions.DEFAULT.withMaxEvents(2).withFilter(X),
+                one -> lent.addAll(shown(one)));
         assertEquals(expected, lent);
-        Inbox inbox = Inbox.of(client.async().subscribe(stream, SubscribeOptions.DEFAULT.withFilter(X)).join(), 3);
+        Inbox inbox =
+                Inbox.of(
+                        client.async()
+                                .subscribe(stream, SubscribeOptions.DEFAULT.withFilter(X))
+                                .join(),
+                        3);
         assertEquals(expected, shown(List.of(inbox.take(), inbox.take(), inbox.take())));
         inbox.subscription.cancel();
         String id = "3-" + page.get(1).timestampNs();
@@ -102,7 +111,13 @@ class FollowingTest {
         assertEquals(
                 Set.of("offset", "timestamp", "type", "subject", "data"), plain.toMap().keySet());
         assertThrows(InvalidArgumentException.class, plain::nextPlace);
-        assertEquals(position, client.read(stream, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)).get(0).position());
+        assertEquals(
+                position,
+                client.read(
+                                stream,
+                                ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL))
+                        .get(0)
+                        .position());
     }
 
     /** Events that differ only in their stream are not equal. */
@@ -111,9 +126,12 @@ class FollowingTest {
         StreamId a = client.createStream("a", DataClass.NON_PHI);
         StreamId b = client.createStream("b", DataClass.NON_PHI);
         client.transact(StreamAppend.of(a, new byte[1]), StreamAppend.of(b, new byte[1]));
-        assertEquals(client.read(a, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)), client.read(a, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)));
+        assertEquals(
+                client.read(a, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)),
+                client.read(a, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)));
         assertNotEquals(
-                client.read(a, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)), client.read(b, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)));
+                client.read(a, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)),
+                client.read(b, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(EventFilter.ALL)));
     }
 
     /** The place is that of the caller, not of the page that was fetched; also after closing. */
@@ -125,7 +143,8 @@ class FollowingTest {
         assertTrue(events.hasNext());
         assertEquals(new Place(position, stream, 1), follower.place());
         assertEquals(events.next().nextPlace(), follower.place());
-        try (Subscription resumed = client.follow(SubscribeOptions.DEFAULT.withFilter(X).withFrom(follower.place()))) {
+        try (Subscription resumed =
+                client.follow(SubscribeOptions.DEFAULT.withFilter(X).withFrom(follower.place()))) {
             assertEquals(3, resumed.iterator().next().offset());
         }
         Page rest = follower.nextPage(Duration.ofDays(1)).orElseThrow();
@@ -134,7 +153,8 @@ class FollowingTest {
         follower.close();
         assertEquals(new Place(position, stream, 5), follower.place());
 
-        try (Subscription plain = client.subscribe(stream, SubscribeOptions.DEFAULT.withFromOffset(2))) {
+        try (Subscription plain =
+                client.subscribe(stream, SubscribeOptions.DEFAULT.withFromOffset(2))) {
             plain.iterator().next();
             assertEquals(new Place(0, stream, 3), plain.place());
         }
@@ -143,7 +163,8 @@ class FollowingTest {
     /** A reader commits after its subscriber has cancelled, and the next owner continues there. */
     @Test
     void anAsyncReaderOutlivesItsSubscriber() throws InterruptedException {
-        try (AsyncNamedReader reader = client.async().reader("r", SubscribeOptions.DEFAULT.withFilter(X)).join()) {
+        try (AsyncNamedReader reader =
+                client.async().reader("r", SubscribeOptions.DEFAULT.withFilter(X)).join()) {
             Inbox inbox = Inbox.of(reader, 1);
             Event first = inbox.take();
             inbox.subscription.cancel();
@@ -164,11 +185,17 @@ class FollowingTest {
     /** Closing a follower completes its subscriber; closing the client is an error. */
     @Test
     void closingEndsTheSubscriber() {
-        AsyncSubscription closed = client.async().follow(SubscribeOptions.DEFAULT.withFilter(X).withFrom(Place.NOW)).join();
+        AsyncSubscription closed =
+                client.async()
+                        .follow(SubscribeOptions.DEFAULT.withFilter(X).withFrom(Place.NOW))
+                        .join();
         Inbox completed = Inbox.of(closed, 1);
         closed.close();
         completed.end.join();
-        try (AsyncSubscription open = client.async().follow(SubscribeOptions.DEFAULT.withFilter(X).withFrom(Place.NOW)).join()) {
+        try (AsyncSubscription open =
+                client.async()
+                        .follow(SubscribeOptions.DEFAULT.withFilter(X).withFrom(Place.NOW))
+                        .join()) {
             Inbox failed = Inbox.of(open, 1);
             client.close();
             assertThrows(ClosedException.class, () -> ScenarioOperations.joined(failed.end));
@@ -185,14 +212,27 @@ class FollowingTest {
                         () -> X.withSubjects(List.of()),
                         () -> X.withDataClasses(Set.of()),
                         () -> X.withSubjects("a", null),
-                        () -> client.read(stream, ReadOptions.DEFAULT.withMaxEvents(1).withFilter(X.withPrefix("s"))),
+                        () ->
+                                client.read(
+                                        stream,
+                                        ReadOptions.DEFAULT
+                                                .withMaxEvents(1)
+                                                .withFilter(X.withPrefix("s"))),
                         () -> Place.before(-1),
-                        () -> client.reader("r", SubscribeOptions.DEFAULT.withFilter(X).withFrom(new Place(position, stream, 1))),
+                        () ->
+                                client.reader(
+                                        "r",
+                                        SubscribeOptions.DEFAULT
+                                                .withFilter(X)
+                                                .withFrom(new Place(position, stream, 1))),
                         () -> append.at(-1),
                         () -> new StreamOffset(stream, -1),
                         () -> StreamAppend.of(stream, new byte[1], null),
                         () ->
-                                client.transact(List.of(append), List.of(), AppendOptions.DEFAULT.withKey(new AppendKey(0, 0))),
+                                client.transact(
+                                        List.of(append),
+                                        List.of(),
+                                        AppendOptions.DEFAULT.withKey(new AppendKey(0, 0))),
                         () -> client.actingFor(null));
         for (Executable call : calls) {
             assertThrows(InvalidArgumentException.class, call, "call " + calls.indexOf(call));

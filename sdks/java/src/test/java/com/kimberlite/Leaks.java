@@ -61,7 +61,8 @@ final class Leaks {
     /** Makes one call of each kind. */
     private static void mixed(KimberliteClient client, StreamId stream) {
         client.append(stream, new byte[100]);
-        client.forEachPage(stream, ReadOptions.DEFAULT.withMaxEvents(10), page -> page.forEach(Event::size));
+        client.forEachPage(
+                stream, ReadOptions.DEFAULT.withMaxEvents(10), page -> page.forEach(Event::size));
         Page first = client.async().read(stream, ReadOptions.DEFAULT.withMaxEvents(10)).join();
         // Converting the large event takes longer than all other calls together.
         NewEvent.fromCloudEvents(first.get(Programs.LONG ? 0 : 1).toCloudEvent("/events"));

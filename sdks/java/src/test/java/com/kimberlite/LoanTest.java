@@ -40,8 +40,16 @@ class LoanTest {
     @Test
     void borrowedPagesHaveTheSameData() {
         List<Integer> sizes = new ArrayList<>();
-        client.forEachPage(stream, ReadOptions.DEFAULT.withFromOffset(10).withMaxEvents(300), page -> {
-                    Page copy = client.read(stream, ReadOptions.DEFAULT.withFromOffset(page.firstOffset()).withMaxEvents(300));
+        client.forEachPage(
+                stream,
+                ReadOptions.DEFAULT.withFromOffset(10).withMaxEvents(300),
+                page -> {
+                    Page copy =
+                            client.read(
+                                    stream,
+                                    ReadOptions.DEFAULT
+                                            .withFromOffset(page.firstOffset())
+                                            .withMaxEvents(300));
                     assertEquals(copy, page);
                     assertEquals(copy.data(), page.data());
                     assertEquals(copy.get(7).text(), page.get(7).text());
@@ -58,7 +66,10 @@ class LoanTest {
     @Test
     void keptEventsShowNoOtherMemory() {
         List<Supplier<Object>> kept = new ArrayList<>();
-        client.forEachPage(stream, ReadOptions.DEFAULT.withMaxEvents(EVENTS), page -> {
+        client.forEachPage(
+                stream,
+                ReadOptions.DEFAULT.withMaxEvents(EVENTS),
+                page -> {
                     Event event = page.get(1);
                     ByteBuffer slice = event.buffer().slice(6, 1);
                     kept.add(() -> page.get(1).offset());
@@ -84,7 +95,10 @@ class LoanTest {
         assertThrows(
                 ClosedException.class,
                 () ->
-                        client.forEachPage(stream, ReadOptions.DEFAULT.withMaxEvents(10), page -> {
+                        client.forEachPage(
+                                stream,
+                                ReadOptions.DEFAULT.withMaxEvents(10),
+                                page -> {
                                     client.close();
                                     seen.add(page.get(9).text());
                                 }));
@@ -100,7 +114,10 @@ class LoanTest {
                 assertThrows(
                         IllegalArgumentException.class,
                         () ->
-                                client.forEachPage(stream, ReadOptions.DEFAULT.withMaxEvents(10), page -> {
+                                client.forEachPage(
+                                        stream,
+                                        ReadOptions.DEFAULT.withMaxEvents(10),
+                                        page -> {
                                             throw failure;
                                         })));
     }

@@ -91,8 +91,13 @@ class OptionsTest {
         AsyncKimberliteClient async = client.async();
         AppendKey first = new AppendKey(producer, 1);
         assertEquals(
-                client.append(stream, events, AppendOptions.DEFAULT.withKey(first).withExpectedOffset(0)),
-                async.append(stream, events, AppendOptions.DEFAULT.withKey(first).withExpectedOffset(0)).join());
+                client.append(
+                        stream, events, AppendOptions.DEFAULT.withKey(first).withExpectedOffset(0)),
+                async.append(
+                                stream,
+                                events,
+                                AppendOptions.DEFAULT.withKey(first).withExpectedOffset(0))
+                        .join());
         AppendKey second = new AppendKey(producer, 2);
         assertEquals(
                 client.append(stream, events, AppendOptions.DEFAULT.withKey(second)),
@@ -101,7 +106,12 @@ class OptionsTest {
                 assertThrows(
                         OffsetMismatchException.class,
                         () ->
-                                client.append(stream, events, AppendOptions.DEFAULT.withKey(new AppendKey(producer, 3)).withExpectedOffset(0)));
+                                client.append(
+                                        stream,
+                                        events,
+                                        AppendOptions.DEFAULT
+                                                .withKey(new AppendKey(producer, 3))
+                                                .withExpectedOffset(0)));
         assertEquals(Optional.of(stream), error.streamId());
         assertEquals(2, error.value());
     }

@@ -73,7 +73,8 @@ class ThreadsTest {
             waiting.add(
                     threads.submit(
                             () -> {
-                                try (Subscription events = client.subscribe(signal, SubscribeOptions.DEFAULT)) {
+                                try (Subscription events =
+                                        client.subscribe(signal, SubscribeOptions.DEFAULT)) {
                                     return events.iterator().next().text();
                                 }
                             }));
@@ -85,7 +86,13 @@ class ThreadsTest {
                     threads.submit(
                             () -> {
                                 long offset = client.append(stream, event).firstOffset();
-                                return client.read(stream, ReadOptions.DEFAULT.withFromOffset(offset).withMaxEvents(1)).firstOffset() - offset;
+                                return client.read(
+                                                        stream,
+                                                        ReadOptions.DEFAULT
+                                                                .withFromOffset(offset)
+                                                                .withMaxEvents(1))
+                                                .firstOffset()
+                                        - offset;
                             }));
         }
         for (Future<Long> append : appends) {
