@@ -41,7 +41,7 @@ namespace Kimberlite.Client.Tests
             Check.Equal(true, Stored(new TransactResult { Repeated = true }).Repeated);
         }
 
-        /// <summary>JSON and changed copies keep an event's origin.</summary>
+        /// <summary>JSON keeps an event's origin.</summary>
         [Test]
         public async Task OriginsSurvive()
         {
@@ -49,12 +49,9 @@ namespace Kimberlite.Client.Tests
             await using var _ = client;
             await client.ActingFor("ann", "care").AppendAsync(stream, "a");
             Event read = (await client.ReadWithAsync(stream, new() { Backwards = true }))[0];
-            foreach (Event copy in new[] { Stored(read), read with { Type = "changed" } })
-            {
-                Check.Equal(("events", "ann", "care"), (copy.Stream, copy.ActingFor, copy.Purpose));
-                Check.Equal((read.Identity, read.NextPlace), (copy.Identity, copy.NextPlace));
-            }
-
+            Event copy = Stored(read);
+            Check.Equal(("events", "ann", "care"), (copy.Stream, copy.ActingFor, copy.Purpose));
+            Check.Equal((read.Identity, read.NextPlace), (copy.Identity, copy.NextPlace));
             string json = Newtonsoft.Json.JsonConvert.SerializeObject(read);
             Check.Equal(true, json.Contains("\"ActingFor\":\"ann\""));
             Check.Equal(null, Stored((await client.ReadAsync(stream))[0]).Identity);

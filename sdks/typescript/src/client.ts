@@ -296,7 +296,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   }
 
   /** Appends like {@link Client.append}, and also returns the time, position and `repeated`. */
-  override async appendResult(
+  async appendResult(
     stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions<StreamId | string> = {},
@@ -398,7 +398,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
    * expected offset. All events together have the limits of one append, and errors count them
    * through. If the outcome is unknown, the error has an `appendKey`: retry with it as `key`.
    */
-  override async transact(
+  async transact(
     appends: readonly StreamAppend<StreamId | string>[],
     options: TransactOptions<StreamId | string> = {},
   ): Promise<TransactResult> {

@@ -342,8 +342,8 @@ withStream('an append is settled with its key, and never repeated', async (clien
   const key = { producerId: await client.openProducer(), sequence: 1 };
   const first = await client.appendResult(stream, ['once'], { key });
   assert.deepEqual(await client.appendResult(stream, ['once'], { key }), first);
-  const none = undefined as unknown as esm.AppendKey;
-  await assert.rejects(client.appendResult(stream, ['x'], { key: none }), /key must be/);
+  const invalid = 1 as unknown as esm.AppendKey;
+  await assert.rejects(client.appendResult(stream, ['x'], { key: invalid }), /key must be/);
   assert.equal((await client.streamInfo(stream)).nextOffset, 4);
 });
 

@@ -12,7 +12,6 @@ type Calls = Record<string, (options: never) => Promise<unknown>>;
 /** Every method that takes options, by name. */
 async function callsOf(client: Client): Promise<Calls> {
   const s = await client.createStream('s', DataClass.NonPHI);
-  const key = { producerId: await client.openProducer(), sequence: 1 };
   const appends = [{ streamId: s, events: ['x'] }];
   const [reader, cursor] = [await client.reader('r'), await client.queryCursor('SELECT 1')];
   return {

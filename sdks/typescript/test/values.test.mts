@@ -118,10 +118,10 @@ withStream(
     const appended = await client.appendResult(stream, ['a']);
     const { firstOffset, count, position } = appended;
     const timestampNs = String(appended.timestampNs);
-    assert.deepEqual(parsed(appended), { firstOffset, count, timestampNs, position });
+    assert.deepEqual(parsed(appended), { firstOffset, count, timestampNs, position, repeated: false });
     assert.deepEqual(
       { ...appended },
-      { firstOffset, count, position, timestampNs: appended.timestampNs },
+      { firstOffset, count, position, timestampNs: appended.timestampNs, repeated: false },
     );
     const info = parsed(await client.streamInfo(stream)) as Record<string, unknown>;
     assert.deepEqual([info['name'], info['lastTimestampNs']], ['events', timestampNs]);
