@@ -52,7 +52,8 @@ static void append(KmbClient *client, uint64_t stream, uint64_t value) {
   uint8_t event[8];
   uint32_t len = sizeof event;
   for (int i = 0; i < 8; i++) event[i] = (uint8_t)(value >> (8 * i));
-  KmbError error = kmb_stream_append(client, stream, event, len, &len, 1, NULL, NULL, &appended, &detail);
+  KmbError error =
+      kmb_stream_append(client, stream, event, len, &len, 1, NULL, NULL, &appended, &detail);
   if (error == KMB_OK) {
     printf("offset %" PRIu64 "\n", appended.first_offset);
   } else {
@@ -64,7 +65,11 @@ static void append(KmbClient *client, uint64_t stream, uint64_t value) {
 static void read_more(KmbClient *client, uint64_t stream, ReadState *state) {
   KmbDetail *detail = NULL;
   KmbPage *page = NULL;
-  KmbError error = kmb_stream_read(client, stream, &(KmbReadOptions){.size = sizeof(KmbReadOptions), .from_offset = state->length, .max_events = 100000}, NULL, &page, &detail);
+  KmbError error = kmb_stream_read(
+      client, stream,
+      &(KmbReadOptions){
+          .size = sizeof(KmbReadOptions), .from_offset = state->length, .max_events = 100000},
+      NULL, &page, &detail);
   if (error == KMB_OK) {
     for (size_t i = 0; i < page->data_len; i++) {
       state->digest = (state->digest ^ page->data[i]) * UINT64_C(0x100000001b3);

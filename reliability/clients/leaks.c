@@ -71,7 +71,8 @@ static void append(KmbClient *client, uint64_t stream, uint32_t count) {
   KmbAppended appended;
   for (uint32_t i = 0; i < count; i++) lens[i] = EVENT;
   check("append",
-        kmb_stream_append(client, stream, data, (size_t)count * EVENT, lens, count, NULL, NULL, &appended, &detail),
+        kmb_stream_append(client, stream, data, (size_t)count * EVENT, lens, count, NULL, NULL,
+                          &appended, &detail),
         &detail);
 }
 
@@ -88,10 +89,12 @@ static Streams prepare(KmbClient *client) {
   KmbDetail *detail = NULL;
   Streams streams;
   check("create",
-        kmb_stream_create(client, "leaks_grows", 11, KMB_DATA_CLASS_NON_PHI, 0, NULL, &streams.grows, &detail),
+        kmb_stream_create(client, "leaks_grows", 11, KMB_DATA_CLASS_NON_PHI, 0, NULL,
+                          &streams.grows, &detail),
         &detail);
   check("create",
-        kmb_stream_create(client, "leaks_fixed", 11, KMB_DATA_CLASS_NON_PHI, 0, NULL, &streams.fixed, &detail),
+        kmb_stream_create(client, "leaks_fixed", 11, KMB_DATA_CLASS_NON_PHI, 0, NULL,
+                          &streams.fixed, &detail),
         &detail);
   for (uint64_t at = length_of(client, streams.fixed); at < FIXED; at += BATCH) {
     append(client, streams.fixed, BATCH);
@@ -116,9 +119,12 @@ static void cancel(KmbClient *client, KmbQueue *queue, uint64_t stream) {
   uint64_t operation;
   KmbCompletion done;
   size_t count = 0;
-  check("submit",
-        kmb_submit_stream_read(client, queue, stream, &(KmbReadOptions){.size = sizeof(KmbReadOptions), .max_events = FIXED}, NULL, 1, &operation, &detail),
-        &detail);
+  check(
+      "submit",
+      kmb_submit_stream_read(client, queue, stream,
+                             &(KmbReadOptions){.size = sizeof(KmbReadOptions), .max_events = FIXED},
+                             NULL, 1, &operation, &detail),
+      &detail);
   check("cancel", kmb_cancel(operation, &detail), &detail);
   check("poll", kmb_queue_poll(queue, &done, 1, KMB_FOREVER, &count, &detail), &detail);
   kmb_completion_free(&done);
@@ -141,7 +147,13 @@ static void short_subscription(KmbClient *client, uint64_t stream) {
   KmbDetail *detail = NULL;
   KmbSubscription *subscription = NULL;
   KmbPage *page = NULL;
-  check("subscribe", kmb_subscription_open(client, &(KmbSubscribeOptions){.size = sizeof(KmbSubscribeOptions), .stream_id = stream, .from_offset = 4000}, NULL, &subscription, &detail), &detail);
+  check("subscribe",
+        kmb_subscription_open(
+            client,
+            &(KmbSubscribeOptions){
+                .size = sizeof(KmbSubscribeOptions), .stream_id = stream, .from_offset = 4000},
+            NULL, &subscription, &detail),
+        &detail);
   check("next", kmb_subscription_next(subscription, 10000, &page, &detail), &detail);
   kmb_page_free(page);
   check("close", kmb_subscription_close(subscription, &detail), &detail);
@@ -159,7 +171,11 @@ static void call(KmbClient *client, KmbQueue *queue, Streams streams, uint64_t n
     case 1:
     case 2:
       check("read",
-            kmb_stream_read(client, streams.fixed, &(KmbReadOptions){.size = sizeof(KmbReadOptions), .from_offset = number % 4000, .max_events = 100}, NULL, &page, &detail),
+            kmb_stream_read(client, streams.fixed,
+                            &(KmbReadOptions){.size = sizeof(KmbReadOptions),
+                                              .from_offset = number % 4000,
+                                              .max_events = 100},
+                            NULL, &page, &detail),
             &detail);
       kmb_page_free(page);
       break;
@@ -170,9 +186,12 @@ static void call(KmbClient *client, KmbQueue *queue, Streams streams, uint64_t n
       length_of(client, streams.fixed);
       break;
     case 5:
-      check_fails("reading an unknown stream",
-                  kmb_stream_read(client, UINT64_MAX - number, &(KmbReadOptions){.size = sizeof(KmbReadOptions), .max_events = 1}, NULL, &page, &detail),
-                  &detail);
+      check_fails(
+          "reading an unknown stream",
+          kmb_stream_read(client, UINT64_MAX - number,
+                          &(KmbReadOptions){.size = sizeof(KmbReadOptions), .max_events = 1}, NULL,
+                          &page, &detail),
+          &detail);
       break;
     case 6:
       check_fails("querying an unknown table",

@@ -184,10 +184,10 @@ func TestEventsInJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	var back struct {
-		NextOffset kimberlite.Offset
-		Events     []kimberlite.Event
+		ResumeOffset kimberlite.Offset
+		Events       []kimberlite.Event
 	}
-	if err := json.Unmarshal(text, &back); err != nil || back.NextOffset != 2 ||
+	if err := json.Unmarshal(text, &back); err != nil || back.ResumeOffset != 2 ||
 		!reflect.DeepEqual(back.Events, page.Events()) {
 		t.Errorf("%s returned %v: %v", text, back, err)
 	}

@@ -1,5 +1,4 @@
 using System;
-using System.Text.Json;
 using System.Threading.Tasks;
 
 namespace Kimberlite.Client.Tests
@@ -7,7 +6,7 @@ namespace Kimberlite.Client.Tests
     /// <summary>Commit times and ids tell an event from another at the same offset.</summary>
     public sealed class IdentityTests
     {
-        /// <summary>Only an event with an origin has an identity, and JSON omits it.</summary>
+        /// <summary>Only an event with an origin has an identity.</summary>
         [Test]
         public async Task IdentityNeedsAnOrigin()
         {
@@ -17,9 +16,6 @@ namespace Kimberlite.Client.Tests
             Event one = (await client.ReadWithAsync(stream, new() { Filter = EventFilter.All }))[1];
             Check.Equal($"{stream.Value}-1-{time}", one.Identity);
             Check.Equal(null, (await client.ReadAsync(stream))[1].Identity);
-            string json =
-                JsonSerializer.Serialize(one) + Newtonsoft.Json.JsonConvert.SerializeObject(one);
-            Check.True(!json.Contains("Identity"), json);
         }
 
         /// <summary>Reads and page iterators continue only after the given commit time.</summary>

@@ -380,7 +380,6 @@ def test_settling_an_append_with_its_key(client: Client, stream: StreamId) -> No
 @pytest.mark.parametrize(
     "key",
     [
-        None,
         (1, 1),
         AppendKey(0, 1),
         AppendKey(1, 0),

@@ -118,7 +118,13 @@ withStream(
     const appended = await client.appendResult(stream, ['a']);
     const { firstOffset, count, position } = appended;
     const timestampNs = String(appended.timestampNs);
-    assert.deepEqual(parsed(appended), { firstOffset, count, timestampNs, position, repeated: false });
+    assert.deepEqual(parsed(appended), {
+      firstOffset,
+      count,
+      timestampNs,
+      position,
+      repeated: false,
+    });
     assert.deepEqual(
       { ...appended },
       { firstOffset, count, position, timestampNs: appended.timestampNs, repeated: false },

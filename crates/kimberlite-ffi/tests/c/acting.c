@@ -78,7 +78,8 @@ void test_acting(const Backend *backend) {
   CHECK(count == 1 && ended.error == KMB_ERR_CLOSED);
   kmb_completion_free(&ended);
   EXPECT(KMB_ERR_CLOSED, kmb_stream_read(acting, s, RANGE(0, 1), NULL, &page, DETAIL));
-  EXPECT(KMB_ERR_CLOSED, kmb_submit_stream_read(acting, queue, s, RANGE(0, 1), NULL, 2, NULL, DETAIL));
+  EXPECT(KMB_ERR_CLOSED,
+         kmb_submit_stream_read(acting, queue, s, RANGE(0, 1), NULL, 2, NULL, DETAIL));
   OK(kmb_subscription_close(subscription, DETAIL));
   OK(kmb_client_close(acting, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_queue_close(queue, DETAIL));

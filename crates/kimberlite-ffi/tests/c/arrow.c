@@ -45,7 +45,8 @@ static int is_valid(const Array *column, int64_t row) {
 static int holds(const Array *column, int64_t row, const char *text) {
   const int32_t *ends = column->buffers[1];
   size_t len = (size_t)(ends[row + 1] - ends[row]);
-  return len == strlen(text) && memcmp((const char *)column->buffers[2] + ends[row], text, len) == 0;
+  return len == strlen(text) &&
+         memcmp((const char *)column->buffers[2] + ends[row], text, len) == 0;
 }
 
 static void end(ArrowArrayStream *stream) {
@@ -68,7 +69,8 @@ static void check_types(KmbClient *client) {
   formats(&stream, found);
   CHECK(strcmp(found, "l g u z n z g ") == 0);
   Array batch = next(&stream);
-  CHECK(batch.length == 3 && batch.n_children == 7 && batch.n_buffers == 1 && batch.null_count == 0);
+  CHECK(batch.length == 3 && batch.n_children == 7 && batch.n_buffers == 1 &&
+        batch.null_count == 0);
   Array **c = batch.children;
   CHECK(c[0]->null_count == 1 && is_valid(c[0], 0) && !is_valid(c[0], 1) && is_valid(c[0], 2));
   CHECK(((const int64_t *)c[0]->buffers[1])[2] == -3);
@@ -107,9 +109,11 @@ static void check_mixtures(KmbClient *client) {
 
   ArrowSchema child = {.format = "u"}, *children[] = {&child};
   ArrowSchema wanted = {.format = "+s", .n_children = 1, .children = children};
-  NAMES(KMB_ERR_INVALID_ARGUMENT, "row 0", kmb_query_result_arrow(result, &wanted, &stream, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "row 0",
+        kmb_query_result_arrow(result, &wanted, &stream, DETAIL));
   child.format = "i";
-  NAMES(KMB_ERR_INVALID_ARGUMENT, "\"i\"", kmb_query_result_arrow(result, &wanted, &stream, DETAIL));
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "\"i\"",
+        kmb_query_result_arrow(result, &wanted, &stream, DETAIL));
   wanted.n_children = 2;
   NAMES(KMB_ERR_INVALID_ARGUMENT, "2 children",
         kmb_query_result_arrow(result, &wanted, &stream, DETAIL));
@@ -130,7 +134,8 @@ static void check_cursor(KmbClient *client) {
   KmbCursor *cursor = NULL;
   ArrowArrayStream stream;
   char found[64];
-  /* The stream learns a type that only a later batch has; if it changes after that, the stream ends. */
+  /* The stream learns a type that only a later batch has; if it changes after that, the stream
+   * ends. */
   const char *sql = "SELECT id, CASE WHEN id >= 5000 THEN id END AS late,"
                     " printf('%0100d', id) AS wide,"
                     " CASE WHEN id < 9999 THEN id ELSE text END AS odd FROM arrow_test ORDER BY id";
@@ -226,7 +231,8 @@ static void check_filtered(KmbClient *client) {
   KmbReader *reader = NULL;
   ArrowArrayStream stream;
   append_typed(client, stream_id, "axbbx");
-  OK(kmb_reader_open(client, stream_id, READING(.max_events = 10, .filter = &filter), NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, READING(.max_events = 10, .filter = &filter), NULL, &reader,
+                     DETAIL));
   OK(kmb_reader_arrow(reader, &stream, DETAIL));
   Array batch = next(&stream);
   const uint64_t *offsets = batch.children[0]->buffers[1];

@@ -43,8 +43,10 @@ static void writes_json(void) {
   NULLED("data", kmb_to_cloud_events_at(NULL, 3, lens, 2, TYPE, 0, 0, TEXT("/s"), &page, DETAIL));
   NULLED("lens", kmb_to_cloud_events_at(data, 3, NULL, 2, TYPE, 0, 0, TEXT("/s"), &page, DETAIL));
   NULLED("source", kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, NULL, 2, &page, DETAIL));
-  NULLED("page_out", kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, TEXT("/s"), NULL, DETAIL));
-  NOT_UTF8("source", kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, TEXT(BAD_TEXT), &page, DETAIL));
+  NULLED("page_out",
+         kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, TEXT("/s"), NULL, DETAIL));
+  NOT_UTF8("source",
+           kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, TEXT(BAD_TEXT), &page, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "source",
         kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 0, 0, NULL, 0, &page, DETAIL));
   NAMES(KMB_ERR_LIMIT_EXCEEDED, "source",
@@ -57,7 +59,8 @@ static void writes_json(void) {
         kmb_to_cloud_events_at(data, 3, lens, 2, UINT32_MAX, 0, 0, TEXT("/s"), &page, DETAIL));
   /* The first line is written before the second event's metadata turns out not to be JSON. */
   NAMES(KMB_ERR_INVALID_ARGUMENT, "metadata",
-        kmb_to_cloud_events_at(data, 3, lens, 2, 1u << KMB_ATTRIBUTE_METADATA, 0, 0, TEXT("/s"), &page, DETAIL));
+        kmb_to_cloud_events_at(data, 3, lens, 2, 1u << KMB_ATTRIBUTE_METADATA, 0, 0, TEXT("/s"),
+                               &page, DETAIL));
   CHECK(page == NULL);
 
   if (!OK(kmb_to_cloud_events_at(data, 3, lens, 2, TYPE, 7, 0, TEXT("/s"), &page, DETAIL))) return;

@@ -67,8 +67,8 @@ void test_handles(const Backend *backend) {
         kmb_stream_read((KmbClient *)(void *)queue, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
   NAMES(KMB_ERR_INVALID_ARGUMENT, "queue",
         kmb_queue_fd((KmbQueue *)(void *)client, &fd, DETAIL));
-  EXPECT(KMB_ERR_CLOSED,
-         kmb_stream_read((KmbClient *)(uintptr_t)0x7fff1, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
+  EXPECT(KMB_ERR_CLOSED, kmb_stream_read((KmbClient *)(uintptr_t)0x7fff1, stream_id, RANGE(0, 1),
+                                         NULL, &page, DETAIL));
 
   OK(kmb_reader_close(reader, DETAIL));
   OK(kmb_reader_close(reader, DETAIL));
@@ -79,7 +79,8 @@ void test_handles(const Backend *backend) {
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
   kmb_client_disconnect(client);
-  NAMES(KMB_ERR_CLOSED, "client", kmb_stream_read(client, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
+  NAMES(KMB_ERR_CLOSED, "client",
+        kmb_stream_read(client, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
   CHECK(kmb_client_create_stream(client, "x", 1, &stream_id) == KMB_ERR_CLOSED);
   NULLED("client", kmb_client_close(NULL, 0, DETAIL));
   NULLED("queue", kmb_queue_close(NULL, DETAIL));

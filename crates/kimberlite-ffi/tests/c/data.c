@@ -72,15 +72,15 @@ void test_append(const Backend *backend) {
   OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(3), NULL, &appended, DETAIL));
   CHECK(appended.first_offset == 3 && appended.count == 2 && appended.position > 0);
   CHECK(appended.timestamp_ns > 1600000000000000000u);
-  EXPECT(KMB_ERR_OFFSET_MISMATCH,
-         kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(3), NULL, &appended, DETAIL));
+  EXPECT(KMB_ERR_OFFSET_MISMATCH, kmb_stream_append(client, stream_id, data, 3, lens, 2,
+                                                    AT_OFFSET(3), NULL, &appended, DETAIL));
   CHECK(last_detail->value == 5 && !(last_detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN));
-  EXPECT(KMB_ERR_INVALID_ARGUMENT,
-         kmb_stream_append(client, stream_id, data, 2, lens, 2, AT_OFFSET(5), NULL, &appended, DETAIL));
-  EXPECT(KMB_ERR_INVALID_ARGUMENT,
-         kmb_stream_append(client, stream_id, NULL, 0, NULL, 0, AT_OFFSET(5), NULL, &appended, DETAIL));
-  EXPECT(KMB_ERR_STREAM_NOT_FOUND,
-         kmb_stream_append(client, 1u << 30, data, 3, lens, 2, AT_OFFSET(0), NULL, &appended, DETAIL));
+  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_stream_append(client, stream_id, data, 2, lens, 2,
+                                                     AT_OFFSET(5), NULL, &appended, DETAIL));
+  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_stream_append(client, stream_id, NULL, 0, NULL, 0,
+                                                     AT_OFFSET(5), NULL, &appended, DETAIL));
+  EXPECT(KMB_ERR_STREAM_NOT_FOUND, kmb_stream_append(client, 1u << 30, data, 3, lens, 2,
+                                                     AT_OFFSET(0), NULL, &appended, DETAIL));
   uint32_t huge = KMB_LIMIT_EVENT_BYTES + 1;
   uint8_t *big = calloc(huge, 1);
   EXPECT(KMB_ERR_LIMIT_EXCEEDED,
@@ -92,22 +92,29 @@ void test_append(const Backend *backend) {
   uint64_t producer = 0;
   KmbAppended once, twice;
   OK(kmb_open_producer(client, NULL, &producer, DETAIL));
-  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, KEYED_AT(producer, 1, 5), NULL, &once, DETAIL));
-  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, KEYED_AT(producer, 1, 5), NULL, &twice, DETAIL));
+  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, KEYED_AT(producer, 1, 5), NULL, &once,
+                       DETAIL));
+  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, KEYED_AT(producer, 1, 5), NULL, &twice,
+                       DETAIL));
   CHECK(once.first_offset == 5 && memcmp(&once, &twice, sizeof once) == 0);
-  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_stream_append(client, stream_id, data, 3, lens + 1, 1, KEYED_AT(producer, 1, 5), NULL, &twice, DETAIL));
+  EXPECT(KMB_ERR_INVALID_ARGUMENT,
+         kmb_stream_append(client, stream_id, data, 3, lens + 1, 1, KEYED_AT(producer, 1, 5), NULL,
+                           &twice, DETAIL));
 
   /* Call options take effect; unknown flags and reserved fields that are not 0 are refused. */
   KmbCallOptions call = {0, 0, 0, 0, 0};
   call.timeout_ms = LONG_TIMEOUT_MS;
-  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(7), &call, &appended, DETAIL));
+  OK(kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(7), &call, &appended,
+                       DETAIL));
   call.flags = 1u << 31;
   NAMES(KMB_ERR_INVALID_ARGUMENT, "call.flags",
-        kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(9), &call, &appended, DETAIL));
+        kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(9), &call, &appended,
+                          DETAIL));
   call.flags = 0;
   call.reserved = 1;
   NAMES(KMB_ERR_INVALID_ARGUMENT, "call.reserved",
-        kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(9), &call, &appended, DETAIL));
+        kmb_stream_append(client, stream_id, data, 3, lens, 2, AT_OFFSET(9), &call, &appended,
+                          DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
@@ -138,9 +145,11 @@ void test_counts(const Backend *backend) {
           kmb_stream_append(client, stream_id, data, 1, lens, n, NULL, NULL, &appended, DETAIL));
     CHECK(last_detail->value == KMB_LIMIT_BATCH_EVENTS);
     NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of events",
-          kmb_stream_append(client, stream_id, data, 1, lens, n, KEYED(1, 1), NULL, &appended, DETAIL));
+          kmb_stream_append(client, stream_id, data, 1, lens, n, KEYED(1, 1), NULL, &appended,
+                            DETAIL));
     NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of events",
-          kmb_submit_stream_append(client, queue, stream_id, data, 1, lens, n, NULL, NULL, 1, &operation, DETAIL));
+          kmb_submit_stream_append(client, queue, stream_id, data, 1, lens, n, NULL, NULL, 1,
+                                   &operation, DETAIL));
     LAST(KMB_ERR_LIMIT_EXCEEDED, "number of parameters",
          kmb_client_query(client, "SELECT ?", &param, n, &result));
     NAMES(KMB_ERR_LIMIT_EXCEEDED, "number of parameters",
@@ -196,13 +205,16 @@ void test_read(const Backend *backend) {
   call.min_position = page->position;
   call.flags = KMB_CALL_STALE;
   kmb_page_free(page);
-  OK(kmb_stream_read(client, stream_id, READING(.from_offset = 20, .max_events = 10, .max_bytes = 4), &call, &page, DETAIL));
+  OK(kmb_stream_read(client, stream_id,
+                     READING(.from_offset = 20, .max_events = 10, .max_bytes = 4), &call, &page,
+                     DETAIL));
   CHECK(page->count >= 1 && page->count <= 2 && page->first_offset == 20);
   kmb_page_free(page);
   EXPECT(KMB_ERR_OFFSET_OUT_OF_RANGE,
          kmb_stream_read(client, stream_id, RANGE(26, 1), NULL, &page, DETAIL));
   CHECK(last_detail->value == 25);
-  EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_stream_read(client, stream_id, RANGE(0, 0), NULL, &page, DETAIL));
+  EXPECT(KMB_ERR_INVALID_ARGUMENT,
+         kmb_stream_read(client, stream_id, RANGE(0, 0), NULL, &page, DETAIL));
 
   KmbReadResult *result = NULL;
   CHECK(kmb_client_read(client, stream_id, 3, 20, &result) == KMB_OK);

@@ -16,7 +16,8 @@ static void by_pages(Way w, uint64_t stream_id) {
   KmbReader *reader = NULL;
   KmbPage *page = NULL;
   Origin found[2];
-  OK(kmb_reader_open(w.client, stream_id, READING(.max_events = 2, .filter = &filter), NULL, &reader, DETAIL));
+  OK(kmb_reader_open(w.client, stream_id, READING(.max_events = 2, .filter = &filter), NULL,
+                     &reader, DETAIL));
   free((void *)filter.text);
   OK(kmb_reader_next(reader, &page, DETAIL));
   take_page(page, found, 2);
@@ -84,7 +85,8 @@ static void refused(Way w, uint64_t s, KmbError number, const char *argument, Km
   NAMES(number, argument, follow(w, &start, &filter, &subscription, DETAIL));
   NAMES(number, argument, open_reader(w, TEXT("never"), 0, &filter, &subscription, DETAIL));
   /* A reader may refuse it only with the first page. */
-  KmbError error = kmb_reader_open(w.client, s, READING(.max_events = 1, .filter = &filter), NULL, &reader, DETAIL);
+  KmbError error = kmb_reader_open(w.client, s, READING(.max_events = 1, .filter = &filter), NULL,
+                                   &reader, DETAIL);
   NAMES(number, argument, error != KMB_OK ? error : kmb_reader_next(reader, &page, DETAIL));
   if (reader != NULL) OK(kmb_reader_close(reader, DETAIL));
   CHECK(subscription == NULL && page == NULL);

@@ -71,7 +71,8 @@ static int connects(Parent *parent) {
 
   /* This wait ends only if the child has timers of its own. */
   uint64_t quiet = stream_for(client, "fork-quiet");
-  REQUIRE(kmb_subscription_open(client, STREAM_FROM(quiet, 0), NULL, &subscription, NULL) == KMB_OK);
+  REQUIRE(kmb_subscription_open(client, STREAM_FROM(quiet, 0), NULL, &subscription, NULL) ==
+          KMB_OK);
   REQUIRE(kmb_subscription_next(subscription, 5, &page, NULL) == KMB_OK && page == NULL);
   REQUIRE(kmb_client_close(client, CLOSE_TIMEOUT_MS, NULL) == KMB_OK);
   return 0;
@@ -90,7 +91,8 @@ static void *keep_reading(void *argument) {
   Parent *parent = argument;
   while (!atomic_load(&parent->stop)) {
     KmbPage *page = NULL;
-    if (kmb_stream_read(parent->client, parent->stream_id, RANGE(0, 1), NULL, &page, NULL) != KMB_OK) {
+    if (kmb_stream_read(parent->client, parent->stream_id, RANGE(0, 1), NULL, &page, NULL) !=
+        KMB_OK) {
       return argument;
     }
     kmb_page_free(page);

@@ -81,7 +81,8 @@ KmbClient *client_for(const Backend *backend) {
 
 uint64_t stream_for(KmbClient *client, const char *name) {
   uint64_t stream_id = 0;
-  OK(kmb_stream_create(client, name, strlen(name), KMB_DATA_CLASS_NON_PHI, 0, NULL, &stream_id, DETAIL));
+  OK(kmb_stream_create(client, name, strlen(name), KMB_DATA_CLASS_NON_PHI, 0, NULL, &stream_id,
+                       DETAIL));
   return stream_id;
 }
 
@@ -95,7 +96,8 @@ uint64_t append_some(KmbClient *client, uint64_t stream_id, uint32_t count) {
   }
   KmbAppended appended;
   memset(&appended, 0xee, sizeof appended);
-  OK(kmb_stream_append(client, stream_id, (const uint8_t *)data, data_len, lens, count, NULL, NULL, &appended, DETAIL));
+  OK(kmb_stream_append(client, stream_id, (const uint8_t *)data, data_len, lens, count, NULL, NULL,
+                       &appended, DETAIL));
   CHECK(appended.count == count && appended.reserved == 0);
   free(data);
   free(lens);

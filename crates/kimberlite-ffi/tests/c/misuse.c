@@ -90,10 +90,14 @@ enum { OPERATIONS = 8 };
 static void submit_all(KmbClient *c, KmbQueue *q, uint64_t s, KmbSubscription *reader,
                        uint64_t *ops) {
   KmbStreamPart part = {s, KMB_ANY_OFFSET, 1};
-  OK(kmb_submit_transact_with(c, q, &part, 1, 0, (const uint8_t *)"x", 1, &one, NULL, NULL, 1, ops++, DETAIL));
-  OK(kmb_submit_stream_read(c, q, s, READING(.max_events = 10, .filter = &(KmbFilter){0}), NULL, 1, ops++, DETAIL));
-  OK(kmb_submit_subscription_open(c, q, SUBSCRIBING(.stream_id = s, .filter = &(KmbFilter){0}), NULL, 1, ops++, DETAIL));
-  OK(kmb_submit_subscription_open(c, q, SUBSCRIBING(.flags = KMB_SUBSCRIBE_ALL_STREAMS, .from = &now), NULL, 1, ops++, DETAIL));
+  OK(kmb_submit_transact_with(c, q, &part, 1, 0, (const uint8_t *)"x", 1, &one, NULL, NULL, 1,
+                              ops++, DETAIL));
+  OK(kmb_submit_stream_read(c, q, s, READING(.max_events = 10, .filter = &(KmbFilter){0}), NULL, 1,
+                            ops++, DETAIL));
+  OK(kmb_submit_subscription_open(c, q, SUBSCRIBING(.stream_id = s, .filter = &(KmbFilter){0}),
+                                  NULL, 1, ops++, DETAIL));
+  OK(kmb_submit_subscription_open(
+      c, q, SUBSCRIBING(.flags = KMB_SUBSCRIBE_ALL_STREAMS, .from = &now), NULL, 1, ops++, DETAIL));
   OK(kmb_submit_subscription_open(c, q, NEW_READER(TEXT("abandoned")), NULL, 1, ops++, DETAIL));
   OK(kmb_submit_named_reader_commit(reader, q, &start, NULL, 1, ops++, DETAIL));
   OK(kmb_submit_list_readers(c, q, NULL, 1, ops++, DETAIL));

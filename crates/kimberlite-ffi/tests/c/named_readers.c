@@ -58,7 +58,7 @@ static void bad_names(Way w) {
     size_t len;
   } cases[] = {
       {KMB_ERR_NULL_POINTER, NULL, 1},         {KMB_ERR_INVALID_UTF8, TEXT(BAD_TEXT)},
-      {KMB_ERR_INVALID_ARGUMENT, NULL, 0},     {KMB_ERR_LIMIT_EXCEEDED, text, sizeof text},
+      {KMB_ERR_INVALID_ARGUMENT, "", 0},       {KMB_ERR_LIMIT_EXCEEDED, text, sizeof text},
       {KMB_ERR_LIMIT_EXCEEDED, "x", SIZE_MAX},
   };
   KmbSubscription *reader = NULL;

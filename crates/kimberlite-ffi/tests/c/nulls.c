@@ -41,7 +41,8 @@ void test_nulls(const Backend *backend) {
   LAST(KMB_ERR_NULL_POINTER, "events", kmb_client_append(c, s, 0, NULL, lengths, 1, &u));
   LAST(KMB_ERR_NULL_POINTER, "events[0]", kmb_client_append(c, s, 0, events, lengths, 1, &u));
   LAST(KMB_ERR_NULL_POINTER, "event_lengths", kmb_client_append(c, s, 0, events, NULL, 1, &u));
-  LAST(KMB_ERR_NULL_POINTER, "first_offset_out", kmb_client_append(c, s, 0, events, lengths, 1, NULL));
+  LAST(KMB_ERR_NULL_POINTER, "first_offset_out",
+       kmb_client_append(c, s, 0, events, lengths, 1, NULL));
   LAST(KMB_ERR_NULL_POINTER, "client", kmb_client_read(NULL, s, 0, 1, &read));
   LAST(KMB_ERR_NULL_POINTER, "result_out", kmb_client_read(c, s, 0, 1, NULL));
   LAST(KMB_ERR_NULL_POINTER, "client", kmb_client_query(NULL, "SELECT 1", NULL, 0, &r));
@@ -64,11 +65,14 @@ void test_nulls(const Backend *backend) {
   NULLED("client", kmb_stream_append(NULL, s, data, 1, lens, 1, AT_OFFSET(0), NULL, &a, DETAIL));
   NULLED("data", kmb_stream_append(c, s, NULL, 1, lens, 1, AT_OFFSET(0), NULL, &a, DETAIL));
   NULLED("lens", kmb_stream_append(c, s, data, 1, NULL, 1, AT_OFFSET(0), NULL, &a, DETAIL));
-  NULLED("appended_out", kmb_stream_append(c, s, data, 1, lens, 1, AT_OFFSET(0), NULL, NULL, DETAIL));
-  NULLED("client", kmb_stream_append(NULL, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, &a, DETAIL));
+  NULLED("appended_out",
+         kmb_stream_append(c, s, data, 1, lens, 1, AT_OFFSET(0), NULL, NULL, DETAIL));
+  NULLED("client",
+         kmb_stream_append(NULL, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, &a, DETAIL));
   NULLED("data", kmb_stream_append(c, s, NULL, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, &a, DETAIL));
   NULLED("lens", kmb_stream_append(c, s, data, 1, NULL, 1, KEYED_AT(1, 1, 0), NULL, &a, DETAIL));
-  NULLED("appended_out", kmb_stream_append(c, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, NULL, DETAIL));
+  NULLED("appended_out",
+         kmb_stream_append(c, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, NULL, DETAIL));
   NULLED("client", kmb_open_producer(NULL, NULL, &u, DETAIL));
   NULLED("producer_id_out", kmb_open_producer(c, NULL, NULL, DETAIL));
   NULLED("client", kmb_stream_read(NULL, s, RANGE(0, 1), NULL, &page, DETAIL));
@@ -201,26 +205,32 @@ void test_submitted_nulls(const Backend *backend) {
   NULLED("client", kmb_submit_stream_create(NULL, q, TEXT("n"), 1, 0, NULL, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_stream_create(c, NULL, TEXT("n"), 1, 0, NULL, 1, NULL, DETAIL));
   NULLED("name", kmb_submit_stream_create(c, q, NULL, 1, 1, 0, NULL, 1, NULL, DETAIL));
-  NULLED("client", kmb_submit_stream_append(NULL, q, s, data, 1, lens, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
-  NULLED("queue", kmb_submit_stream_append(c, NULL, s, data, 1, lens, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
-  NULLED("data", kmb_submit_stream_append(c, q, s, NULL, 1, lens, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
-  NULLED("lens", kmb_submit_stream_append(c, q, s, data, 1, NULL, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
+  NULLED("client", kmb_submit_stream_append(NULL, q, s, data, 1, lens, 1, AT_OFFSET(0), NULL, 1,
+                                            NULL, DETAIL));
+  NULLED("queue", kmb_submit_stream_append(c, NULL, s, data, 1, lens, 1, AT_OFFSET(0), NULL, 1,
+                                           NULL, DETAIL));
+  NULLED("data",
+         kmb_submit_stream_append(c, q, s, NULL, 1, lens, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
+  NULLED("lens",
+         kmb_submit_stream_append(c, q, s, data, 1, NULL, 1, AT_OFFSET(0), NULL, 1, NULL, DETAIL));
   NULLED("client", kmb_submit_open_producer(NULL, q, NULL, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_open_producer(c, NULL, NULL, 1, NULL, DETAIL));
-  NULLED("client",
-         kmb_submit_stream_append(NULL, q, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, 1, NULL, DETAIL));
-  NULLED("queue",
-         kmb_submit_stream_append(c, NULL, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, 1, NULL, DETAIL));
-  NULLED("data",
-         kmb_submit_stream_append(c, q, s, NULL, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, 1, NULL, DETAIL));
-  NULLED("lens",
-         kmb_submit_stream_append(c, q, s, data, 1, NULL, 1, KEYED_AT(1, 1, 0), NULL, 1, NULL, DETAIL));
+  NULLED("client", kmb_submit_stream_append(NULL, q, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL,
+                                            1, NULL, DETAIL));
+  NULLED("queue", kmb_submit_stream_append(c, NULL, s, data, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, 1,
+                                           NULL, DETAIL));
+  NULLED("data", kmb_submit_stream_append(c, q, s, NULL, 1, lens, 1, KEYED_AT(1, 1, 0), NULL, 1,
+                                          NULL, DETAIL));
+  NULLED("lens", kmb_submit_stream_append(c, q, s, data, 1, NULL, 1, KEYED_AT(1, 1, 0), NULL, 1,
+                                          NULL, DETAIL));
   NULLED("client", kmb_submit_stream_read(NULL, q, s, RANGE(0, 1), NULL, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_stream_read(c, NULL, s, RANGE(0, 1), NULL, 1, NULL, DETAIL));
   NULLED("client", kmb_submit_read_blocks(NULL, q, s, 0, 1, 0, NULL, 1, NULL, DETAIL));
   NULLED("queue", kmb_submit_read_blocks(c, NULL, s, 0, 1, 0, NULL, 1, NULL, DETAIL));
-  NULLED("client", kmb_submit_query(NULL, q, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, 1, NULL, DETAIL));
-  NULLED("queue", kmb_submit_query(c, NULL, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, 1, NULL, DETAIL));
+  NULLED("client",
+         kmb_submit_query(NULL, q, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, 1, NULL, DETAIL));
+  NULLED("queue",
+         kmb_submit_query(c, NULL, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, 1, NULL, DETAIL));
   NULLED("sql", kmb_submit_query(c, q, NULL, 3, NULL, 0, 0, 0, NULL, 1, NULL, DETAIL));
   NULLED("params", kmb_submit_query(c, q, TEXT("SELECT ?"), NULL, 1, 0, 0, NULL, 1, NULL, DETAIL));
   NULLED("client",

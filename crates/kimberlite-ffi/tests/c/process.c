@@ -81,7 +81,8 @@ static int has_few_threads(char *names, size_t size) {
   return io == 2 && strange == 0 && threads <= 6;
 }
 
-/* The library has a fixed number of threads with names of its own, however many clients there are. */
+/* The library has a fixed number of threads with names of its own, however many clients there are.
+ */
 void test_threads(const Backend *backend) {
   enum { CLIENTS = 8, CALLERS = 8 };
   KmbClient *clients[CLIENTS];
@@ -105,7 +106,8 @@ KmbError kmb_test_panic(KmbDetail **detail_out);
 KmbError kmb_test_submit_panic(KmbClient *client, KmbQueue *queue, uint64_t tag,
                                uint64_t *operation_out, KmbDetail **detail_out);
 
-/* A panic becomes an error, within a call and within a submitted operation; the client still works. */
+/* A panic becomes an error, within a call and within a submitted operation; the client still works.
+ */
 void test_panic(const Backend *backend) {
   if (!CHECK(kmb_test_panic != NULL && kmb_test_submit_panic != NULL)) return;
   KmbClient *client = client_for(backend);

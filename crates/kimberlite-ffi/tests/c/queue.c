@@ -148,7 +148,8 @@ void test_submit(const Backend *backend) {
   OK(kmb_submit_open_producer(c, q, NULL, 4, &op, DETAIL));
   uint64_t producer = done(q, 4, KMB_COMPLETION_OPEN_PRODUCER, op).values[0];
   for (int i = 0; i < 2; i++) {
-    OK(kmb_submit_stream_append(c, q, s, (const uint8_t *)"k", 1, lens, 1, KEYED_AT(producer, 1, 2), NULL, 5, &op, DETAIL));
+    OK(kmb_submit_stream_append(c, q, s, (const uint8_t *)"k", 1, lens, 1, KEYED_AT(producer, 1, 2),
+                                NULL, 5, &op, DETAIL));
     CHECK(done(q, 5, KMB_COMPLETION_APPEND, op).values[0] == 2);
   }
   submit_reads(c, q, s);
@@ -204,7 +205,8 @@ void test_queue(const Backend *backend) {
 
   const uint32_t lens[] = {8};
   for (uint64_t i = 0; i < MANY; i++) {
-    OK(kmb_submit_stream_append(client, queue, stream_id, (const uint8_t *)&i, 8, lens, 1, NULL, NULL, i, NULL, DETAIL));
+    OK(kmb_submit_stream_append(client, queue, stream_id, (const uint8_t *)&i, 8, lens, 1, NULL,
+                                NULL, i, NULL, DETAIL));
   }
   unsigned char seen[MANY] = {0};
   for (size_t total = 0; total < MANY;) {
@@ -250,7 +252,8 @@ void test_polling_caller(const Backend *backend) {
   OK(kmb_subscription_close(subscription, DETAIL));
 
   for (uint64_t i = 1; i <= 2 * ROUND; i++) {
-    OK(kmb_submit_stream_append(c, q, s, (const uint8_t *)"x", 1, lens, 1, AT_OFFSET(i), NULL, i, &op, DETAIL));
+    OK(kmb_submit_stream_append(c, q, s, (const uint8_t *)"x", 1, lens, 1, AT_OFFSET(i), NULL, i,
+                                &op, DETAIL));
     if (i == 2 * ROUND) OK(kmb_client_close(c, CLOSE_TIMEOUT_MS, DETAIL));
     uint64_t timeout_ms = i % ROUND == 0 ? 0 : LONG_TIMEOUT_MS;
     while (kmb_queue_poll(q, &taken, 1, timeout_ms, &count, NULL) == KMB_OK && count == 0) {
@@ -353,7 +356,8 @@ static void close_within_callback(const Backend *backend) {
   uint64_t stream_id = stream_for(closing.client, "wake");
   OK(kmb_queue_new(false, &closing.queue, DETAIL));
   OK(kmb_submit_callback(closing.queue, on_wake_close, &closing, DETAIL));
-  OK(kmb_submit_stream_read(closing.client, closing.queue, stream_id, RANGE(0, 1), NULL, 1, NULL, DETAIL));
+  OK(kmb_submit_stream_read(closing.client, closing.queue, stream_id, RANGE(0, 1), NULL, 1, NULL,
+                            DETAIL));
   int finished = 0;
   while (!finished) {
     poll_pause();
@@ -363,7 +367,8 @@ static void close_within_callback(const Backend *backend) {
   }
   OK(kmb_queue_close(closing.queue, DETAIL));
   CHECK(closing.closed == KMB_OK && closing.completed == 1);
-  EXPECT(KMB_ERR_CLOSED, kmb_verify(closing.client, stream_id, NULL, &(KmbVerification){0}, DETAIL));
+  EXPECT(KMB_ERR_CLOSED,
+         kmb_verify(closing.client, stream_id, NULL, &(KmbVerification){0}, DETAIL));
 }
 
 /* A callback is called whenever the queue becomes non-empty, and never after it was removed. */
@@ -416,14 +421,17 @@ static void cancel_appends(KmbClient *client, KmbQueue *queue, uint64_t stream_i
   kmb_stream_list_free(before);
   for (uint64_t i = 0; i < 40; i++) {
     uint64_t op = 0;
-    OK(kmb_submit_stream_append(client, queue, stream_id, data, 1, lens, 1, NULL, NULL, i, &op, DETAIL));
+    OK(kmb_submit_stream_append(client, queue, stream_id, data, 1, lens, 1, NULL, NULL, i, &op,
+                                DETAIL));
     OK(kmb_cancel(op, DETAIL));
     KmbCompletion ended = completion_of(queue, i);
     CHECK(ended.error == KMB_OK || ended.error == KMB_ERR_CANCELLED);
     if (ended.error == KMB_OK) wanted++;
     if (ended.error == KMB_ERR_CANCELLED && (ended.detail->flags & KMB_DETAIL_OUTCOME_UNKNOWN)) {
       KmbAppended settled;
-      OK(kmb_stream_append(client, stream_id, data, 1, lens, 1, KEYED(ended.detail->key_producer_id, ended.detail->key_sequence), NULL, &settled, DETAIL));
+      OK(kmb_stream_append(client, stream_id, data, 1, lens, 1,
+                           KEYED(ended.detail->key_producer_id, ended.detail->key_sequence), NULL,
+                           &settled, DETAIL));
       wanted++;
     }
     kmb_completion_free(&ended);
@@ -522,7 +530,8 @@ typedef struct {
 } Loop;
 
 static void submit_read(const Loop *loop) {
-  OK(kmb_submit_stream_read(loop->client, loop->queue, loop->stream_id, RANGE(0, 1), NULL, 0, NULL, DETAIL));
+  OK(kmb_submit_stream_read(loop->client, loop->queue, loop->stream_id, RANGE(0, 1), NULL, 0, NULL,
+                            DETAIL));
 }
 
 /* Takes one completion as an event loop does. Returns whether the poll itself produced it. */

@@ -167,7 +167,9 @@ static KmbError put_cloud_event(cJSON *list, const KmbPage *page, size_t i, cons
 
 static KmbError op_to_cloud_events(const cJSON *a, cJSON *result) {
   KmbPage *page = NULL;
-  TRY(kmb_stream_read(client, number(a, "stream"), &(KmbReadOptions){.size = sizeof(KmbReadOptions), .max_events = 1000}, &call, &page, &detail));
+  TRY(kmb_stream_read(client, number(a, "stream"),
+                      &(KmbReadOptions){.size = sizeof(KmbReadOptions), .max_events = 1000}, &call,
+                      &page, &detail));
   cJSON *list = put_list(result);
   KmbError error = KMB_OK;
   for (size_t i = 0; i < page->count && error == KMB_OK; i++) {

@@ -177,7 +177,8 @@ void test_query(const Backend *backend) {
 
   KmbAppended appended;
   const uint32_t lens[] = {1};
-  OK(kmb_stream_append(client, stream_id, (const uint8_t *)"x", 1, lens, 1, AT_OFFSET(3), NULL, &appended, DETAIL));
+  OK(kmb_stream_append(client, stream_id, (const uint8_t *)"x", 1, lens, 1, AT_OFFSET(3), NULL,
+                       &appended, DETAIL));
   int64_t count = 0;
   const char *sql = "SELECT COUNT(*) FROM query_test";
   CHECK(kmb_client_query_at(client, sql, NULL, 0, appended.position - 1, &r) == KMB_OK);

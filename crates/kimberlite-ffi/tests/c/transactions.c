@@ -106,7 +106,8 @@ void test_cancel_transactions(const Backend *backend) {
   OK(kmb_queue_new(false, &w.queue, DETAIL));
   for (uint64_t tag = 0; tag < 40; tag++) {
     uint64_t operation = 0;
-    OK(kmb_submit_transact_with(w.client, w.queue, parts, 2, 0, (const uint8_t *)"xy", 2, ones, NULL, NULL, tag, &operation, DETAIL));
+    OK(kmb_submit_transact_with(w.client, w.queue, parts, 2, 0, (const uint8_t *)"xy", 2, ones,
+                                NULL, NULL, tag, &operation, DETAIL));
     OK(kmb_cancel(operation, DETAIL));
     KmbCompletion ended = completion_of(w.queue, tag);
     CHECK(ended.operation == operation);

@@ -63,10 +63,13 @@ KmbError transact(Way w, Transaction t, KmbTransacted **out, KmbDetail **detail)
                                           w.call, TAG, NULL, detail));
 }
 
+/* Unlike NULL, an empty filter gives the events of one stream their origins. */
+static const KmbFilter ANY_EVENT = {0};
+
 KmbError read_filtered(Way w, uint64_t stream_id, uint64_t from, const KmbFilter *filter,
                        uint64_t max_events, KmbPage **out, KmbDetail **detail) {
-  const KmbReadOptions *options =
-      READING(.from_offset = from, .max_events = max_events, .filter = filter);
+  const KmbReadOptions *options = READING(.from_offset = from, .max_events = max_events,
+                                          .filter = filter ? filter : &ANY_EVENT);
   if (!w.is_submitted) return kmb_stream_read(w.client, stream_id, options, w.call, out, detail);
   return awaited(
       w, KMB_COMPLETION_READ_PAGE, out, detail,
@@ -83,8 +86,8 @@ static KmbError subscribe(Way w, const KmbSubscribeOptions *options, KmbSubscrip
 
 KmbError subscribe_filtered(Way w, uint64_t stream_id, uint64_t from, const KmbFilter *filter,
                             KmbSubscription **out, KmbDetail **detail) {
-  const KmbSubscribeOptions *options =
-      SUBSCRIBING(.stream_id = stream_id, .from_offset = from, .filter = filter);
+  const KmbSubscribeOptions *options = SUBSCRIBING(.stream_id = stream_id, .from_offset = from,
+                                                   .filter = filter ? filter : &ANY_EVENT);
   return subscribe(w, options, out, detail);
 }
 
@@ -130,7 +133,8 @@ KmbAppended append_typed(KmbClient *client, uint64_t stream_id, const char *lett
   size_t count = strlen(letters);
   snprintf(data, sizeof data, "%s%s", letters, letters);
   for (size_t i = 0; i < sizeof data; i++) lens[i] = 1;
-  OK(kmb_stream_append(client, stream_id, (const uint8_t *)data, 2 * count, lens, count, APPENDING(.attributes = 1u << KMB_ATTRIBUTE_TYPE), NULL, &appended, DETAIL));
+  OK(kmb_stream_append(client, stream_id, (const uint8_t *)data, 2 * count, lens, count,
+                       APPENDING(.attributes = 1u << KMB_ATTRIBUTE_TYPE), NULL, &appended, DETAIL));
   return appended;
 }
 
