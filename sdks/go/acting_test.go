@@ -31,7 +31,8 @@ func TestEveryCallNamesThePerson(t *testing.T) {
 	must(as("ann").AppendEvents(ctx, id, newEvents("a"), kimberlite.Key(key(1))))
 	must(as("ann").AppendEvents(ctx, id, events))
 	must(as("ann").Transact(ctx, kimberlite.AppendTo(id, batch("a"))))
-	must(as("ann").TransactWith(ctx, []kimberlite.Step{kimberlite.AppendEventsTo(id, events)}, kimberlite.Key(key(2))))
+	steps := []kimberlite.Step{kimberlite.AppendEventsTo(id, events)}
+	must(as("ann").TransactWith(ctx, steps, kimberlite.Key(key(2))))
 
 	all, options := kimberlite.Filter{}, kimberlite.SubscribeParams{}
 	page := must(as("filter").ReadWith(ctx, id, kimberlite.ReadParams{Filter: &all}))

@@ -132,7 +132,8 @@ func TestAttributesOutliveABorrowedPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	var subjects []string
-	for event, err := range client.EventsWith(background, id, kimberlite.ReadParams{MaxEvents: 10, Borrow: true}) {
+	borrow := kimberlite.ReadParams{MaxEvents: 10, Borrow: true}
+	for event, err := range client.EventsWith(background, id, borrow) {
 		if err != nil {
 			t.Fatal(err)
 		}

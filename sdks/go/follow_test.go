@@ -105,6 +105,9 @@ func TestBadFiltersAndTransactions(t *testing.T) {
 		iterated = err
 	}
 	reader := must(client.ReaderWith(ctx, "r", kimberlite.SubscribeParams{}))
+	noTypes := kimberlite.SubscribeParams{Filter: &none}
+	noSubjects := kimberlite.SubscribeParams{Filter: &kimberlite.Filter{Subjects: []string{}}}
+	noKey := kimberlite.Key(kimberlite.AppendKey{})
 	within := kimberlite.SubscribeParams{From: kimberlite.Place{Offset: 1}}
 	last := kimberlite.AppendTo(id, batch("b"), kimberlite.ExpectedOffset(math.MaxUint64))
 	classes := func(list ...kimberlite.DataClass) kimberlite.SubscribeParams {
@@ -113,13 +116,13 @@ func TestBadFiltersAndTransactions(t *testing.T) {
 	for code, cases := range map[kimberlite.ErrorCode]map[string]error{
 		kimberlite.ErrInvalidArgument: {
 			"Types":           second(client.ReadWith(ctx, id, kimberlite.ReadParams{Filter: &none})),
-			"Types is":        second(client.SubscribeWith(ctx, id, kimberlite.SubscribeParams{Filter: &none})),
+			"Types is":        second(client.SubscribeWith(ctx, id, noTypes)),
 			"Types is empty":  iterated,
-			"Subjects":        follow(kimberlite.SubscribeParams{Filter: &kimberlite.Filter{Subjects: []string{}}}),
+			"Subjects":        follow(noSubjects),
 			"DataClasses":     follow(classes()),
 			"From":            second(client.ReaderWith(ctx, "other", within)),
 			"source":          reader.Commit(ctx, kimberlite.Event{}),
-			"key.ProducerID":  second(client.TransactWith(ctx, []kimberlite.Step{step}, kimberlite.Key(kimberlite.AppendKey{}))),
+			"key.ProducerID":  second(client.TransactWith(ctx, []kimberlite.Step{step}, noKey)),
 			"expected offset": second(client.Transact(ctx, last)),
 			"":                second(client.Transact(ctx, step, kimberlite.Step{})),
 		},

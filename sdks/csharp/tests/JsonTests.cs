@@ -57,8 +57,8 @@ namespace Kimberlite.Client.Tests
             Check.Equal(null, Stored((await client.ReadAsync(stream))[0]).Identity);
         }
 
-        /// <summary>Ids, keys, places and results are unchanged after a round trip, and their stored
-        /// JSON is readable.</summary>
+        /// <summary>Ids, keys, places and results are unchanged after a round trip, and their
+        /// stored JSON is readable.</summary>
         [Test]
         public async Task ValuesSurvive()
         {

@@ -350,7 +350,9 @@ class Command(Generic[S, E]):
 
     def snapshot(self) -> Snapshot[S]:
         numbers = AGGREGATE.unpack(self._progress)
-        return Snapshot(self.state, self._stream, self._subject, *numbers[4:10], self.is_repeated)
+        result = Snapshot(self.state, self._stream, self._subject, *numbers[4:10])
+        result.repeated = self.is_repeated
+        return result
 
 
 def _check_decision(decision: object) -> None:

@@ -27,7 +27,7 @@ public final class RepeatReport {
         }
         if (found == Abi.REPEAT_UNKNOWN) {
             throw new VersionMismatchException(
-                    "the events are stored, but the server did not report whether this was a repeat");
+                    "the events are stored, but the server did not report a repeat status");
         }
         return found == Abi.REPEAT_YES;
     }

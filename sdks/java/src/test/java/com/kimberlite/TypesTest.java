@@ -31,7 +31,7 @@ class TypesTest {
             // Overloads for events with attributes must not make these ambiguous.
             client.append(stream);
             client.append(stream, List.of());
-            client.async().append(stream, new java.util.ArrayList<>(), AppendOptions.DEFAULT.withExpectedOffset(0));
+            client.async().append(stream, new java.util.ArrayList<>(), AppendOptions.DEFAULT);
             String text = client.read(stream).get(0).text();
             Visit first = client.async().query("", List.of(), Visit.class).get().get(0);
             try (RowCursor<Visit> rows = client.queryCursor("", List.of(), Visit.class)) {
