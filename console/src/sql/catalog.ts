@@ -1,7 +1,6 @@
 /** The tables that the user can query. They are searched on the server, as there can be many. */
 
 import { SQLite } from '@codemirror/lang-sql';
-import { QuerySyntaxError } from '@kimberlite/wasm';
 import type { Session } from '../auth/session.js';
 import type { Rights } from '../server.js';
 import { IS_READABLE } from '../streams/reads.js';
@@ -58,14 +57,7 @@ export async function findTables(
 ): Promise<TableName[]> {
   const find = (sql: string): Promise<TableName[]> =>
     client.query<TableName>(sql, [search], { signal });
-  const [views, streams] = await Promise.all([
-    find(VIEWS).catch((error: unknown) => {
-      // During an upgrade, the leader may not have views yet.
-      if (error instanceof QuerySyntaxError) return [];
-      throw error;
-    }),
-    rights.may.read ? find(STREAMS) : [],
-  ]);
+  const [views, streams] = await Promise.all([find(VIEWS), rights.may.read ? find(STREAMS) : []]);
   const system = Object.entries(REQUIRED_RIGHTS)
     .filter(([name, right]) => rights.may[right] && name.includes(search.toLowerCase()))
     .map(([name]): TableName => ({ kind: 'system', name }));

@@ -296,14 +296,14 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   }
 
   /** Appends like {@link Client.append}, and also returns the time, position and `repeated`. */
-  override async appendResult(
+  async appendResult(
     stream: StreamId | string,
     events: Iterable<Data | NewEvent> & object,
     options: AppendOptions<StreamId | string> = {},
   ): Promise<AppendResult> {
     checkKnown(options, 'options', OPTIONS.append);
     const list = isOwn(Batch, events) ? events : listOf(events);
-    return await this.#append(stream, list, options, appendedOf(list.length, options));
+    return await this.#append(stream, list, options, appendedOf(list.length));
   }
 
   /** The methods that aggregates call, from before a program could replace them. */
@@ -398,7 +398,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
    * expected offset. All events together have the limits of one append, and errors count them
    * through. If the outcome is unknown, the error has an `appendKey`: retry with it as `key`.
    */
-  override async transact(
+  async transact(
     appends: readonly StreamAppend<StreamId | string>[],
     options: TransactOptions<StreamId | string> = {},
   ): Promise<TransactResult> {
@@ -413,7 +413,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
         const batch = [packed.data, packed.lengths, packed.attributes] as const;
         return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);
       },
-      transactedOf(options),
+      transactedOf,
       options,
     );
   }

@@ -81,7 +81,8 @@ static int has_few_threads(char *names, size_t size) {
   return io == 2 && strange == 0 && threads <= 6;
 }
 
-/* The library has a fixed number of threads with names of its own, however many clients there are. */
+/* The library has a fixed number of threads with names of its own, however many clients there are.
+ */
 void test_threads(const Backend *backend) {
   enum { CLIENTS = 8, CALLERS = 8 };
   KmbClient *clients[CLIENTS];
@@ -105,7 +106,8 @@ KmbError kmb_test_panic(KmbDetail **detail_out);
 KmbError kmb_test_submit_panic(KmbClient *client, KmbQueue *queue, uint64_t tag,
                                uint64_t *operation_out, KmbDetail **detail_out);
 
-/* A panic becomes an error, within a call and within a submitted operation; the client still works. */
+/* A panic becomes an error, within a call and within a submitted operation; the client still works.
+ */
 void test_panic(const Backend *backend) {
   if (!CHECK(kmb_test_panic != NULL && kmb_test_submit_panic != NULL)) return;
   KmbClient *client = client_for(backend);
@@ -138,11 +140,11 @@ void test_shutdown(const Backend *backend) {
   KmbCompletion completion;
   size_t count = 0;
   OK(kmb_queue_new(true, &queue, DETAIL));
-  OK(kmb_reader_new(client, stream_id, 0, 1, NULL, &reader, DETAIL));
+  OK(kmb_reader_open(client, stream_id, RANGE(0, 1), NULL, &reader, DETAIL));
   OK(kmb_query_cursor(client, TEXT("SELECT 1"), NULL, 0, 0, 0, NULL, &cursor, DETAIL));
-  OK(kmb_subscribe(client, stream_id, 0, NULL, &subscription, DETAIL));
+  OK(kmb_subscription_open(client, STREAM_FROM(stream_id, 0), NULL, &subscription, DETAIL));
   OK(kmb_submit_subscription_next(subscription, queue, UINT64_MAX, 1, NULL, DETAIL));
-  OK(kmb_read_page(client, stream_id, 0, 1, 0, NULL, &page, DETAIL));
+  OK(kmb_stream_read(client, stream_id, RANGE(0, 1), NULL, &page, DETAIL));
   OK(kmb_shutdown(CLOSE_TIMEOUT_MS, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_queue_poll(queue, &completion, 1, 0, &count, DETAIL));
   EXPECT(KMB_ERR_CLOSED, kmb_cursor_next(cursor, &result, DETAIL));

@@ -15,7 +15,6 @@ from kimberlite import _queries as queries
 from kimberlite import _reads as reads
 from kimberlite._appends import Appends, StreamAppend, SubjectCondition, Transaction, Unchanged
 from kimberlite._arrow import EventTable
-from kimberlite._generated_compatibility import DeprecatedMethods
 from kimberlite._generated_cursors import Batches, Cursor, with_arrow_types
 from kimberlite._runtime import ClientBase, iterate
 from kimberlite._generated_subscriptions import (
@@ -58,7 +57,7 @@ _first_offset: Callable[[Any], Offset] = itemgetter(0)
 
 
 @remember_methods
-class Client(ClientBase, AdminMethods, WorkerMethods, DeprecatedMethods):
+class Client(ClientBase, AdminMethods, WorkerMethods):
     """A connection to a database, on a server or embedded in this process.
 
     Use it as a context manager, or call ``close``::

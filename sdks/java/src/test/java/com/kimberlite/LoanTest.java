@@ -42,10 +42,14 @@ class LoanTest {
         List<Integer> sizes = new ArrayList<>();
         client.forEachPage(
                 stream,
-                10,
-                300,
+                ReadOptions.DEFAULT.withFromOffset(10).withMaxEvents(300),
                 page -> {
-                    Page copy = client.read(stream, page.firstOffset(), 300);
+                    Page copy =
+                            client.read(
+                                    stream,
+                                    ReadOptions.DEFAULT
+                                            .withFromOffset(page.firstOffset())
+                                            .withMaxEvents(300));
                     assertEquals(copy, page);
                     assertEquals(copy.data(), page.data());
                     assertEquals(copy.get(7).text(), page.get(7).text());
@@ -64,8 +68,7 @@ class LoanTest {
         List<Supplier<Object>> kept = new ArrayList<>();
         client.forEachPage(
                 stream,
-                0,
-                EVENTS,
+                ReadOptions.DEFAULT.withMaxEvents(EVENTS),
                 page -> {
                     Event event = page.get(1);
                     ByteBuffer slice = event.buffer().slice(6, 1);
@@ -94,8 +97,7 @@ class LoanTest {
                 () ->
                         client.forEachPage(
                                 stream,
-                                0,
-                                10,
+                                ReadOptions.DEFAULT.withMaxEvents(10),
                                 page -> {
                                     client.close();
                                     seen.add(page.get(9).text());
@@ -114,8 +116,7 @@ class LoanTest {
                         () ->
                                 client.forEachPage(
                                         stream,
-                                        0,
-                                        10,
+                                        ReadOptions.DEFAULT.withMaxEvents(10),
                                         page -> {
                                             throw failure;
                                         })));
