@@ -7,7 +7,7 @@ use kimberlite_client::block_on;
 use kimberlite_engine::{Caller, Engine, TaggedResponse};
 use kimberlite_wire::{
     AppendRequest, CreateStreamRequest, DataClass, EventBatch, EventFilter, ReadFilteredRequest,
-    Request, Role,
+    Request, Role, Tagged,
 };
 
 use crate::Failure;

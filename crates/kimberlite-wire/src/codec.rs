@@ -94,8 +94,7 @@ impl<'a> Reader<'a> {
             .map_err(|e| if e.field.is_empty() { DecodeError { field: name, ..e } } else { e })
     }
 
-    /// Takes a field, or its default if the body ends before it. The fixed fields of an older
-    /// peer's message are a prefix of ours.
+    /// Takes a field, or its default if the body ends before it.
     #[cfg_attr(target_family = "wasm", inline(never))]
     pub fn field<T: Field + Default>(&mut self, name: &'static str) -> Result<T, DecodeError> {
         if self.is_empty() { Ok(T::default()) } else { self.required(name) }

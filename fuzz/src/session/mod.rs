@@ -13,7 +13,7 @@ mod script;
 use std::collections::BTreeMap;
 
 use kimberlite_wire::session::{Action, CallId, ConnectionId, Session, SessionConfig};
-use kimberlite_wire::{ClientOptions, ErrorCode};
+use kimberlite_wire::{ClientOptions, ErrorCode, Tagged};
 
 use crate::INJECTED;
 use crate::input::Input;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use kimberlite_testbed::{test_size, wait_until};
 use kimberlite_wire::frame::{FRAME_HEADER_BYTES, encode_frame_head, flag};
-use kimberlite_wire::{ErrorCode, FrameKind, GoawayBody, HelloRequest, Operation, Request, limit};
+use kimberlite_wire::{ErrorCode, FrameKind, GoawayBody, Operation, limit};
 
 use super::common::{RawClient, assert_error, error_of, hello, read, request_bytes};
 use super::{Stub, TOKEN, small, stream};

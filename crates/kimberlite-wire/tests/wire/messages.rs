@@ -1,11 +1,10 @@
-//! Messages across versions: an older peer's is a prefix of ours, a newer peer's continues after
-//! it.
+//! Messages that end before their last field, or continue after it.
 
 use kimberlite_wire::*;
 
-/// Shows that fields that an older peer did not send take their defaults, at every field's end.
+/// Missing fields take their defaults, at every field's end.
 #[test]
-fn an_older_peer() {
+fn missing_fields_take_their_defaults() {
     let mut body = Vec::new();
     let request = ReadRequest {
         stream_id: 1,
