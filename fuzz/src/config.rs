@@ -50,12 +50,7 @@ fn toml(text: &str) {
         Ok(config) => config,
         Err(e) => return refused(&e, text),
     };
-    let mut table = toml::Table::try_from(&config).expect("a configuration can be written");
-    // A file may have this section only with a key.
-    if config.encryption == ServerConfig::default().encryption {
-        table.remove("encryption");
-    }
-    let written = table.to_string();
+    let written = toml::to_string(&config).expect("a configuration can be written");
     let again = ServerConfig::from_toml(&written).expect("and what was written be read");
     assert_eq!(again, config, "a configuration changes when it is written and read:\n{written}");
     match check(&config) {

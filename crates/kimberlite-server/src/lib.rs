@@ -68,12 +68,13 @@ mod truncate;
 pub use auth::explain::{TokenExplanation, explain_token};
 #[doc(hidden)]
 pub use build_info::register_commit;
+pub use config::token_entry::{TokenConfig, parse_expiry, parse_role};
 pub use config::{
     AdminConfig, AuditConfig, CacheConfig, ClusterConfig, CompressionConfig, CompressionMode,
     ConfigText, ConsoleConfig, EncryptionConfig, HttpConfig, IndexConfig, IndexCopies,
     LimitsConfig, LogConfig, LogFormat, OidcConfig, Purpose, QueryConfig, RemovalConfig,
     ResourcesConfig, ServerConfig, SigningConfig, StorageConfig, SuccessorConfig, TEMPLATE,
-    TlsConfig, TokenConfig, parse_expiry, parse_role,
+    TlsConfig,
 };
 pub use log_output::{LogOutput, log_panics};
 pub use server::Server;

@@ -170,6 +170,7 @@ hash = "sha256:04040404040404040404040404040404:977c8e9ea0e0c1abb3322bba4c7f626e
         let keys = vec![PUBLIC_KEY.to_string()];
         let strict = config_digest(&config, false, true) ^ token_digest(&config, keys);
         assert_eq!(strict, 0x2c32_3bc2_4e61_5c30);
-        assert_eq!([summarize_tokens(&config), summarize(describe_oidc(&config))], ["", ""]);
+        assert_eq!(summarize_tokens(&config), "642ac35a7b507f38");
+        assert_eq!(summarize(describe_oidc(&config)), "87800f71d882ea2e");
     }
 }

@@ -53,7 +53,7 @@ fn from_json() {
     let run = |args: &[&str]| {
         home.run_with(&[&["transact", "--create", "non-phi"], args].concat(), input)
     };
-    failed(&run(&["--expected-offset", "b=1"]), 6, &["stream \"b\" is 0"]);
+    failed(&run(&["--expected-offset", "b=1"]), 6, &["in stream \"b\": ", " is 0;"]);
     let result = json_lines(&run(&["-f", "ndjson"]).out).remove(0);
     let appends = json!([
         {"stream": "a", "first_offset": 0, "count": 3},

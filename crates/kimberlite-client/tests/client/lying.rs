@@ -286,7 +286,10 @@ fn blocks_from(from_offset: u64, end: u64) -> Vec<u8> {
 fn a_lagging_member_is_no_restored_backup() {
     for (members, refusals, resumes) in [(2, 2, true), (2, u32::MAX, false), (0, 1, false)] {
         let attempts = AtomicU32::new(0);
-        let client = client_of_members(members, move |_| {
+        let client = client_of_members(members, move |request| {
+            if matches!(request, Request::CheckHistory(_)) {
+                return reply(&Response::CheckHistory(Default::default()));
+            }
             let events = |flags, next_offset| {
                 let body = SubscribeResponse { next_offset, position: 9 };
                 (flags, reply(&Response::Subscribe(body)).1, blocks(1, 1, 0..next_offset).0)

@@ -1,4 +1,4 @@
-//! The bounds of every numeric option.
+//! The bounds of numeric options, except those of sections that check their own.
 
 use kimberlite_wire::limit;
 
@@ -97,19 +97,22 @@ pub(super) fn check(config: &ServerConfig, problems: &mut Problems) {
 mod tests {
     use super::*;
 
-    /// Every numeric option has bounds here, and its default lies within them.
+    /// Every numeric option is left to its section or has bounds here, and its default lies within them.
     #[test]
     fn every_number_is_bounded() {
         let mut problems = Problems::default();
         check(&ServerConfig::default(), &mut problems);
         problems.into_result().unwrap();
         let text = toml::to_string(&ServerConfig::default()).unwrap();
+        let self_checking =
+            ["cache.", "compression.", "console.", "oidc.", "removal.", "resources."];
         let mut section = String::new();
         for line in text.lines() {
             if let Some(name) = line.strip_prefix('[') {
                 section = format!("{}.", name.trim_end_matches(']'));
             } else if let Some((key, value)) = line.split_once(" = ")
                 && value.parse::<u64>().is_ok()
+                && !self_checking.contains(&section.as_str())
             {
                 let option = format!("{section}{key}");
                 assert!(BOUNDS.iter().any(|bound| bound.option == option), "{option}");

@@ -44,6 +44,10 @@ impl fmt::Debug for EncryptionConfig {
 }
 
 impl EncryptionConfig {
+    pub(super) fn is_default(&self) -> bool {
+        *self == EncryptionConfig::default()
+    }
+
     pub(super) fn source(&self) -> Result<Option<KeySource>, Error> {
         KeySource::from_settings(&self.key_file, &self.key_command).map_err(in_section)
     }

@@ -223,7 +223,7 @@ mod tests {
         let mut expected = ServerConfig::default();
         expected.encryption.key_file = "k".into();
         assert_eq!(ServerConfig::from_toml(&keyed).unwrap(), expected, "{text}");
-        let defaults = toml::to_string(&ServerConfig::default()).unwrap();
+        let defaults = toml::to_string(&expected).unwrap();
         for line in defaults.lines().filter(|line| !line.is_empty()) {
             let key = line.split(" = ").next().unwrap();
             assert!(

@@ -30,7 +30,7 @@ mod successor;
 mod successor_check;
 mod text;
 pub(crate) mod tls;
-mod token_entry;
+pub(crate) mod token_entry;
 pub(crate) mod validity;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,8 +62,7 @@ pub use signing::SigningConfig;
 pub(crate) use sizing::{MAX_DEFAULT_OPEN_FILES, RESERVED_FILES};
 pub use successor::SuccessorConfig;
 pub use text::ConfigText;
-pub(crate) use token_entry::role_name;
-pub use token_entry::{TokenConfig, parse_expiry, parse_role};
+pub(crate) use token_entry::{TokenConfig, parse_role, role_name};
 
 /// Where a server listens, where it keeps its data, who may do what, and every limit.
 ///
@@ -120,6 +119,8 @@ pub struct ServerConfig {
     /// The keys that sign checkpoints and proofs.
     pub signing: SigningConfig,
     /// Encryption of the data directory.
+    // A file may have this section only with a key.
+    #[serde(skip_serializing_if = "EncryptionConfig::is_default")]
     pub encryption: EncryptionConfig,
     /// Erasure and expiry. Changes need a restart.
     pub removal: RemovalConfig,

@@ -111,6 +111,7 @@ mod tests {
     fn every_setting_is_classified() {
         let mut config = ServerConfig { tls: Some(Default::default()), ..ServerConfig::default() };
         config.oidc.jwks_file = "keys.json".into();
+        config.encryption.key_file = "keys".into();
         let (settings, mut listed) = (flatten(&config), [BY_VALUE, CERTIFICATE_FILES].concat());
         listed
             .extend([ACCESS_RULES, BY_EFFECT, NOT_AUDITED].iter().flat_map(|list| list.split(' ')));

@@ -45,6 +45,10 @@ fn in_flight_requests_are_bounded() {
 fn long_silent(id: u64, bytes: usize) -> Vec<u8> {
     let mut body = Vec::new();
     read(stream::SILENT, 0, 1).encode(&mut body);
+    // The padding is an optional tagged field that no version knows.
+    body.extend(30_000u16.to_le_bytes());
+    let padding_bytes = bytes - body.len() - size_of::<u32>();
+    body.extend((padding_bytes as u32).to_le_bytes());
     body.resize(bytes, 0);
     let mut out = Vec::new();
     let operation = read(stream::SILENT, 0, 1).operation().number();

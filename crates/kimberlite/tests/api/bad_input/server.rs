@@ -75,6 +75,9 @@ fn tokens(t: &mut Table) {
     for text in ["", "x", "-1", "1,,2", "18446744073709551616"] {
         t.refused("Tenants::parse", text, invalid, &["tenant"], || Tenants::parse(text));
     }
+    t.refused("parse_expiry", "no offset", invalid, &["expires", "offset"], || {
+        kimberlite_server::parse_expiry("2030-01-31T12:00:00")
+    });
     t.refused("parse_role", "another word", invalid, &["boss", "reader", "admin"], || {
         parse_role("boss")
     });

@@ -70,8 +70,7 @@ fn parse(text: &str) -> Vec<Item> {
 fn load(modules: &mut Vec<Module>, root: &Path, path: Vec<String>, mut items: Vec<Item>) {
     for item in &mut items {
         let Item::Mod(inner) = item else { continue };
-        // The aliases of released names only call the functions that replace them.
-        if is_test(&inner.attrs) || inner.ident == "released" {
+        if is_test(&inner.attrs) {
             continue;
         }
         let mut inner_path = path.clone();

@@ -222,7 +222,8 @@ fn faults_lose_and_reorder_nothing() {
         let mut model = Model { has_faults: true, ..Model::new(seed, seed % 3, seed % 4) };
         model.run(600);
         model.has_faults = false;
-        model.run(1_000);
+        // Progress without handled events is stored only once a minute.
+        model.run(4_500);
         assert_eq!(model.finished_partitions(), PARTITIONS);
     }
 }
