@@ -202,7 +202,9 @@ pub fn an_old_cluster_upgrades(world: &mut World, [_, _, late]: [usize; 3]) {
         let leader = upgrade_without(world, late);
         read(world, leader, CHARTS).unwrap();
         world.machines[late].starts_at = now();
-        wait_for_append(world);
+        wait(world, "the last member starts", World::is_whole);
+        world.run_for(ELECTION_MS);
+        write(world, leader).unwrap();
     }
     for format in [2, 4] {
         run_old_release(world, format);

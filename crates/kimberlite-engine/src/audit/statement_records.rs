@@ -1,7 +1,7 @@
 //! The audit records of SQL statements.
 //!
-//! A start record's `subjects`, `types` and offsets are an upper bound for all its streams, which
-//! is all that released versions read. Unless that bound is exact, `scans` lists what was searched.
+//! A start record's `subjects`, `types` and offsets are an upper bound for all its streams.
+//! Unless that bound is exact, `scans` lists what was searched.
 //!
 //! Values that the caller has found in data narrow neither. If the start record has a
 //! `findings_key`, records of the type `query_found` have the same fields for those values,

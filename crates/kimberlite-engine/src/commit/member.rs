@@ -2,7 +2,6 @@
 //! cluster stores the entries in between, so it has no thread and no method that waits.
 
 use std::collections::{HashMap, VecDeque};
-use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
@@ -49,12 +48,6 @@ pub struct ForwardedWrite {
     pub bytes: Vec<u8>,
     job: CommitJob,
 }
-
-// Unwind safety is part of the public API, although a private field of a job lacks it.
-impl UnwindSafe for DecidedWrites {}
-impl RefUnwindSafe for DecidedWrites {}
-impl UnwindSafe for ForwardedWrite {}
-impl RefUnwindSafe for ForwardedWrite {}
 
 impl ForwardedWrite {
     /// Answers whoever waits for it, once this member has applied it or has given up.
@@ -147,33 +140,16 @@ impl MemberCommitter {
         size
     }
 
-    /// Decides on as many writes as one group holds. The last applied entry must be the last of the
-    /// log, in an epoch that this member has begun. While disks are full, `no_room` is the error of
-    /// the writes that need an entry and may not use the reserve.
-    pub fn decide(&mut self, no_room: Option<&Error>) -> (Vec<EntryDraft>, DecidedWrites) {
-        let size = self.next_group();
-        self.decide_group(
-            size,
-            no_room.map(|error| SpaceLimit { left: LogSpace::RESERVE_ONLY, error }),
-        )
-    }
-
-    /// Like [`MemberCommitter::decide`], for a group from [`MemberCommitter::next_group`]. Writes
-    /// whose entries exceed `space` get `error`.
+    /// Decides on a group from [`MemberCommitter::next_group`]. The last applied entry must be the
+    /// last of the log, in an epoch that this member has begun. Writes whose entries exceed `space`
+    /// get `error`.
     pub fn decide_within(
         &mut self,
         size: GroupSize,
         space: LogSpace,
         error: &Error,
     ) -> (Vec<EntryDraft>, DecidedWrites) {
-        self.decide_group(size, Some(SpaceLimit { left: space, error }))
-    }
-
-    fn decide_group(
-        &mut self,
-        size: GroupSize,
-        limit: Option<SpaceLimit<'_>>,
-    ) -> (Vec<EntryDraft>, DecidedWrites) {
+        let limit = Some(SpaceLimit { left: space, error });
         if !self.turned_away.is_empty() {
             let why = "an earlier append on this connection was rejected; reconnect";
             let error = Error::new(ErrorCode::ClusterUnavailable, why);

@@ -178,7 +178,9 @@ fn a_group_sees_its_own_events() {
         plain(s, "c").unless(0, "b", 3).unless(0, "a", 1),
     ]
     .map(|write| write.start(&client));
-    let (_, decided) = member.committer.decide(None);
+    let group = member.committer.next_group();
+    let space = kimberlite_log::LogSpace::UNLIMITED;
+    let (_, decided) = member.committer.decide_within(group, space, &Error::invalid("unused"));
     assert_eq!(member.committer.confirm(decided, Default::default()), 7);
     assert_eq!(block_on(second).unwrap().first_offsets, [2]);
     assert_eq!(code(block_on(stale)), OffsetMismatch);

@@ -78,7 +78,6 @@ fn engine() {
         ("member::MemberCommitter::abandon", own),
         ("member::MemberCommitter::close", own),
         ("member::MemberCommitter::confirm", own),
-        ("member::MemberCommitter::decide", own),
         ("member::MemberCommitter::decide_within", own),
         ("member::MemberCommitter::poll_waiting", "compares every number"),
         ("member::MemberCommitter::refuse", own),
