@@ -193,10 +193,12 @@ impl LinkTask {
             io::Result::Ok((connection, reply))
         };
         let (connection, reply) = greeted.await.map_err(|why| self.unreachable(why))?;
-        greeting::check_reply(&reply).map_err(|error| match error.code {
-            ErrorCode::VersionMismatch => error,
-            _ => self.unreachable(error.detail),
-        })?;
+        greeting::check_reply(&reply, self.environment.member_format()).map_err(
+            |error| match error.code {
+                ErrorCode::VersionMismatch => error,
+                _ => self.unreachable(error.detail),
+            },
+        )?;
         *lock(&self.unanswered) =
             Unanswered { heard_at: Some(Instant::now()), ..Unanswered::default() };
         Ok(connection)

@@ -39,13 +39,14 @@ pub(super) async fn exchange(
 }
 
 /// Fails if the peer is too old, or cannot describe itself yet.
-pub(super) fn check_reply(body: &[u8]) -> Result<(), Error> {
-    check_release(&reply::decode::<ReportHead>(body)?.info)
+pub(super) fn check_reply(body: &[u8], own_format: u16) -> Result<(), Error> {
+    check_release(&reply::decode::<ReportHead>(body)?.info, own_format)
 }
 
 /// VERSION_MISMATCH if this member cannot be in one cluster with the other.
-pub(crate) fn check_release(other: &MemberInfo) -> Result<(), Error> {
-    if other.format >= OLDEST_FORMAT {
+pub(crate) fn check_release(other: &MemberInfo, own_format: u16) -> Result<(), Error> {
+    // Only a simulated member has a lower format of its own.
+    if other.format >= OLDEST_FORMAT.min(own_format) {
         return Ok(());
     }
     let MemberInfo { address, release, .. } = other;

@@ -197,7 +197,7 @@ fn receive(answerer: &Answerer, body: &Bytes, leader: &mut Option<u64>) -> Resul
         tail.ended.clone().filter(|_| tail.trust.integrity.is_diverged).map_or(Ok(()), Err)?;
     }
     if let Request::Announce(from) = &request {
-        greeting::check_release(&from.info)?;
+        greeting::check_release(&from.info, node.info.format)?;
     }
     if let Some(sender) = request.raft_sender() {
         node.links.check_release(sender)?;
