@@ -95,7 +95,8 @@ async fn add(node: &Node, address: &str) -> Result<u64, Error> {
 async fn admit(node: &Node, id: u64, info: MemberInfo) -> Result<u64, Error> {
     if info.format < node.info.format {
         let detail = format!(
-            "the server at {} is too old for this cluster, whose entries it cannot read; upgrade it",
+            "the server at {} is too old for this cluster, whose entries it cannot read; \
+             upgrade it",
             info.address
         );
         return Err(Error::new(ErrorCode::VersionMismatch, detail));
