@@ -67,7 +67,7 @@ fn from_json() {
         "event_id": "i", "time": "1969-01-01T00:00:00.000000000Z", "metadata": "{\"trace\": 7}",
     });
     assert_eq!(json_lines(&home.ok(&["read", "b", "-f", "ndjson"])), [expected]);
-    failed(&run(&[]), 6, &["stream \"a\" is 3"]);
+    failed(&run(&[]), 6, &["in stream \"a\": ", " is 3;"]);
     home.ok(&["append", "c", "y"]);
     let input = r#"{"appends": [{"stream": "b", "events": [{"data": 1}]}],
         "unchanged": [{"stream": "c", "offset": 1}]}"#;
