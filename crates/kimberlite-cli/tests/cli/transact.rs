@@ -71,7 +71,7 @@ fn from_json() {
     home.ok(&["append", "c", "y"]);
     let input = r#"{"appends": [{"stream": "b", "events": [{"data": 1}]}],
         "unchanged": [{"stream": "c", "offset": 1}]}"#;
-    failed(&home.run_with(&["transact"], input.as_bytes()), 6, &["stream \"c\" is 2"]);
+    failed(&home.run_with(&["transact"], input.as_bytes()), 6, &["in stream \"c\": ", " is 2;"]);
 }
 
 /// Input that is cut short, ambiguous or too large creates nothing, and its data is not repeated.
