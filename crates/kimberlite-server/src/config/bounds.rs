@@ -97,7 +97,7 @@ pub(super) fn check(config: &ServerConfig, problems: &mut Problems) {
 mod tests {
     use super::*;
 
-    /// Every numeric option is left to its section or has bounds here, and its default lies within them.
+    /// Every numeric option has bounds that contain its default, unless its section checks it.
     #[test]
     fn every_number_is_bounded() {
         let mut problems = Problems::default();
