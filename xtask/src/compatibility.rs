@@ -206,6 +206,11 @@ fn typescript(tree: &Tree<'_>) -> Result<(), String> {
         node.env("KIMBERLITE_NODE_ADDON", &addon).current_dir(folder);
         node
     };
+    // This is the changelog's upgrade step for `repeated`, which deep equality now compares.
+    let consumers = folder.join("examples/typescript/consumers.ts");
+    let upgraded = files::read(&consumers)?
+        .replace("deepEqual(repeat, first)", "deepEqual(repeat, { ...first, repeated: true })");
+    files::write(&consumers, &upgraded)?;
     let examples = tree.examples("typescript", ".ts")?;
     let mut tsc = node(words!("--no-opt {sdk}/node_modules/typescript/bin/tsc"));
     tsc.args(words!("--strict --skipLibCheck"));
