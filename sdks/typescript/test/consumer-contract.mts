@@ -160,7 +160,7 @@ test('events know the end of their transaction behind a buffer', async (client, 
     if (source === plain) {
       const read = await client.read(s);
       assert.deepEqual(
-        events.map((event) => ({ ...event }).endsTransaction),
+        events.map((event) => structuredClone(event).endsTransaction),
         ends,
       );
       assert.equal(JSON.stringify(events), JSON.stringify(read));
