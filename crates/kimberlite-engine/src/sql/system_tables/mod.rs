@@ -67,7 +67,7 @@ mod tests {
     fn the_contract_matches_the_schemas() {
         let set = |names: &[&'static str]| BTreeSet::from_iter(names.iter().copied());
         assert_eq!(set(STREAM_COLUMNS), columns_of::<StreamTable>());
-        // Drivers select every listed column to describe a table, which older servers would reject.
+        // Drivers select every listed column, and these belong to optional forms of the report.
         let unlisted = set(&["merged", "records", "first_ns", "writes"]);
         let schemas = [
             ("_access", &columns_of::<AccessTable>() - &unlisted),
