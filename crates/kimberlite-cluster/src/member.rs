@@ -228,9 +228,9 @@ impl Member {
         reads::catch_up(&self.node, bound).await
     }
 
-    /// [`Engine::execute`] for a cluster. CLUSTER_UNAVAILABLE says that nothing was done, and CLOSED
-    /// that a write may or may not take effect. After either for an append, all later appends of
-    /// this caller are refused, so that none overtakes its repetition.
+    /// [`Engine::execute`] for a cluster. CLUSTER_UNAVAILABLE says that nothing was done, and
+    /// CLOSED that a write may or may not take effect. After either for an append, all later
+    /// appends of this caller are refused, so that none overtakes its repetition.
     pub fn execute(
         &self,
         caller: &Arc<Caller>,
