@@ -1410,7 +1410,7 @@ impl Field for BackupGeneration {
 pub struct BackupState {
     /// Its directory or bucket, which identifies it.
     pub location: String,
-    /// A position that it has reached, with all removal records up to there. Earlier releases report the position of its newest removal record.
+    /// A position that it has reached, with all removal records up to there. Reports that 0.1.0 stored have the position of its newest removal record.
     pub last_removal: u64,
     /// Its generations; empty to forget the backup.
     pub generations: Vec<BackupGeneration>,
