@@ -16,7 +16,7 @@ use crate::process::{DEFAULT_LIMIT, command};
 const READ: &str = "{read: {stream: 1, expected_events: [a], expected_resume_offset: 1}}";
 const PAGE: &str = concat!(
     r#"{"result":[[[[{"hex":"61"},null,null,null,null,null],"#,
-    "0,5,null,null,null,null,null]],1,1,1]}"
+    "0,5,null,null,null,null,null]],1,1]}"
 );
 
 /// Returns a driver that runs `reaction` for every `read`, and returns nothing for other calls.
@@ -44,10 +44,10 @@ fn wrong_responses_fail() {
     assert_eq!(run(READ, &mut responding(PAGE)), Ok(()));
     for (right, wrong, wanted) in [
         ("61", "62", "expected_events is"),
-        ("1,1,1]", "1,2,1]", "expected_resume_offset is 1, but the result is 2"),
-        ("1,1,1]", "1,1.0,1]", "expected_resume_offset"),
-        ("1,1,1]", "1,1]", "for the fields"),
-        ("1,1,1]", "1,1,1,1]", "for the fields"),
+        ("1,1]", "2,1]", "expected_resume_offset is 1, but the result is 2"),
+        ("1,1]", "1.0,1]", "expected_resume_offset"),
+        ("1,1]", "1]", "for the fields"),
+        ("1,1]", "1,1,1]", "for the fields"),
         ("0,5,", "0,", "for the fields"),
         ("0,5,", "0,5,6,", "for the fields"),
         ("\"61\"", "\"61\",\"times\":2", "is not a value"),

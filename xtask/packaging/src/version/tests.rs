@@ -11,7 +11,7 @@ const UNRELATED: [(&str, &str); 11] = [
     ("crates/kimberlite-engine/src/state/checkpoint.rs", "// Version"),
     // The bytes of a recorded exchange.
     ("crates/kimberlite-wire/tests/", ""),
-    ("docs/PROTOCOL.md", "30 2e 31"),
+    ("docs/PROTOCOL.md", "30 2e "),
     ("xtask/packaging/src/version", ""),
     // Others' versions, and made-up ones, which ours may come to equal.
     ("benches/peers/go.mod", ""),
