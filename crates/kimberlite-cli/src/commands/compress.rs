@@ -11,8 +11,7 @@ use crate::signals::Signals;
 
 /// Turns compression on for a closed database, and compresses its cold segments
 ///
-/// An open database compresses them in the background. Releases without compression cannot open the
-/// database afterwards. If the command is interrupted, run it again.
+/// An open database compresses them in the background. If the command is interrupted, run it again.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite compress ./clinic
@@ -38,6 +37,8 @@ pub(crate) fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     }
     let options = EngineOptions { create: false, ..EngineOptions::folder(directory) };
     let engine = Engine::open(options.with_keys(args.target.keys()?.as_ref())?)?;
+    // As in any other open, an index without copies of events gets them.
+    engine.configure_index_copies(None)?;
     let size = || {
         let files = std::fs::read_dir(directory).map_err(|e| Failure::file(directory, &e))?;
         let segments = files.flatten().filter(|file| {

@@ -429,6 +429,24 @@ fn index_runs_are_rebuilt() {
     }
 }
 
+/// `compress` adds the index's copies to a database from before them, without an earlier open.
+#[test]
+fn compress_finishes_the_index() {
+    let mut candidates = fixtures("database");
+    candidates.retain(|fixture| fixture.ends_with("0.1.0-30f790eb/database"));
+    let home = Home::new();
+    unpack(&candidates[0], &home.path("db"), "");
+    let compressed_index_bytes = || {
+        assert_eq!(home.run(&["compress", "db"]).code, 0);
+        let files = fs::read_dir(home.path("db")).unwrap().map(Result::unwrap);
+        let runs = files.filter(|file| file.file_name().to_string_lossy().starts_with("index-"));
+        runs.map(|run| run.metadata().unwrap().len()).sum::<u64>()
+    };
+    let at_once = compressed_index_bytes();
+    assert_contents(&home, &candidates[0]);
+    assert_eq!(at_once, compressed_index_bytes());
+}
+
 /// The old database sends a moved tenant's clients to the new one. That has the tenant's events
 /// and rule, and matches a checkpoint from before the move.
 #[test] // slow
