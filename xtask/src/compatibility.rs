@@ -126,8 +126,10 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
 fn cli(tree: &Tree<'_>) -> Result<(), String> {
     let path = path_with(&[native::built(tree.root)])?;
     let scripts = tree.examples("cli", ".sh")?;
-    // That one needs a Vault server.
-    for script in scripts.iter().filter(|script| !script.ends_with("vault.sh")) {
+    // These two need a Vault server, and a database that a Python program has filled.
+    let needs_more =
+        |script: &PathBuf| script.ends_with("vault.sh") || script.ends_with("duckdb.sh");
+    for script in scripts.iter().filter(|script| !needs_more(script)) {
         run_example(tree, cmd!("sh -e {script}").env("PATH", &path))?;
     }
     Ok(())
@@ -270,7 +272,8 @@ fn csharp(tree: &Tree<'_>) -> Result<(), String> {
 }
 
 /// The crates that the Rust examples use.
-const RUST_CRATES: [&str; 4] = ["kimberlite", "serde", "serde_json", "tempfile"];
+const RUST_CRATES: [&str; 5] =
+    ["kimberlite", "serde", "serde_json", "tempfile", "tracing_subscriber"];
 
 /// Links the development build's crates directly. A Cargo project would compile them again.
 fn rust(tree: &Tree<'_>) -> Result<(), String> {

@@ -108,7 +108,7 @@ namespace Kimberlite.Client
         }
 
         /// <summary>The id of its stream; null without an origin.</summary>
-#if NETCOREAPP
+#if NET8_0_OR_GREATER
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public StreamId? StreamId
@@ -119,14 +119,14 @@ namespace Kimberlite.Client
 
         /// <summary>Its stream id, offset and commit time, separated by hyphens; null without an
         /// origin. No other event has this identity, even after a restore.</summary>
-#if NETCOREAPP
+#if NET8_0_OR_GREATER
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public string? Identity =>
             StreamId is StreamId id ? $"{id.Value}-{Offset}-{TimestampNs}" : null;
 
         /// <summary>The name of its stream; null without an origin.</summary>
-#if NETCOREAPP
+#if NET8_0_OR_GREATER
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public string? Stream
@@ -136,7 +136,7 @@ namespace Kimberlite.Client
         }
 
         /// <summary>The position of its append or transaction; null without an origin.</summary>
-#if NETCOREAPP
+#if NET8_0_OR_GREATER
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public long? Position
@@ -147,7 +147,7 @@ namespace Kimberlite.Client
 
         /// <summary>The place right after it, to commit or to follow from; null without an
         /// origin.</summary>
-#if NETCOREAPP
+#if NET8_0_OR_GREATER
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public Place? NextPlace => Position is long position && StreamId is StreamId id
@@ -156,7 +156,7 @@ namespace Kimberlite.Client
 
         /// <summary>The principal of the token with which it was written; null without an origin,
         /// or if that was not recorded.</summary>
-#if NETCOREAPP
+#if NET8_0_OR_GREATER
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public string? WrittenBy
@@ -167,7 +167,7 @@ namespace Kimberlite.Client
 
         /// <summary>The person for whom it was written, as its writer claims; null without an
         /// origin, or if none was named.</summary>
-#if NETCOREAPP
+#if NET8_0_OR_GREATER
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public string? ActingFor
@@ -178,7 +178,7 @@ namespace Kimberlite.Client
 
         /// <summary>Why it was written, as its writer claims; null without an origin, or if no
         /// purpose was named.</summary>
-#if NETCOREAPP
+#if NET8_0_OR_GREATER
         [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
 #endif
         public string? Purpose
