@@ -357,6 +357,8 @@ fn the_fixture_opens() {
     let stream = admin.id_of("accounts").unwrap();
     assert_eq!(received(&admin, by_subjects(stream, &["s/7"])).unwrap().len(), 5);
     assert!(admin.engine.has_index_copies() && admin.verify(stream).unwrap().valid);
+    // Under Wine, a file that a read-only client has open cannot be replaced.
+    drop(admin);
 
     let admin = officer(open(options));
     admin.erase(of_subject("s/7")).unwrap();
