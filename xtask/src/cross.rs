@@ -89,6 +89,8 @@ pub fn cargo(
         let mut debian = process::cargo_at(DEBIAN_CARGO, root, arguments);
         debian.env("RUSTC_BOOTSTRAP", "1");
         debian.arg("-Zbuild-std=std,panic_abort,panic_unwind");
+        // Debian's compiler is a few releases behind the workspace's `rust-version`.
+        debian.arg("--ignore-rust-version");
         if let Some(linker) = lld() {
             debian.env("CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_LINKER", linker);
         }

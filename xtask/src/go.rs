@@ -121,7 +121,7 @@ fn run_tests(root: &Path, variables: &[(&str, &str)], omitted: &[&str]) -> Resul
 }
 
 /// Runs the tests with the race detector, then on the oldest and the newest Go.
-pub fn versions(root: &Path) -> Result<(), String> {
+pub fn race(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     // The detector needs cgo; the library is called in the same way. It takes memory of its own.
     run_tests(root, &[("CGO_ENABLED", "1"), ("GOFLAGS", "-race")], &["Leaks", "Examples"])?;

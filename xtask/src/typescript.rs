@@ -200,7 +200,7 @@ pub fn lint(root: &Path) -> Result<(), String> {
 }
 
 /// Runs the tests on the oldest Node, at full size on the newest, and on Bun.
-pub fn versions(root: &Path) -> Result<(), String> {
+pub fn bun(root: &Path) -> Result<(), String> {
     for (version, long) in [(OLDEST_NODE, "0"), (NEWEST_NODE, "1")] {
         println!("--- {version}");
         run_tests(root, Command::new(conda_node(root, version)?).env("KIMBERLITE_LONG", long))?;

@@ -53,6 +53,7 @@ impl Witness {
         let prefix = endpoint.path().trim_end_matches('/').trim_end_matches("/add-checkpoint");
         endpoint.set_path(&format!("{prefix}/add-checkpoint"));
         // This fails only if a provider is already installed.
+        #[expect(deprecated, reason = "aws-lc, the alternative, is larger and harder to build")]
         let _ = rustls::crypto::ring::default_provider().install_default();
         let mut http = reqwest::Client::builder()
             .timeout(Duration::from_millis(timeout_ms))

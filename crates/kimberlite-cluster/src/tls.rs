@@ -43,6 +43,7 @@ impl LinkTls {
         authority: Vec<CertificateDer<'static>>,
         address: &str,
     ) -> Result<LinkTls, Error> {
+        #[expect(deprecated, reason = "aws-lc, the alternative, is larger and harder to build")]
         let provider = Arc::new(ring::default_provider());
         let mut roots = RootCertStore::empty();
         let wrong_ca = |e: &dyn std::fmt::Display| Error::invalid(format!("cluster.ca_file: {e}"));

@@ -41,7 +41,7 @@ impl MemoryBudget {
         most: usize,
     ) -> Result<Reservation, BudgetExceeded> {
         let fits = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= most);
-        match self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits) {
+        match self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, fits) {
             Ok(_) => Ok(Reservation { budget: self.clone(), bytes }),
             Err(_) => Err(BudgetExceeded { limit: self.limit, total: self.total }),
         }

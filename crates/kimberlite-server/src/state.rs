@@ -342,7 +342,7 @@ pub(crate) struct Permit(Arc<AtomicUsize>);
 impl Permit {
     fn acquire(taken: &Arc<AtomicUsize>, limit: usize) -> Option<Permit> {
         let more = |count: usize| (count < limit).then_some(count + 1);
-        taken.fetch_update(Ordering::AcqRel, Ordering::Relaxed, more).ok()?;
+        taken.try_update(Ordering::AcqRel, Ordering::Relaxed, more).ok()?;
         Some(Permit(taken.clone()))
     }
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use minijinja::context;
+use minijinja::value::Serde;
 use serde::Serialize;
 use xtask::files;
 
@@ -38,7 +39,8 @@ pub fn outputs(root: &Path, templates: &Templates) -> Result<Vec<(String, String
             let is_async_only = ASYNC_ONLY.contains(name) || signature.contains("&Stop");
             !is_async_only && hand_written.iter().all(|method| method.name != *name)
         });
-        let text = templates.render("rust/blocking.rs", context! { package, methods })?;
+        let variables = context! { package => *package, methods => Serde(methods) };
+        let text = templates.render("rust/blocking.rs", variables)?;
         outputs.push((format!("crates/{package}/src/generated_blocking.rs"), text));
     }
     Ok(outputs)

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use heck::ToUpperCamelCase;
+use minijinja::value::Serde;
 use minijinja::{Value, context};
 use xtask::contract::Contract;
 
@@ -48,7 +49,7 @@ pub fn outputs(
     }
     for (template, class, source) in java_classes(contract) {
         let template = format!("calls/java/{template}.java");
-        let text = templates.render(&template, context! { class, source })?;
+        let text = templates.render(&template, context! { class => &class, source })?;
         outputs.push((format!("{java}/{class}.java"), text));
     }
     Ok(outputs)
@@ -64,11 +65,11 @@ fn java_classes(Contract { calls, results, .. }: &Contract) -> Vec<(&str, String
     }
     for call in calls.iter().filter(|call| !call.options.is_empty()) {
         let class = call.name.to_upper_camel_case() + "Options";
-        classes.push(("options", class, Value::from_serialize(call)));
+        classes.push(("options", class, Value::from(Serde(call))));
     }
     for result in results {
         let template = if result.positional.is_some() { "record" } else { "result" };
-        classes.push((template, result.name.clone(), Value::from_serialize(result)));
+        classes.push((template, result.name.clone(), Value::from(Serde(result))));
     }
     classes
 }

@@ -22,6 +22,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use minijinja::context;
+use minijinja::value::Serde;
 use xtask::contract::Contract;
 use xtask::files;
 
@@ -159,7 +160,8 @@ fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, Stri
     // Java needs a file for each public class.
     for e in contract.failures() {
         let class = spelling::error_in(&e.name, "Java");
-        let text = templates.render("java/Exception.java", context! { e, class })?;
+        let variables = context! { e => Serde(e), class => &class };
+        let text = templates.render("java/Exception.java", variables)?;
         outputs.push((format!("{JAVA}/{class}.java"), text));
     }
     outputs.extend(blocking::outputs(root, &templates)?);
@@ -167,7 +169,7 @@ fn outputs(root: &Path, sources: &Sources) -> Result<Vec<(String, String)>, Stri
     outputs.extend(options::outputs(&templates)?);
     let paths = Vec::from_iter(outputs.iter().map(|(path, _)| path));
     paths.iter().try_for_each(|path| check_path(path))?;
-    let attributes = templates.render("gitattributes", context! { paths })?;
+    let attributes = templates.render("gitattributes", context! { paths => Serde(paths) })?;
     outputs.push((".gitattributes".into(), attributes));
     outputs.extend(options::filled(root, &templates)?);
     for page in regions::pages(root) {

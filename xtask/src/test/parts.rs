@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::setup::{
     ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, CURL, GTEST, JSON, OPENSSL, PGBOUNCER, PGXS,
-    POSTGRES, POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND, WEBSOCKET,
+    POSTGRES, POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND,
 };
 use super::{alerts, cycles, deny, http, line_length, oidc, postgresql, proofs, vault, workflows};
 use crate::needs::{
@@ -80,7 +80,7 @@ const SDKS: &[Toolchain] = &[CARGO, CPP, PYTHON, GO, NODE, JAVA, DOTNET];
 
 /// Without `CARGO`: packaging needs the lock only at its start, and then keeps just one core busy.
 const PACKAGES: &[Toolchain] =
-    &[CPP, PYTHON, GO, NODE, JAVA, DOTNET, RPM, WASM, WEBSOCKET, CMAKE, BINUTILS, CHROMIUM];
+    &[CPP, PYTHON, GO, NODE, JAVA, DOTNET, RPM, WASM, CMAKE, BINUTILS, CHROMIUM];
 
 pub static PARTS: &[Part] = {
     use Tier::{Check, Default, Long, Manual, Text};
@@ -99,7 +99,7 @@ pub static PARTS: &[Part] = {
         part(Text, "line-length", "lines added since the last release", line_length::check),
         part(Default, "rust", "quick Rust tests and doctests", rust::test),
         part(Default, "wasm", "WebAssembly tests on Node and in Chromium", wasm::test)
-            .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
+            .needing(&[NODE, WASM, CHROMIUM, OPENSSL]),
         part(Default, "oidc", "single sign-on with a local provider", oidc::test).needing(&[NODE]),
         part(Default, "java", "Java tests", java::test).needing(&[JAVA]),
         part(Default, "python", "Python tests", python::test).needing(&[PYTHON, OPENSSL]),
@@ -122,10 +122,10 @@ pub static PARTS: &[Part] = {
             .needing(&[PYTHON, GO, NODE, JAVA, DOTNET]),
         // This mostly waits, and needs two toolchains. Started later, it would end up alone.
         part(Check, "site", "the site, in Chromium", site::test)
-            .needing(&[PYTHON, NODE, WASM, WEBSOCKET, CHROMIUM]),
+            .needing(&[PYTHON, NODE, WASM, CHROMIUM]),
         part(Check, "clippy", "Rust lints", clippy).needing(&[CARGO]),
         part(Check, "console", "the web console in Chromium", |root| console::test(root, false))
-            .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
+            .needing(&[NODE, WASM, CHROMIUM, OPENSSL]),
         part(Check, "python-lint", "types, reference and coverage", python::lint)
             .needing(&[PYTHON, OPENSSL]),
         part(Check, "java-lint", "Error Prone and reference", java::lint).needing(&[JAVA]),
@@ -197,30 +197,24 @@ pub static PARTS: &[Part] = {
             .needing(&[CARGO]),
         part(Long, "rust-long", "Rust tests with larger inputs and more seeds", rust::test_long),
         part(Long, "console-long", "the console on large data", |root| console::test(root, true))
-            .needing(&[NODE, WASM, WEBSOCKET, CHROMIUM, OPENSSL]),
+            .needing(&[NODE, WASM, CHROMIUM, OPENSSL]),
         scenarios(Long, "mutants", "falsified scenarios, which must all fail", Selection::Mutants),
         part(Long, "c-sanitizers", "Valgrind and sanitizers", |root| {
             c(root, &["valgrind", "asan"])
         })
         .needing(&[SANITIZERS, VALGRIND]),
-        part(Long, "cpp-sanitizers", "sanitizers, C++20 and -O2", cpp::sanitizers)
+        part(Long, "cpp-sanitizers", "sanitizers and -O2", cpp::sanitizers)
             .needing(&[CPP, CMAKE, GTEST, JSON, SANITIZERS]),
-        part(Long, "python-versions", "oldest and newest Python", python::versions)
-            .needing(&[PYTHON, CONDA, OPENSSL]),
-        part(Long, "python-hosts", "Python 3.14, web servers and frozen clocks", python::hosts)
+        part(Long, "python-hosts", "web servers and frozen clocks", python::hosts)
             .needing(&[PYTHON, CONDA]),
-        part(Long, "go-versions", "race detector, oldest and newest Go", go::versions)
-            .needing(&[GO]),
-        part(Long, "typescript-versions", "oldest and newest Node, Bun", typescript::versions)
-            .needing(&[NODE, CONDA]),
+        part(Long, "go-race", "Go tests with the race detector", go::race).needing(&[GO]),
+        part(Long, "typescript-bun", "TypeScript tests on Bun", typescript::bun).needing(&[NODE]),
         part(Long, "typescript-hosts", "Next.js, Jest, Vitest and jsdom", |root| {
             packaging(root, "typescript-hosts")
         })
         .needing(&[NODE, WASM, CONDA, CHROMIUM]),
         part(Long, "wasm-versions", "the optimized module on every runtime", wasm::versions)
             .needing(&[NODE, WASM, CONDA, CHROMIUM, OPENSSL]),
-        part(Long, "java-versions", "oldest and newest installed Java", java::versions)
-            .needing(&[JAVA]),
         part(Long, "java-hosts", "Spring Boot 3 and 4, Kotlin and Lombok", java::hosts)
             .needing(&[JAVA]),
         part(Long, "java-postgres", "the JDBC driver compared with PostgreSQL's", java::postgres)

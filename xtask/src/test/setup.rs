@@ -18,7 +18,7 @@ pub fn of_runner(sdk: Sdk) -> Vec<&'static Need> {
         Sdk::Java | Sdk::JavaAsync => &[JAVA],
         Sdk::Cpp => &[CPP, JSON],
         Sdk::Csharp => &[DOTNET],
-        Sdk::Wasm => &[NODE, WASM, WEBSOCKET],
+        Sdk::Wasm => &[NODE, WASM],
     };
     toolchains.iter().copied().flatten().collect()
 }
@@ -45,8 +45,8 @@ pub const POSTGRES_DRIVERS: Toolchain =
 pub const GTEST: Toolchain =
     &[need("GoogleTest", "libgtest-dev libgmock-dev", || has_header("gmock/gmock.h"))];
 pub const CPP_LINTERS: Toolchain =
-    &[need("the C++ linters", "clang-format-14 clang-tidy-14 doxygen", || {
-        ["clang-format-14", "clang-tidy-14", "doxygen"].into_iter().all(exists)
+    &[need("the C++ linters", "clang-format-22 clang-tidy-22 doxygen", || {
+        ["clang-format-22", "clang-tidy-22", "doxygen"].into_iter().all(exists)
     })];
 pub const CMAKE: Toolchain = &[need("CMake, make and pkg-config", "cmake make pkg-config", || {
     ["cmake", "make", "pkg-config"].into_iter().all(exists)
@@ -61,8 +61,6 @@ pub const VALGRIND: Toolchain =
     &[need("Valgrind", "valgrind", || !cfg!(target_os = "linux") || exists("valgrind"))];
 pub const CHROMIUM: Toolchain =
     &[need("Chromium (KIMBERLITE_CHROMIUM may name it)", "chromium", || wasm::browser().is_some())];
-pub const WEBSOCKET: Toolchain = &[need("Node 20.10 or newer, or micromamba", "", wasm::has_node)
-    .enabled_by("see https://nodejs.org/en/download or https://mamba.readthedocs.io")];
 pub const OPENSSL: Toolchain =
     &[need("OpenSSL's command, for certificates", "openssl", || exists("openssl"))];
 pub const CURL: Toolchain =

@@ -103,6 +103,7 @@ pub(super) fn connect(
     options: &StoreOptions,
 ) -> Result<Arc<dyn ObjectStore>, Error> {
     // The HTTP client takes the process's provider; this fails only if there is one already.
+    #[expect(deprecated, reason = "aws-lc, the alternative, is larger and harder to build")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     match scheme {
         "s3" => s3(bucket, options),

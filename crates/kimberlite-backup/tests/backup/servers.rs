@@ -180,7 +180,7 @@ fn the_timeout_follows_progress() {
         std::thread::sleep(Duration::from_micros(bytes as u64 / 2));
         let take = |left: usize| left.checked_sub(bytes);
         while direction == Direction::Answer
-            && left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, take).is_err()
+            && left.try_update(Ordering::SeqCst, Ordering::SeqCst, take).is_err()
         {
             std::thread::sleep(Duration::from_millis(10));
         }

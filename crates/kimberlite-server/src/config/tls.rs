@@ -73,6 +73,7 @@ pub(crate) fn load(config: &TlsConfig) -> Result<TlsSettings, Error> {
     let mut files = Vec::new();
     let chain = read_certificates(CHAIN_OPTION, &config.certificate_file, &mut files)?;
     let key = read("tls.key_file", &config.key_file, pem::private_key)?;
+    #[expect(deprecated, reason = "aws-lc, the alternative, is larger and harder to build")]
     let provider = Arc::new(ring::default_provider());
     let builder = Rustls::builder_with_provider(provider.clone())
         .with_safe_default_protocol_versions()

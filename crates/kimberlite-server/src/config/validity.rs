@@ -69,6 +69,7 @@ impl CertificateValidity {
 fn period(certificate: &CertificateDer<'static>) -> Option<(u64, u64)> {
     let mut roots = RootCertStore::empty();
     roots.add(certificate.clone()).ok()?;
+    #[expect(deprecated, reason = "aws-lc, the alternative, is larger and harder to build")]
     let provider = Arc::new(ring::default_provider());
     let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
     let (verifier, name) = (verifier.build().ok()?, ServerName::try_from("localhost").ok()?);

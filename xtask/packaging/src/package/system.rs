@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use flate2::Compression;
+use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, UndefinedBehavior, Value, context};
 use xtask::needs::{self, Toolchain, need};
 use xtask::process::{cmd, exists, quiet, run, target as target_folder, words};
@@ -64,7 +65,7 @@ pub fn pack(
     let name = &Names::load(root)?.name;
     let facts = context! {
         name,
-        version,
+        version => &version,
         architecture,
         compression => level.level(),
         glibc => format!("2.{glibc}"),
@@ -87,7 +88,8 @@ fn render(root: &Path, name: &str, facts: &Value) -> Result<String, String> {
     let mut templates = Environment::new();
     templates.set_loader(minijinja::path_loader(root.join("packaging/server")));
     templates.set_undefined_behavior(UndefinedBehavior::Strict);
-    templates.set_keep_trailing_newline(true);
+    let syntax = SyntaxConfig::builder().keep_trailing_newline(true).build();
+    templates.set_syntax(syntax.map_err(|e| e.to_string())?);
     let text = templates.get_template(name).and_then(|template| template.render(facts));
     text.map_err(|e| format!("packaging/server/{name}: {e}"))
 }

@@ -90,6 +90,7 @@ fn load(options: &ClientOptions) -> Result<TlsConnector, Error> {
         "" => SYSTEM_ROOTS.get_or_init(system_roots).clone()?,
         path => Arc::new(roots_of_file(path)?),
     };
+    #[expect(deprecated, reason = "aws-lc, the alternative, is larger and harder to build")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

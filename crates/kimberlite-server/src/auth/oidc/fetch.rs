@@ -28,6 +28,7 @@ pub(super) struct KeyFetcher {
 impl KeyFetcher {
     pub(super) fn new(config: &OidcConfig, roots: RootCertStore) -> Result<KeyFetcher, Error> {
         let invalid = |error: &dyn StdError| Error::invalid(format!("oidc: {}", causes(error)));
+        #[expect(deprecated, reason = "aws-lc, the alternative, is larger and harder to build")]
         let ring = Arc::new(rustls::crypto::ring::default_provider());
         let tls = ClientConfig::builder_with_provider(ring)
             .with_safe_default_protocol_versions()

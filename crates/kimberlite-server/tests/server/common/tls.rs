@@ -42,6 +42,7 @@ pub fn connect(
 ) -> Tls {
     let mut roots = RootCertStore::empty();
     roots.add(authority.clone()).unwrap();
+    #[expect(deprecated, reason = "aws-lc, the alternative, is larger and harder to build")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

@@ -30,7 +30,7 @@ impl SharedMemory {
     /// Takes bytes here and from the total, or nothing: then returns the limit that was exceeded.
     pub(crate) fn take(&self, bytes: u64) -> Result<(), &SharedMemory> {
         let fits = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= self.limit);
-        if self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_err() {
+        if self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_err() {
             return Err(self);
         }
         match &self.total {

@@ -66,7 +66,7 @@ impl TemporarySpace {
     fn take(&self, bytes: u64) -> Result<(), Error> {
         let limit = self.limit_bytes.saturating_mul(TOTAL_FACTOR);
         let fits = |used: u64| used.checked_add(bytes).filter(|sum| *sum <= limit);
-        if self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_err() {
+        if self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, fits).is_err() {
             let detail = format!(
                 "the temporary files of all queries use {limit} bytes, their combined limit and \
                  twice the limit of one query (query_temporary_bytes); try again when others finish"
