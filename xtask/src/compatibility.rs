@@ -279,15 +279,19 @@ const RUST_CRATES: [&str; 5] =
 fn rust(tree: &Tree<'_>) -> Result<(), String> {
     let source = tree.folder.join(RUST_RUNNER);
     let program = source.with_extension("exe");
-    let built = native::built(tree.root);
     let mut rustc = cmd!("rustc --test --edition 2024 --cap-lints allow -Cstrip=debuginfo");
     rustc.args(["--cfg", "feature=\"embedded\""]);
-    rustc.args(words!("-L dependency={built}/deps {source} -o {program}"));
+    rustc.args(words!("{source} -o {program}"));
     let messages = quiet(native::build(tree.root).args(["--lib", "--message-format=json"]))?;
     for message in messages.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok()) {
         let name = message["target"]["name"].as_str().filter(|name| RUST_CRATES.contains(name));
         if let (Some(name), Some(path)) = (name, message["filenames"][0].as_str()) {
             rustc.arg(format!("--extern={name}={path}"));
+        }
+        // Each crate has its own output directory.
+        let outputs = message["filenames"].as_array().into_iter().flatten();
+        for directory in outputs.filter_map(|path| Path::new(path.as_str()?).parent()) {
+            rustc.arg(format!("-Ldependency={}", directory.display()));
         }
     }
     let package = tree.folder.join("crates/kimberlite");

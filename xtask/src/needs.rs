@@ -58,8 +58,8 @@ pub const PYTHON: Toolchain = &[
     }),
 ];
 
-pub const GO: Toolchain = &[need("Go 1.21 or newer", "golang-go", go::is_ready)
-    .enabled_by("sudo apt-get install golang-go    # or https://go.dev/dl if that is older")];
+pub const GO: Toolchain = &[need("Go 1.27 or newer", "", go::is_ready)
+    .enabled_by("see https://go.dev/dl")];
 
 pub const NODE: Toolchain =
     &[need("Node 18 or newer, with npm", "nodejs npm", typescript::is_ready)];

@@ -304,12 +304,10 @@ fn c(root: &Path, modes: &[&str]) -> Result<(), String> {
 }
 
 fn clippy(root: &Path) -> Result<(), String> {
-    run(cargo(
-        root,
-        words!(
-            "clippy --workspace --all-targets --all-features --locked --keep-going -- -D warnings"
-        ),
-    ))
+    let mut clippy = cargo(root, words!("clippy --workspace --all-targets --all-features"));
+    // Clippy links nothing, so libfuzzer-sys need not compile libFuzzer.
+    clippy.env("CUSTOM_LIBFUZZER_PATH", "/unused/libfuzzer.a");
+    run(clippy.args(words!("--locked --keep-going -- -D warnings")))
 }
 
 fn docs(root: &Path) -> Result<(), String> {

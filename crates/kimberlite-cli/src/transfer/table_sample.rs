@@ -12,7 +12,7 @@ use crate::failure::{CliResult, Failure};
 use crate::time::is_digits;
 
 /// Separators that are detected automatically.
-const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const SEPARATORS: [u8; 4] = *b",;\t|";
 /// Number of rows that are examined.
 const SAMPLE_ROWS: usize = 50;
 /// Words that are common as column names and rare as values.

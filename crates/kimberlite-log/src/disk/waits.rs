@@ -40,7 +40,8 @@ pub fn set_wait_hook(hook: WaitHook) {
 /// Runs work in which reads of a log fail unless they are cached. `None` if one has failed.
 pub fn without_waiting<T>(work: impl FnOnce() -> T) -> Option<T> {
     let _guard = may_wait().then(|| ModeGuard(MODE.replace(Mode::CachedOnly)));
-    Some(work()).filter(|_| !has_missed())
+    let result = work();
+    if has_missed() { None } else { Some(result) }
 }
 
 /// Runs work that waits for the disk. Within [`without_waiting`], it fails with `WouldBlock`

@@ -85,7 +85,7 @@ fn check_out(root: &Path, clone: &Path) -> Result<(), String> {
     // The POSIX format keeps the exact modification times, which Cargo compares.
     let archive = copy.join("dependencies.tar");
     let mut pack = cmd!("tar --format=posix --exclude=*kimberlite* --exclude=*xtask*");
-    quiet(pack.args(words!("-cf {archive} -C {built} .fingerprint build deps")))?;
+    quiet(pack.args(words!("-cf {archive} -C {built} build")))?;
     quiet(cmd!("tar -xf {archive} -C {copy}"))?;
     std::fs::remove_file(&archive).map_err(files::named(&archive))?;
     quiet(cmd!("git -C {clone} checkout --quiet --detach {COMMIT}"))
@@ -136,7 +136,7 @@ with kimberlite.Client.connect(['embedded:database'], 1) as client:
 print(importlib.metadata.version('kimberlite'), kimberlite.version(), events)
 ";
 
-/// Also mixes the releases: a wrapper accepts a newer library, but a library only its own engine.
+/// Also mixes the releases: a library accepts only its own engine, and a wrapper only its own ABI.
 fn with_pip(root: &Path, project: &Path, old: &Release, new: &Release) -> Result<(), String> {
     println!("--- pip");
     files::write(&project.join("clinic.py"), PYTHON)?;
@@ -164,8 +164,10 @@ fn with_pip(root: &Path, project: &Path, old: &Release, new: &Release) -> Result
     let path = "import sys; sys.path.insert(0, 'old-wrapper')";
     files::write(&project.join("mixed.py"), &format!("{path}{PYTHON}"))?;
     let library = find("venv", &here.library)?;
-    let printed = outcome(again(&python).arg("mixed.py"), "mixed", &[(OVERRIDES[1], &library)])?;
-    expect(printed, [old, new], "before,after,mixed")
+    match outcome(again(&python).arg("mixed.py"), "mixed", &[(OVERRIDES[1], &library)]) {
+        Err(error) if error.contains("needs version 1 of the C ABI") => Ok(()),
+        other => Err(format!("the old wrapper did not reject the new library: {other:?}")),
+    }
 }
 
 const JAVASCRIPT: &str = "
