@@ -4,10 +4,10 @@ import { Client, DataClass } from '@kimberlite/client';
 import { instrument, writerContext } from '@kimberlite/client/opentelemetry';
 import { context, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
-import { BasicTracerProvider } from '@opentelemetry/sdk-trace-base';
+import { TracerProvider } from '@opentelemetry/sdk-trace';
 
 context.setGlobalContextManager(new AsyncLocalStorageContextManager());
-trace.setGlobalTracerProvider(new BasicTracerProvider());
+trace.setGlobalTracerProvider(new TracerProvider());
 const tracer = trace.getTracer('clinic');
 
 await using client = await Client.connect({ addresses: ['memory:'], tenantId: 1 });

@@ -11,6 +11,8 @@ export default defineConfig(
     rules: {
       '@typescript-eslint/explicit-module-boundary-types': 'error',
       '@typescript-eslint/no-import-type-side-effects': 'error',
+      // It rejects `key in Object(value)`, although `Object` always returns an object.
+      '@typescript-eslint/no-unsafe-in': 'off',
       '@typescript-eslint/no-unused-vars': [
         'error',
         { argsIgnorePattern: '^_', varsIgnorePattern: '^_' },
@@ -29,6 +31,8 @@ export default defineConfig(
     rules: {
       '@typescript-eslint/no-base-to-string': 'off',
       '@typescript-eslint/no-unnecessary-type-parameters': 'off',
+      // Tests pass invalid arguments `as never`.
+      '@typescript-eslint/no-unsafe-never': 'off',
     },
   },
   {

@@ -10,6 +10,7 @@ type Key = readonly [rank: number, value: number | bigint | Uint8Array];
 function compare([rankA, a]: Key, [rankB, b]: Key): number {
   if (rankA !== rankB) return rankA - rankB;
   // These operators compare a number with a bigint exactly, and subtraction cannot.
+  // eslint-disable-next-line @typescript-eslint/restrict-comparison-operands -- both are numbers
   if (isNumber(a) || isNumber(b)) return Number(a > b) - Number(a < b);
   const at = a.findIndex((byte, index) => byte !== b[index]);
   return at < 0 ? a.length - b.length : (a[at] ?? 0) - (b[at] ?? -1);

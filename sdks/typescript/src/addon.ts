@@ -77,4 +77,4 @@ function loadOnce(): Addon {
 }
 
 /** The addon, which is loaded with the package. @internal */
-export const addon: Addon = loadOnce();
+export const addon = loadOnce();

@@ -8,7 +8,7 @@ import { instrument, writerContext } from '@kimberlite/client/opentelemetry';
 import { testClient } from '@kimberlite/client/testing';
 import { SpanKind, SpanStatusCode, context, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
-import * as sdk from '@opentelemetry/sdk-trace-base';
+import * as sdk from '@opentelemetry/sdk-trace';
 import { test } from '../test/harness.mjs';
 
 type Pairs = [string, string][];
@@ -19,8 +19,8 @@ const cases = JSON.parse(read('../../../test-fixtures/tracing.json')) as {
 
 context.setGlobalContextManager(new AsyncLocalStorageContextManager());
 const exporter = new sdk.InMemorySpanExporter();
-const spanProcessors = [new sdk.SimpleSpanProcessor(exporter)];
-const tracerProvider = new sdk.BasicTracerProvider({ spanProcessors });
+const spanProcessors = [new sdk.SimpleSpanProcessor({ exporter })];
+const tracerProvider = new sdk.TracerProvider({ spanProcessors });
 
 async function tracedClient(): Promise<Client> {
   const client = await testClient(7);
@@ -151,7 +151,7 @@ test('idempotent writes have a context, unlike keyed, unsampled and unpropagated
   }
   instrument(client, { tracerProvider });
   await client.append(stream, ['default']);
-  const never = new sdk.BasicTracerProvider({ sampler: new sdk.AlwaysOffSampler() });
+  const never = new sdk.TracerProvider({ sampler: new sdk.AlwaysOffSampler() });
   instrument(client, { tracerProvider: never, propagate: true });
   await client.append(stream, ['unsampled']);
   const stored = (await client.read(stream)).map((event) => Object.keys(event.metadata ?? {}));

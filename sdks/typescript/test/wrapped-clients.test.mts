@@ -13,7 +13,7 @@ import {
 import { instrument } from '@kimberlite/client/opentelemetry';
 import { testClient } from '@kimberlite/client/testing';
 import { Aggregate, EventCodec } from '@kimberlite/client/typed';
-import * as sdk from '@opentelemetry/sdk-trace-base';
+import * as sdk from '@opentelemetry/sdk-trace';
 import { test } from '../test/harness.mjs';
 
 interface Noted {
@@ -156,8 +156,8 @@ test('a traced client has a span for each call, and keeps the subject check', as
   const subject = 'patient/7';
   const snapshot = await notes.execute(client, 'notes', note('a', 'a'), { subject });
   const exporter = new sdk.InMemorySpanExporter();
-  const spanProcessors = [new sdk.SimpleSpanProcessor(exporter)];
-  instrument(client, { tracerProvider: new sdk.BasicTracerProvider({ spanProcessors }) });
+  const spanProcessors = [new sdk.SimpleSpanProcessor({ exporter })];
+  instrument(client, { tracerProvider: new sdk.TracerProvider({ spanProcessors }) });
   await notes.execute(client, 'notes', note('a'), { subject, snapshot });
   const names = exporter.getFinishedSpans().map((span) => span.name);
   assert.deepEqual(names, ['read', 'read', 'append']);

@@ -11,7 +11,7 @@ use super::npm::COMMONJS;
 
 const PYTHON_TOOLS: [&str; 3] = ["pex==2.105.2", "pyinstaller==6.22.3", "uv==0.14.0"];
 const NODE_TOOLS: [&str; 4] =
-    ["bun@1.4.5", "pnpm@10.34.11", "yarn@1.22.22", "berry@npm:@yarnpkg/cli-dist@4.19.0"];
+    ["bun@1.5.0", "pnpm@10.34.11", "yarn@1.22.22", "berry@npm:@yarnpkg/cli-dist@4.19.0"];
 
 /// Uses a name that the package imports lazily, which bundlers cannot see.
 const PYTHON_PROGRAM: &str = "

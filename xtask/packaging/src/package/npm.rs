@@ -114,7 +114,7 @@ fn stage_compiled(
         return Err(format!("sdks/{sdk}/package.json has another version than {version}"));
     }
     // What only the repository needs would be noise, or worse a script, for those who install it.
-    manifest.retain(|key, _| !["scripts", "devDependencies"].contains(&key.as_str()));
+    manifest.retain(|key, _| !["scripts", "devDependencies", "overrides"].contains(&key.as_str()));
     let staging = stage(root, folder, sdk)?;
     readme(root, &format!("sdks/{sdk}"), &staging)?;
     run(cmd!("cp -R {source}/dist {staging}/dist"))?;
@@ -176,8 +176,8 @@ pub fn test(root: &Path, packages: &[PathBuf], folder: &Path) -> Result<(), Stri
     files::copy(&root.join("examples/typescript/quickstart.ts"), &project.join("quickstart.ts"))?;
     let tsc = root.join("sdks/typescript/node_modules/typescript/bin/tsc");
     // The types of Node come with the package.
-    let mut tsc = cmd!("node {tsc} --strict --module nodenext --target es2022");
-    run(tsc.args(words!("--lib es2022,esnext.disposable quickstart.ts")).current_dir(&project))?;
+    let mut tsc = cmd!("node {tsc} --strict --module nodenext --target es2025");
+    run(tsc.args(words!("--lib es2025,esnext.disposable quickstart.ts")).current_dir(&project))?;
     files::write(&project.join("require.cjs"), COMMONJS)?;
     for program in ["quickstart.js", "require.cjs"] {
         println!("--- {program}");
