@@ -2,12 +2,12 @@
  * Events that say what they are: a type, a subject and a time, also as CloudEvents; filters
  * for them, and the person for whom they are written.
  *
- *     node attributes.js [ADDRESS [TOKEN CA_FILE]]
+ *     node attributes.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import assert from 'node:assert/strict';
 import { Client, DataClass, fromCloudEvents, toCloudEvent } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 await using client = await Client.connect(fromArguments());
 

@@ -1,11 +1,11 @@
 /**
  * An audit trail: who read which patient's file, what was known when, and proof of integrity.
  *
- *     node audit_trail.js [ADDRESS [TOKEN CA_FILE]]
+ *     node audit_trail.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import { Client, DataClass } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 interface Dose {
   drug: string;

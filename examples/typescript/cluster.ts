@@ -2,12 +2,12 @@
  * Connects to a cluster. The arguments replace the settings shown; without any, the program uses an
  * in-memory database.
  *
- *     node cluster.js [ADDRESS,ADDRESS,ADDRESS [TOKEN CA_FILE]]
+ *     node cluster.ts [ADDRESS,ADDRESS,ADDRESS [TOKEN CA_FILE]]
  */
 
 import assert from 'node:assert/strict';
 import { Client, DataClass } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 const given = fromArguments();
 const overrides: object = { ...given, addresses: given.addresses.join().split(',') };

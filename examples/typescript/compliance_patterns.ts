@@ -1,7 +1,7 @@
 /**
  * Compliance patterns: who read a record, what was known when, who can see it, and proof.
  *
- *     node compliance_patterns.js [ADDRESS [TOKEN CA_FILE]]
+ *     node compliance_patterns.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import assert from 'node:assert/strict';
@@ -12,7 +12,7 @@ import {
   type Position,
   StreamNotFoundError,
 } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 const options = fromArguments('memory:patterns');
 await using client = await Client.connect(options);

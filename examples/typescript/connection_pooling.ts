@@ -1,12 +1,12 @@
 /**
  * One client for the whole program: addresses, pool, deadlines, concurrency, and a clean close.
  *
- *     node connection_pooling.js [ADDRESS [TOKEN CA_FILE]]
+ *     node connection_pooling.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import assert from 'node:assert/strict';
 import { Client, DataClass, type StreamId, TimeoutError } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 const { addresses, authToken, tlsCaFile } = fromArguments();
 

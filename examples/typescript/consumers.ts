@@ -1,12 +1,12 @@
 /**
  * Safe retries, a condition on a subject, reading backwards, and a subscription's state.
  *
- *     node consumers.js [ADDRESS [TOKEN CA_FILE]]
+ *     node consumers.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import assert from 'node:assert/strict';
 import { Client, DataClass, OffsetMismatchError, SubscriptionState } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 await using client = await Client.connect(fromArguments());
 const payments = await client.createStream('payments', DataClass.NonPHI);

@@ -1,11 +1,11 @@
 /**
  * Create, read, update and delete over an append-only log: the current state is a query.
  *
- *     node crud.js [ADDRESS [TOKEN CA_FILE]]
+ *     node crud.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import { Client, DataClass, OffsetMismatchError } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 interface Contact {
   id: number;

@@ -2,7 +2,7 @@
  * Retention, legal holds, proofs, a denied call and erasure.
  *
  *     kimberlite key new --signing clinic.example/db sign.key > sign.pub
- *     node governance.js
+ *     node governance.ts
  */
 
 import assert from 'node:assert/strict';

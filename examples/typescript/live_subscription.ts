@@ -2,11 +2,11 @@
  * A subscriber that remembers its offset: it handles the events that it missed, then new ones, each
  * exactly once.
  *
- *     node live_subscription.js [ADDRESS [TOKEN CA_FILE]]
+ *     node live_subscription.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import { Client, DataClass } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 interface Order {
   item: string;

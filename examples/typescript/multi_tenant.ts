@@ -1,13 +1,13 @@
 /**
  * Several customers in one database: each sees only its own streams.
  *
- *     node multi_tenant.js [ADDRESS [TOKEN CA_FILE]]
+ *     node multi_tenant.ts [ADDRESS [TOKEN CA_FILE]]
  *
  * On a server, the token needs the admin role for every tenant.
  */
 
 import { Client, DataClass, StreamNotFoundError } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 const options = fromArguments('memory:customers');
 const names = new Map([

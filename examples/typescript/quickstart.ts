@@ -1,7 +1,7 @@
 /**
  * The basics: write, read, follow live, query, query the past, verify.
  *
- *     node quickstart.js [ADDRESS [TOKEN CA_FILE]]
+ *     node quickstart.ts [ADDRESS [TOKEN CA_FILE]]
  *
  * Without an address it uses an in-memory database. A second run on the same database adds to its
  * data.

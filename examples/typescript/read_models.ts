@@ -1,12 +1,12 @@
 /**
  * From events to state: follows many streams, and keeps balances right across a crash.
  *
- *     node read_models.js [ADDRESS [TOKEN CA_FILE]]
+ *     node read_models.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import assert from 'node:assert/strict';
 import { Client, DataClass } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 await using client = await Client.connect(fromArguments());
 

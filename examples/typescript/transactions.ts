@@ -1,12 +1,12 @@
 /**
  * Appends to several streams, all or nothing: an order, a transfer, and a rule of uniqueness.
  *
- *     node transactions.js [ADDRESS [TOKEN CA_FILE]]
+ *     node transactions.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import assert from 'node:assert/strict';
 import { Client, DataClass, OffsetMismatchError, type StreamId } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 await using client = await Client.connect(fromArguments());
 const stream = (name: string): Promise<StreamId> => client.createStream(name, DataClass.NonPHI);

@@ -1,7 +1,7 @@
 /**
  * Handling errors: check the class, retry if that is safe, settle an unknown outcome.
  *
- *     node troubleshooting.js [ADDRESS [TOKEN CA_FILE]]
+ *     node troubleshooting.ts [ADDRESS [TOKEN CA_FILE]]
  */
 
 import assert from 'node:assert/strict';
@@ -16,7 +16,7 @@ import {
   VERSION,
   setLogger,
 } from '@kimberlite/client';
-import { fromArguments } from './arguments.js';
+import { fromArguments } from './arguments.ts';
 
 async function caught(client: Client): Promise<string> {
   let code = '';

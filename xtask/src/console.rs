@@ -41,7 +41,7 @@ pub fn test(root: &Path, is_long: bool) -> Result<(), String> {
     native::build_all(root)?;
     build(root, PROFILE, &target(root))?;
     typescript::install(&root.join("test-fixtures/oidc"))?;
-    let mut node = wasm::test_node(root)?;
+    let mut node = cmd!("node");
     if is_long {
         node.env("KIMBERLITE_LONG", "1");
     }

@@ -70,7 +70,6 @@ impl Language {
             Language::Typescript => {
                 typescript::build_addon(root, PROFILE)?;
                 typescript::compile(root)?;
-                typescript::build_examples(root)?;
                 typescript::example(root, "quickstart")
             }
             Language::Java => java::example(root, "Quickstart")?,

@@ -136,9 +136,8 @@ pub fn test(root: &Path) -> Result<(), String> {
         run(script(&sources, name))?;
     }
     let browser = wasm::browser().ok_or("install Chromium, or name it in KIMBERLITE_CHROMIUM")?;
-    let (mut node, server) = (wasm::test_node(root)?, start_server(root)?);
-    run(node
-        .args(words!("build/browser.test.js {browser} {site}"))
+    let server = start_server(root)?;
+    run(cmd!("node build/browser.test.js {browser} {site}")
         .args([&server.address, TOKEN])
         .current_dir(sources))
 }

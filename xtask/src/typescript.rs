@@ -7,11 +7,10 @@ use std::process::Command;
 use crate::native::{self, Artifact, PROFILE};
 use crate::once::once;
 use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
-use crate::{files, stamp, tools};
+use crate::{files, stamp};
 
-/// The conda-forge packages of the oldest supported Node, and of the newest tested one.
-pub const OLDEST_NODE: &str = "nodejs=18";
-pub const NEWEST_NODE: &str = "nodejs=26";
+/// The oldest supported major version of Node.
+const NODE_VERSION: u32 = 26;
 
 pub(crate) fn package(root: &Path) -> PathBuf {
     root.join("sdks/typescript")
@@ -107,36 +106,19 @@ pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     Ok(node)
 }
 
-/// Compiles the package and the examples; returns the directory of the examples' programs.
-pub fn build_examples(root: &Path) -> Result<PathBuf, String> {
-    compile(root)?;
-    compile_once(&package(root), "emit:examples", &[])?;
-    Ok(root.join("examples/typescript/dist"))
-}
-
 /// An example, to be run with further arguments.
 pub fn example(root: &Path, name: &str) -> Command {
-    let program = root.join("examples/typescript/dist").join(name).with_extension("js");
+    let program = root.join("examples/typescript").join(name).with_extension("ts");
     let mut node = cmd!("node {program}");
     let addon = target(root).join("typescript").join(PROFILE).join("kimberlite.node");
     node.env("KIMBERLITE_NODE_ADDON", addon);
     node
 }
 
-/// Installs a Node package of conda-forge if it is missing; returns its program.
-pub fn conda_node(root: &Path, package: &str) -> Result<PathBuf, String> {
-    let program = if cfg!(windows) { "node.exe" } else { "bin/node" };
-    Ok(tools::from_conda(root, &[package])?.join(program))
-}
-
-/// Runs the tests and the examples on the installed Node.
+/// Runs the tests, the examples and the test of `kimberlite mcp`.
 pub fn test(root: &Path) -> Result<(), String> {
     run_tests(root, &mut cmd!("node"))?;
     run_examples(root)?;
-    if !has_node(20) {
-        println!("skipped the test of `kimberlite mcp`, whose client needs Node 20");
-        return Ok(());
-    }
     let cli = native::build_all(root)?.join("kimberlite");
     run(script(&mcp_test(root)?, "test").env("KIMBERLITE_CLI", cli))
 }
@@ -158,7 +140,6 @@ fn run_tests(root: &Path, node: &mut Command) -> Result<(), String> {
 
 /// Runs every example, each on a database of its own.
 fn run_examples(root: &Path) -> Result<(), String> {
-    build_examples(root)?;
     let folder = files::fresh(target(root).join("typescript/examples"))?;
     for key in ["sign.key", "sign.pub"] {
         files::copy(&root.join("test-fixtures/proofs").join(key), &folder.join(key))?;
@@ -173,14 +154,10 @@ fn run_examples(root: &Path) -> Result<(), String> {
 
 /// Whether the installed Node is one that the package claims.
 pub fn is_ready() -> bool {
-    has_node(18)
-}
-
-fn has_node(oldest: u32) -> bool {
     exists("npm")
         && quiet(cmd!("node --version")).is_ok_and(|version| {
             let major = version.trim_start_matches('v').split('.').next().unwrap_or_default();
-            major.parse::<u32>().is_ok_and(|major| major >= oldest)
+            major.parse::<u32>().is_ok_and(|major| major >= NODE_VERSION)
         })
 }
 

@@ -1,11 +1,10 @@
 //! Tests the npm packages in web frameworks and test runners.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::native::{self, PROFILE};
-use crate::process::{quiet, run, words};
-use crate::typescript::{NEWEST_NODE, conda_node, npm, package};
+use crate::process::{cmd, quiet, run, words};
+use crate::typescript::{npm, package};
 use crate::{files, wasm};
 
 /// Installs the packages in a project with Next.js, Jest and Vitest, and tests them there.
@@ -22,8 +21,7 @@ fn test_in(root: &Path, packages: &[PathBuf], project: &Path) -> Result<(), Stri
     }
     quiet(npm(project, words!("install --ignore-scripts --prefer-offline {packages...}")))?;
     wasm::compile_with(root, &wasm::build_module(root, PROFILE)?)?;
-    let mut node = Command::new(conda_node(root, NEWEST_NODE)?);
-    node.args(["--test", "--test-concurrency=1"]);
+    let mut node = cmd!("node --test --test-concurrency=1");
     node.args(files::inside(&package(root).join("build/hosts"), ".test.mjs")?);
     node.env("KIMBERLITE_SERVER", native::build_server(root)?);
     node.env("KIMBERLITE_CHROMIUM", wasm::browser().ok_or("Chromium is missing")?);

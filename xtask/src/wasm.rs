@@ -8,9 +8,9 @@ use crate::cross;
 use crate::files;
 use crate::native::{PROFILE, build_server};
 use crate::once::once;
-use crate::process::{again, cmd, command, exists, quiet, run, search_path, target, words};
+use crate::process::{cmd, quiet, run, search_path, target, words};
 use crate::server::{Server, Setup, Token};
-use crate::typescript::{self, NEWEST_NODE, conda_node, script};
+use crate::typescript::{self, script};
 
 pub const TARGET: &str = "wasm32-unknown-unknown";
 
@@ -112,43 +112,12 @@ pub fn stand_in(root: &Path, programs: &Path, end: &str) -> Result<PathBuf, Stri
     Ok(to)
 }
 
-/// The installed Node, if it has WebSocket with these flags.
-fn installed_node(flags: &[&str]) -> Option<Command> {
-    quiet(cmd!("node {flags...} --eval WebSocket")).ok().map(|_| command("node", flags))
-}
-
-/// The installed Node with WebSocket, which is built into 22 and optional since 20.10.
-fn websocket_node() -> Option<Command> {
-    installed_node(&[]).or_else(|| installed_node(&["--experimental-websocket"]))
-}
-
-/// Whether [`test_node`] can find or install a Node.
-pub fn has_node() -> bool {
-    exists("micromamba") || websocket_node().is_some()
-}
-
-/// A Node that runs the package and Playwright: the installed one if it can, else conda-forge's.
-pub fn test_node(root: &Path) -> Result<Command, String> {
-    websocket_node().map_or_else(|| node(root).map(Command::new), Ok)
-}
-
-/// A Node that runs the package without flags: the installed one if it can, else conda-forge's.
-pub fn node(root: &Path) -> Result<PathBuf, String> {
-    if installed_node(&[]).is_some() {
-        return Ok("node".into());
-    }
-    conda_node(root, NEWEST_NODE)
-        .map_err(|e| format!("{e}\nInstall Node 22 or newer, or micromamba."))
-}
-
 /// The runner of `@kimberlite/client`.
 pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     compile_with(root, &build_module(root, PROFILE)?)?;
     typescript::compile(root)?;
     let runner = stand_in(root, &root.join("sdks/typescript/build/scenarios"), ".mjs")?;
-    let mut node = test_node(root)?;
-    node.arg(runner.join("run.mjs"));
-    Ok(node)
+    Ok(cmd!("node {runner}/run.mjs"))
 }
 
 /// Compiles the tests, the page of examples/wasm, and the programs that open it in Chromium.
@@ -162,18 +131,17 @@ fn build_tests(root: &Path) -> Result<PathBuf, String> {
 pub fn page_program(root: &Path, module: &Path) -> Result<String, String> {
     compile_with(root, module)?;
     let program = build_tests(root)?.join("benches/frames.mjs");
-    Ok(format!("{} {}", node(root)?.display(), program.display()))
+    Ok(format!("node {}", program.display()))
 }
 
 /// The examples of `@kimberlite/client`, which run here as they are.
 fn run_examples(root: &Path) -> Result<(), String> {
-    let examples = stand_in(root, &typescript::build_examples(root)?, ".js")?;
-    let node = test_node(root)?;
+    let examples = stand_in(root, &root.join("examples/typescript"), ".ts")?;
     for name in EXAMPLES {
         println!("--- example {name}");
         let server = start_server(root)?;
-        let program = examples.join(name).with_extension("js");
-        quiet(again(&node).arg(program).args([&server.address, TOKEN]))?;
+        let program = examples.join(name).with_extension("ts");
+        quiet(cmd!("node {program}").args([&server.address, TOKEN]))?;
     }
     Ok(())
 }
@@ -200,14 +168,14 @@ fn start_server(root: &Path) -> Result<Server, String> {
 /// Runs the tests on Node, in Chromium and in workerd, and the examples on Node.
 pub fn test(root: &Path) -> Result<(), String> {
     compile_with(root, &build_module(root, PROFILE)?)?;
-    run_tests(root, &mut test_node(root)?)?;
+    run_tests(root)?;
     run_examples(root)
 }
 
-fn run_tests(root: &Path, node: &mut Command) -> Result<(), String> {
+fn run_tests(root: &Path) -> Result<(), String> {
     build_server(root)?;
     let tests = files::inside(&build_tests(root)?, ".test.mjs")?;
-    run(node.arg("--test").args(tests).current_dir(package(root)))
+    run(cmd!("node --test {tests...}").current_dir(package(root)))
 }
 
 /// The limit on the compressed size of the files that a page loads.
@@ -226,7 +194,7 @@ pub fn open_page(root: &Path, project: &Path, page: &str) -> Result<(), String> 
     let tests = build_tests(root)?;
     let server = start_server(root)?;
     let page = format!("{page}?address={}&token={TOKEN}", server.address);
-    run(test_node(root)?.args(words!("{tests}/programs/open.mjs {project} {page}")))
+    run(cmd!("node {tests}/programs/open.mjs {project} {page}"))
 }
 
 /// Checks the types and style of the package, its tests and examples, and the API reference.
@@ -236,9 +204,9 @@ pub fn lint(root: &Path) -> Result<(), String> {
     ["types", "lint", "docs"].into_iter().try_for_each(|name| run(script(&package(root), name)))
 }
 
-/// Tests the module that ships: everything with the newest Node, and the client on Bun and Deno.
+/// Tests the module that ships: everything with Node, and the client on Bun and Deno.
 pub fn versions(root: &Path) -> Result<(), String> {
     compile(root)?;
-    run_tests(root, &mut Command::new(conda_node(root, NEWEST_NODE)?))?;
+    run_tests(root)?;
     ["test:bun", "test:deno"].into_iter().try_for_each(|name| run(script(&package(root), name)))
 }
