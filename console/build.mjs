@@ -14,7 +14,7 @@ if (!outdir) {
   throw new Error('usage: node build.mjs DIRECTORY');
 }
 
-const shared = { bundle: true, format: 'esm', target: 'es2022', loader: { '.sql': 'text' } };
+const shared = { bundle: true, format: 'esm', target: 'es2024', loader: { '.sql': 'text' } };
 const { metafile } = buildSync({
   ...shared,
   entryPoints: [

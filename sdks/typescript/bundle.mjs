@@ -10,7 +10,7 @@ const options = {
   outdir: 'dist',
   platform: 'node',
   format: 'cjs',
-  target: 'es2022',
+  target: 'node26',
   sourcemap: true,
 };
 const index = { ...options, entryPoints: ['src/index.ts'], bundle: true, packages: 'external' };

@@ -14,8 +14,8 @@ const ENTRIES = ['index', 'opentelemetry', 'testing', 'typed'];
 const OPTIONS = {
   strict: true,
   exactOptionalPropertyTypes: true,
-  module: ts.ModuleKind.Node16,
-  target: ts.ScriptTarget.ES2022,
+  module: ts.ModuleKind.NodeNext,
+  target: ts.ScriptTarget.ES2025,
   types: ['node'],
 };
 const HIDDEN = ts.ModifierFlags.Private | ts.ModifierFlags.Protected;

@@ -42,7 +42,7 @@ mkdirSync('dist');
 copyFileSync(module.trim(), 'dist/kimberlite.wasm');
 // Pages download these files, and one compresses much better than many. Their source maps have the
 // original text.
-const options = { outdir: 'dist', format: 'esm', target: 'es2022', sourcemap: true };
+const options = { outdir: 'dist', format: 'esm', target: 'es2024', sourcemap: true };
 buildSync({ ...options, entryPoints: ['build/src/files.ts'] });
 buildSync({
   ...options,

@@ -5,14 +5,13 @@
  * `[method, argument]` per line and prints each result as a line of JSON.
  */
 
-import { createPrivateKey, generateKeyPairSync, randomUUID } from 'node:crypto';
+import { generateKeyPairSync, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import * as http from 'node:http';
 import * as https from 'node:https';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { fileURLToPath } from 'node:url';
 
 import Provider from 'oidc-provider';
 
@@ -38,18 +37,13 @@ const LOGIN_FORM = `<!doctype html><html lang="en"><title>Sign in</title><form m
 
 /** Like Keycloak's, the set includes an encryption key. Like Entra's, no key names its algorithm. */
 function newKeys() {
-  // Node 20 deadlocks if it collects a key's generation job while that key is exported as a JWK.
-  // An imported key shares no lock with the job.
-  const publicKeyEncoding = /** @type {const} */ ({ type: 'spki', format: 'pem' });
-  const privateKeyEncoding = /** @type {const} */ ({ type: 'pkcs8', format: 'pem' });
   const pairs = [
-    generateKeyPairSync('rsa', { modulusLength: 2048, publicKeyEncoding, privateKeyEncoding }),
-    generateKeyPairSync('ec', { namedCurve: 'P-256', publicKeyEncoding, privateKeyEncoding }),
-    generateKeyPairSync('ed25519', { publicKeyEncoding, privateKeyEncoding }),
-    generateKeyPairSync('x25519', { publicKeyEncoding, privateKeyEncoding }),
+    generateKeyPairSync('rsa', { modulusLength: 2048 }),
+    generateKeyPairSync('ec', { namedCurve: 'P-256' }),
+    generateKeyPairSync('ed25519'),
+    generateKeyPairSync('x25519'),
   ];
-  const keys = pairs.map(({ privateKey }) => createPrivateKey(privateKey));
-  return keys.map((privateKey) => ({
+  return pairs.map(({ privateKey }) => ({
     ...privateKey.export({ format: 'jwk' }),
     kid: randomUUID(),
     use: privateKey.asymmetricKeyType === 'x25519' ? 'enc' : 'sig',
@@ -193,7 +187,7 @@ export async function startProvider(options = {}) {
   };
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   // The library prints its notices to standard output.
   console.info = console.warn;
   const [cert, key] = process.argv.slice(2).map((file) => readFileSync(file));

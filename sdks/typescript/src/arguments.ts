@@ -16,16 +16,6 @@ import type { Param, Params } from './types.js';
 
 const U64_END = 2n ** 64n;
 const I64_END = 2n ** 63n;
-/** Half of a surrogate pair, which cannot be encoded as UTF-8. */
-const LONE_SURROGATE = /\p{Surrogate}/u;
-
-/** Available since Node 20, and immediate for most strings. */
-const isWellFormed = (String.prototype as { isWellFormed?: () => boolean }).isWellFormed;
-
-/** Whether a string can be written as UTF-8. @internal */
-export function hasUtf8(value: string): boolean {
-  return isWellFormed === undefined ? !LONE_SURROGATE.test(value) : isWellFormed.call(value);
-}
 
 function kindOf(value: unknown): string {
   if (value === null) {
@@ -94,7 +84,7 @@ export function text(value: string, name: string): string {
   if (typeof value !== 'string') {
     throw wrongType(name, 'a string', value);
   }
-  if (!hasUtf8(value)) {
+  if (!value.isWellFormed()) {
     throw new InvalidUtf8Error(`${name} contains half of a surrogate pair, which is not valid`);
   }
   return value;

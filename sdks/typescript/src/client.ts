@@ -1,4 +1,3 @@
-import './dispose.js';
 import { addon } from './addon.js';
 import { WorkerMethods } from './worker-methods.js';
 import { relayStep, relayTransaction } from './aggregate-relay.js';

@@ -1,6 +1,6 @@
 /** Packs one column of a batch: the events' data, or one of their attributes. @internal */
 
-import { hasUtf8, text } from './arguments.js';
+import { text } from './arguments.js';
 import { Limit } from './generated.js';
 import { isBytes, room, utf8Length } from './platform.js';
 
@@ -12,10 +12,6 @@ const JOINED_UNITS = 16_384;
 const SHORT_UNITS = 128;
 
 const MAX_BYTES_PER_UNIT = 3;
-
-/** In Node 20, calling it directly takes half as long as looking it up for each event. */
-// eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with a receiver
-const copyBytes = Uint8Array.prototype.set;
 
 const NO_BYTES = room(0);
 const NO_LENGTHS: Uint32Array = new Uint32Array(0);
@@ -69,7 +65,7 @@ export class ColumnWriter {
         this.grow(used + length, index + 1);
         bytes = this.bytes;
       }
-      copyBytes.call(bytes, value, used);
+      bytes.set(value, used);
       used += lengths[firstLength + index] = length;
     }
     this.used = used;
@@ -107,13 +103,12 @@ export class ColumnWriter {
   /** Writes bytes after the values of `events` events, and returns their length. */
   write(events: number, value: Uint8Array): number {
     this.flush(events);
-    // The same as byteLength, which is ten times slower in Node 20.
     const { length } = value;
     const end = this.used + length;
     if (end > this.bytes.length) {
       this.grow(end, events + 1);
     }
-    copyBytes.call(this.bytes, value, this.used);
+    this.bytes.set(value, this.used);
     this.used = end;
     return length;
   }
@@ -145,7 +140,7 @@ export class ColumnWriter {
     for (let index = from, start = 0; index < end; index += 1) {
       const units = this.lengths[this.firstLength + index] ?? 0;
       const value = joined.slice(start, (start += units));
-      if (!hasUtf8(value)) {
+      if (!value.isWellFormed()) {
         text(value, this.nameOf(index));
       }
       this.lengths[this.firstLength + index] =

@@ -1,4 +1,3 @@
-import './dispose.js';
 import { BatchFeed, type BatchSource } from './batch-feed.js';
 import type { ClientHandle } from './caller.js';
 import { checked } from './failures.js';

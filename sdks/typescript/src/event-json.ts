@@ -101,7 +101,7 @@ export const mayRound = (text: string): boolean => LONG_INTEGER.test(text);
 
 /** Replaces each integer beyond 2^53 in the parsed `text` with a `bigint`. @internal */
 export function withExactIntegers(rounded: Json, text: string): unknown {
-  // Older runtimes hide the source of a number from a reviver, so a second parse reads the digits.
+  // Some browsers hide the source of a number from a reviver, so a second parse reads the digits.
   const quoted = text.replace(STRING_OR_NUMBER, (token) =>
     /^-?\d{16,}$/.test(token) ? `"${token}"` : token,
   );

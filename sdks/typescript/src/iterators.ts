@@ -1,6 +1,5 @@
 /** The iterator behind every `for await` loop of this package. @internal */
 
-import './dispose.js';
 import { CancelledError } from './generated.js';
 import type { PendingCalls } from './pending-calls.js';
 import { queue } from './queue.js';

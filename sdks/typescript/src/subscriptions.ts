@@ -1,4 +1,3 @@
-import './dispose.js';
 import { deadline, u64, wrongType } from './arguments.js';
 import type { Caller } from './caller.js';
 import type { FollowedEvent, StreamEvent } from './events.js';

@@ -222,10 +222,9 @@ test('a zero-copy view outlives its page and its client', async () => {
     await using client = await testClient();
     const stream = await largeStream(client, 'a');
     const kept: Uint8Array[] = [(await client.readPage(stream, { zeroCopy: true })).data];
-    // Where the runtime can move the memory, the end of the loop's body must not free it.
+    // The end of the loop's body must not free memory that has been moved.
     for await (const page of client.pages(stream, { zeroCopy: true, borrow: true })) {
-      const memory = page.data.buffer as ArrayBuffer & { transfer?: () => ArrayBuffer };
-      kept.push(new Uint8Array(memory.transfer?.() ?? memory.slice(0)));
+      kept.push(new Uint8Array((page.data.buffer as ArrayBuffer).transfer()));
     }
     return kept;
   })();
@@ -256,7 +255,7 @@ test('zero-copy pages are released by their loop or by the collector', async () 
   assert.ok(grown < LEAK_BYTES, `120 pages leaked ${grown} bytes`);
 });
 
-test('`await using` works without Symbol.asyncDispose', () => {
+test('`await using` closes a client', () => {
   const result = spawnSync(process.execPath, [program('dispose')], { encoding: 'utf8' });
   assert.equal(result.stdout.trim(), 'CLOSED', result.stderr);
 });

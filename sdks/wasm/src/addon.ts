@@ -529,11 +529,8 @@ export const addon: Addon = {
   RECORD_WORDS,
   version: () => VERSION,
   abiVersion: () => ABI_VERSION,
-  detach(memory: ArrayBuffer & { transfer?: (bytes: number) => ArrayBuffer }) {
-    // Older runtimes only have structuredClone.
-    if (memory.transfer?.(0) === undefined) {
-      structuredClone(memory, { transfer: [memory] });
-    }
+  detach(memory) {
+    memory.transfer(0);
   },
   invokeOffline: (call, record) => convert('invoke_offline', [call], [record], recordOf),
   fromCloudEvents: (json) => convert('from_cloud_events', [], [json], packedPageOf),

@@ -6,6 +6,9 @@
  * @module
  */
 
+// The classes need the symbol when they are defined.
+import './dispose.js';
+
 export { loadModule } from './addon.js';
 export type { ModuleSource } from './module.js';
 export { Bytes } from './platform.js';

@@ -20,7 +20,7 @@ export class Bytes extends Uint8Array<ArrayBuffer> {
   override toString(
     encoding: 'utf8' | 'utf-8' | 'hex' | 'base64' = 'utf8',
     start = 0,
-    end: number = this.length,
+    end = this.length,
   ): string {
     const part = this.subarray(start, end);
     switch (encoding) {
@@ -117,7 +117,7 @@ function byMessages(): Defer {
 
 /**
  * When a request ends, Cloudflare's workers drop its pending callbacks, although others may need
- * them; microtasks still run. Node 20, in which frameworks prerender pages, has no navigator.
+ * them; microtasks still run. Some edge runtimes have no navigator.
  */
 const isWorker = typeof navigator === 'object' && navigator.userAgent === 'Cloudflare-Workers';
 

@@ -18,9 +18,24 @@ async function importCode(name: string): Promise<typeof Package> {
   return (await import(pathToFileURL(join(folder, 'index.js')).href)) as typeof Package;
 }
 
-test('a page can be prerendered where there is no navigator, as in Node 20', async () => {
+test('a page can be prerendered where there is no navigator', async () => {
   assert.ok(Reflect.deleteProperty(globalThis, 'navigator'));
   await assert.doesNotReject(importCode('prerendered'));
+});
+
+test('a client is disposable in a browser without Symbol.asyncDispose', async () => {
+  // The property cannot be deleted, so a copy of Symbol without it takes the global's place.
+  const original = Symbol;
+  const { asyncDispose: _, ...properties } = Object.getOwnPropertyDescriptors(original);
+  const copy = Object.defineProperties(original.bind(undefined), properties);
+  globalThis.Symbol = copy;
+  try {
+    const { Client } = await importCode('undisposable');
+    assert.equal(typeof copy.asyncDispose, 'symbol');
+    assert.equal(typeof Reflect.get(Client.prototype, copy.asyncDispose), 'function');
+  } finally {
+    globalThis.Symbol = original;
+  }
 });
 
 test('a bundle without the module says how to get it', async () => {

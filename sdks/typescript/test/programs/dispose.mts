@@ -1,17 +1,6 @@
-/**
- * Uses `await using`, compiled for an old version of Node, in a runtime without
- * `Symbol.asyncDispose`.
- */
+/** Prints the error of a call on a client that `await using` has closed. */
 
-import { createRequire } from 'node:module';
-
-const symbols = Symbol as { asyncDispose?: symbol };
-if (Object.getOwnPropertyDescriptor(Symbol, 'asyncDispose')?.configurable === true) {
-  delete symbols.asyncDispose;
-}
-const { testClient } = createRequire(import.meta.url)(
-  '@kimberlite/client/testing',
-) as typeof import('@kimberlite/client/testing');
+import { testClient } from '@kimberlite/client/testing';
 
 const client = await (async () => {
   await using inside = await testClient();

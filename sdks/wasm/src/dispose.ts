@@ -1,6 +1,6 @@
 /**
- * `await using` needs `Symbol.asyncDispose`, which Node has since version 18.18. If it is missing,
- * this defines it, as TypeScript's documentation recommends, for code that was compiled from
+ * `await using` needs `Symbol.asyncDispose`, which not every browser has. If it is missing, this
+ * defines it, as TypeScript's documentation recommends, for code that was compiled from
  * `await using`.
  */
 const symbols = Symbol as { asyncDispose?: symbol };
