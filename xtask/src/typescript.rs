@@ -11,6 +11,8 @@ use crate::{files, stamp};
 
 /// The oldest supported major version of Node.
 const NODE_VERSION: u32 = 26;
+/// Its conda-forge package, which the platform tests install on other systems.
+pub const OLDEST_NODE: &str = "nodejs=26";
 
 pub(crate) fn package(root: &Path) -> PathBuf {
     root.join("sdks/typescript")
@@ -176,11 +178,8 @@ pub fn lint(root: &Path) -> Result<(), String> {
     ["types", "lint", "docs"].into_iter().try_for_each(|name| run(script(&package(root), name)))
 }
 
-/// Runs the tests on the oldest Node, at full size on the newest, and on Bun.
+/// Runs the tests on Bun, and at full size on Node.
 pub fn bun(root: &Path) -> Result<(), String> {
-    for (version, long) in [(OLDEST_NODE, "0"), (NEWEST_NODE, "1")] {
-        println!("--- {version}");
-        run_tests(root, Command::new(conda_node(root, version)?).env("KIMBERLITE_LONG", long))?;
-    }
+    run_tests(root, cmd!("node").env("KIMBERLITE_LONG", "1"))?;
     run(script(&package(root), "test:bun"))
 }
