@@ -62,7 +62,7 @@ pub const GO: Toolchain = &[need("Go 1.27 or newer", "", go::is_ready)
     .enabled_by("see https://go.dev/dl")];
 
 pub const NODE: Toolchain =
-    &[need("Node 18 or newer, with npm", "nodejs npm", typescript::is_ready)];
+    &[need("Node 26 or newer, with npm", "", typescript::is_ready).enabled_by("see https://nodejs.org/en/download")];
 
 pub const JAVA: Toolchain = &[
     need("a JDK of Java 17 or newer", "default-jdk-headless", || exists("javac")),

@@ -11,8 +11,6 @@ use crate::{files, stamp};
 
 /// The oldest supported major version of Node.
 const NODE_VERSION: u32 = 26;
-/// Its conda-forge package, which the platform tests install on other systems.
-pub const OLDEST_NODE: &str = "nodejs=26";
 
 pub(crate) fn package(root: &Path) -> PathBuf {
     root.join("sdks/typescript")

@@ -112,11 +112,6 @@ pub fn stand_in(root: &Path, programs: &Path, end: &str) -> Result<PathBuf, Stri
     Ok(to)
 }
 
-/// The Node that runs the package in benchmarks.
-pub fn node(_root: &Path) -> Result<PathBuf, String> {
-    Ok("node".into())
-}
-
 /// The runner of `@kimberlite/client`.
 pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     compile_with(root, &build_module(root, PROFILE)?)?;

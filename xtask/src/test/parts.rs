@@ -208,13 +208,13 @@ pub static PARTS: &[Part] = {
         part(Long, "python-hosts", "web servers and frozen clocks", python::hosts)
             .needing(&[PYTHON, CONDA]),
         part(Long, "go-race", "Go tests with the race detector", go::race).needing(&[GO]),
-        part(Long, "typescript-bun", "TypeScript tests on Bun", typescript::bun).needing(&[NODE]),
+        part(Long, "typescript-bun", "tests on Bun, and at full size on Node", typescript::bun).needing(&[NODE]),
         part(Long, "typescript-hosts", "Next.js, Jest, Vitest and jsdom", |root| {
             packaging(root, "typescript-hosts")
         })
-        .needing(&[NODE, WASM, CONDA, CHROMIUM]),
+        .needing(&[NODE, WASM, CHROMIUM]),
         part(Long, "wasm-versions", "the optimized module on every runtime", wasm::versions)
-            .needing(&[NODE, WASM, CONDA, CHROMIUM, OPENSSL]),
+            .needing(&[NODE, WASM, CHROMIUM, OPENSSL]),
         part(Long, "java-hosts", "Spring Boot 3 and 4, Kotlin and Lombok", java::hosts)
             .needing(&[JAVA]),
         part(Long, "java-postgres", "the JDBC driver compared with PostgreSQL's", java::postgres)

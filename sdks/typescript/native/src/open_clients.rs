@@ -61,12 +61,17 @@ mod exit {
 
     unsafe extern "C" {
         safe fn atexit(handler: extern "C" fn()) -> c_int;
+        #[cfg(target_os = "linux")]
+        safe fn at_quick_exit(handler: extern "C" fn()) -> c_int;
     }
 
     pub fn register() {
         static REGISTERED: Once = Once::new();
         REGISTERED.call_once(|| {
             atexit(close_all);
+            // On Linux, Bun ends the process with `quick_exit`.
+            #[cfg(target_os = "linux")]
+            at_quick_exit(close_all);
         });
     }
 
