@@ -41,7 +41,9 @@ ErrorData *kfdw_attempt(void (*action)(void *), void *argument, bool (*is_expect
   MemoryContext context = CurrentMemoryContext;
   ErrorData *volatile error = NULL;
   PG_TRY();
-  { action(argument); }
+  {
+    action(argument);
+  }
   PG_CATCH();
   {
     MemoryContextSwitchTo(context);

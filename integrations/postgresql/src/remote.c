@@ -169,7 +169,9 @@ static KmbClient *connect_with(List *options) {
     CHECKED(kmb_submit_connect(builder, completions, 0, &operation, &detail));
   }
   PG_FINALLY();
-  { kmb_options_free(builder); }
+  {
+    kmb_options_free(builder);
+  }
   PG_END_TRY();
   return await_result(NULL);
 }

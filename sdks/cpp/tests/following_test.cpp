@@ -97,38 +97,28 @@ TEST_F(FollowingTest, EveryWriteNamesThePerson) {
 TEST_F(FollowingTest, EveryReadNamesThePerson) {
   client.append(a, {"x"});
   const char *sql = "SELECT * FROM a";
-  expect_audited<Client>(client, {{"read", [&](Client c) { c.read(a); }},
-                                  {"read_filtered",
-                                   [&](Client c) {
-                                     c.read(a, {0, std::nullopt, 0, kimberlite::Filter{}});
-                                   }},
-                                  {"events", [&](Client c) { c.events(a).next(); }},
-                                  {"events_filtered",
-                                   [&](Client c) {
-                                     c.events(a, {0, std::nullopt, 0, kimberlite::Filter{}}).next();
-                                   }},
-                                  {"subscribe", [&](Client c) { c.subscribe(a).next(); }},
-                                  {"subscribe_filtered",
-                                   [&](Client c) {
-                                     c.subscribe(a, {0, kimberlite::Filter{}}).next();
-                                   }},
-                                  {"follow", [&](Client c) { c.follow().next(); }},
-                                  {"reader", [&](Client c) { c.reader("one").next(); }},
-                                  {"query", [&](Client c) { c.query(sql); }},
-                                  {"query_cursor", [&](Client c) { c.query_cursor(sql).next(); }},
-                                  {"verify_locally", [&](Client c) { c.verify_locally(a); }}});
+  expect_audited<Client>(
+      client,
+      {{"read", [&](Client c) { c.read(a); }},
+       {"read_filtered", [&](Client c) { c.read(a, {0, std::nullopt, 0, kimberlite::Filter{}}); }},
+       {"events", [&](Client c) { c.events(a).next(); }},
+       {"events_filtered",
+        [&](Client c) { c.events(a, {0, std::nullopt, 0, kimberlite::Filter{}}).next(); }},
+       {"subscribe", [&](Client c) { c.subscribe(a).next(); }},
+       {"subscribe_filtered", [&](Client c) { c.subscribe(a, {0, kimberlite::Filter{}}).next(); }},
+       {"follow", [&](Client c) { c.follow().next(); }},
+       {"reader", [&](Client c) { c.reader("one").next(); }},
+       {"query", [&](Client c) { c.query(sql); }},
+       {"query_cursor", [&](Client c) { c.query_cursor(sql).next(); }},
+       {"verify_locally", [&](Client c) { c.verify_locally(a); }}});
   auto async = AsyncClient::of(client);
   expect_audited<AsyncClient>(
       async, {{"async read", [&](AsyncClient c) { c.read(a).get(); }},
               {"async read_filtered",
-               [&](AsyncClient c) {
-                 c.read(a, {0, std::nullopt, 0, kimberlite::Filter{}}).get();
-               }},
+               [&](AsyncClient c) { c.read(a, {0, std::nullopt, 0, kimberlite::Filter{}}).get(); }},
               {"async subscribe", [&](AsyncClient c) { c.subscribe(a).get().next(); }},
               {"async subscribe_filtered",
-               [&](AsyncClient c) {
-                 c.subscribe(a, {0, kimberlite::Filter{}}).get().next();
-               }},
+               [&](AsyncClient c) { c.subscribe(a, {0, kimberlite::Filter{}}).get().next(); }},
               {"async follow", [&](AsyncClient c) { c.follow().get().next(); }},
               {"async reader", [&](AsyncClient c) { c.reader("two").get().next(); }},
               {"async query", [&](AsyncClient c) { c.query(sql).get(); }},
@@ -195,11 +185,8 @@ TEST_F(FollowingTest, TransactionJoinsBatches) {
 TEST_F(FollowingTest, TransactionRefusesWhatItCannotConvert) {
   NewEvent ancient{"x"};
   ancient.time = std::chrono::time_point<std::chrono::system_clock, std::chrono::seconds>::min();
-  EXPECT_THAT(
-      [&] {
-        client.transact({{a, {"x"}}, {b, {ancient}}});
-      },
-      ThrowsMessage<InvalidArgumentError>(HasSubstr("event 1's time")));
+  EXPECT_THAT([&] { client.transact({{a, {"x"}}, {b, {ancient}}}); },
+              ThrowsMessage<InvalidArgumentError>(HasSubstr("event 1's time")));
   EXPECT_THROW(client.transact({{a, {"x"}, KMB_ANY_OFFSET}}), InvalidArgumentError);
   EXPECT_THROW(client.transact({{a, {"x"}}}, {}, {std::nullopt, kimberlite::AppendKey{}}),
                InvalidArgumentError);
@@ -214,11 +201,8 @@ TEST_F(FollowingTest, TransactionRefusesWhatItCannotConvert) {
 TEST_F(FollowingTest, EmptyListsAreRefused) {
   Filter filter;
   filter.subjects = std::set<std::string>();
-  EXPECT_THAT(
-      [&] {
-        client.read(a, {0, std::nullopt, 0, filter});
-      },
-      ThrowsMessage<InvalidArgumentError>(HasSubstr("subjects is empty")));
+  EXPECT_THAT([&] { client.read(a, {0, std::nullopt, 0, filter}); },
+              ThrowsMessage<InvalidArgumentError>(HasSubstr("subjects is empty")));
   filter = Filter();
   filter.types = {};
   EXPECT_THROW(client.events(a, {0, std::nullopt, 0, filter}), InvalidArgumentError);

@@ -151,9 +151,9 @@ class [[nodiscard]] Result {
   explicit operator bool() const noexcept { return has_value(); }
 
   /// The value.
-  T &operator*() &noexcept { return *found(); }
+  T &operator*() & noexcept { return *found(); }
   /// The value.
-  const T &operator*() const &noexcept { return *found(); }
+  const T &operator*() const & noexcept { return *found(); }
   /// The value, moved out of the result.
   T operator*() && { return std::move(*found()); }
   /// The value's members.
