@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.12)
+cmake_minimum_required(VERSION 4.4)
 project(program C)
 find_package(kimberlite-ffi 0.2 REQUIRED)
 

@@ -1,5 +1,5 @@
 # The CMakeLists.txt of the archive, by which FetchContent takes it without compiling the library.
-cmake_minimum_required(VERSION 3.14)
+cmake_minimum_required(VERSION 4.4)
 include("${CMAKE_CURRENT_LIST_DIR}/lib/cmake/kimberlite-ffi/kimberlite-ffi-config.cmake")
 # Only the archive for C++ has it.
 include("${CMAKE_CURRENT_LIST_DIR}/lib/cmake/Kimberlite/KimberliteTargets.cmake" OPTIONAL)

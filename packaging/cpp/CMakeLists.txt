@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.14)
+cmake_minimum_required(VERSION 4.4)
 project(clinic CXX)
 find_package(Kimberlite 0.2 REQUIRED)
 

@@ -50,7 +50,7 @@ with_pkg_config() {
   {
     # cut-begin pkg-config
     export PKG_CONFIG_PATH="$prefix/lib/pkgconfig"
-    c++ -std=c++17 clinic.cpp -o clinic $(pkg-config --cflags --libs kimberlite-cpp) \
+    c++ -std=c++23 clinic.cpp -o clinic $(pkg-config --cflags --libs kimberlite-cpp) \
       -Wl,-rpath,"$(pkg-config --variable=libdir kimberlite-ffi)"
     # cut-end
   }
@@ -59,9 +59,9 @@ quietly with_pkg_config
 check_output ./clinic pkg-config
 
 # <windows.h> defines these two macros. Standard headers come first, because only Microsoft's bear them.
-grep -h '^#include <[a-z_]*>' "$prefix"/include/kimberlite/*.hpp | grep -v coroutine >macros.cpp
+grep -h '^#include <[a-z_]*>' "$prefix"/include/kimberlite/*.hpp >macros.cpp
 printf '#define min(a, b) 0\n#define max(a, b) 0\n#include <kimberlite/kimberlite.hpp>\n' >>macros.cpp
-quietly c++ -std=c++17 -fsyntax-only -I"$prefix/include" macros.cpp
+quietly c++ -std=c++23 -fsyntax-only -I"$prefix/include" macros.cpp
 
 with_conan() {
   export CONAN_HOME="$work/conan"

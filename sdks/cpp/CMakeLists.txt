@@ -1,7 +1,7 @@
 # The header-only library Kimberlite::Kimberlite. It uses the C library: that of a package in
 # CMAKE_PREFIX_PATH (packaging/cpp/README.md), or else one that cargo builds here, if this folder is
 # part of the repository, as with FetchContent.
-cmake_minimum_required(VERSION 3.14)
+cmake_minimum_required(VERSION 4.4)
 file(STRINGS "${CMAKE_CURRENT_LIST_DIR}/include/kimberlite/generated.hpp" version REGEX "version = ")
 string(REGEX MATCH "[0-9]+\\.[0-9]+\\.[0-9]+" version "${version}")
 project(Kimberlite VERSION ${version} LANGUAGES CXX)
@@ -32,7 +32,7 @@ endif()
 foreach(name Kimberlite Static)
   add_library(${name} INTERFACE)
   add_library(Kimberlite::${name} ALIAS ${name})
-  target_compile_features(${name} INTERFACE cxx_std_17)
+  target_compile_features(${name} INTERFACE cxx_std_23)
   target_include_directories(${name} INTERFACE
     "$<BUILD_INTERFACE:${CMAKE_CURRENT_LIST_DIR}/include>"
     "$<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>")

@@ -8,7 +8,7 @@ use crate::{files, native};
 /// Builds a program of one file against the library of this build; returns its path.
 pub fn build(root: &Path, source: &str, name: &str) -> Result<PathBuf, String> {
     let headers = format!("-I{}", root.join("sdks/cpp/include").display());
-    let more = ["-std=c++17", "-pthread", &headers];
+    let more = ["-std=c++23", "-pthread", &headers];
     native::compile(root, "c++", &[root.join(source)], name, &more)
 }
 
@@ -73,7 +73,7 @@ pub fn check_format(root: &Path) -> Result<(), String> {
         }
     }
     // The version is pinned, because each release formats differently.
-    run(command("clang-format-14", ["--dry-run", "--Werror"]).args(sources))
+    run(command("clang-format-22", ["--dry-run", "--Werror"]).args(sources))
 }
 
 /// Runs Doxygen and clang-tidy.

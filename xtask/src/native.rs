@@ -163,7 +163,7 @@ pub fn compile_c(
     name: &str,
     more: &[&str],
 ) -> Result<PathBuf, String> {
-    compile(root, &cc(), sources, name, &[&["-std=c11", "-D_GNU_SOURCE"], more].concat())
+    compile(root, &cc(), sources, name, &[&["-std=c23", "-D_GNU_SOURCE"], more].concat())
 }
 
 /// Compiles a program against the C library unless it is up to date, and returns its path.

@@ -92,8 +92,8 @@ list(TRANSFORM includes PREPEND -I)
 function(tidy file)
   get_filename_component(name "${file}" NAME_WE)
   add_custom_target(tidy_${name}
-    COMMAND clang-tidy-14 --quiet "--config-file=${PROJECT_SOURCE_DIR}/.clang-tidy" "${file}"
-      ${ARGN} -- -std=c++17 ${includes}
+    COMMAND clang-tidy-22 --quiet "--config-file=${PROJECT_SOURCE_DIR}/.clang-tidy" "${file}"
+      ${ARGN} -- -std=c++23 ${includes}
     WORKING_DIRECTORY "${CMAKE_CURRENT_SOURCE_DIR}")
   add_dependencies(lint tidy_${name})
 endfunction()

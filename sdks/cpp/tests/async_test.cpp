@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <coroutine>
 #include <cstdint>
 #include <cstdlib>
 #include <fstream>
@@ -238,7 +239,6 @@ TEST_F(AsyncTest, ListsStreamsAndTenants) {
   EXPECT_EQ(async.delete_tenant(8).wait().error().code(), ErrorCode::TenantNotFound);
 }
 
-#if KIMBERLITE_COROUTINES
 /// A detached coroutine, whose result is stored in a promise.
 struct Detached {
   struct promise_type {
@@ -268,7 +268,6 @@ TEST_F(AsyncTest, CoroutinesAwaitCalls) {
   append_and_count(async, stream, result);
   EXPECT_EQ(result.get_future().get(), "4STREAM_NOT_FOUND");
 }
-#endif
 
 /// Returns the resident memory of this process in kilobytes; 0 if the system does not provide it.
 long resident() {

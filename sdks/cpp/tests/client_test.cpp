@@ -294,14 +294,12 @@ TEST_F(ClientTest, InvalidMemoryIsNotRead) {
   EXPECT_EQ(kept.at(0), std::tuple(std::string(100, 'x'), true));
 }
 
-#if __cplusplus >= 202002L
 static_assert(std::input_iterator<kimberlite::Page::Iterator>);
 static_assert(std::sentinel_for<kimberlite::Page::Iterator, kimberlite::Page::Iterator>);
 static_assert(std::input_iterator<kimberlite::QueryResult::Iterator>);
 static_assert(std::input_iterator<kimberlite::Subscription::Iterator>);
 static_assert(
     std::sentinel_for<kimberlite::Subscription::Iterator, kimberlite::Subscription::Iterator>);
-#endif
 
 // A deadline reaches the library, also one that has already passed.
 TEST_F(ClientTest, DeadlinesEndCalls) {

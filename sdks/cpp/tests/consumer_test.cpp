@@ -4,17 +4,16 @@
 
 #include <algorithm>
 #include <chrono>
+#include <coroutine>
 #include <future>
 #include <numeric>
 #include <optional>
 #include <random>
+#include <ranges>
 #include <stdexcept>
 #include <string>
 #include <thread>
 #include <vector>
-#ifdef __cpp_lib_ranges
-#include <ranges>
-#endif
 
 #include <kimberlite/kimberlite.hpp>
 #include <kimberlite/testing.hpp>
@@ -134,16 +133,9 @@ TEST_F(ConsumerTest, ACountedLoopLosesNoEvent) {
   auto reader = client.reader("r");
   Offset next = 0;
   for (const Offset left : {3U, 1U}) {
-// Clang before 16 cannot compile the views of libstdc++.
-#if defined(__cpp_lib_ranges) && (!defined(__clang__) || __clang_major__ >= 16)
     for (const kimberlite::Event event : reader | std::views::take(2)) {
       EXPECT_EQ(event.offset, next++);
     }
-#else
-    for (auto event = reader.begin(); next + left < 5; ++event) {
-      EXPECT_EQ((*event).offset, next++);
-    }
-#endif
     reader.commit(reader.place());
     ASSERT_EQ(client.readers().at(0).lag_events, left);
   }
@@ -182,7 +174,6 @@ TEST_F(ConsumerTest, TheStateIsReportedInOrder) {
   EXPECT_EQ(async.next(live).get().value().first_offset(), 2U);
 }
 
-#if KIMBERLITE_COROUTINES
 /// A coroutine that its caller destroys.
 struct Owned {
   struct promise_type {
@@ -214,7 +205,6 @@ TEST_F(ConsumerTest, DestroyedCoroutinesLoseNothing) {
   kept.handle.destroy();
   EXPECT_EQ(count, 2U);
 }
-#endif
 
 /// Consumes in random ways until the reader is closed, and returns the offsets that it got.
 std::vector<Offset> consume(AsyncClient &async, kimberlite::NamedReader &reader,

@@ -119,14 +119,12 @@ TEST_F(OptionsTest, BracedOptionsCompile) {
   EXPECT_EQ(client.events(stream, {0, 1}).next().value().data(), "a");
   EXPECT_EQ(client.subscribe(stream, {}).place().offset, 0U);
   EXPECT_EQ(client.subscribe(stream, {2}).next().value().data(), "c");
-#if __cplusplus >= 202002L
   EXPECT_EQ(client.read(stream, {.from_offset = 2}).data(), "c");
   EXPECT_EQ(client.read(stream, {.max_events = 1, .backwards = true}).data(), "c");
   EXPECT_EQ(client.events(stream, {.max_events = 1}).next().value().data(), "a");
   EXPECT_EQ(client.subscribe(stream, {.from_offset = 2}).next().value().data(), "c");
   EXPECT_THROW(client.append(stream, {"d"}, {.idempotent = true}),
                kimberlite::InvalidArgumentError);
-#endif
 }
 
 // A cancelled or abandoned append happens once when it is retried, however far it got.

@@ -146,12 +146,10 @@ TEST_F(ValuesTest, ParametersOfManyTypes) {
                      "(SELECT value FROM json_each(?))",
                      {json({2, 3}).dump()}),
             2);
-#if __cplusplus >= 202002L && __cpp_lib_chrono >= 201907L
   using std::chrono::year;
   EXPECT_EQ(one<std::string>("SELECT ?", {year(2026) / 12 / 21}), "2026-12-21");
   EXPECT_THAT(refusal([&] { one<std::string>("SELECT ?", {year(2026) / 2 / 30}); }),
               HasSubstr("not a date"));
-#endif
 }
 
 // A float has the value's digits, or the read fails and names the column but not the value.

@@ -4,7 +4,7 @@
 #   tests/c/run.sh [PROFILE [MODE...]]
 #
 # PROFILE: Cargo's profile, by default dev. MODE:
-#   header    the header alone, as C99 and C++17, with every warning an error
+#   header    the header alone, as C99, C23, C++17 and C++23, with every warning an error
 #   symbols   the library exports what the header declares, and the tests call every bit of it
 #   plain     the tests as they are, and the example
 #   valgrind  under Valgrind: no error, nothing lost
@@ -82,7 +82,7 @@ compile() {
   [ -f "$output" ] && return
   # The warnings are a list of words.
   # shellcheck disable=SC2086
-  "$@" -std=c11 -g $warnings -I"$crate" -o "$output" \
+  "$@" -std=c23 -g $warnings -I"$crate" -o "$output" \
     -L"$built" -lkimberlite_ffi -lpthread -Wl,-rpath,"$built"
 }
 
@@ -128,18 +128,22 @@ run() {
   [ -f "$work/$name.ok" ]
 }
 
+# Other languages' tools read the header, so it must also be valid in older standards.
 header() {
   echo "--- header"
   printf '#include "kimberlite-ffi.h"\nint main(void) { return kmb_abi_version() == 0; }\n' >"$work/header.c"
-  for compiler in gcc clang g++ clang++; do
+  for compiler in gcc clang-22 g++ clang++-22; do
     command -v "$compiler" >/dev/null || continue
     case $compiler in
-      *++) language=c++ standard=c++17 ;;
-      *) language=c standard=c99 ;;
+      *++*) language=c++ standards="c++17 c++23" ;;
+      *) language=c standards="c99 c23" ;;
     esac
-    # shellcheck disable=SC2086
-    "$compiler" -x $language -std=$standard $warnings -I"$crate" -c "$work/header.c" -o "$work/header.o"
-    result ok "header: $standard with $compiler"
+    for standard in $standards; do
+      # shellcheck disable=SC2086
+      "$compiler" -x $language -std="$standard" $warnings -I"$crate" -c "$work/header.c" \
+        -o "$work/header.o"
+      result ok "header: $standard with $compiler"
+    done
   done
 }
 
@@ -235,8 +239,8 @@ under_valgrind() {
 }
 
 asan() {
-  clang=$(command -v clang || command -v clang-14 || true)
-  [ -n "$clang" ] || { result skip "asan: no clang"; return; }
+  clang=$(command -v clang-22 || true)
+  [ -n "$clang" ] || { result skip "asan: no clang-22"; return; }
   compile_tests abi-test-asan "$clang" -O1 -fsanitize=address,undefined -fno-sanitize-recover=all
   run asan "$work/abi-test-asan"
 }

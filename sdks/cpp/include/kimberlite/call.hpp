@@ -1,6 +1,7 @@
 #pragma once
 
 #include <chrono>
+#include <coroutine>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -15,13 +16,9 @@
 #if KIMBERLITE_EXCEPTIONS
 #include <future>
 #endif
-#if defined(__cpp_impl_coroutine) && __has_include(<coroutine>)
-#include <coroutine>
-/// Whether calls can be awaited.
+
+/// Always 1: calls can be awaited.
 #define KIMBERLITE_COROUTINES 1
-#else
-#define KIMBERLITE_COROUTINES 0
-#endif
 
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
@@ -92,7 +89,6 @@ class [[nodiscard]] Call {
   }
 #endif
 
-#if KIMBERLITE_COROUTINES
   /// For `co_await`: a copy in the coroutine's frame, so that a destroyed coroutine is not resumed.
   Call operator co_await() const noexcept { return Call(task_); }
   /// For `co_await`: whether the operation has completed.
@@ -108,7 +104,6 @@ class [[nodiscard]] Call {
   }
   /// For `co_await`: the value, or a Result in a program without exceptions.
   auto await_resume() { return internal::DefaultFailures::give(*std::move(awaiting_->outcome)); }
-#endif
 
  private:
   /// A callback, a future or a coroutine that waits for the result.

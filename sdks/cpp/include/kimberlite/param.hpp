@@ -94,7 +94,6 @@ class Param {
     }
   }
 
-#if __cplusplus >= 202002L && __cpp_lib_chrono >= 201907L
   /// A date, as text such as 2026-01-02.
   Param(std::chrono::year_month_day date)
       : Param(internal::iso(internal::parts_of(std::chrono::sys_days(date))).substr(0, 10)) {
@@ -102,7 +101,6 @@ class Param {
       problem_ = "is not a date in the years 0 to 9999";
     }
   }
-#endif
 
   /// An enum, as its number.
   template <typename Enum, std::enable_if_t<std::is_enum_v<Enum>, int> = 0>

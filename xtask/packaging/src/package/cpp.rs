@@ -40,7 +40,7 @@ pub fn test(root: &Path, unpacked: &Path, others: &[Target]) -> Result<(), Strin
     if !others.is_empty() {
         return others.iter().try_for_each(|target| test_device(root, unpacked, target));
     }
-    let conan = xtask::python::install(root, &["conan==2.35.0"])?;
+    let conan = xtask::python::install(root, &["conan==2.36.0"])?;
     run(cmd!("sh {root}/packaging/cpp/test.sh {unpacked}").env("PATH", path_with(&[conan])?))
 }
 
@@ -59,7 +59,7 @@ pub fn test_sources(root: &Path, project: &Path) -> Result<(), String> {
 fn test_device(root: &Path, unpacked: &Path, target: &Target) -> Result<(), String> {
     let library = cross::build(root, target, native::PROFILE, native::Artifact::AllInOne)?;
     let program = unpacked.join("infusion_pump");
-    let mut compiler = cmd!("aarch64-linux-gnu-g++ -std=c++17 -O1 -fno-exceptions -fno-rtti");
+    let mut compiler = cmd!("aarch64-linux-gnu-g++ -std=c++23 -O1 -fno-exceptions -fno-rtti");
     compiler.args(words!("{root}/examples/cpp/infusion_pump.cpp -I{unpacked}/include"));
     run(compiler.args(words!("-L{library} -lkimberlite_ffi -pthread -o {program}")))?;
     println!("--- {}", target.triple);

@@ -153,7 +153,7 @@ pub fn test_script(root: &Path, name: &str, unpacked: &Path) -> Result<(), Strin
 pub fn test_c(root: &Path, unpacked: &Path) -> Result<(), String> {
     test_script(root, "c", unpacked)?;
     let (cc, program) = (native::cc(), unpacked.join("quickstart"));
-    let mut compiler = cmd!("{cc} -std=c11 -D_POSIX_C_SOURCE=200809L {unpacked}/quickstart.c");
+    let mut compiler = cmd!("{cc} -std=c23 -D_POSIX_C_SOURCE=200809L {unpacked}/quickstart.c");
     compiler.args(words!("-I{unpacked}/include -L{unpacked}/lib -lkimberlite_ffi -lpthread"));
     run(compiler.args(words!("-o {program} -Wl,-rpath,{unpacked}/lib")))?;
     run(Command::new(&program).arg("memory:"))
