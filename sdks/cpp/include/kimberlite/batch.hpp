@@ -33,9 +33,8 @@ inline constexpr bool is_event =
 
 /// An element of a list in which events with and without attributes are mixed.
 struct ListedEvent {
-  template <typename Bytes,
-            std::enable_if_t<
-                std::is_convertible_v<const Bytes &, ByteView> && !has_attributes<Bytes>, int> = 0>
+  template <typename Bytes>
+    requires(std::is_convertible_v<const Bytes &, ByteView> && !has_attributes<Bytes>)
   ListedEvent(const Bytes &bytes) : data(bytes) {}
   ListedEvent(const NewEvent &event) noexcept : data(event.data), created(&event) {}
   ListedEvent(const Event &event) noexcept : data(event.data), read(&event) {}
@@ -71,8 +70,8 @@ class Batch {
   }
 
   /// Creates a batch from a container of events, or from a Page.
-  template <typename Events, typename = std::enable_if_t<internal::is_event<
-                                 decltype(*std::begin(std::declval<const Events &>()))>>>
+  template <typename Events>
+    requires internal::is_event<decltype(*std::begin(std::declval<const Events &>()))>
   Batch(const Events &events) {
     add_all(events);
   }
@@ -84,7 +83,8 @@ class Batch {
   }
 
   /// Copies a NewEvent, or an Event that was read, with its attributes to the end of the batch.
-  template <typename Attributed, std::enable_if_t<internal::has_attributes<Attributed>, int> = 0>
+  template <typename Attributed>
+    requires internal::has_attributes<Attributed>
   void add(const Attributed &event) {
     unpack();
     add_attributes(event);

@@ -16,20 +16,15 @@ inline namespace KIMBERLITE_MODE {
 
 namespace internal {
 
+template <typename T>
+concept is_text = std::is_convertible_v<const T &, std::string_view>;
+
 /// Whether a type is a contiguous sequence of bytes, such as std::vector<std::byte>.
-template <typename T, typename = void>
-struct IsBytes : std::false_type {};
-
 template <typename T>
-struct IsBytes<T, std::void_t<decltype(std::data(std::declval<const T &>())),
-                              decltype(std::size(std::declval<const T &>()))>>
-    : std::bool_constant<sizeof(*std::data(std::declval<const T &>())) == 1> {};
-
-template <typename T>
-inline constexpr bool is_text = std::is_convertible_v<const T &, std::string_view>;
-
-template <typename T>
-inline constexpr bool is_bytes = !is_text<T> && IsBytes<T>::value;
+concept is_bytes = !is_text<T> && requires(const T &bytes) {
+  std::size(bytes);
+  requires sizeof(*std::data(bytes)) == 1;
+};
 
 }  // namespace internal
 
@@ -48,14 +43,14 @@ class ByteView {
   ByteView(std::nullptr_t) = delete;
 
   /// Creates a view of the bytes of a text.
-  template <typename Text, std::enable_if_t<internal::is_text<Text>, int> = 0>
+  template <internal::is_text Text>
   ByteView(const Text &text) noexcept : ByteView(std::string_view(text)) {}
 
   /// Creates a view of the bytes of a text.
   ByteView(std::string_view text) noexcept : ByteView(text.data(), text.size()) {}
 
   /// Creates a view of the bytes of a container, an array or a span.
-  template <typename Bytes, std::enable_if_t<internal::is_bytes<Bytes>, int> = 0>
+  template <internal::is_bytes Bytes>
   ByteView(const Bytes &bytes) noexcept : ByteView(std::data(bytes), std::size(bytes)) {}
 
   /// The address of the bytes.
@@ -82,9 +77,6 @@ class ByteView {
   friend bool operator==(ByteView left, ByteView right) noexcept {
     return left.text() == right.text();
   }
-
-  /// Whether any byte differs.
-  friend bool operator!=(ByteView left, ByteView right) noexcept { return !(left == right); }
 
   /// Prints them as text.
   friend std::ostream &operator<<(std::ostream &out, ByteView bytes) { return out << bytes.text(); }

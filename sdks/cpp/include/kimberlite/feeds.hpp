@@ -122,10 +122,6 @@ class Feed {
     friend bool operator==(const Iterator &left, const Iterator &right) noexcept {
       return left.observe() == right.observe();
     }
-    /// Whether one is not at the end.
-    friend bool operator!=(const Iterator &left, const Iterator &right) noexcept {
-      return !(left == right);
-    }
 
    private:
     using Held = internal::HeldItem<Batch>;

@@ -34,8 +34,8 @@ class OneOf {
   OneOf(std::initializer_list<T> values) : values_(values) {}
 
   /// Lets the values of a container pass.
-  template <typename Values, typename = std::enable_if_t<std::is_constructible_v<
-                                 T, decltype(*std::begin(std::declval<const Values &>()))>>>
+  template <typename Values>
+    requires std::is_constructible_v<T, decltype(*std::begin(std::declval<const Values &>()))>
   OneOf(const Values &values) : values_(std::in_place, std::begin(values), std::end(values)) {}
 
   /// The values; nothing for any.

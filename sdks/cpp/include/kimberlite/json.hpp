@@ -9,7 +9,6 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <type_traits>
 #include <utility>
 
 #include "page.hpp"
@@ -22,11 +21,12 @@ inline namespace KIMBERLITE_MODE {
 namespace internal {
 
 /// Whether a type is nlohmann::json, or another instance of its template.
-template <typename Json, typename = void>
-struct IsJson : std::false_type {};
 template <typename Json>
-struct IsJson<Json, std::void_t<typename Json::object_t, typename Json::array_t,
-                                typename Json::number_integer_t>> : std::true_type {};
+concept is_json = requires {
+  typename Json::object_t;
+  typename Json::array_t;
+  typename Json::number_integer_t;
+};
 
 /// The library's own conversion would silently round a fraction and wrap a negative number.
 template <typename Json>
@@ -41,7 +41,7 @@ std::uint64_t exact_number(const Json &json, const char *name) {
 
 /// Converts a value to nlohmann::json: `nlohmann::json json = row["id"]`. Bytes become text, so
 /// `dump()` fails if they are not UTF-8.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void to_json(Json &json, const Value &value) {
   switch (value.type()) {
     case ValueType::Int64: json = value.as<std::int64_t>(); break;
@@ -59,7 +59,7 @@ void to_json(Json &json, const Value &value) {
 
 /// Converts a row to an object of nlohmann::json with a member for each column, whose names must be
 /// unique; a QueryResult becomes an array of these.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void to_json(Json &json, const Row &row) {
   // This fills a separate object, because a partially constructed one would leak if an error is
   // thrown.
@@ -74,7 +74,7 @@ void to_json(Json &json, const Row &row) {
 
 /// Converts an event to an object of nlohmann::json, with the attributes and the origin that it
 /// has; a Page becomes an array of these. Metadata remains text, like the data.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void to_json(Json &json, const Event &event) {
   json = Json{{"offset", event.offset},
               {"timestamp", internal::iso(internal::parts_of(event.timestamp))},
@@ -98,26 +98,26 @@ void to_json(Json &json, const Event &event) {
 }
 
 /// Converts a StreamId to nlohmann::json.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void to_json(Json &json, const StreamId &id) {
   json = id.value;
 }
 
 /// Reads a StreamId from nlohmann::json.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void from_json(const Json &json, StreamId &id) {
   id = {internal::exact_number(json, "a stream id")};
 }
 
 /// Converts a Place to nlohmann::json.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void to_json(Json &json, const Place &place) {
   json = Json{
       {"position", place.position}, {"stream_id", place.stream_id.value}, {"offset", place.offset}};
 }
 
 /// Reads a Place from nlohmann::json.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void from_json(const Json &json, Place &place) {
   place = {internal::exact_number(json.at("position"), "position"),
            StreamId{internal::exact_number(json.at("stream_id"), "stream_id")},
@@ -125,13 +125,13 @@ void from_json(const Json &json, Place &place) {
 }
 
 /// Converts an AppendKey to nlohmann::json.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void to_json(Json &json, const AppendKey &key) {
   json = Json{{"producer_id", key.producer_id}, {"sequence", key.sequence}};
 }
 
 /// Reads an AppendKey from nlohmann::json.
-template <typename Json, std::enable_if_t<internal::IsJson<Json>::value, int> = 0>
+template <internal::is_json Json>
 void from_json(const Json &json, AppendKey &key) {
   key = {internal::exact_number(json.at("producer_id"), "producer_id"),
          internal::exact_number(json.at("sequence"), "sequence")};

@@ -81,8 +81,6 @@ class Page {
     friend bool operator==(Iterator left, Iterator right) noexcept {
       return left.index_ == right.index_;
     }
-    /// Whether they are at different positions.
-    friend bool operator!=(Iterator left, Iterator right) noexcept { return !(left == right); }
 
    private:
     const Page *page_ = nullptr;

@@ -33,9 +33,8 @@ class Param {
   Param(std::nullptr_t) noexcept { param_.type = KMB_PARAM_NULL; }
 
   /// An integer. SQL has signed 64-bit integers, so the call refuses a larger one.
-  template <
-      typename Integer,
-      std::enable_if_t<std::is_integral_v<Integer> && !std::is_same_v<Integer, bool>, int> = 0>
+  template <typename Integer>
+    requires(std::is_integral_v<Integer> && !std::is_same_v<Integer, bool>)
   Param(Integer value) noexcept {
     if (!fits(value)) {
       problem_ = "is above 2^63 - 1, the largest SQL integer; pass it as text";
@@ -45,7 +44,8 @@ class Param {
   }
 
   /// A boolean; in SQL it is 0 or 1.
-  template <typename Bool, std::enable_if_t<std::is_same_v<Bool, bool>, int> = 0>
+  template <typename Bool>
+    requires std::is_same_v<Bool, bool>
   Param(Bool value) noexcept {
     param_.type = KMB_PARAM_BOOL;
     param_.value.boolean = value;
@@ -64,7 +64,7 @@ class Param {
   Param(StreamId id) noexcept : Param(id.value) {}
 
   /// Text, which must be UTF-8; a null pointer means NULL.
-  template <typename Text, std::enable_if_t<internal::is_text<Text>, int> = 0>
+  template <internal::is_text Text>
   Param(const Text &text) noexcept {
     if constexpr (std::is_pointer_v<Text>) {
       if (text == nullptr) {
@@ -80,7 +80,7 @@ class Param {
   }
 
   /// Bytes.
-  template <typename Bytes, std::enable_if_t<internal::is_bytes<Bytes>, int> = 0>
+  template <internal::is_bytes Bytes>
   Param(const Bytes &bytes) noexcept {
     set(KMB_PARAM_BYTES, bytes);
   }
@@ -103,7 +103,8 @@ class Param {
   }
 
   /// An enum, as its number.
-  template <typename Enum, std::enable_if_t<std::is_enum_v<Enum>, int> = 0>
+  template <typename Enum>
+    requires std::is_enum_v<Enum>
   Param(Enum value) noexcept : Param(static_cast<std::underlying_type_t<Enum>>(value)) {}
 
   /// A value that may be missing.

@@ -264,7 +264,8 @@ class Row {
     return {name, length};
   }
   /// Returns the value of a column, given its index, starting at 0.
-  template <typename Integer, std::enable_if_t<std::is_integral_v<Integer>, int> = 0>
+  template <typename Integer>
+    requires std::is_integral_v<Integer>
   Value operator[](Integer column) const noexcept {
     return {result_, row_, static_cast<std::size_t>(column)};
   }
@@ -325,10 +326,8 @@ Field(const char *, Member Struct::*) -> Field<Struct, Member>;
 
 namespace internal {
 
-template <typename T, typename = void>
-struct HasColumns : std::false_type {};
 template <typename T>
-struct HasColumns<T, std::void_t<decltype(T::columns)>> : std::true_type {};
+concept has_columns = requires { T::columns; };
 
 /// Assigns a value to a member; keeps the first error.
 template <typename T>
@@ -354,12 +353,12 @@ void fill_tuple(T &row, const Row &from, std::optional<Error> &error,
 template <typename First, typename... More>
 struct Typed {
   using type = std::conditional_t<sizeof...(More) == 0, First, std::tuple<First, More...>>;
-  static constexpr bool by_name = HasColumns<First>::value;
+  static constexpr bool by_name = has_columns<First>;
 
   static Result<type> of(const Row &row) {
     type made{};
     std::optional<Error> error;
-    if constexpr (HasColumns<First>::value) {
+    if constexpr (has_columns<First>) {
       std::apply(
           [&](const auto &...fields) {
             (fill(made.*fields.member, row[fields.name], error) && ...);
@@ -418,8 +417,6 @@ class QueryResult {
     friend bool operator==(Iterator left, Iterator right) noexcept {
       return left.row_ == right.row_;
     }
-    /// Whether they are at different positions.
-    friend bool operator!=(Iterator left, Iterator right) noexcept { return !(left == right); }
 
    private:
     const KmbQueryResult *result_ = nullptr;

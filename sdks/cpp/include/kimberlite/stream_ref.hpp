@@ -21,7 +21,8 @@ class StreamRef {
   StreamRef() = default;
 
   /// Selects a stream by its id.
-  template <typename Id, std::enable_if_t<std::is_convertible_v<Id, StreamId>, int> = 0>
+  template <typename Id>
+    requires std::is_convertible_v<Id, StreamId>
   StreamRef(Id &&stream) : id_(to_id(std::forward<Id>(stream))) {}
 
   /// Selects a stream by its number in braces, such as `{7}`.
@@ -29,9 +30,9 @@ class StreamRef {
       : id_{number.size() == 1 ? *number.begin() : 0} {}
 
   /// Selects a stream by its name.
-  template <typename Name, std::enable_if_t<std::is_convertible_v<const Name &, std::string_view> &&
-                                                !std::is_convertible_v<const Name &, StreamId>,
-                                            int> = 0>
+  template <typename Name>
+    requires(std::is_convertible_v<const Name &, std::string_view> &&
+             !std::is_convertible_v<const Name &, StreamId>)
   StreamRef(const Name &stream) : name_(std::string_view(stream)) {}
 
   /// The id; 0 if there is a name.

@@ -29,10 +29,6 @@ struct StreamId {
   friend constexpr bool operator==(StreamId left, StreamId right) noexcept {
     return left.value == right.value;
   }
-  /// Whether they identify different streams.
-  friend constexpr bool operator!=(StreamId left, StreamId right) noexcept {
-    return !(left == right);
-  }
   /// Prints the number.
   friend std::ostream &operator<<(std::ostream &out, StreamId id) { return out << id.value; }
   /// The order of creation.
@@ -64,10 +60,6 @@ struct Place {
   friend constexpr bool operator==(const Place &left, const Place &right) noexcept {
     return left.position == right.position && left.stream_id == right.stream_id &&
            left.offset == right.offset;
-  }
-  /// Whether they differ.
-  friend constexpr bool operator!=(const Place &left, const Place &right) noexcept {
-    return !(left == right);
   }
   /// The order of the events.
   friend constexpr bool operator<(const Place &left, const Place &right) noexcept {
@@ -105,8 +97,6 @@ struct Hash {
   friend bool operator==(const Hash &left, const Hash &right) noexcept {
     return left.bytes == right.bytes;
   }
-  /// Whether they differ.
-  friend bool operator!=(const Hash &left, const Hash &right) noexcept { return !(left == right); }
 };
 
 /// The options of every call.
