@@ -10,11 +10,15 @@
 
 using namespace std::chrono_literals;
 
+namespace {
+
 /// Prints an error, and returns the exit code for it.
 int failed(const kimberlite::Error &error) {
   std::fprintf(stderr, "%s\n", error.what());
   return 1;
 }
+
+}  // namespace
 
 int main(int argc, char **argv) {
   kimberlite::Options options;

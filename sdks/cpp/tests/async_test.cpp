@@ -187,7 +187,7 @@ TEST_F(AsyncTest, ThreadsShareAClient) {
           client.query("SELECT MAX(id) FROM events").as<int>();
         }
         ADD_FAILURE() << "an event is missing";
-      } catch (const kimberlite::ClosedError &) {
+      } catch (const kimberlite::ClosedError &) {  // NOLINT(bugprone-empty-catch)
         // The test waits for this.
       }
     });

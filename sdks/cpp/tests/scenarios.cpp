@@ -310,6 +310,6 @@ int main() {
       response["error"] = scenario::row(e.name(), e.detail(), e.retryable(), e.reason(),
                                         e.stream_id().value_or(kimberlite::StreamId{}).value);
     }
-    std::cout << response << std::endl;
+    std::cout << response << '\n' << std::flush;
   }
 }

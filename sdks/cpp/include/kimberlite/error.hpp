@@ -236,6 +236,7 @@ struct Throws {
 
   /// Converts a result for the caller.
   template <typename T>
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): only Result<void> has nothing to move.
   static T give(Result<T> result) {
     return std::move(result).value();
   }

@@ -81,6 +81,7 @@ class RecordReader {
 
   std::string_view data() noexcept {
     const auto length = static_cast<std::size_t>(number());
+    // NOLINTNEXTLINE(bugprone-suspicious-stringview-data-usage): the length is passed too.
     const std::string_view value(rest_.data(), length);
     rest_.remove_prefix(length);
     return value;

@@ -75,7 +75,7 @@ inline KmbAppendOptions raw_write(const WriteOptions &options, const PackedBatch
 
 template <typename T, typename Send>
 Result<T> pass_append(StreamArgument stream, const Batch &events, const WriteOptions &options,
-                      Send send) {
+                      const Send &send) {
   const Result<PackedBatch> packed = PackedBatch::of(events);
   if (!packed) {
     return packed.error();
@@ -93,7 +93,7 @@ Result<T> pass_append(StreamArgument stream, const Batch &events, const WriteOpt
 template <typename T, typename Send>
 Result<T> pass_transaction(const std::vector<StreamAppend> &appends,
                            const std::vector<Unchanged> &unchanged, const WriteOptions &options,
-                           Send send) {
+                           const Send &send) {
   const Result<PackedTransaction> transaction = PackedTransaction::of(appends, unchanged);
   if (!transaction) {
     return transaction.error();
@@ -109,7 +109,7 @@ Result<T> pass_transaction(const std::vector<StreamAppend> &appends,
 
 template <typename T, typename Send>
 Result<T> pass_read(StreamArgument stream, const PageOptions &options, std::uint64_t default_events,
-                    Send send) {
+                    const Send &send) {
   Result<PackedFilter> filter = PackedFilter::of(options.filter);
   if (!filter) {
     return filter.error();
@@ -126,7 +126,7 @@ Result<T> pass_read(StreamArgument stream, const PageOptions &options, std::uint
 }
 
 template <typename T, typename Send>
-Result<T> pass_subscribe(StreamArgument stream, const SubscribeOptions &options, Send send) {
+Result<T> pass_subscribe(StreamArgument stream, const SubscribeOptions &options, const Send &send) {
   Result<PackedFilter> filter = PackedFilter::of(options.filter);
   if (!filter) {
     return filter.error();
@@ -143,7 +143,7 @@ Result<T> pass_subscribe(StreamArgument stream, const SubscribeOptions &options,
 
 template <typename T, typename Send>
 Result<T> pass_follow(std::optional<std::string_view> name, const FollowOptions &options,
-                      Send send) {
+                      const Send &send) {
   Result<PackedFilter> filter = PackedFilter::of(options);
   if (!filter) {
     return filter.error();

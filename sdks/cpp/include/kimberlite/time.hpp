@@ -87,7 +87,7 @@ inline std::string iso(Parts time) {
 /// Converts one cell, in the form of KmbCells. Returns nothing if it is not a time.
 inline std::optional<Parts> cell_time(std::uint8_t type, std::uint64_t value, std::string_view heap,
                                       std::string_view column) {
-  const auto *bytes = static_cast<const std::uint8_t *>(static_cast<const void *>(heap.data()));
+  const auto *bytes = reinterpret_cast<const std::uint8_t *>(heap.data());
   std::int64_t time[2] = {};
   const KmbError error = kmb_cells_to_times(&type, &value, 1, 1, bytes, heap.size(), 0,
                                             column.data(), column.size(), time, nullptr);
