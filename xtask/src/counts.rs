@@ -38,6 +38,7 @@ impl Counts {
             [_, "tests", "passed", failed, "tests", "failed", "out", "of", total] => {
                 of_total(number(total)?, number(failed)?, 0)
             }
+            ["100%", "tests", "passed", "out", "of", total] => of_total(number(total)?, 0, 0),
             _ => Some(Counts {
                 passed: before("passed")?,
                 failed: before("failed").unwrap_or(0),
@@ -79,6 +80,7 @@ mod tests {
                 1,
             ),
             ("78% tests passed, 2 tests failed out of 9", 0),
+            ("100% tests passed out of 4\n60% tests passed, 2 tests failed out of 5", 0),
             ("All checks passed!\ngo: 7 passed, 2 failed", 0),
         ] {
             let mut sum = Counts::default();
