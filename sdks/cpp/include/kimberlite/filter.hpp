@@ -22,6 +22,12 @@
 namespace kimberlite {
 inline namespace KIMBERLITE_MODE {
 
+// When optimizing, GCC 16 wrongly reports that ~OneOf reads the vector of an empty optional.
+#if defined(__GNUC__) && !defined(__clang__)
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
+#endif
+
 /// The values that a filter lets pass: a list or a container of them, or any. Calls refuse an empty
 /// list, also `{}`, so that one which happens to be empty does not show everything.
 template <typename T>
@@ -46,6 +52,10 @@ class OneOf {
 
   std::optional<std::vector<T>> values_;
 };
+
+#if defined(__GNUC__) && !defined(__clang__)
+#pragma GCC diagnostic pop
+#endif
 
 /// Which events of a stream are wanted: those with one of the types and one of the subjects.
 struct Filter {
