@@ -151,9 +151,9 @@ class [[nodiscard]] Result {
   explicit operator bool() const noexcept { return has_value(); }
 
   /// The value.
-  T &operator*() &noexcept { return *found(); }
+  T &operator*() & noexcept { return *found(); }
   /// The value.
-  const T &operator*() const &noexcept { return *found(); }
+  const T &operator*() const & noexcept { return *found(); }
   /// The value, moved out of the result.
   T operator*() && { return std::move(*found()); }
   /// The value's members.
@@ -236,6 +236,7 @@ struct Throws {
 
   /// Converts a result for the caller.
   template <typename T>
+  // NOLINTNEXTLINE(performance-unnecessary-value-param): only Result<void> has nothing to move.
   static T give(Result<T> result) {
     return std::move(result).value();
   }

@@ -33,9 +33,8 @@ class Param {
   Param(std::nullptr_t) noexcept { param_.type = KMB_PARAM_NULL; }
 
   /// An integer. SQL has signed 64-bit integers, so the call refuses a larger one.
-  template <
-      typename Integer,
-      std::enable_if_t<std::is_integral_v<Integer> && !std::is_same_v<Integer, bool>, int> = 0>
+  template <typename Integer>
+    requires(std::is_integral_v<Integer> && !std::is_same_v<Integer, bool>)
   Param(Integer value) noexcept {
     if (!fits(value)) {
       problem_ = "is above 2^63 - 1, the largest SQL integer; pass it as text";
@@ -45,7 +44,8 @@ class Param {
   }
 
   /// A boolean; in SQL it is 0 or 1.
-  template <typename Bool, std::enable_if_t<std::is_same_v<Bool, bool>, int> = 0>
+  template <typename Bool>
+    requires std::is_same_v<Bool, bool>
   Param(Bool value) noexcept {
     param_.type = KMB_PARAM_BOOL;
     param_.value.boolean = value;
@@ -64,7 +64,7 @@ class Param {
   Param(StreamId id) noexcept : Param(id.value) {}
 
   /// Text, which must be UTF-8; a null pointer means NULL.
-  template <typename Text, std::enable_if_t<internal::is_text<Text>, int> = 0>
+  template <internal::is_text Text>
   Param(const Text &text) noexcept {
     if constexpr (std::is_pointer_v<Text>) {
       if (text == nullptr) {
@@ -80,7 +80,7 @@ class Param {
   }
 
   /// Bytes.
-  template <typename Bytes, std::enable_if_t<internal::is_bytes<Bytes>, int> = 0>
+  template <internal::is_bytes Bytes>
   Param(const Bytes &bytes) noexcept {
     set(KMB_PARAM_BYTES, bytes);
   }
@@ -94,7 +94,6 @@ class Param {
     }
   }
 
-#if __cplusplus >= 202002L && __cpp_lib_chrono >= 201907L
   /// A date, as text such as 2026-01-02.
   Param(std::chrono::year_month_day date)
       : Param(internal::iso(internal::parts_of(std::chrono::sys_days(date))).substr(0, 10)) {
@@ -102,10 +101,10 @@ class Param {
       problem_ = "is not a date in the years 0 to 9999";
     }
   }
-#endif
 
   /// An enum, as its number.
-  template <typename Enum, std::enable_if_t<std::is_enum_v<Enum>, int> = 0>
+  template <typename Enum>
+    requires std::is_enum_v<Enum>
   Param(Enum value) noexcept : Param(static_cast<std::underlying_type_t<Enum>>(value)) {}
 
   /// A value that may be missing.
