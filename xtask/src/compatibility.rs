@@ -90,7 +90,7 @@ fn shapes(root: &Path, language: &str) -> Result<(), String> {
         "go" => run(go::plain(&root.join("sdks/go"), words!("run {folder}/shapes.go"))),
         "cpp" => {
             let headers = format!("-I{}/sdks/cpp/include", root.display());
-            let (source, flags) = (folder.join("shapes.cpp"), ["-std=c++20", "-pthread", &headers]);
+            let (source, flags) = (folder.join("shapes.cpp"), ["-std=c++23", "-pthread", &headers]);
             run(Command::new(native::compile(root, "c++", &[source], "shapes", &flags)?))
         }
         "java" => match java::at_least(21) {
@@ -148,7 +148,8 @@ fn cpp(tree: &Tree<'_>) -> Result<(), String> {
     let headers = format!("-I{}/sdks/cpp/include", tree.root.display());
     let compile = |source: &PathBuf, own: &[&str]| {
         let name = format!("released-cpp-{}", source.file_stem().unwrap_or_default().display());
-        let flags = [&["-std=c++17", "-O0", "-g0", "-pthread", &headers], own].concat();
+        // The newer standard is the changelog's upgrade step for C++.
+        let flags = [&["-std=c++23", "-O0", "-g0", "-pthread", &headers], own].concat();
         native::compile(tree.root, "c++", std::slice::from_ref(source), &name, &flags)
     };
     let (devices, others): (Vec<_>, Vec<_>) = (tree.examples("cpp", ".cpp")?.into_iter())

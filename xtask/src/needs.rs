@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::path::Path;
 
 use crate::process::{cmd, command, exists, quiet, run};
-use crate::{cross, csharp, go, native, typescript, wasm};
+use crate::{cross, csharp, go, native, wasm};
 
 /// Something that must be installed.
 pub struct Need {
@@ -44,11 +44,19 @@ pub fn advice<'a>(needs: impl IntoIterator<Item = &'a Need>) -> Option<String> {
 }
 
 pub const C: Toolchain = &[
-    need("a C compiler", "gcc", || exists(&native::cc())),
+    need("a C23 compiler, such as GCC 16", "gcc", || accepts(&native::cc(), "c", "c23")),
     need("the C library's headers", "libc6-dev", || has_header("stdio.h")),
 ];
 
-pub const CPP: Toolchain = &[need("a C++ compiler", "g++", || exists("g++") && exists("c++"))];
+pub const CPP: Toolchain = &[need("a C++23 compiler, such as GCC 16", "g++", || {
+    exists("g++") && accepts("c++", "c++", "c++23")
+})];
+
+pub const CMAKE: Toolchain = &[
+    need("CMake 4.4 or newer", "", || has_version("cmake", [4, 4]))
+        .enabled_by("see https://cmake.org/download"),
+    need("make and pkg-config", "make pkg-config", || exists("make") && exists("pkg-config")),
+];
 
 pub const PYTHON: Toolchain = &[
     need("Python 3.9 or newer", "python3", || exists("python3") || exists("python")),
@@ -58,15 +66,18 @@ pub const PYTHON: Toolchain = &[
     }),
 ];
 
-pub const GO: Toolchain = &[need("Go 1.27 or newer", "", go::is_ready)
-    .enabled_by("see https://go.dev/dl")];
+pub const GO: Toolchain =
+    &[need("Go 1.27 or newer", "", go::is_ready).enabled_by("see https://go.dev/dl")];
 
 pub const NODE: Toolchain =
-    &[need("Node 26 or newer, with npm", "", typescript::is_ready).enabled_by("see https://nodejs.org/en/download")];
+    &[need("Node 26 or newer, with npm", "", || exists("npm") && has_version("node", [26, 0]))
+        .enabled_by("see https://nodejs.org/en/download")];
 
 pub const JAVA: Toolchain = &[
-    need("a JDK of Java 17 or newer", "default-jdk-headless", || exists("javac")),
-    need("Maven", "maven", || exists("mvn")),
+    need("a JDK of Java 25 or newer", "", || has_version("javac", [25, 0]))
+        .enabled_by("see https://adoptium.net/installation"),
+    need("Maven 3.10 or newer", "", || has_version("mvn", [3, 10]))
+        .enabled_by("see https://maven.apache.org/install.html"),
 ];
 
 pub const DOTNET: Toolchain =
@@ -85,6 +96,26 @@ pub const RELEASE: Toolchain = &[
     need("curl", "curl", || exists("curl")),
     need("GnuPG", "gpg gpg-agent", || exists("gpg") && exists("gpg-agent")),
 ];
+
+/// Whether a compiler knows this standard of its language.
+fn accepts(compiler: &str, language: &str, standard: &str) -> bool {
+    quiet(cmd!("{compiler} -std={standard} -E -x {language} -")).is_ok()
+}
+
+/// Whether `program --version` prints this major and minor version, or a later one.
+pub fn has_version(program: &str, oldest: [u32; 2]) -> bool {
+    let printed = quiet(cmd!("{program} --version")).unwrap_or_default();
+    first_version(&printed).is_some_and(|version| version >= oldest)
+}
+
+/// The major and minor number of the first word that is a version, such as `v26.1.0` or `25`.
+fn first_version(text: &str) -> Option<[u32; 2]> {
+    text.split_whitespace().find_map(|word| {
+        let mut numbers = word.trim_start_matches('v').split(['.', '-']).map(str::parse);
+        let major = numbers.next()?.ok()?;
+        Some([major, numbers.next().and_then(Result::ok).unwrap_or(0)])
+    })
+}
 
 /// Whether a compiler finds this header.
 pub fn has_header(name: &str) -> bool {
@@ -126,4 +157,20 @@ pub fn install(root: &Path, needs: impl IntoIterator<Item = &'static Need>) -> R
         }
     }
     advice(missing).map_or(Ok(()), |advice| Err(format!("this command {advice}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each tool's version is found and compared as numbers, so that 3.10 follows 3.9.
+    #[test]
+    fn reads_the_versions_of_tools() {
+        assert_eq!(first_version("Apache Maven 3.10.3 (4234abd)\nJava version: 25"), Some([3, 10]));
+        assert_eq!(first_version("cmake version 4.4.4"), Some([4, 4]));
+        assert_eq!(first_version("v26.15.1"), Some([26, 15]));
+        assert_eq!(first_version("javac 26-ea"), Some([26, 0]));
+        assert_eq!(first_version("command not found"), None);
+        assert!(!has_version("a-program-that-is-missing", [0, 0]));
+    }
 }

@@ -9,9 +9,6 @@ use crate::once::once;
 use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
 use crate::{files, stamp};
 
-/// The oldest supported major version of Node.
-const NODE_VERSION: u32 = 26;
-
 pub(crate) fn package(root: &Path) -> PathBuf {
     root.join("sdks/typescript")
 }
@@ -150,15 +147,6 @@ fn run_examples(root: &Path) -> Result<(), String> {
         quiet(example(root, &name).current_dir(&folder))?;
     }
     Ok(())
-}
-
-/// Whether the installed Node is one that the package claims.
-pub fn is_ready() -> bool {
-    exists("npm")
-        && quiet(cmd!("node --version")).is_ok_and(|version| {
-            let major = version.trim_start_matches('v').split('.').next().unwrap_or_default();
-            major.parse::<u32>().is_ok_and(|major| major >= NODE_VERSION)
-        })
 }
 
 /// Checks the formatting of every package that uses the SDK's Prettier.

@@ -12,7 +12,7 @@ const NATS: &str = "github.com/nats-io/nats-server/v2@v2.15.2";
 /// Installs what is missing and builds the program that measures; returns its path.
 pub fn build(root: &Path) -> Result<PathBuf, String> {
     if !exists("go") {
-        return Err("the peers are measured by a Go program: install Go 1.26 or newer".into());
+        return Err("the peers are measured by a Go program: install Go 1.27 or newer".into());
     }
     let has_postgres = exists("initdb") || Path::new("/usr/lib/postgresql").is_dir();
     if !(has_postgres && exists("etcd")) {

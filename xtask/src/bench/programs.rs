@@ -136,19 +136,19 @@ impl Installer<'_> {
         let archive = self.package(&name)?;
         run(cmd!("tar -xzf {archive} --strip-components=1 -C {project}"))?;
         let library = project.join("lib").join(&here.library);
-        let c11 = || cmd!("{cc} -std=c11 -D_POSIX_C_SOURCE=200809L -O2 -I {project}/include");
-        let mut compiler = cmd!("c++ -std=c++17 -O2 -pthread -I {project}/include");
+        let c23 = || cmd!("{cc} -std=c23 -D_POSIX_C_SOURCE=200809L -O2 -I {project}/include");
+        let mut compiler = cmd!("c++ -std=c++23 -O2 -pthread -I {project}/include");
         if sdk == Sdk::C {
-            compiler = c11();
+            compiler = c23();
             compiler.arg("-pthread");
-            run(c11().args(words!("{root}/benches/cold_start.c -o {project}/cold_start -ldl")))?;
+            run(c23().args(words!("{root}/benches/cold_start.c -o {project}/cold_start -ldl")))?;
             let program = line(cmd!("{project}/cold_start {library}"));
             let Certificate { certificate_file, key_file } = Certificate::create(project)?;
             self.bench.args(words!("--cold-start {program} --tls {certificate_file} {key_file}"));
         }
         compiler.args(words!("{root}/benches/sdk.{language} -o {project}/sdk"));
         run(compiler.args(words!("-L {project}/lib -Wl,-rpath,{project}/lib -lkimberlite_ffi")))?;
-        run(c11().args(words!("{root}/benches/empty.c -o {project}/empty")))?;
+        run(c23().args(words!("{root}/benches/empty.c -o {project}/empty")))?;
         let compiler = compiler.get_program().to_string_lossy().into_owned();
         Ok(Installed {
             program: line(cmd!("{project}/sdk")),
@@ -229,7 +229,7 @@ impl Installer<'_> {
         // The alias lets TypeScript's benchmark program run unchanged.
         let alias = format!("@kimberlite/client@file:{}", package.display());
         install::npm_project(project.into(), &[alias.into()])?;
-        let installed = self.node_programs(&wasm::node(self.root)?, project, "kimberlite.wasm")?;
+        let installed = self.node_programs(Path::new("node"), project, "kimberlite.wasm")?;
         self.bench.arg("--page").arg(wasm::page_program(self.root, &installed.library)?);
         self.bench.env("KIMBERLITE_CHROMIUM", wasm::browser().unwrap_or_default());
         Ok(installed)
@@ -257,11 +257,10 @@ impl Installer<'_> {
     fn java(&self, project: &Path, here: &Target, flag: Option<&str>) -> Result<Installed, String> {
         let (root, jar) = (self.root, self.package(&format!("kimberlite-client-{VERSION}.jar"))?);
         let sources = words!("{root}/benches/Sdk.java {root}/benches/Empty.java");
-        run(cmd!("javac --release 17 -cp {jar} -d {project}/classes {sources...}"))?;
+        run(cmd!("javac --release 25 -cp {jar} -d {project}/classes {sources...}"))?;
         let library = format!("native/{}/{}", here.java, here.library_of("jni"));
         run(cmd!("jar --extract --file {jar} {library}").current_dir(project))?;
-        // Before Java 22, `forEachPage` copies its pages.
-        let java = java::newest();
+        let java = java::java();
         Ok(Installed {
             program: line(cmd!("{java} -cp {project}/classes:{jar} Sdk {flag...}")),
             empty: line(cmd!("{java} -cp {project}/classes Empty")),

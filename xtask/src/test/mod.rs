@@ -207,7 +207,7 @@ mod tests {
         let omitted = PARTS.iter().map(|part| part.name).filter(|name| !all.contains(name));
         assert_eq!(Vec::from_iter(omitted), ["spark", "platforms"]);
         assert_eq!(selected("test go"), ["go"]);
-        assert_eq!(selected("test go --all"), ["go-format", "go", "go-lint", "go-versions"]);
+        assert_eq!(selected("test go --all"), ["go-format", "go", "go-lint", "go-race"]);
         assert!(selected("test").contains(&"rust") && !selected("test").contains(&"clippy"));
         assert!(selected("test --checks").contains(&"schedules"));
     }

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::setup::{
-    ARM64, BINUTILS, CHROMIUM, CMAKE, CPP_LINTERS, CURL, GTEST, JSON, OPENSSL, PGBOUNCER, PGXS,
-    POSTGRES, POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND,
+    ARM64, BINUTILS, CHROMIUM, CPP_LINTERS, CURL, GTEST, JSON, OPENSSL, PGBOUNCER, PGXS, POSTGRES,
+    POSTGRES_DRIVERS, PROMTOOL, RPM, SANITIZERS, SHELLCHECK, VALGRIND,
 };
 use super::{alerts, cycles, deny, http, line_length, oidc, postgresql, proofs, vault, workflows};
 use crate::needs::{
-    C, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
+    C, CMAKE, CONDA, CPP, DOTNET, GO, JAVA, NODE, Need, PYTHON, RELEASE, Toolchain, WASM, need,
 };
 use crate::process::{cargo, cmd, run, run_within, words};
 use crate::scenario::Selection;
@@ -208,7 +208,8 @@ pub static PARTS: &[Part] = {
         part(Long, "python-hosts", "web servers and frozen clocks", python::hosts)
             .needing(&[PYTHON, CONDA]),
         part(Long, "go-race", "Go tests with the race detector", go::race).needing(&[GO]),
-        part(Long, "typescript-bun", "tests on Bun, and at full size on Node", typescript::bun).needing(&[NODE]),
+        part(Long, "typescript-bun", "tests on Bun, and at full size on Node", typescript::bun)
+            .needing(&[NODE]),
         part(Long, "typescript-hosts", "Next.js, Jest, Vitest and jsdom", |root| {
             packaging(root, "typescript-hosts")
         })

@@ -48,15 +48,12 @@ pub const CPP_LINTERS: Toolchain =
     &[need("the C++ linters", "clang-format-22 clang-tidy-22 doxygen", || {
         ["clang-format-22", "clang-tidy-22", "doxygen"].into_iter().all(exists)
     })];
-pub const CMAKE: Toolchain = &[need("CMake, make and pkg-config", "cmake make pkg-config", || {
-    ["cmake", "make", "pkg-config"].into_iter().all(exists)
-})];
 pub const BINUTILS: Toolchain =
     &[need("nm and objdump", "binutils", || exists("nm") && exists("objdump"))];
 pub const CJSON: Toolchain =
     &[need("cJSON, for the scenarios in C", "libcjson-dev", || has_header("cjson/cJSON.h"))];
 pub const SANITIZERS: Toolchain =
-    &[need("Clang with its sanitizers", "clang libclang-rt-dev", has_sanitizers)];
+    &[need("Clang with its sanitizers", "clang-22 libclang-rt-22-dev", has_sanitizers)];
 pub const VALGRIND: Toolchain =
     &[need("Valgrind", "valgrind", || !cfg!(target_os = "linux") || exists("valgrind"))];
 pub const CHROMIUM: Toolchain =
@@ -95,10 +92,7 @@ pub const ARM64: Toolchain = &[
 
 /// Whether Clang, where it is there at all, can link a program with its sanitizers.
 fn has_sanitizers() -> bool {
-    let Some(clang) = ["clang", "clang-14"].into_iter().find(|name| exists(name)) else {
-        return false;
-    };
-    quiet(cmd!("{clang} -print-runtime-dir")).is_ok_and(|folder| {
+    quiet(cmd!("clang-22 -print-runtime-dir")).is_ok_and(|folder| {
         let entries = std::fs::read_dir(folder.trim()).into_iter().flatten().flatten();
         entries.into_iter().any(|entry| entry.file_name().to_string_lossy().contains("asan"))
     })

@@ -101,5 +101,6 @@ fn unreadable_entries_are_reported() {
     assert!(outcome.unreadable.is_empty() && held == ["ann", "bob"]);
     place.delete_old_generations();
     let (outcome, held) = restore_at(&place, target);
-    assert!(outcome.unreadable == [target + 1..=end] && held == ["bob"], "{outcome:?}");
+    let lost = target + 1..=end;
+    assert!(outcome.unreadable == [lost] && held == ["bob"], "{outcome:?}");
 }

@@ -76,7 +76,8 @@ fn a_lost_end_is_reported() {
     assert_eq!((report.position, report.backup_position), (target, end));
     for point in [Latest, Position(target)] {
         let outcome = restore_new(&place, &place.store(), point, None).unwrap();
-        assert_eq!(outcome.unreadable, [target + 1..=end]);
+        let lost = target + 1..=end;
+        assert_eq!(outcome.unreadable, [lost]);
     }
 }
 

@@ -13,9 +13,6 @@ use xtask::{cross, native};
 use super::VERSION;
 use super::contents::readme;
 
-pub const CMAKE: Toolchain =
-    &[need("CMake and make", "cmake make", || exists("cmake") && exists("make"))];
-
 /// Adds the C++ part to a C package's tree.
 pub fn add(root: &Path, platform: &Target, staging: &Path) -> Result<(), String> {
     let build = staging.join("build");

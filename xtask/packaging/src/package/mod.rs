@@ -100,7 +100,7 @@ impl Package {
                 &[system::NEEDS, NODE, WASM]
             }
             Package::System | Package::Image => &[],
-            Package::Cpp => &[needs::CPP, cpp::CMAKE],
+            Package::Cpp => &[needs::CPP, needs::CMAKE],
             Package::Python => &[PYTHON],
             Package::Go => &[GO],
             Package::Typescript => &[NODE],
