@@ -39,8 +39,7 @@ pub fn prepare_and_build(root: &Path, references: bool) -> Result<(), String> {
 fn build(root: &Path, references: bool) -> Result<PathBuf, String> {
     let sources = root.join("site");
     let requirements = sources.join("requirements.txt");
-    python::install(root, &["--requirement", &requirements.to_string_lossy()])
-        .map_err(|e| format!("{e}\nThe site's generator needs Python 3.11 or newer."))?;
+    python::install(root, &["--requirement", &requirements.to_string_lossy()])?;
     typescript::install(&sources)?;
     compile_wasm(root)?;
     let work = files::fresh(target(root).join("site-work"))?;
