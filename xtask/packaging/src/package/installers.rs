@@ -9,9 +9,9 @@ use xtask::process::{again, cmd, quiet, run, words};
 
 use super::npm::COMMONJS;
 
-const PYTHON_TOOLS: [&str; 3] = ["pex==2.105.2", "pyinstaller==6.22.3", "uv==0.14.0"];
+const PYTHON_TOOLS: [&str; 3] = ["pex==2.109.6", "pyinstaller==6.22.3", "uv==0.14.1"];
 const NODE_TOOLS: [&str; 4] =
-    ["bun@1.4.5", "pnpm@10.34.11", "yarn@1.22.22", "berry@npm:@yarnpkg/cli-dist@4.19.0"];
+    ["bun@1.5.0", "pnpm@12.31.0", "yarn@1.22.22", "berry@npm:@yarnpkg/cli-dist@4.19.0"];
 
 /// Uses a name that the package imports lazily, which bundlers cannot see.
 const PYTHON_PROGRAM: &str = "
@@ -58,7 +58,7 @@ pub fn test_python(root: &Path, wheel: &Path, folder: &Path) -> Result<(), Strin
 pub fn test_node(packages: &[PathBuf], folder: &Path) -> Result<(), String> {
     let tools = npm_project(folder.join("tools"), &NODE_TOOLS.map(PathBuf::from))?;
     let (tools, registry) = (tools.join("node_modules"), quiet(cmd!("npm config get registry"))?);
-    for (name, script) in [("pnpm", "pnpm.cjs"), ("yarn", "yarn.js"), ("berry", "yarn.js")] {
+    for (name, script) in [("pnpm", "pnpm.mjs"), ("yarn", "yarn.js"), ("berry", "yarn.js")] {
         println!("--- {name}");
         let project = folder.join(name);
         files::write(&project.join("package.json"), "{ \"private\": true }\n")?;
