@@ -36,7 +36,7 @@ class LibraryHook(BuildHookInterface):
                 tag.platform for tag in sys_tags() if not tag.platform.startswith(("many", "musl"))
             )
         build_data["pure_python"] = False
-        build_data["tag"] = f"py3-none-{platform}"
+        build_data["tag"] = f"py315-none-{platform}"
         included = build_data["force_include"]
         included[library] = f"kimberlite/_lib/{Path(library).name}"
         # A library that is built from the sources contains the engine.

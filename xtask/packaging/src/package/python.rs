@@ -15,6 +15,9 @@ use super::builds::Builds;
 use super::contents::{NOTICES, notices_of, readme};
 use super::{PackageFile, VERSION, zip_entries};
 
+/// The Python and ABI tags of every wheel, as hatch_build.py sets them.
+pub const WHEEL_TAGS: &str = "py315-none";
+
 /// Makes a wheel for each platform and the source distribution in `folder`.
 pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, String> {
     let root = builds.root;
@@ -36,7 +39,7 @@ pub fn pack(builds: &Builds<'_>, folder: &Path) -> Result<Vec<PackageFile>, Stri
         quiet(
             build.env("KIMBERLITE_WHEEL_ENGINE", &engine).env("KIMBERLITE_WHEEL_PLATFORM", &tag),
         )?;
-        let wheel = folder.join(format!("kimberlite-{VERSION}-py3-none-{tag}.whl"));
+        let wheel = folder.join(format!("kimberlite-{VERSION}-{WHEEL_TAGS}-{tag}.whl"));
         made.push(PackageFile::new(wheel, [target]));
     }
     stage_crates(root, &staging.join("native"))?;

@@ -11,6 +11,7 @@ use xtask::targets::{self, Target};
 use super::{VERSION, archive};
 use crate::package::checksums::sha256;
 use crate::package::go::MODULE;
+use crate::package::python::WHEEL_TAGS;
 use crate::package::{INSTALLED_NAME, PARTIAL, RELEASE_PROFILE, profile_note, system};
 
 pub const CHECKSUMS: &str = "SHA256SUMS";
@@ -24,7 +25,7 @@ pub struct Inventory {
 }
 
 pub fn wheel(target: &Target) -> String {
-    format!("kimberlite-{VERSION}-py3-none-{}.whl", target.wheel)
+    format!("kimberlite-{VERSION}-{WHEEL_TAGS}-{}.whl", target.wheel)
 }
 
 pub fn sdist() -> String {

@@ -18,6 +18,7 @@ use super::inventory::{self, Inventory};
 use super::maven::Keyring;
 use super::{Registry, Release, VERSION, dry_run, go, publish, pypi, readiness, trusted};
 use crate::names::Names;
+use crate::package::python::WHEEL_TAGS;
 use stand_in::{StandIn, TOKEN, unzipped};
 
 const NAME: &str = "blue-ground";
@@ -168,7 +169,7 @@ fn is_taken_up(release: &Release, stand_in: &StandIn) -> Result<(), String> {
     expected.extend(["asset SHA256SUMS", "bundle.zip"].map(String::from));
     expected.extend(["wire", "cli"].map(|name| format!("{NAME}-{name}.crate")));
     let python = format!("blue_ground-{VERSION}");
-    expected.extend(targets.iter().map(|one| format!("{python}-py3-none-{}.whl", one.wheel)));
+    expected.extend(targets.iter().map(|one| format!("{python}-{WHEEL_TAGS}-{}.whl", one.wheel)));
     expected.push(format!("{python}.tar.gz"));
     expected.extend(targets.iter().map(|one| format!("@{NAME}/client-{}", one.node)));
     expected.extend(["client", "wasm"].map(|name| format!("@{NAME}/{name}")));

@@ -36,8 +36,9 @@ fn contents(name: &str) -> Vec<Entry> {
         "Metadata-Version: 2.1\nName: kimberlite\nVersion: {VERSION}\n\
          Description-Content-Type: text/markdown\n\nA sample.\n"
     );
-    if let Some(tag) = name.strip_suffix(".whl").and_then(|name| name.split_once("-py3-")) {
-        let wheel = format!("Wheel-Version: 1.0\nRoot-Is-Purelib: false\nTag: py3-{}\n", tag.1);
+    if let Some(tags) = name.strip_suffix(".whl").and_then(|name| name.strip_prefix(&stem)) {
+        let tags = tags.trim_start_matches('-');
+        let wheel = format!("Wheel-Version: 1.0\nRoot-Is-Purelib: false\nTag: {tags}\n");
         vec![
             Entry::new("kimberlite/__init__.py", ""),
             Entry::new(format!("{stem}.dist-info/METADATA"), metadata),
