@@ -5,38 +5,55 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::once::once;
-use crate::process::{cmd, exists, path_with, quiet, run, shown, target, words};
+use crate::process::{cmd, exists, quiet, run, shown, target, words};
 use crate::{files, native, stamp, tools};
 
-/// The conda-forge packages for tox's `env_list` in pyproject.toml.
-const TOX_PYTHONS: [&str; 2] = ["python=3.9", "python=3.13"];
+/// The oldest Python that the SDK supports, such as `3.15`.
+const VERSION: &str = include_str!("../../.python-version").trim_ascii();
 
-/// The conda-forge package of each build in [`hosts`], and the tests that it runs. The
-/// free-threaded build runs those in which threads share objects.
-const HOSTS: [(&str, &str); 2] = [
-    ("python-gil=3.14", "check_hosts test_annotations test_clocks test_forks test_interpreters"),
-    (
-        "python-freethreading=3.14",
-        "test_clocks test_consumers test_forks test_interpreters test_interrupt_points \
-         test_workers",
-    ),
-];
+/// The conda-forge package of the free-threaded build. There is none of 3.15 yet.
+const FREE_THREADED: &str = "python-freethreading=3.14";
 
-/// The environment's interpreter; makes the environment where it is missing.
+/// The interpreter of the environment that all parts share.
 pub fn interpreter(root: &Path) -> Result<PathBuf, String> {
-    let folder = target(root).join("python");
-    let program = folder.join(if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" });
-    once("python environment", || {
+    environment(root, &target(root).join("python"))
+}
+
+/// Returns the interpreter of the virtual environment in `directory`. Creates the environment if it
+/// is missing or incomplete, or if another version of Python created it.
+fn environment(root: &Path, directory: &Path) -> Result<PathBuf, String> {
+    let program = directory.join(if cfg!(windows) { "Scripts/python.exe" } else { "bin/python" });
+    once(&format!("python environment {}", directory.display()), || {
+        let name = ["python3", "python"].into_iter().find(|name| exists(name));
+        let name = name.ok_or(format!("python3 was not found; install Python {VERSION}"))?;
+        // Version managers read .python-version in the working directory.
+        let printed = quiet(cmd!("{name} --version").current_dir(root))?;
+        let version = printed.split_whitespace().nth(1).unwrap_or_default();
+        if minor_version(version) < minor_version(VERSION) {
+            return Err(format!("{name} is Python {version}; install Python {VERSION} or newer"));
+        }
+        let settings = files::read(&directory.join("pyvenv.cfg")).unwrap_or_default();
         // An interrupted run may have created the interpreter but not pip.
-        if program.exists() && !installed(&folder).is_empty() {
+        if is_created_by(&settings, version) && program.exists() && !installed(directory).is_empty()
+        {
             return Ok(());
         }
-        let python = ["python3", "python"].into_iter().find(|name| exists(name));
-        let python = python.ok_or("python3 was not found; install Python 3.9 or newer")?;
-        println!("making a Python environment in {}", folder.display());
-        quiet(Command::new(python).args(["-m", "venv"]).arg(&folder)).map(drop)
+        println!("creating an environment of Python {version} in {}", directory.display());
+        quiet(cmd!("{name} -m venv --clear {directory}").current_dir(root)).map(drop)
     })?;
     Ok(program)
+}
+
+/// Returns `(3, 15)` for `3.15.1`.
+fn minor_version(version: &str) -> Option<(u32, u32)> {
+    let mut numbers = version.split('.');
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}
+
+/// Whether a pyvenv.cfg names this version. Patch releases can share their packages.
+fn is_created_by(settings: &str, version: &str) -> bool {
+    let creator = settings.lines().find_map(|line| line.strip_prefix("version = "));
+    creator.and_then(minor_version) == minor_version(version)
 }
 
 /// Python with nothing of ours.
@@ -145,8 +162,6 @@ pub fn lint(root: &Path) -> Result<(), String> {
     let allowed = "tests/typing/stubtest-allowed.txt";
     let checks = [
         words!("mypy"),
-        // The standard library's types differ between versions.
-        words!("mypy --python-version=3.14 src"),
         words!("mypy ../../examples/python/billing.py"),
         // It asks the `python` on the path where nobody names another, and there may be none.
         words!("pyright --pythonpath {interpreter}"),
@@ -204,32 +219,43 @@ pub fn sql_postgres(root: &Path) -> Result<(), String> {
     )
 }
 
-/// Runs Python 3.14 and its free-threaded build with subinterpreters, forks, frozen clocks and web
-/// servers.
+/// Runs the tests at full size, then with web servers and frozen clocks, and then on the
+/// free-threaded build.
 pub fn hosts(root: &Path) -> Result<(), String> {
-    native::build_all(root)?;
-    let requirements = root.join("sdks/python/requirements-hosts.txt");
-    for (package, tests) in HOSTS {
-        let environment = tools::from_conda(root, &[package, "pip"])?;
-        let program = environment.join("bin/python");
-        install_in(&environment, &program, &["--requirement", &requirements.to_string_lossy()])?;
-        let mut arguments = words!("pytest --verbose");
-        arguments.extend(tests.split(' ').map(|name| format!("tests/{name}.py").into()));
-        let mut python = Command::new(program);
-        check(root, python.env("PYTHON_GIL", "1").env("KIMBERLITE_LONG", "1"), arguments)?;
-    }
-    Ok(())
+    pytest(root, plain(root)?.env("KIMBERLITE_LONG", "1"))?;
+
+    // In the shared environment, the hosts would add tests and pytest plugins to other parts.
+    let standard = target(root).join("python-hosts");
+    let program = environment(root, &standard)?;
+    test_host(root, &standard, &program, "check_hosts test_clocks test_forks")?;
+
+    // In these tests, threads share objects.
+    let tests = "test_clocks test_consumers test_forks test_interpreters test_interrupt_points \
+                 test_workers";
+    let free_threaded = tools::from_conda(root, &[FREE_THREADED, "pip"])?;
+    test_host(root, &free_threaded, &free_threaded.join("bin/python"), tests)
 }
 
-/// Runs the tests at full size, then on the oldest and the newest Python.
-pub fn versions(root: &Path) -> Result<(), String> {
-    pytest(root, plain(root)?.env("KIMBERLITE_LONG", "1"))?;
-    install_pinned(root, &["tox"])?;
-    let mut interpreters = Vec::new();
-    for package in TOX_PYTHONS {
-        interpreters.push(tools::from_conda(root, &[package])?.join("bin"));
+fn test_host(root: &Path, environment: &Path, program: &Path, tests: &str) -> Result<(), String> {
+    let requirements = root.join("sdks/python/requirements-hosts.txt");
+    install_in(environment, program, &["--requirement", &requirements.to_string_lossy()])?;
+    let mut arguments = words!("pytest --verbose");
+    arguments.extend(tests.split(' ').map(|name| format!("tests/{name}.py").into()));
+    let mut python = Command::new(program);
+    check(root, python.env("PYTHON_GIL", "1").env("KIMBERLITE_LONG", "1"), arguments)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// An environment survives a patch release, but not a change of the minor version.
+    #[test]
+    fn an_environment_belongs_to_one_minor_version() {
+        let settings = "home = /usr/bin\nversion = 3.15.0\n";
+        assert!(is_created_by(settings, "3.15.1"));
+        assert!(!is_created_by(settings, "3.16.0rc1"));
+        assert!(!is_created_by("", "3.15.1"));
+        assert!(minor_version("3.9.18") < minor_version(VERSION));
     }
-    let target = target(root);
-    let tox = words!("tox --workdir {target}/tox --skip-missing-interpreters false");
-    check(root, plain(root)?.env("PATH", path_with(&interpreters)?), tox)
 }
