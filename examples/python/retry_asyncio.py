@@ -15,7 +15,7 @@ async def pay(client: AsyncClient, payments: StreamId) -> int:
     # cut-begin retry
     payment = NewEvent(b"pay 30", event_id="payment-17")
     while True:
-        with suppress(asyncio.TimeoutError):
+        with suppress(TimeoutError):
             return await asyncio.wait_for(client.append(payments, [payment], idempotent=True), 5)
     # cut-end
 

@@ -97,7 +97,7 @@ class Case:
     is_default: bool
     outer: str = ""
     """The kind of a class that holds this one in a field."""
-    parts: tuple["Case", ...] = ()
+    parts: tuple[Case, ...] = ()
 
     def name(self) -> str:
         use = "=" if self.is_default else "given"

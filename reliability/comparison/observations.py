@@ -50,7 +50,7 @@ class Observations:
         path.write_text(json.dumps(asdict(self), indent=1))
 
     @staticmethod
-    def load(path: Path) -> "Observations":
+    def load(path: Path) -> Observations:
         stored = json.loads(path.read_text())
         answers = {case: Answer(**answer) for case, answer in stored["answers"].items()}
         return Observations(answers, stored["costs"], stored["lacking"])

@@ -85,7 +85,7 @@ class Server:
         printed = run(server, *words, "--token-stdin", directory=directory, stdin=TOKEN)
         self._token = printed[printed.index("[[token]]\n") :]
 
-    def __enter__(self) -> "Server":
+    def __enter__(self) -> Server:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -168,7 +168,7 @@ class Server:
             connection.request("GET", path)
             response = connection.getresponse()
             return response.read().decode() if response.status == http.HTTPStatus.OK else ""
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return ""
         finally:
             connection.close()

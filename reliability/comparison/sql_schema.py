@@ -50,7 +50,7 @@ class Expression:
     type: str
     source: int = 0
     """The index in SOURCES of the first one that has all of its columns."""
-    parts: tuple["Expression", ...] = ()
+    parts: tuple[Expression, ...] = ()
     context: str = "row"
     """Whether it is computed per `row`, or is an `aggregate` or a `window` function."""
 

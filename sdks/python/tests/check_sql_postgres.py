@@ -184,7 +184,7 @@ def test_listed_differences(client: Client, postgres: Connection) -> None:
     def shown(run: Callable[[str], Any], example: str) -> str:
         try:
             rows = run(f"SELECT {example}" + ("" if " FROM " in example else " FROM sample"))
-        except (KimberliteError, psycopg.Error):
+        except KimberliteError, psycopg.Error:
             return "error"
         return str(next(iter(rows))[0]).replace("None", "NULL")
 

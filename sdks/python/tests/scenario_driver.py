@@ -174,7 +174,7 @@ class Driver:
         for _ in range(a["wanted"]):
             try:
                 events.append(await of(take()))
-            except (StopIteration, StopAsyncIteration):
+            except StopIteration, StopAsyncIteration:
                 break
             ends.append(source.at_transaction_end)
         return [stored(events, a), ends, source.state.value]

@@ -226,9 +226,7 @@ def test_several_loops_in_a_row_and_side_by_side() -> None:
 
     async def both() -> None:
         results: Any = await asyncio.gather(
-            asyncio.to_thread(lambda: asyncio.run(main()))
-            if hasattr(asyncio, "to_thread")
-            else main(),
+            asyncio.to_thread(lambda: asyncio.run(main())),
             main(),
         )
         assert list(results) == [0, 0]

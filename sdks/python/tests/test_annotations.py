@@ -79,8 +79,6 @@ def source(request: pytest.FixtureRequest) -> str:
 def module(request: pytest.FixtureRequest, source: str, monkeypatch: pytest.MonkeyPatch) -> Any:
     if request.param == "strings":
         source = f"from __future__ import annotations{source}"
-    elif sys.version_info < (3, 14):
-        pytest.skip("annotations are evaluated at once before Python 3.14")
     created = ModuleType("annotated")
     monkeypatch.setitem(sys.modules, created.__name__, created)
     exec(compile(source, "annotated.py", "exec", dont_inherit=True), vars(created))

@@ -7,11 +7,10 @@ import datetime
 import decimal
 import uuid
 from enum import Enum
-from typing import Any, Literal, NewType, Optional, TypeVar, Union
+from typing import Any, Literal, NewType, Union
 
 import pydantic
 import pytest
-from typing_extensions import TypeAliasType
 
 from kimberlite import Client, InvalidArgumentError
 
@@ -21,9 +20,8 @@ class Kind(Enum):
 
 
 UserId = NewType("UserId", uuid.UUID)
-T = TypeVar("T")
-Consent = TypeAliasType("Consent", bool)
-Maybe = TypeAliasType("Maybe", Optional[T], type_params=(T,))
+type Consent = bool
+type Maybe[T] = T | None
 
 
 class Code(str):

@@ -53,7 +53,7 @@ if child == 0:
             code = 0
     os._exit(code)
 _, status = os.waitpid(child, 0)
-assert os.waitstatus_to_exitcode(status) == 0 if hasattr(os, "waitstatus_to_exitcode") else status == 0
+assert os.waitstatus_to_exitcode(status) == 0
 client.append(stream, [b"parent"])
 assert len(client.read(stream)) == 1
 client.close()
@@ -385,7 +385,7 @@ def threads_of_the_library() -> list[str]:
     for task in Path("/proc/self/task").iterdir():
         try:
             names.append((task / "comm").read_text().strip())
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             continue  # The thread has ended meanwhile.
     return [name for name in names if name.startswith("kimberlite")]
 

@@ -29,7 +29,7 @@ def run(code):
 
 # The second name causes a warning, which arrives on a thread of the library.
 WORK = """
-import asyncio, gc, sys
+import asyncio, gc
 from kimberlite import AsyncClient, Client, DataClass
 
 async def main():
@@ -46,16 +46,14 @@ with Client.connect(["memory:"], 1) as client:
         assert client.append(stream, [b"{}"]) == offset
     assert [event.offset for event in client.events(stream)] == list(range(50))
     assert client.query("SELECT count(*) FROM visits")[0][0] == 50
-# In earlier versions, asyncio confuses the loops of different interpreters.
-if sys.version_info >= (3, 12):
-    asyncio.run(main())
+asyncio.run(main())
 gc.collect()
 """
 
 
 @pytest.fixture(params=RUNNERS)
 def runner(request: pytest.FixtureRequest) -> str:
-    if not (sys.version_info >= (3, 14) if request.param == "isolated" else find_spec("_testcapi")):
+    if request.param == "legacy" and not find_spec("_testcapi"):
         pytest.skip("this Python cannot create such an interpreter")
     return f"WORK = {WORK!r}\n{RUNNERS[request.param]}"
 

@@ -10,8 +10,6 @@ import sys
 from pathlib import Path
 from typing import Any
 
-import pytest
-
 from conftest import TIMEOUT_S
 
 NOTEBOOK = Path(__file__).resolve().parents[3] / "examples" / "python" / "clinic.ipynb"
@@ -22,7 +20,6 @@ def outputs_of(notebook: Path) -> list[Any]:
     return [output for cell in cells for output in cell.get("outputs", [])]
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="the pinned Jupyter needs Python 3.11")
 def test_notebook(tmp_path: Path) -> None:
     """It is stored without outputs, and shows the past, a chart and the accesses when it runs."""
     assert not outputs_of(NOTEBOOK)

@@ -14,14 +14,13 @@ from enum import Enum, Flag
 from functools import cached_property
 from ipaddress import IPv4Network
 from pathlib import Path
-from typing import Annotated, Any, Literal, NamedTuple, Optional, Union, cast
+from typing import Annotated, Any, Literal, NamedTuple, Optional, TypedDict, Union, cast
 from uuid import UUID, uuid4
 
 import pydantic
 import pytest
 from pydantic import AliasChoices, BaseModel, ConfigDict, Field, PrivateAttr, RootModel, SecretStr
 from pydantic.alias_generators import to_camel
-from typing_extensions import TypeAliasType, TypedDict
 
 from kimberlite import Client, DataClass, InvalidArgumentError, NewEvent
 from kimberlite.testing import recorded_event
@@ -53,7 +52,7 @@ def default(hint: Any, value: Any, **config: Any) -> Any:
     return pydantic.create_model("Model", item=(hint, value), __config__=config)()  # type: ignore[call-overload]
 
 
-class Status(str, Enum):
+class Status(str, Enum):  # noqa: UP042
     OPEN = "open"
 
 
@@ -195,7 +194,7 @@ class Dog(BaseModel):
 
 
 Pet = Annotated[Union[Cat, Dog], Field(discriminator="pet_kind")]
-Money = TypeAliasType("Money", Decimal)
+type Money = Decimal
 Rounded = Annotated[float, pydantic.PlainSerializer(lambda value: round(value, 1))]
 Masked = Annotated[SecretStr, pydantic.PlainSerializer(lambda _: "*" * 10)]
 CACHED = Derived(5)

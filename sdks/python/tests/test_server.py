@@ -10,7 +10,6 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 from collections.abc import Awaitable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -128,7 +127,7 @@ def test_asyncio_timeouts_expose_the_key(server: Server, timeout: str) -> None:
     """Each write has its own key, even inside the handler of another write's timeout."""
 
     async def limited(call: Awaitable[object]) -> None:
-        if timeout == "timeout" and sys.version_info >= (3, 11):
+        if timeout == "timeout":
             async with asyncio.timeout(0.2):
                 await call
         else:
@@ -141,12 +140,12 @@ def test_asyncio_timeouts_expose_the_key(server: Server, timeout: str) -> None:
             server.stop()
             try:
                 await limited(client.append(stream, [b"b"]))
-            except asyncio.TimeoutError as error:
+            except TimeoutError as error:
                 first = append_key_of(error)
-                with pytest.raises(asyncio.TimeoutError) as caught:
+                with pytest.raises(TimeoutError) as caught:
                     await limited(client.transact([(stream, [b"c"])]))
                 second = append_key_of(caught.value)
-                with pytest.raises(asyncio.TimeoutError) as caught:
+                with pytest.raises(TimeoutError) as caught:
                     await asyncio.wait_for(client.append(stream, [b"never sent"]), 0)
                 with pytest.raises(RuntimeError, match="idempotent=True"):
                     append_key_of(caught.value)
@@ -263,7 +262,7 @@ def test_a_wrapped_write_is_never_reported_as_unsent(server: Server, wrapper: st
             server.stop()
             arguments = [60] if wrapper == "wait_for" else []
             write = getattr(asyncio, wrapper)(client.append(stream, [b"b"]), *arguments)
-            with pytest.raises(asyncio.TimeoutError) as caught:
+            with pytest.raises(TimeoutError) as caught:
                 await asyncio.wait_for(write, 0.2)
             server.go_on()
             with suppress(RuntimeError):

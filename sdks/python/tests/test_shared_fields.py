@@ -36,7 +36,9 @@ SAMPLED = {
 
 def record(**fields: Any) -> Any:
     """Declares a dataclass. A field is a type, or a tuple of a type and a default."""
-    pairs = [(name, *one) if type(one) is tuple else (name, one) for name, one in fields.items()]
+    pairs: Any = [
+        (name, *one) if type(one) is tuple else (name, one) for name, one in fields.items()
+    ]
     return make_dataclass("Record", pairs)
 
 
@@ -107,6 +109,15 @@ def test_stored_values(client: Client, declare: Declare, key: str) -> None:
     read = [row.value for row in rows]
     assert read == values
     assert {type(value) for value in read} == {hint}
+
+
+@pytest.mark.parametrize(("hint", "text"), [(time, "24:00"), (datetime, "2026-01-02T24:00:00Z")])
+def test_the_hour_24_is_rejected(hint: type, text: str) -> None:
+    """Python's own parser reads it as midnight."""
+    codec = EventCodec({"event": record(value=hint)})
+    assert decode(codec, json.dumps({"value": text.replace("24", "23")})).value.hour == 23
+    with pytest.raises(EventDecodeError, match="value"):
+        decode(codec, json.dumps({"value": text}))
 
 
 def test_a_duration_parameter_is_never_rounded(client: Client) -> None:

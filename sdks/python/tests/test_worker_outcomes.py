@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 import threading
 from collections.abc import Awaitable, Callable
 from concurrent.futures import CancelledError
@@ -95,9 +94,8 @@ def run_worker(
             await (first() if event.offset == 0 else asyncio.sleep(0))
             if event.offset == 1:
                 stop.set()
-                if sys.version_info >= (3, 11):
-                    task = asyncio.current_task()
-                    cancellations.append(task and task.cancelling())
+                task = asyncio.current_task()
+                cancellations.append(task and task.cancelling())
 
         async def report(error: Exception, _: Event) -> None:
             await asyncio.sleep(0)

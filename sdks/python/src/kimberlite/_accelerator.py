@@ -18,10 +18,8 @@ FunctionT = TypeVar("FunctionT", bound=Callable[..., Any])
 
 _WORD: Final = ctypes.sizeof(ctypes.c_void_p)
 
-NEW_TUPLE: Final[Any] = (
-    None if getattr(tuple, "__basicsize__", 0) == 3 * _WORD else vars(tuple)["__new__"]
-)
-"""None if native code may allocate named tuples itself. From 3.14 on, they have private state."""
+NEW_TUPLE: Final[Any] = vars(tuple)["__new__"]
+"""Native code creates named tuples with this function, because tuples have private state."""
 
 
 def private_function(
@@ -51,7 +49,7 @@ def _link() -> Callable[[bytes, object], Any] | None:
         symbols.restype, bind.restype = ctypes.c_char_p, ctypes.py_object
         names: list[str] = symbols().decode().split()
         found = [ctypes.addressof(ctypes.c_char.in_dll(ctypes.pythonapi, name)) for name in names]
-    except (AttributeError, ValueError):
+    except AttributeError, ValueError:
         return None
     addresses = (ctypes.c_void_p * len(found))(*found)
     return lambda name, context: bind(addresses, name, ctypes.py_object(context))

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
+import annotationlib
 import ast
 import inspect
 import sys
-import types
 import typing
 from collections.abc import Collection, Iterable
 from typing import Annotated, Any, Final, Union, get_args, get_origin, get_type_hints
 
-if sys.version_info >= (3, 14):
-    import annotationlib
-
-_UNIONS: Final = (Union, getattr(types, "UnionType", Union))
 _FOLD: Final = str.maketrans("ABCDEFGHIJKLMNOPQRSTUVWXYZ", "abcdefghijklmnopqrstuvwxyz", "_-")
 
 ANY_KEY: Final = "[*]"
@@ -93,23 +89,18 @@ def field_type(cls: Any, name: str, default: Any = None) -> Any:
 
 def signature(function: Any, *, follow_wrapped: bool = True) -> inspect.Signature:
     """Returns a signature, even if its annotations have names that only type checkers import."""
-    options: dict[str, Any] = {"follow_wrapped": follow_wrapped}
-    if sys.version_info >= (3, 14):
-        options["annotation_format"] = annotationlib.Format.FORWARDREF
-    return inspect.signature(function, **options)
+    return inspect.signature(
+        function, follow_wrapped=follow_wrapped, annotation_format=annotationlib.Format.FORWARDREF
+    )
 
 
 def _own_annotations(cls: Any) -> Any:
-    if sys.version_info >= (3, 14):
-        # Reading __annotations__ evaluates all of them, so one unknown name would hide the others.
-        return annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
-    if sys.version_info >= (3, 10):
-        return getattr(cls, "__annotations__", {})
-    return vars(cls).get("__annotations__", {})
+    # Reading __annotations__ evaluates all of them, so one unknown name would hide the others.
+    return annotationlib.get_annotations(cls, format=annotationlib.Format.FORWARDREF)
 
 
 class _Unions(ast.NodeTransformer):
-    """Rewrites ``X | Y``, which Python 3.9 cannot evaluate."""
+    """Rewrites ``X | Y``, which Python cannot evaluate if a member is quoted."""
 
     def visit_BinOp(self, node: ast.BinOp) -> ast.AST:
         self.generic_visit(node)
@@ -121,7 +112,7 @@ def members(hint: Any) -> tuple[Any, ...]:
     """Returns the types that an annotation allows, behind unions, aliases and NewType."""
     origin, args = get_origin(hint), get_args(hint)
     alias: Any = origin or hint
-    if origin in _UNIONS:
+    if origin is Union:
         return tuple(member for arg in args for member in members(arg))
     if origin is Annotated or getattr(origin, "_name", None) in (
         "Final",

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import AsyncGenerator, Awaitable, Iterator
 from contextlib import suppress
 from math import ceil
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Callable, Self, TypeVar, cast
 
 from kimberlite import _operations as operations
 from kimberlite._callback_results import failure_of, signal_in
@@ -19,8 +18,6 @@ from kimberlite._handles import AnyClient
 from kimberlite._loops import LoopQueue, loop_queue, sleep
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
-
     from kimberlite._completions import Operation
 
 T = TypeVar("T")
@@ -172,7 +169,7 @@ class AsyncCallbacks:
             return failure_of(error)
         finally:
             self._deadline_s = None
-            if self._is_overdue and sys.version_info >= (3, 11):
+            if self._is_overdue:
                 self._task.uncancel()
             self._is_overdue = False
         return signal_in(result)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterator
 from math import ceil
-from typing import TYPE_CHECKING, Any, Callable, Optional, cast
+from typing import Any, Callable, Optional, Self, cast
 
 from kimberlite import _following as following
 from kimberlite._async_runtime import AsyncQueue, iterate
@@ -16,9 +16,6 @@ from kimberlite._generated_abi import FOREVER
 from kimberlite._handles import AnyClient, AnySubscription
 from kimberlite._native import u64
 from kimberlite._pages import Page
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 OnState = Optional[Callable[[SubscriptionState], object]]
 """A function that receives each change of a subscription's state."""
@@ -78,10 +75,9 @@ class AsyncSubscription(AnySubscription):
         deadline_s = None
         if timeout_ms is not None and u64(timeout_ms, "timeout_ms") != FOREVER:
             deadline_s = now() + timeout_ms / 1000
-        page: Page
         while (offered := await self._offer(True, deadline_s)) is not None:
             for page in offered:
-                return page
+                return cast("Page", page)
         self._buffer.skip_filtered()
         return None
 

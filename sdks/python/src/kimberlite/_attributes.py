@@ -146,7 +146,7 @@ class NewEvent(HasAttributes):
         try:
             self._type = b"" if type is None else _encode(type)
             self._subject = b"" if subject is None else _encode(subject)
-        except (TypeError, UnicodeEncodeError):
+        except TypeError, UnicodeEncodeError:
             # The slower functions name the argument in their errors.
             self._type = b"" if type is None else utf8(type, "type")
             self._subject = b"" if subject is None else utf8(subject, "subject")
@@ -230,7 +230,7 @@ def _nanoseconds(time: datetime.datetime) -> int:
         # A Timestamp of pandas has nanoseconds, too.
         rest_ns: int = getattr(time, "nanosecond", 0)
         return (time - epoch) // microsecond * 1000 + rest_ns
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         # This is pandas' NaT, or a Timestamp too far from the epoch for pandas to subtract.
         raise InvalidArgumentError("time is not a valid time; for no time, pass None") from None
 
@@ -264,7 +264,7 @@ def _stored_metadata(metadata: Mapping[str, Any] | str) -> bytes:
         text = _json_encoder()(dict(metadata))
     except TypeError as error:
         raise TypeError(f"metadata cannot be written as JSON: {error}") from None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise InvalidArgumentError(
             "metadata cannot be written as JSON: it holds NaN, an infinity or itself, or is nested"
             " too deeply"

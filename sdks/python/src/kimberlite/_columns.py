@@ -5,7 +5,7 @@ Native code accesses the fields of these tuples by position.
 
 # Annotations are not postponed here, because typing would compile them and slow down the import.
 from collections.abc import Iterable
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from struct import pack
 from typing import Any, Final, NamedTuple, Optional, Union
 
@@ -45,7 +45,7 @@ def concatenated(values: list[bytes]) -> tuple[bytes, bytes]:
 
 def _values(data: Column, ends: Column, start: int, end: int) -> list[bytes]:
     bounds = [u32s(ends)[start - 1] if start else 0, *u32s(ends)[start:end]]
-    return [bytes(data[low:high]) for low, high in zip(bounds, bounds[1:])]
+    return [bytes(data[low:high]) for low, high in pairwise(bounds)]
 
 
 @accelerated()

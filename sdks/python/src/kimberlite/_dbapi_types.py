@@ -109,7 +109,7 @@ def row_converter(types: Sequence[str | None]) -> Callable[[Row], tuple[Any, ...
             if isinstance(values[index], stored):
                 try:
                     values[index] = converter(values[index])
-                except (OverflowError, ValueError):
+                except OverflowError, ValueError:
                     message = f"the time in column {index + 1} is outside the years 1 to 9999"
                     raise DataError(message) from None
         return tuple(values)

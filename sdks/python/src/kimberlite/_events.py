@@ -122,7 +122,7 @@ class EventWithAttributes(Event):
         vars(event).update(vars(self))
         return event
 
-    __replace__ = _replace  # type: ignore[assignment, unused-ignore]
+    __replace__ = _replace  # type: ignore[assignment]  # pyright: ignore[reportAssignmentType]
 
     def __repr__(self) -> str:
         return f"{repr(Event(*self))[:-1]}{self._shown_attributes()})"

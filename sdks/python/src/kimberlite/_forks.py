@@ -10,7 +10,7 @@ import _thread
 import os
 import sys
 from _weakref import ref
-from typing import Any, Callable, Generic, TypeVar, cast
+from typing import Any, Callable, TypeVar
 
 T = TypeVar("T")
 
@@ -56,22 +56,6 @@ def this_process() -> Process:
                 _processes.pop(other, None)
         process = _processes.setdefault(pid, Process())
     return process
-
-
-class lazy_attribute(Generic[T]):  # noqa: N801
-    """``functools.cached_property`` without the lock that it has before Python 3.12.
-
-    That lock is shared by all instances, and stays locked in a child if another thread held it.
-    """
-
-    def __init__(self, compute: Callable[[Any], T]) -> None:
-        self._compute = compute
-
-    def __get__(self, instance: Any, _owner: object = None) -> T:
-        if instance is None:
-            return cast("T", self)
-        value = vars(instance)[self._compute.__name__] = self._compute(instance)
-        return value
 
 
 def _restart_imports() -> None:

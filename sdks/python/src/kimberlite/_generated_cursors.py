@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, Self, TypeVar, cast
 
 from kimberlite._arrow import ArrowSource
 from kimberlite._arrow_types import typed_stream
@@ -16,9 +16,6 @@ from kimberlite._completions import Operation
 from kimberlite._generated import InvalidArgumentError, QuerySyntaxError
 from kimberlite._handles import AnyClient, AnyCursor
 from kimberlite._rows import Row
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 T = TypeVar("T")
 
@@ -66,10 +63,9 @@ class Cursor(AnyCursor, ArrowSource):
 
     def next_batch(self) -> list[Row] | None:
         """Returns the next rows, or None after the last."""
-        batch: list[Row]
         while (offered := self._batches.offer(True)) is not None:
             for batch in offered:
-                return batch
+                return cast("list[Row]", batch)
         return None
 
     def __arrow_c_stream__(self, requested_schema: object | None = None) -> object:

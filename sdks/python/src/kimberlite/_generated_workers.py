@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Callable, Final, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Final, Protocol, TypeVar, Unpack, overload
 
 from kimberlite import _following as following
 from kimberlite._runtime import Callbacks, run_until
@@ -18,8 +18,6 @@ from kimberlite._generated import HandlerOutcome, InvalidArgumentError, SystemEv
 from kimberlite._generated_abi import DEFAULT_BATCH_SIZE
 
 if TYPE_CHECKING:
-    from typing_extensions import Protocol, Unpack
-
     from kimberlite._event_codec import EventCodec
     from kimberlite._events import SourcedEvent
     from kimberlite._generated_worker_options import WorkerOptions

@@ -6,7 +6,7 @@ import ctypes
 import warnings
 from _weakref import ref
 from types import MethodType
-from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn, Self, TypeVar
 
 from kimberlite._arrow import schema_capsule
 from kimberlite._arrow_types import typed_schema, typed_stream
@@ -19,8 +19,6 @@ from kimberlite._native import check, quick, utf8
 from kimberlite._queries import RowBuffer, cursor_arrow, cursor_schema
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
-
     from kimberlite._results import Column
 
 ClientT = TypeVar("ClientT")

@@ -8,8 +8,13 @@ from typing import Final
 
 from kimberlite._annotations import MismatchError
 
-_INSTANT: Final = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?(?:Z|([+-]\d\d:\d\d))")
-_TIME: Final = re.compile(r"(\d\d:\d\d)(?:(:\d\d)(?:\.(\d{1,6})0*)?)?(Z|[+-]\d\d:\d\d)?", re.ASCII)
+# fromisoformat also accepts other notations, and reads 24:00 as midnight.
+_INSTANT: Final = re.compile(
+    r"\d{4}-\d\d-\d\dT(?!24)\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)", re.ASCII
+)
+_TIME: Final = re.compile(
+    r"(?!24)\d\d:\d\d(?::\d\d(?:\.\d{1,6}0*)?)?(?:Z|[+-]\d\d:\d\d)?", re.ASCII
+)
 # Java puts a sign on each part of a negative duration.
 _DURATION: Final = re.compile(
     r"([+-]?)P(?=.)(?:(-?\d+)W)?(?:(-?\d+)D)?"
@@ -24,20 +29,16 @@ TIME_SPAN: Final = re.compile(
 
 def parse_instant(text: str) -> datetime:
     """Parses RFC 3339, up to microseconds."""
-    if not (found := _INSTANT.fullmatch(text)):
+    if not _INSTANT.fullmatch(text):
         raise MismatchError("is not an RFC 3339 time with a time zone")
-    # Before Python 3.11, fromisoformat accepts neither Z nor other numbers of digits.
-    seconds, fraction, offset = found.groups("")
-    return datetime.fromisoformat(f"{seconds}.{fraction:0<6.6}{offset or '+00:00'}")
+    return datetime.fromisoformat(text)
 
 
 def parse_time(text: str) -> time:
     """Parses a time of day in whole microseconds."""
-    if not (found := _TIME.fullmatch(text)):
+    if not _TIME.fullmatch(text):
         raise ValueError
-    minutes, seconds, fraction, offset = found.groups("")
-    offset = offset.replace("Z", "+00:00")
-    return time.fromisoformat(f"{minutes}{seconds or ':00'}.{fraction:0<6}{offset}")
+    return time.fromisoformat(text)
 
 
 def parse_duration(text: str) -> timedelta:

@@ -10,11 +10,10 @@ import logging
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import timedelta
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Any, Callable, Final, NamedTuple, cast
 
 from kimberlite._annotations import ANY_KEY, MismatchError, respellings, under
-from kimberlite._forks import lazy_attribute
 from kimberlite._iso_times import TIME_SPAN, format_duration, parse_duration
 
 _MONTHS: Final = re.compile(r"[+-]?P[^T]*M")
@@ -169,7 +168,7 @@ class ModelShape:
             self._known[key] = ModelShape(schemas, self._definitions, self._known)
         return cast("ModelShape", self._known[key])
 
-    @lazy_attribute
+    @cached_property
     def _fields(self) -> list[_Field]:
         fields: list[_Field] = []
         for schema, config in () if self._types & {"any", "dict"} else self._members:
@@ -188,7 +187,7 @@ class ModelShape:
                 fields.append(_Field(name, field["schema"], stored, accepted, needs_null))
         return fields
 
-    @lazy_attribute
+    @cached_property
     def _by_key(self) -> dict[str, tuple[str, ModelShape]]:
         """The name and the shape of the field for each key that a model reads."""
         return {
@@ -197,7 +196,7 @@ class ModelShape:
             for key in field.accepted
         }
 
-    @lazy_attribute
+    @cached_property
     def _nested(self) -> list[tuple[str, str, ModelShape]]:
         """The keys, names and shapes of the fields whose values may need to be adapted."""
         return [
@@ -209,13 +208,13 @@ class ModelShape:
             or shape._types & {"timedelta", "bytes"}
         ]
 
-    @lazy_attribute
+    @cached_property
     def _is_opaque(self) -> bool:
         """Whether an object here may be a model, although its keys cannot be treated as fields."""
         has_fields = any("fields" in schema for schema, _ in self._members)
         return not self._fields and (has_fields or (self._is_custom and "any" in self._types))
 
-    @lazy_attribute
+    @cached_property
     def _computed(self) -> set[str]:
         """The keys that a model writes, but would reject or keep as extra fields."""
         return {
@@ -225,12 +224,12 @@ class ModelShape:
             for field in schema.get("computed_fields", ())
         } - self._by_key.keys()
 
-    @lazy_attribute
+    @cached_property
     def _own_keys(self) -> set[str]:
         """The keys that a model reads or writes."""
         return {*self._by_key, *self._computed, *(f.stored or f.name for f in self._fields)}
 
-    @lazy_attribute
+    @cached_property
     def _items(self) -> dict[type[Any], list[ModelShape]]:
         """The shapes of the values of dicts, and of the items of lists or tuples by position."""
         items: dict[type[Any], list[ModelShape]] = {}

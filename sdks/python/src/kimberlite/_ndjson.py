@@ -75,7 +75,7 @@ def _time_ns(text: object) -> int | None:
         seconds = (datetime.datetime.fromisoformat(found[1]) - _EPOCH) // _SECOND
         time_ns = seconds * _NS + int(found[2] or 0)
         return time_ns if rfc3339(time_ns) == text and -(2**63) <= time_ns < 2**63 else None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 
@@ -117,7 +117,7 @@ def offset_of(line: bytes, name: str) -> int:
         offset = json.loads(line)["offset"]
         if type(offset) is int and offset >= 0:
             return offset
-    except (ValueError, TypeError, KeyError, RecursionError):
+    except ValueError, TypeError, KeyError, RecursionError:
         pass
     raise InvalidArgumentError(f"{name}: the last line was not written by an export") from None
 

@@ -77,7 +77,7 @@ def _time(value: datetime.datetime, name: str) -> str:
         if value.utcoffset() is None:
             raise TypeError(f"{name} {_NO_ZONE}")
         in_utc = value.astimezone(datetime.timezone.utc).replace(tzinfo=None)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         # This is pandas' NaT, or a time whose year in UTC is out of Python's range.
         raise InvalidArgumentError(
             f"{name} is not a valid time in UTC; for no value, pass None"

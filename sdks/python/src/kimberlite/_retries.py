@@ -116,10 +116,11 @@ class Write(Operation[T]):
 
 
 def _is_timeout_or_cancellation(error: BaseException) -> bool:
-    return not isinstance(error, KimberliteError) and any(
-        isinstance(error, getattr(sys.modules.get(module), name, ()))
-        for module in ("builtins", "asyncio", "concurrent.futures")
-        for name in ("TimeoutError", "CancelledError")
+    if isinstance(error, KimberliteError):
+        return False
+    return isinstance(error, TimeoutError) or any(
+        isinstance(error, getattr(sys.modules.get(module), "CancelledError", ()))
+        for module in ("asyncio", "concurrent.futures")
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial
 from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, cast, overload
 
 from kimberlite._accelerator import accelerated
@@ -12,7 +12,6 @@ from kimberlite._arrow_types import typed_stream
 from kimberlite._cells import column_times, describe_result, row_values
 from kimberlite._chunks import in_chunks
 from kimberlite._events import Position
-from kimberlite._forks import lazy_attribute
 from kimberlite._memory import Owned
 from kimberlite._native import waiting
 
@@ -133,7 +132,7 @@ class Schema:
         self._types = texts[1::2]
         self.decimals = [at for at, kind in enumerate(self._types) if kind.startswith(b"DECIMAL(")]
 
-    @lazy_attribute
+    @cached_property
     def columns(self) -> tuple[Column, ...]:
         """The columns in order."""
         from kimberlite._results import Column

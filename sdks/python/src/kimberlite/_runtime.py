@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterable, Iterator
 from itertools import chain
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Callable, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Callable, Self, TypeVar, cast
 
 from kimberlite import _operations as operations
 from kimberlite._callback_results import failure_of, signal_in
@@ -15,8 +15,6 @@ from kimberlite._queues import Fetcher, StoppedError, run
 from kimberlite._steps import finish, step_here
 
 if TYPE_CHECKING:
-    from typing_extensions import Self
-
     from kimberlite._completions import Operation
 
 T = TypeVar("T")

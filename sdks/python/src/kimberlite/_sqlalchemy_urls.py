@@ -72,8 +72,7 @@ def _moment(text: str) -> int | datetime:
     if text.isdecimal():
         return int(text)
     with suppress(ValueError):
-        # Python accepts the Z only from version 3.11.
-        moment = datetime.fromisoformat(text.replace("Z", "+00:00"))
+        moment = datetime.fromisoformat(text)
         if moment.tzinfo is not None:
             return moment
     raise ArgumentError(

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Iterable, Sequence
 from functools import partial
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Callable, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Callable, Literal, Self, TypeVar, Unpack, overload
 
 from kimberlite import _following as following
 from kimberlite import _operations as operations
@@ -40,8 +40,6 @@ from kimberlite._rows import QueryResult, Row
 if TYPE_CHECKING:
     import datetime
     from types import TracebackType
-
-    from typing_extensions import Self, Unpack
 
     from kimberlite._attributes import Appendable
     from kimberlite._generated import ClientOptions

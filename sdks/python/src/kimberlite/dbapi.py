@@ -13,7 +13,7 @@ from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Optional
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn, Optional, Self, Unpack
 from weakref import WeakSet
 
 from kimberlite import _queries as queries
@@ -55,8 +55,6 @@ from kimberlite.client import Client
 from kimberlite.errors import ForkedError, QuerySyntaxError
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
-
     from kimberlite._generated import ClientOptions
     from kimberlite.types import Params, QueryResult, Row
 

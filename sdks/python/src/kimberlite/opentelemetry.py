@@ -66,7 +66,7 @@ def writer_context(event: Event) -> Context:
     """
     try:
         traceparent = (event.metadata or {}).get("traceparent")
-    except (RecursionError, ValueError):
+    except RecursionError, ValueError:
         # Python rejects some valid JSON, such as very long integers.
         traceparent = None
     carrier = {"traceparent": traceparent} if isinstance(traceparent, str) else {}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from typing import TYPE_CHECKING
+from typing import assert_type
 
 from kimberlite import (
     AppendResult,
@@ -21,9 +21,6 @@ from kimberlite import (
     StreamId,
     Verification,
 )
-
-if TYPE_CHECKING:
-    from typing_extensions import assert_type
 
 
 @dataclasses.dataclass
