@@ -51,7 +51,7 @@ def read_place_hold_result(r: Reader) -> PlaceHoldResult:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class HoldEventsResult:
     """A legal hold that is in force, and the number of events that it protects."""
 
@@ -66,21 +66,6 @@ class HoldEventsResult:
     """False if counting failed or took too long. `events` is then 0."""
 
     __match_args__ = ()
-
-    def __init__(
-        self,
-        *,
-        created: bool,
-        position: Position,
-        events: int,
-        is_counted: bool,
-    ) -> None:
-        vars(self).update(
-            created=created,
-            position=position,
-            events=events,
-            is_counted=is_counted,
-        )
 
 
 def read_hold_events_result(r: Reader) -> HoldEventsResult:
@@ -283,7 +268,7 @@ def read_verified_checkpoint(r: Reader) -> VerifiedCheckpoint:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class VerifiedStream:
     """A stream of which every copy is intact."""
 
@@ -295,19 +280,6 @@ class VerifiedStream:
     """The number of stored events whose writer the hash chain does not cover."""
 
     __match_args__ = ()
-
-    def __init__(
-        self,
-        *,
-        count: int,
-        head: bytes,
-        unhashed_writers: int,
-    ) -> None:
-        vars(self).update(
-            count=count,
-            head=head,
-            unhashed_writers=unhashed_writers,
-        )
 
 
 def read_verified_stream(r: Reader) -> VerifiedStream:
@@ -384,7 +356,7 @@ def read_erasure_receipt(r: Reader) -> ErasureReceipt:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class SubjectMatch:
     """The events that an erasure has found for one subject."""
 
@@ -400,21 +372,6 @@ class SubjectMatch:
 
     __match_args__ = ()
 
-    def __init__(
-        self,
-        *,
-        subject: str,
-        events: int,
-        is_unmatched: bool,
-        similar: tuple[str, ...],
-    ) -> None:
-        vars(self).update(
-            subject=subject,
-            events=events,
-            is_unmatched=is_unmatched,
-            similar=similar,
-        )
-
 
 def read_subject_match(r: Reader) -> SubjectMatch:
     return SubjectMatch(
@@ -425,7 +382,7 @@ def read_subject_match(r: Reader) -> SubjectMatch:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class ErasureOutcome:
     """The receipt of an erasure request, and the findings that need attention."""
 
@@ -442,23 +399,6 @@ class ErasureOutcome:
     """The number of the request's unmatched subjects that await a confirmation."""
 
     __match_args__ = ()
-
-    def __init__(
-        self,
-        *,
-        receipt: ErasureReceipt,
-        subjects: tuple[SubjectMatch, ...],
-        held_mentions: tuple[EventRange, ...],
-        new_events: int,
-        unconfirmed: int,
-    ) -> None:
-        vars(self).update(
-            receipt=receipt,
-            subjects=subjects,
-            held_mentions=held_mentions,
-            new_events=new_events,
-            unconfirmed=unconfirmed,
-        )
 
 
 def read_erasure_outcome(r: Reader) -> ErasureOutcome:
@@ -691,7 +631,7 @@ def read_clock_confirmation(r: Reader) -> ClockConfirmation:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class BlockingEvent:
     """An event that holds up a partition of a worker group, or the later events of its subject."""
 
@@ -716,29 +656,6 @@ class BlockingEvent:
 
     __match_args__ = ()
 
-    def __init__(
-        self,
-        *,
-        stream: StreamId,
-        offset: Offset,
-        position: Position,
-        partition: int,
-        state: str,
-        attempts: int,
-        error_type: str,
-        waiting: int,
-    ) -> None:
-        vars(self).update(
-            stream=stream,
-            offset=offset,
-            position=position,
-            partition=partition,
-            state=state,
-            attempts=attempts,
-            error_type=error_type,
-            waiting=waiting,
-        )
-
 
 def read_blocking_event(r: Reader) -> BlockingEvent:
     return BlockingEvent(
@@ -753,7 +670,7 @@ def read_blocking_event(r: Reader) -> BlockingEvent:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class BlockingEvents:
     """The events that hold up a worker group."""
 
@@ -762,15 +679,6 @@ class BlockingEvents:
 
     __match_args__ = ()
 
-    def __init__(
-        self,
-        *,
-        events: tuple[BlockingEvent, ...],
-    ) -> None:
-        vars(self).update(
-            events=events,
-        )
-
 
 def read_blocking_events(r: Reader) -> BlockingEvents:
     return BlockingEvents(
@@ -778,7 +686,7 @@ def read_blocking_events(r: Reader) -> BlockingEvents:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class WaitResult:
     """The result of waiting for a named reader or worker group."""
 
@@ -786,15 +694,6 @@ class WaitResult:
     """The position that it has passed."""
 
     __match_args__ = ()
-
-    def __init__(
-        self,
-        *,
-        position: Position,
-    ) -> None:
-        vars(self).update(
-            position=position,
-        )
 
 
 def read_wait_result(r: Reader) -> WaitResult:
@@ -939,7 +838,7 @@ def read_rewind_result(r: Reader) -> RewindResult:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class IndexChange:
     """The result of creating or dropping an index."""
 
@@ -949,17 +848,6 @@ class IndexChange:
     """The position that the result reflects."""
 
     __match_args__ = ()
-
-    def __init__(
-        self,
-        *,
-        changed: bool,
-        position: Position,
-    ) -> None:
-        vars(self).update(
-            changed=changed,
-            position=position,
-        )
 
 
 def read_index_change(r: Reader) -> IndexChange:
@@ -1051,7 +939,7 @@ def read_view_list(r: Reader) -> ViewList:
     )
 
 
-@dataclasses.dataclass(frozen=True, init=False)
+@dataclasses.dataclass(frozen=True, kw_only=True)
 class AppendRuleChange:
     """The result of setting an append rule."""
 
@@ -1061,17 +949,6 @@ class AppendRuleChange:
     """The position after which the change applies."""
 
     __match_args__ = ()
-
-    def __init__(
-        self,
-        *,
-        changed: bool,
-        position: Position,
-    ) -> None:
-        vars(self).update(
-            changed=changed,
-            position=position,
-        )
 
 
 def read_append_rule_change(r: Reader) -> AppendRuleChange:
