@@ -16,7 +16,8 @@ SHLIB_LINK = -L$(KIMBERLITE_LIB) -lkimberlite_ffi -Wl,-rpath,'$$ORIGIN/kimberlit
 override with_llvm = no
 PGXS := $(shell $(PG_CONFIG) --pgxs)
 include $(PGXS)
-override CFLAGS += -Wno-declaration-after-statement
+# PostgreSQL 15 declares its tree walkers' callbacks with (), which C23 reads as (void).
+override CFLAGS += -std=gnu17 -Wno-declaration-after-statement
 
 $(OBJS): src/kimberlite_fdw.h src/generated_tables.h
 

@@ -45,7 +45,8 @@ pub fn lint(root: &Path) -> Result<(), String> {
     let directory = directory(root);
     let sources = files::inside(&directory.join("src"), ".c")?;
     let headers = quiet(cmd!("pg_config --includedir-server"))?.trim().to_string();
-    let flags = words!("-- -D_GNU_SOURCE -isystem {headers} -I{root}/crates/kimberlite-ffi");
+    let flags =
+        words!("-- -std=gnu17 -D_GNU_SOURCE -isystem {headers} -I{root}/crates/kimberlite-ffi");
     run(cmd!("clang-tidy-22 --quiet").args(&sources).args(flags))?;
     run(python::plain(root)?.current_dir(&directory).args(["-m", "mypy"]))
 }
