@@ -9,7 +9,7 @@ use xtask::process::{again, cmd, quiet, run, words};
 
 use super::npm::COMMONJS;
 
-const PYTHON_TOOLS: [&str; 3] = ["pex==2.105.2", "pyinstaller==6.22.3", "uv==0.14.0"];
+const PYTHON_TOOLS: [&str; 3] = ["pex==2.109.6", "pyinstaller==6.22.3", "uv==0.14.1"];
 const NODE_TOOLS: [&str; 4] =
     ["bun@1.5.0", "pnpm@12.31.0", "yarn@1.22.22", "berry@npm:@yarnpkg/cli-dist@4.19.0"];
 
