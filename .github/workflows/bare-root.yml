@@ -23,7 +23,7 @@ jobs:
         include:
           - { command: quickstart, user: builder }
           - { command: test, user: builder }
-          - { command: package c python go typescript cpp java wasm cli system, user: root }
+          - { command: package c go cli system, user: root }
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:

@@ -22,13 +22,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v7
-      - uses: actions/setup-python@v7
-        with:
-          python-version: "3.11"
-      - uses: actions/setup-go@v7
-        with:
-          go-version: stable
-          cache-dependency-path: sdks/go/go.sum
+      - uses: ./.github/actions/toolchains
       - run: rustup target add wasm32-unknown-unknown
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask bench --check

@@ -44,15 +44,7 @@ jobs:
       - uses: actions/checkout@v7
       - name: Make room for the builds
         run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup
-      - uses: actions/setup-python@v7
-        with:
-          python-version: "3.11"
-      - uses: actions/setup-go@v7
-        with:
-          go-version: stable
-          cache-dependency-path: sdks/go/go.sum
-      # With it, xtask takes .NET from conda-forge.
-      - uses: mamba-org/setup-micromamba@v3
+      - uses: ./.github/actions/toolchains
       # xtask adds the targets of packaging/targets.toml.
       - run: rustup target add wasm32-unknown-unknown
       - run: cargo xtask package --all-targets
@@ -95,22 +87,23 @@ jobs:
           path: target/packages
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - uses: actions/setup-go@v7
         with:
           go-version: stable
           cache: false
       - uses: actions/setup-node@v7
         with:
-          node-version: "24"
+          node-version: "26"
       - uses: actions/setup-java@v6
         with:
           # It has a JDK for all six platforms.
           distribution: microsoft
-          java-version: "21"
+          java-version: "25"
       - uses: actions/setup-dotnet@v6
         with:
           dotnet-version: "10.0.x"
+      - run: python -m pip install "cmake==4.4.*"
       - run: >-
           .github/scripts/quickstarts.sh target/packages ${{ matrix.platform }}
           python go typescript java csharp ${{ matrix.more }}
@@ -133,8 +126,8 @@ jobs:
           path: target/packages
       # Not as the job's container, because actions do not run in Alpine on arm64.
       - run: >-
-          docker run --rm --volume "$PWD:/project" --workdir /project alpine:3.22 sh -c
-          'apk add bash go nodejs npm openjdk21-jdk python3 &&
+          docker run --rm --volume "$PWD:/project" --workdir /project alpine:edge sh -c
+          'apk add bash go nodejs-current npm openjdk25-jdk python3 &&
           .github/scripts/quickstarts.sh target/packages ${{ matrix.platform }} python go typescript java'
 
   # Syncs, locks and renames are written for each system, and an emulator does not have its file system.

@@ -37,14 +37,7 @@ jobs:
           fetch-depth: 0
       - name: Make room for the builds
         run: sudo rm -rf /usr/local/lib/android /usr/local/.ghcup
-      - uses: actions/setup-python@v7
-        with:
-          python-version: "3.11"
-      - uses: actions/setup-go@v7
-        with:
-          go-version: stable
-          cache-dependency-path: sdks/go/go.sum
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: ./.github/actions/toolchains
       - run: rustup target add wasm32-unknown-unknown aarch64-unknown-linux-gnu x86_64-pc-windows-gnu
       - uses: Swatinem/rust-cache@v2
         with:
@@ -66,52 +59,3 @@ jobs:
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
           command: check
-
-  pythons:
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.9", "3.10", "3.12", "3.13", "3.14"]
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-python@v7
-        with:
-          python-version: ${{ matrix.python }}
-      - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask test scenarios --all --sdk python --sdk python-asyncio
-
-  nodes:
-    strategy:
-      fail-fast: false
-      matrix:
-        node: ["18", "20", "22", "24"]
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-node@v7
-        with:
-          node-version: ${{ matrix.node }}
-      - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask test scenarios --all --sdk typescript
-
-  javas:
-    strategy:
-      fail-fast: false
-      matrix:
-        java: ["17", "21", "25"]
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    steps:
-      - uses: actions/checkout@v7
-      - uses: actions/setup-java@v6
-        with:
-          distribution: temurin
-          java-version: ${{ matrix.java }}
-          cache: maven
-          cache-dependency-path: sdks/java/pom.xml
-      - uses: Swatinem/rust-cache@v2
-      - run: cargo xtask test java
-      - run: cargo xtask test scenarios --all --sdk java --sdk java-async

@@ -52,10 +52,10 @@ jobs:
           path: target/packages
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: actions/setup-node@v7
         with:
-          node-version: "24"
+          node-version: "26"
           package-manager-cache: false
       # This step compiles and installs the tools, so that no build script is given a credential.
       # build-ffi.yml has already compiled the packaged crates.

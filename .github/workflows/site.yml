@@ -25,9 +25,7 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-python@v7
-        with:
-          python-version: "3.11"
+      - uses: ./.github/actions/toolchains
       # apt-get needs root here; on the runner xtask is not.
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends doxygen
       - run: rustup target add wasm32-unknown-unknown

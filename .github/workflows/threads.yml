@@ -40,9 +40,6 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v7
-      - uses: actions/setup-go@v7
-        with:
-          go-version: stable
-          cache-dependency-path: sdks/go/go.sum
+      - uses: ./.github/actions/toolchains
       - uses: Swatinem/rust-cache@v2
       - run: cargo xtask test --install prove

@@ -59,7 +59,10 @@ pub const CMAKE: Toolchain = &[
 ];
 
 pub const PYTHON: Toolchain = &[
-    need("Python 3.9 or newer", "python3", || exists("python3") || exists("python")),
+    need("Python 3.15 or newer", "", || {
+        ["python3", "python"].iter().any(|name| has_version(name, [3, 15]))
+    })
+    .enabled_by("see https://www.python.org/downloads"),
     need("Python's venv module", "python3-venv", || {
         let python = if exists("python3") { "python3" } else { "python" };
         quiet(command(python, ["-c", "import ensurepip, venv"])).is_ok()

@@ -205,8 +205,8 @@ pub static PARTS: &[Part] = {
         .needing(&[SANITIZERS, VALGRIND]),
         part(Long, "cpp-sanitizers", "sanitizers and -O2", cpp::sanitizers)
             .needing(&[CPP, CMAKE, GTEST, JSON, SANITIZERS]),
-        part(Long, "python-hosts", "web servers and frozen clocks", python::hosts)
-            .needing(&[PYTHON, CONDA]),
+        part(Long, "python-hosts", "full size, web servers and free threading", python::hosts)
+            .needing(&[PYTHON, CONDA, OPENSSL]),
         part(Long, "go-race", "Go tests with the race detector", go::race).needing(&[GO]),
         part(Long, "typescript-bun", "tests on Bun, and at full size on Node", typescript::bun)
             .needing(&[NODE]),

@@ -299,10 +299,7 @@ pub(super) fn tuple(
     items: impl IntoIterator<Item = Owned, IntoIter: ExactSizeIterator>,
 ) -> Outcome {
     let items = items.into_iter();
-    filled(created!(api::PyTuple_New(items.len()))?, items)
-}
-
-fn filled(tuple: Owned, items: impl Iterator<Item = Owned>) -> Outcome {
+    let tuple = created!(api::PyTuple_New(items.len()))?;
     for (index, item) in items.enumerate() {
         // SAFETY: CPython checks the type and the index, and takes the reference.
         succeeded(unsafe { api::PyTuple_SetItem(&*tuple, index, item.into_raw()) })?;
@@ -316,10 +313,7 @@ pub(super) fn named_tuple<const N: usize>(
     class: &Object,
     items: [Owned; N],
 ) -> Outcome {
-    match new_tuple.optional() {
-        Some(new) => new.call(&*tuple([class.share(), tuple(items)?])?),
-        None => filled(created!(api::PyType_GenericAlloc(class, N))?, items.into_iter()),
-    }
+    new_tuple.call(&*tuple([class.share(), tuple(items)?])?)
 }
 
 /// Accesses the `__slots__` of a class by their offsets, which avoids attribute lookups.

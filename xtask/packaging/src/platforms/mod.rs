@@ -17,6 +17,7 @@ use xtask::{cross, files, needs, python, wine};
 
 use self::rooms::Room;
 use self::systems::RoomKind;
+use crate::package::python::WHEEL_TAGS;
 use crate::package::{self, VERSION, trees, zip_entries};
 
 const CHECKERS: [&str; 2] = ["auditwheel==6.4.2", "twine==7.0.0"];
@@ -58,7 +59,7 @@ impl Packages {
         Ok(Packages {
             c: archive("kimberlite-c")?,
             programs: archive("kimberlite")?,
-            wheel: file(format!("kimberlite-{VERSION}-py3-none-{}.whl", target.wheel))?,
+            wheel: file(format!("kimberlite-{VERSION}-{WHEEL_TAGS}-{}.whl", target.wheel))?,
             npm_client: file(format!("kimberlite-client-{VERSION}.tgz"))?,
             npm_addon: file(format!("kimberlite-client-{}-{VERSION}.tgz", target.node))?,
             all_jar: file(format!("kimberlite-client-{VERSION}.jar"))?,

@@ -16,8 +16,8 @@ pub const PREFIX: &str = "/opt/python";
 type Source = (&'static str, &'static str);
 
 const PYTHON: Source = (
-    "p/python3.13/python3.13_3.13.5.orig.tar.xz",
-    "93e583f243454e6e9e4588ca2c2662206ad961659863277afcdb96801647d640",
+    "p/python3.15/python3.15_3.15.2.orig.tar.xz",
+    "8b5536d280142ecf6cdfe15d12a21ba1c65e300bbf7b28a8d0cdb849575797de",
 );
 /// For ctypes, by which the SDK calls the library.
 const LIBFFI: Source = (

@@ -110,7 +110,7 @@ fn install(
         let (jar, mut java) = (folder.join("client.jar"), room.runtime(java)?);
         files::copy(&packages.all_jar, &jar)?;
         quiet(cmd!(
-            "javac --release 17 -cp {jar} -d {folder} {root}/examples/java/Quickstart.java"
+            "javac --release 25 -cp {jar} -d {folder} {root}/examples/java/Quickstart.java"
         ))?;
         let separator = if target.is_windows() { ";" } else { ":" };
         java.args(words!("-cp client.jar{separator}. Quickstart"));
@@ -203,7 +203,7 @@ fn install_node(
     typescript::install_tools(root)?;
     let esbuild = root.join("sdks/typescript/node_modules/.bin/esbuild");
     quiet(cmd!(
-        "{esbuild} {root}/examples/typescript/quickstart.ts --target=node18 --outdir={project}"
+        "{esbuild} {root}/examples/typescript/quickstart.ts --target=node24 --outdir={project}"
     ))?;
     let mut node = room.runtime(runtime)?;
     node.arg("node/quickstart.js");
