@@ -1,12 +1,12 @@
 module examples
 
-go 1.23.0
+go 1.27.0
 
 require github.com/kimberlitedb/kimberlite-go v0.2.0
 
 require (
-	github.com/ebitengine/purego v0.10.2 // indirect
-	golang.org/x/sys v0.35.0 // indirect
+	github.com/ebitengine/purego v0.11.3 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )
 
 replace github.com/kimberlitedb/kimberlite-go => ../../sdks/go

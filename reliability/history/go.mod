@@ -1,5 +1,5 @@
 module github.com/kimberlitedb/kimberlite/reliability/history
 
-go 1.18
+go 1.27.0
 
 require github.com/anishathalye/porcupine v1.3.1
