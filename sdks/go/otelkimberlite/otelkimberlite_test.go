@@ -85,7 +85,7 @@ func (f *fixture) takeSpan(t *testing.T) map[string]string {
 	f.exporter.Reset()
 	equal(t, len(spans), 1)
 	for _, pair := range spans[0].Attributes {
-		found[string(pair.Key)] = pair.Value.Emit()
+		found[string(pair.Key)] = pair.Value.String()
 	}
 	return found
 }
@@ -135,7 +135,7 @@ func TestEveryCallHasItsSpan(t *testing.T) {
 	for _, span := range f.exporter.GetSpans() {
 		var pairs []string
 		for _, pair := range span.Attributes {
-			pairs = append(pairs, string(pair.Key)+"="+pair.Value.Emit())
+			pairs = append(pairs, string(pair.Key)+"="+pair.Value.String())
 		}
 		equal(t, strings.Join(pairs[:3], " "),
 			"db.system.name=kimberlite db.namespace=7 db.operation.name="+span.Name)
@@ -156,7 +156,7 @@ func TestStatementsAndAddresses(t *testing.T) {
 	own := func(call kimberlite.TracedCall) string {
 		var values []string
 		for _, pair := range attributesOf(call)[3:] {
-			values = append(values, pair.Value.Emit())
+			values = append(values, pair.Value.String())
 		}
 		return strings.Join(values, " ")
 	}
