@@ -25,7 +25,7 @@
   </scm>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <!-- Equal sources give equal jars. -->
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
@@ -38,14 +38,16 @@
     <native.processor>x86_64</native.processor>
     <!-- Off where the jar is discarded or repacked: the development libraries have 90 MB. -->
     <jar.compress>true</jar.compress>
+    <!-- Further options for the JVM of the tests. -->
+    <argLine/>
     <kotlin.exports>--add-exports=kotlin.stdlib/kotlin.internal=com.kimberlite.client</kotlin.exports>
-    <error-prone.version>2.42.0</error-prone.version>
-    <junit.version>5.14.5</junit.version>
-    <jackson-annotations.version>2.21</jackson-annotations.version>
-    <jackson.version>2.21.4</jackson.version>
-    <jackson3.version>3.1.8</jackson3.version>
+    <error-prone.version>2.53.0</error-prone.version>
+    <junit.version>6.1.3</junit.version>
+    <jackson-annotations.version>2.23</jackson-annotations.version>
+    <jackson.version>2.23.1</jackson.version>
+    <jackson3.version>3.3.1</jackson3.version>
     <gson.version>2.15.0</gson.version>
-    <opentelemetry.version>1.55.0</opentelemetry.version>
+    <opentelemetry.version>1.69.1</opentelemetry.version>
   </properties>
 
   <dependencies>
@@ -83,7 +85,7 @@
     <dependency>
       <groupId>org.jetbrains.kotlin</groupId>
       <artifactId>kotlin-stdlib</artifactId>
-      <version>2.2.21</version>
+      <version>2.5.0</version>
       <scope>provided</scope>
       <optional>true</optional>
     </dependency>
@@ -111,7 +113,7 @@
     <dependency>
       <groupId>com.google.protobuf</groupId>
       <artifactId>protobuf-java</artifactId>
-      <version>3.25.5</version>
+      <version>4.37.1</version>
       <scope>test</scope>
     </dependency>
     <!-- Only for programs that use KimberliteTelemetry. -->
@@ -139,19 +141,19 @@
     <dependency>
       <groupId>com.zaxxer</groupId>
       <artifactId>HikariCP</artifactId>
-      <version>7.0.2</version>
+      <version>7.1.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-nop</artifactId>
-      <version>2.0.17</version>
+      <version>2.0.20</version>
       <scope>test</scope>
     </dependency>
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-jdbc</artifactId>
-      <version>7.0.1</version>
+      <version>7.1.1</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -187,15 +189,21 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-enforcer-plugin</artifactId>
-        <version>3.6.2</version>
+        <version>3.8.0</version>
         <executions>
           <execution>
-            <id>native-library</id>
+            <id>prerequisites</id>
             <goals>
               <goal>enforce</goal>
             </goals>
             <configuration>
               <rules>
+                <requireMavenVersion>
+                  <version>3.10</version>
+                </requireMavenVersion>
+                <requireJavaVersion>
+                  <version>25</version>
+                </requireJavaVersion>
                 <!-- requireFilesExist refuses a path with "..", although the file is there. -->
                 <requireFilesSize>
                   <minsize>1</minsize>
@@ -237,16 +245,16 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
         <configuration>
           <!-- The library of another build may be older than the one that was copied last. -->
-          <overwrite>true</overwrite>
+          <changeDetection>always</changeDetection>
         </configuration>
       </plugin>
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>build-helper-maven-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.9.1</version>
         <executions>
           <execution>
             <id>generated</id>
@@ -265,7 +273,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.1</version>
+        <version>3.16.0</version>
         <configuration>
           <showWarnings>true</showWarnings>
           <compilerArgs>
@@ -293,7 +301,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.4</version>
+        <version>3.7.0</version>
         <configuration>
           <!-- On a separate thread, a test times out even if it hangs in native code. -->
           <properties>
@@ -302,6 +310,7 @@
               junit.jupiter.execution.timeout.thread.mode.default = SEPARATE_THREAD
             </configurationParameters>
           </properties>
+          <argLine>--enable-native-access=ALL-UNNAMED ${argLine}</argLine>
           <systemPropertyVariables>
             <kimberlite.server>${native.folder}/kimberlite-server</kimberlite.server>
           </systemPropertyVariables>
@@ -311,7 +320,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
         <configuration>
           <archive>
             <compress>${jar.compress}</compress>
@@ -321,7 +330,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-source-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
         <configuration>
           <excludeResources>true</excludeResources>
         </configuration>
@@ -357,12 +366,12 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-install-plugin</artifactId>
-        <version>3.1.4</version>
+        <version>3.2.0</version>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.9.0</version>
+        <version>3.11.0</version>
       </plugin>
     </plugins>
   </build>
@@ -381,7 +390,8 @@
               <compilerArgs combine.children="append">
                 <arg>-XDcompilePolicy=simple</arg>
                 <arg>--should-stop=ifError=FLOW</arg>
-                <arg>-Xplugin:ErrorProne</arg>
+                <!-- These two checks only prefer one form of a correct branch to another. -->
+                <arg>-Xplugin:ErrorProne -Xep:IfChainToSwitch:OFF -Xep:RefactorSwitch:OFF</arg>
               </compilerArgs>
               <annotationProcessorPaths>
                 <path>
@@ -402,7 +412,7 @@
         <dependency>
           <groupId>org.postgresql</groupId>
           <artifactId>postgresql</artifactId>
-          <version>42.7.8</version>
+          <version>42.7.15</version>
           <scope>test</scope>
         </dependency>
       </dependencies>

@@ -2,7 +2,7 @@ import com.kimberlite.*;
 
 import java.util.List;
 
-/** Released constructors and record patterns still compile. It needs Java 21. */
+/** Released constructors and record patterns still compile. */
 class Shapes {
     static long lastComponent(Object value) {
         return switch (value) {

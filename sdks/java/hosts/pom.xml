@@ -9,13 +9,13 @@
   <version>1</version>
 
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <maven.compiler.parameters>true</maven.compiler.parameters>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <kotlin.version>2.2.21</kotlin.version>
+    <kotlin.version>2.5.0</kotlin.version>
     <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
     <lombok.version>1.18.48</lombok.version>
-    <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
+    <argLine>--enable-native-access=ALL-UNNAMED -XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
     <surefire.timeout>900</surefire.timeout>
   </properties>
 
@@ -63,7 +63,7 @@
     <dependency>
       <groupId>org.jspecify</groupId>
       <artifactId>jspecify</artifactId>
-      <version>1.0.0</version>
+      <version>1.0.1</version>
     </dependency>
     <dependency>
       <groupId>com.google.code.gson</groupId>
@@ -83,7 +83,7 @@
     <plugins>
       <plugin>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
         <!-- Lombok takes the version of Jackson only from a file above the source. -->
         <executions>
           <execution>
@@ -108,7 +108,7 @@
       <plugin>
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>build-helper-maven-plugin</artifactId>
-        <version>3.6.1</version>
+        <version>3.9.1</version>
         <executions>
           <execution>
             <goals>
@@ -125,7 +125,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.1</version>
+        <version>3.16.0</version>
         <configuration>
           <!-- Of the SDK's own tests, only these helpers. -->
           <testIncludes>
@@ -155,7 +155,7 @@
               <goal>test-compile</goal>
             </goals>
             <configuration>
-              <jvmTarget>17</jvmTarget>
+              <jvmTarget>25</jvmTarget>
               <args>
                 <arg>-Werror</arg>
               </args>
@@ -168,7 +168,7 @@
       </plugin>
       <plugin>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.4</version>
+        <version>3.7.0</version>
         <configuration>
           <systemPropertyVariables>
             <fixtures>../../../test-fixtures</fixtures>
@@ -190,7 +190,7 @@
     <profile>
       <id>boot4</id>
       <properties>
-        <boot.version>4.2.0</boot.version>
+        <boot.version>4.2.1</boot.version>
         <jackson.group>tools.jackson</jackson.group>
         <jackson.name>jackson3</jackson.name>
       </properties>

@@ -69,7 +69,7 @@ pub const PROJECT: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
   <artifactId>clinic</artifactId>
   <version>1</version>
   <properties>
-    <maven.compiler.release>17</maven.compiler.release>
+    <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
   <dependencies>
@@ -83,7 +83,7 @@ pub const PROJECT: &str = r#"<project xmlns="http://maven.apache.org/POM/4.0.0">
     <plugins>
       <plugin>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.14.1</version>
+        <version>3.16.0</version>
       </plugin>
     </plugins>
   </build>
@@ -97,7 +97,7 @@ pub fn maven(repository: &Path) -> Command {
 
 /// Installs a jar into a local repository.
 pub fn install_jar(repository: &Path, jar: &Path) -> Result<(), String> {
-    const GOAL: &str = "org.apache.maven.plugins:maven-install-plugin:3.1.4:install-file";
+    const GOAL: &str = "org.apache.maven.plugins:maven-install-plugin:3.2.0:install-file";
     create(repository)?;
     run(maven(repository).args(words!("{GOAL} -Dfile={jar}")).current_dir(repository))
 }
@@ -124,6 +124,9 @@ pub fn test(root: &Path, jar: &Path, folder: &Path) -> Result<(), String> {
     ["Quickstart", "Jdbc"].into_iter().try_for_each(|name| {
         let modules = words!("--add-modules com.kimberlite.client --module-path {installed}");
         let program = words!("-cp {project}/target/classes {name} memory:");
-        run(command(java(), modules).args(program).current_dir(folder))
+        // With the README's option, the jar must need no other native access.
+        let access =
+            ["--enable-native-access=com.kimberlite.client", "--illegal-native-access=deny"];
+        run(command(java(), access).args(modules).args(program).current_dir(folder))
     })
 }

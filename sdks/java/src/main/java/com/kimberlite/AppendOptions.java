@@ -163,6 +163,7 @@ public final class AppendOptions extends GeneratedAppendOptions {
     }
 
     /** The strings and the conditions' subjects, concatenated; null if there are none. */
+    @SuppressWarnings("ReferenceEquality") // NO_STRINGS is a sentinel.
     byte[] subjects() {
         if (strings == NO_STRINGS && conditions.isEmpty()) {
             return null;

@@ -65,7 +65,7 @@ final class Delivery implements Flow.Subscription {
 
     void start(CompletableFuture<EventSource> opening) {
         pending = opening;
-        var unused =
+        var _ =
                 opening.whenComplete(
                         (opened, error) -> {
                             source = opened;
@@ -175,7 +175,7 @@ final class Delivery implements Flow.Subscription {
         if (event == null) {
             waiting = true;
             pending = Call.start(source.await(), executor);
-            var unused = pending.whenComplete((ignored, error) -> resume(error));
+            var _ = pending.whenComplete((ignored, error) -> resume(error));
             return;
         }
         if (demand.get() != Long.MAX_VALUE) {

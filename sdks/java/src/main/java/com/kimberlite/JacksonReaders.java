@@ -166,6 +166,7 @@ final class JacksonReaders extends BeanDeserializerModifier {
 
         /** Jackson 2.15 does not forward this call. */
         @Override
+        @SuppressWarnings("ReferenceEquality") // Jackson returns the same reader if unchanged.
         public JsonDeserializer<Object> unwrappingDeserializer(NameTransformer names) {
             JsonDeserializer<?> reader = _delegatee.unwrappingDeserializer(names);
             return reader == _delegatee ? this : new ObjectReader(reader, bean, null);

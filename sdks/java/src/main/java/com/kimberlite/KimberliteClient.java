@@ -338,8 +338,7 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
      * Passes every page to an action without copying it. This is the fastest way to scan a stream.
      *
      * <p>The page, its events and its buffers are valid only on the action's thread and until the
-     * action returns; any other use throws an exception. This requires Java 22; older versions copy
-     * each page.
+     * action returns; any other use throws an exception.
      *
      * @param stream the stream
      * @param options the options

@@ -79,7 +79,9 @@ public final class KimberliteTelemetry {
     }
 
     private static final class MapGetter implements TextMapGetter<Map<String, String>> {
+        // The program chooses its version of OpenTelemetry, and earlier ones require this method.
         @Override
+        @SuppressWarnings("deprecation")
         public Iterable<String> keys(Map<String, String> carrier) {
             return carrier.keySet();
         }

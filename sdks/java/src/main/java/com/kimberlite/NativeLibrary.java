@@ -30,6 +30,7 @@ import java.util.zip.ZipFile;
  * because the virtual machine loads a file for only one class loader. A file is deleted once it is
  * loaded, if the system allows that.
  */
+@SuppressWarnings("restricted") // The README tells users to enable native access.
 final class NativeLibrary {
     /** The property with the path of a library, or of the folder to copy it to. */
     static final String PATH_PROPERTY = "kimberlite.native.path";

@@ -97,7 +97,9 @@ final class Operations {
      * threads; it only waits for the disk.
      */
     private boolean appendsHere() {
-        return connection.local() && connection.tracing() == null && !Waiting.virtual();
+        return connection.local()
+                && connection.tracing() == null
+                && !Thread.currentThread().isVirtual();
     }
 
     AppendResult appendAndWait(StreamArgument stream, Batch batch, AppendOptions options) {

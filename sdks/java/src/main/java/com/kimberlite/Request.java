@@ -77,7 +77,7 @@ abstract class Request<T> implements Operation<T> {
     public void abandon(Completion completion) {
         if (tracing != null) {
             if (completion.error() != 0) {
-                var unused = fail(completion);
+                var _ = fail(completion);
                 return;
             }
             end.accept(null);

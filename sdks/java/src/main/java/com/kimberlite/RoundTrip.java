@@ -149,6 +149,7 @@ final class RoundTrip {
     }
 
     /** Returns the first difference, or null. {@code seen} holds the pairs that need no visit. */
+    @SuppressWarnings("ReferenceEquality") // A cycle returns to the same object.
     private Mismatch compare(Object written, Object read, Map<Object, Object> seen, int depth) {
         if (written == null || read == null) {
             return written == null && read == null ? null : changed();

@@ -1,8 +1,5 @@
 package com.kimberlite;
 
-import java.lang.invoke.MethodHandle;
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
 import java.util.ArrayDeque;
 import java.util.concurrent.locks.LockSupport;
 
@@ -32,35 +29,6 @@ final class Waiting {
         final long[] completion = new long[Completion.NUMBERS];
     }
 
-    /** {@code Thread.isVirtual}, which Java 17 lacks. It is linked on first use, which is slow. */
-    private static final class IsVirtual {
-        static final MethodHandle METHOD = find();
-
-        private static MethodHandle find() {
-            try {
-                return MethodHandles.publicLookup()
-                        .findVirtual(
-                                Thread.class, "isVirtual", MethodType.methodType(boolean.class));
-            } catch (ReflectiveOperationException e) {
-                throw new LinkageError("Thread.isVirtual is public since Java 21", e);
-            }
-        }
-    }
-
-    /** Whether the calling thread is virtual. */
-    static boolean virtual() {
-        Thread thread = Thread.currentThread();
-        // Virtual threads are always daemons.
-        if (!thread.isDaemon() || Runtime.version().feature() < 21) {
-            return false;
-        }
-        try {
-            return (boolean) IsVirtual.METHOD.invokeExact(thread);
-        } catch (Throwable e) {
-            throw new AssertionError("Thread.isVirtual throws nothing", e);
-        }
-    }
-
     /** Stops an interrupted loop, even if its next events or rows have already arrived. */
     static void checkInterrupt() {
         if (Thread.currentThread().isInterrupted()) {
@@ -81,8 +49,9 @@ final class Waiting {
     }
 
     private static <T> T run(Operation<T> operation, boolean interruptible) {
+        boolean virtual = Thread.currentThread().isVirtual();
         return operation.finish(
-                virtual() ? park(operation, interruptible) : poll(operation, interruptible));
+                virtual ? park(operation, interruptible) : poll(operation, interruptible));
     }
 
     private static Completion poll(Operation<?> operation, boolean interruptible) {

@@ -224,13 +224,8 @@ class AttributesTest {
                     page.forEach(event -> copies.add(event.toNewEvent()));
                 });
         assertEquals(events.subList(1, 10), copies);
-        if (Runtime.version().feature() < 22) {
-            assertEquals(Optional.of("e-1"), kept.get(0).eventId());
-        } else {
-            assertThrows(
-                    IllegalStateException.class,
-                    () -> assertFalse(kept.get(0).eventId().isEmpty()));
-        }
+        assertThrows(
+                IllegalStateException.class, () -> assertFalse(kept.get(0).eventId().isEmpty()));
     }
 
     private static Event event(int attributes, String values, int... ends) {

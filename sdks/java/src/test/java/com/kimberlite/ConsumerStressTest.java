@@ -113,7 +113,7 @@ class ConsumerStressTest {
                             reader.nextPage(Duration.ofMillis(random.nextInt(3)))
                                     .ifPresent(page -> page.forEach(record));
                     case 1 -> {
-                        boolean unused = reader.iterator().hasNext();
+                        boolean _ = reader.iterator().hasNext();
                     }
                     default -> reader.stream().limit(random.nextInt(20)).forEach(record);
                 }

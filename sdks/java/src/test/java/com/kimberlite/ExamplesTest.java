@@ -29,7 +29,7 @@ class ExamplesTest {
     @BeforeAll
     static void compile() throws Exception {
         List<String> arguments = new ArrayList<>();
-        arguments.addAll(List.of("-Xlint:all", "-Werror", "--release", "17", "-proc:none"));
+        arguments.addAll(List.of("-Xlint:all", "-Werror", "--release", "25", "-proc:none"));
         arguments.addAll(List.of("-encoding", "UTF-8", "-d", classes.toString()));
         arguments.addAll(List.of("-cp", System.getProperty("java.class.path")));
         try (Stream<Path> sources = Files.list(EXAMPLES)) {

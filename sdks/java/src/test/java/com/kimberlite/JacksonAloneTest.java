@@ -18,6 +18,7 @@ import javax.tools.ToolProvider;
 
 /** A program needs only its own version of Jackson, on the class path and on the module path. */
 class JacksonAloneTest {
+    @SuppressWarnings("InlineFormatString") // A whole program would hide the steps of the test.
     private static final String PROGRAM =
             """
             package clinic;

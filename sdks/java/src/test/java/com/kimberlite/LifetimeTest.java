@@ -33,7 +33,7 @@ class LifetimeTest {
                 waiting.setDaemon(true);
                 waiting.start();
                 for (int j = 0; j < 100; j++) {
-                    var unused = client.async().append(stream, new byte[100]);
+                    var _ = client.async().append(stream, new byte[100]);
                 }
                 clients.add(client);
             }

@@ -77,11 +77,7 @@ class LoanTest {
                     kept.add(() -> (long) slice.get(0) - '0');
                 });
         for (Supplier<Object> use : kept) {
-            if (Runtime.version().feature() < 22) {
-                assertEquals(1L, use.get());
-            } else {
-                assertThrows(IllegalStateException.class, use::get);
-            }
+            assertThrows(IllegalStateException.class, use::get);
         }
     }
 

@@ -31,10 +31,8 @@ final class Programs {
     static List<String> java(String... arguments) {
         List<String> command = new ArrayList<>();
         command.add(Path.of(System.getProperty("java.home"), "bin", "java").toString());
-        if (Runtime.version().feature() >= 24) {
-            // Without this option, these versions print a warning on the first native call.
-            command.add("--enable-native-access=ALL-UNNAMED");
-        }
+        // Without this option, the JVM prints a warning when the library is loaded.
+        command.add("--enable-native-access=ALL-UNNAMED");
         if (!LONG) {
             command.addAll(List.of("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"));
         }

@@ -10,8 +10,6 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.condition.EnabledForJreRange;
-import org.junit.jupiter.api.condition.JRE;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
@@ -44,19 +42,12 @@ class ThreadsTest {
         client.close();
     }
 
-    /** Creates threads: platform threads, or virtual ones if Java has them. */
-    private interface Threads extends Callable<ExecutorService> {}
-
-    private static ExecutorService virtual() throws ReflectiveOperationException {
-        return (ExecutorService)
-                Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
-    }
+    /** Creates platform threads or virtual threads. */
+    interface Threads extends Callable<ExecutorService> {}
 
     static Stream<Threads> kinds() {
-        Threads platform = Executors::newCachedThreadPool;
-        return Runtime.version().feature() < 21
-                ? Stream.of(platform)
-                : Stream.of(platform, ThreadsTest::virtual);
+        return Stream.of(
+                Executors::newCachedThreadPool, Executors::newVirtualThreadPerTaskExecutor);
     }
 
     /**
@@ -64,9 +55,8 @@ class ThreadsTest {
      * waiting call occupied its carrier thread, the others would find none free, and time out.
      */
     @Test
-    @EnabledForJreRange(min = JRE.JAVA_21)
     void virtualThreadsDoNotPinCarriers() throws Exception {
-        ExecutorService threads = virtual();
+        ExecutorService threads = Executors.newVirtualThreadPerTaskExecutor();
         StreamId signal = client.createStream("signal", DataClass.NON_PHI);
         List<Future<String>> waiting = new ArrayList<>();
         for (int i = 0; i < CALLERS; i++) {
