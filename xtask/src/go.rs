@@ -9,25 +9,26 @@ use crate::process::{
 };
 use crate::{files, native, targets};
 
-/// The lowest Go that the module claims, and the newest that it was tried with.
-const VERSIONS: [&str; 2] = ["go1.23.12", "go1.27.5"];
+/// The lowest minor version of Go 1 that the modules accept.
+const LOWEST: u32 = 27;
 
 /// The directory of the nested module for OpenTelemetry, within sdks/go.
 pub const OTEL_MODULE: &str = "otelkimberlite";
 
 const STATICCHECK: &str = "honnef.co/go/tools/cmd/staticcheck@v0.8.2";
 
-/// Whether there is a Go that fetches the version that a module asks for.
+/// Whether the installed Go is new enough for the modules.
 pub fn is_ready() -> bool {
     let version = quiet(cmd!("go env GOVERSION")).unwrap_or_default();
     let minor = version.trim().strip_prefix("go1.").and_then(|rest| rest.split('.').next());
-    minor.and_then(|minor| minor.parse::<u32>().ok()).is_some_and(|minor| minor >= 21)
+    minor.and_then(|minor| minor.parse::<u32>().ok()).is_some_and(|minor| minor >= LOWEST)
 }
 
-/// Go without cgo and with nothing of ours.
+/// The installed Go, without cgo and with nothing of ours.
 pub fn plain(folder: &Path, arguments: impl Arguments) -> Command {
     let mut command = command("go", arguments);
     command.current_dir(folder).env("CGO_ENABLED", "0").env_remove("KIMBERLITE_LIBRARY");
+    command.env("GOTOOLCHAIN", "local");
     command
 }
 
@@ -120,14 +121,9 @@ fn run_tests(root: &Path, variables: &[(&str, &str)], omitted: &[&str]) -> Resul
     if failed.is_empty() && passed > 0 { Ok(()) } else { Err(format!("failed: {failed:?}")) }
 }
 
-/// Runs the tests with the race detector, then on the oldest and the newest Go.
+/// Runs the tests with the race detector.
 pub fn race(root: &Path) -> Result<(), String> {
     native::build_library(root)?;
     // The detector needs cgo; the library is called in the same way. It takes memory of its own.
-    run_tests(root, &[("CGO_ENABLED", "1"), ("GOFLAGS", "-race")], &["Leaks", "Examples"])?;
-    VERSIONS.into_iter().try_for_each(|version| {
-        println!("--- {version}");
-        // The installed Go downloads this toolchain.
-        run_tests(root, &[("GOTOOLCHAIN", version)], &["Leaks", "Examples"])
-    })
+    run_tests(root, &[("CGO_ENABLED", "1"), ("GOFLAGS", "-race")], &["Leaks", "Examples"])
 }

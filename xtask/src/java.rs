@@ -6,13 +6,36 @@ use std::process::Command;
 use crate::files;
 use crate::native::{self, Artifact, PROFILE};
 use crate::once::once;
-use crate::process::{cmd, run, target, words};
+use crate::process::{cmd, quiet, run, target, words};
 
 /// The first version of Java that the SDK runs on.
-const LOWEST: u32 = 17;
+const LOWEST: u32 = 25;
+
+/// The first version of Maven that builds the SDK.
+const LOWEST_MAVEN: [u32; 2] = [3, 10];
+
+/// Lets the SDK load its library from the class path without a warning.
+pub const NATIVE_ACCESS: &str = "--enable-native-access=ALL-UNNAMED";
 
 /// Short runs end before the optimizing compiler and a concurrent collector pay off.
 pub const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
+
+/// Whether the installed JDK is new enough for the SDK.
+pub fn is_ready() -> bool {
+    version_after("javac ", cmd!("javac --version")).first().is_some_and(|major| *major >= LOWEST)
+}
+
+/// Whether the installed Maven is new enough to build the SDK.
+pub fn has_maven() -> bool {
+    version_after("Apache Maven ", cmd!("mvn --batch-mode --version"))[..] >= LOWEST_MAVEN[..]
+}
+
+/// Returns the numbers of the version that a command prints after `name`, or none if it fails.
+fn version_after(name: &str, command: Command) -> Vec<u32> {
+    let text = quiet(command).unwrap_or_default();
+    let version = text.split_once(name).map_or("", |(_, rest)| rest);
+    version.split(['.', '-', ' ', '\r', '\n']).map_while(|number| number.parse().ok()).collect()
+}
 
 pub fn package(root: &Path) -> PathBuf {
     root.join("sdks/java")
@@ -49,8 +72,8 @@ pub fn test_class_path(root: &Path) -> Result<Vec<PathBuf>, String> {
 pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     let java = java();
     let path = std::env::join_paths(test_class_path(root)?).map_err(|e| e.to_string())?;
-    let mut runner = cmd!("{java} {QUICK_START...} -cp {path} com.kimberlite.ScenarioDriver");
-    runner.current_dir(root);
+    let mut runner = cmd!("{java} {QUICK_START...} {NATIVE_ACCESS} -cp {path}");
+    runner.arg("com.kimberlite.ScenarioDriver").current_dir(root);
     Ok(runner)
 }
 
@@ -129,30 +152,10 @@ pub fn lint(root: &Path) -> Result<(), String> {
     run(maven(root, PROFILE)?.args(lint))
 }
 
-/// Runs the tests at full size and with default JVM options, on the oldest supported and the newest
-/// installed Java.
-pub fn versions(root: &Path) -> Result<(), String> {
-    let mut found = installed();
-    found.retain(|(version, _)| *version >= LOWEST);
-    found.dedup_by_key(|(version, _)| *version);
-    // `None` is the Java that Maven runs on, for a machine with none in the usual directories.
-    let mut chosen = vec![found.first(), found.last()];
-    chosen.dedup();
-    for jdk in chosen {
-        let mut maven = maven(root, PROFILE)?;
-        if let Some((version, java)) = jdk {
-            println!("--- Java {version}: {}", java.display());
-            maven.args(words!("-Djvm={java}"));
-        }
-        run(maven.arg("test").env("KIMBERLITE_LONG", "1"))?;
-    }
-    Ok(())
-}
-
 /// A program of examples/java, which Java starts from its source.
 pub fn example(root: &Path, name: &str) -> Result<Command, String> {
     let (java, classes) = (java(), classes(root)?);
-    Ok(cmd!("{java} -cp {classes} {root}/examples/java/{name}.java"))
+    Ok(cmd!("{java} {NATIVE_ACCESS} -cp {classes} {root}/examples/java/{name}.java"))
 }
 
 /// Compiles the SDK; returns the directory of its classes.

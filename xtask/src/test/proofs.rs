@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::process::{run, target, words};
 use crate::{go, native};
 
-const TORCHWOOD: &str = "v0.6.1";
+const TORCHWOOD: &str = "v0.11.0";
 
 /// Go's `sumdb/note` and `sumdb/tlog`.
 pub fn test(root: &Path) -> Result<(), String> {
