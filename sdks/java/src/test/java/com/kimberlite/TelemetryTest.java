@@ -79,7 +79,8 @@ class TelemetryTest {
     }
 
     private String lastTraceparent() {
-        return "00-" + last().getTraceId() + "-" + last().getSpanId() + "-01";
+        // The flags say that the trace is sampled and that its id is random.
+        return "00-" + last().getTraceId() + "-" + last().getSpanId() + "-03";
     }
 
     private void tour() {
