@@ -2,11 +2,14 @@ package com.kimberlite;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
 
+import tools.jackson.core.JsonGenerator;
 import tools.jackson.core.StreamWriteFeature;
 import tools.jackson.core.json.JsonWriteFeature;
 import tools.jackson.databind.BeanDescription;
+import tools.jackson.databind.JavaType;
 import tools.jackson.databind.MapperFeature;
 import tools.jackson.databind.SerializationConfig;
+import tools.jackson.databind.SerializationContext;
 import tools.jackson.databind.ValueSerializer;
 import tools.jackson.databind.cfg.MapperBuilder;
 import tools.jackson.databind.cfg.MapperConfig;
@@ -20,6 +23,7 @@ import tools.jackson.databind.json.JsonMapper;
 import tools.jackson.databind.module.SimpleModule;
 import tools.jackson.databind.ser.ValueSerializerModifier;
 import tools.jackson.databind.ser.jdk.EnumSerializer;
+import tools.jackson.databind.ser.jdk.JDKKeySerializers;
 import tools.jackson.databind.ser.jdk.JDKStringLikeSerializer;
 import tools.jackson.databind.ser.std.ToStringSerializer;
 
@@ -68,7 +72,7 @@ final class Jackson3Defaults {
                 });
     }
 
-    /** Writes a Month by its name, like any other enum, and a Locale as in en_GB. */
+    /** Writes a Month by its name, a Locale as in en_GB, and a numeric enum by its ordinal. */
     private static final class JdkTypes extends ValueSerializerModifier {
         @Override
         public ValueSerializer<?> modifySerializer(
@@ -83,6 +87,35 @@ final class Jackson3Defaults {
             return serializer instanceof MonthSerializer
                     ? EnumSerializer.construct(Month.class, config, bean.get(), format)
                     : serializer;
+        }
+
+        @Override
+        public ValueSerializer<?> modifyKeySerializer(
+                SerializationConfig config,
+                JavaType type,
+                BeanDescription.Supplier bean,
+                ValueSerializer<?> serializer) {
+            return type.hasRawClass(Locale.class) && serializer instanceof JDKKeySerializers.Default
+                    ? new LocaleKey()
+                    : serializer;
+        }
+
+        @Override
+        public ValueSerializer<?> modifyEnumSerializer(
+                SerializationConfig config,
+                JavaType type,
+                BeanDescription.Supplier bean,
+                ValueSerializer<?> serializer) {
+            return serializer.getClass() == EnumSerializer.class
+                    ? new Jackson3Ordinals.Writer((EnumSerializer) serializer)
+                    : serializer;
+        }
+    }
+
+    private static final class LocaleKey extends ValueSerializer<Locale> {
+        @Override
+        public void serialize(Locale locale, JsonGenerator json, SerializationContext context) {
+            json.writeName(locale.toString());
         }
     }
 

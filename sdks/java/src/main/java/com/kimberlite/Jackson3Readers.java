@@ -85,7 +85,12 @@ final class Jackson3Readers extends ValueDeserializerModifier {
             JavaType type,
             BeanDescription.Supplier bean,
             ValueDeserializer<?> reader) {
-        return reader instanceof EnumDeserializer ? scalar(bean, reader) : reader;
+        if (!(reader instanceof EnumDeserializer)) {
+            return reader;
+        }
+        ValueDeserializer<?> checked = scalar(bean, reader);
+        boolean hasJsonValue = bean.get().findJsonValueAccessor() != null;
+        return hasJsonValue ? checked : new Jackson3Ordinals.Reader(checked);
     }
 
     private ValueDeserializer<?> scalar(

@@ -349,6 +349,27 @@ class JacksonFormatTest {
         assertEquals(encode(MAPPER, value), encode(mapper, value));
     }
 
+    enum Triage {
+        @JsonProperty("1")
+        URGENT,
+        @JsonProperty("0")
+        ROUTINE
+    }
+
+    record Triaged(
+            @JsonFormat(shape = JsonFormat.Shape.NUMBER) Triage number,
+            @JsonFormat(shape = JsonFormat.Shape.NUMBER) List<Triage> numbers,
+            Triage name) {}
+
+    /** A numeric shape stores the ordinal, even if another constant has that number as its name. */
+    @Test
+    void numericEnumsAreOrdinals() {
+        var value = new Triaged(Triage.URGENT, List.of(Triage.ROUTINE), Triage.URGENT);
+        String json = "{\"number\":0,\"numbers\":[1],\"name\":\"1\"}";
+        assertEquals(json, encode(mapper, value));
+        assertEquals(value, decode(mapper, Triaged.class, json));
+    }
+
     /** Cycles that the mapper can store are compared, and others fail. */
     @Test
     void handlesCycles() {
