@@ -109,7 +109,8 @@ try_typescript() {
 }
 
 try_java() {
-    quickstart java -cp "$packages/kimberlite-client-$version.jar" "$examples/java/Quickstart.java"
+    quickstart java --enable-native-access=ALL-UNNAMED \
+        -cp "$packages/kimberlite-client-$version.jar" "$examples/java/Quickstart.java"
 }
 
 try_csharp() {

@@ -14,7 +14,7 @@ use crate::{compatibility, csharp, files, go, python, tools, typescript};
 /// Lists each language's intended breaks, as the comparisons print them.
 const INTENDED: &str = "spec/intended-breaks.toml";
 
-const APIDIFF: &str = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5";
+const APIDIFF: &str = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f";
 const JAPICMP: &str = "0.26.1";
 const CARGO_SEMVER_CHECKS: &str = "0.51.0";
 

@@ -93,16 +93,11 @@ fn shapes(root: &Path, language: &str) -> Result<(), String> {
             let (source, flags) = (folder.join("shapes.cpp"), ["-std=c++23", "-pthread", &headers]);
             run(Command::new(native::compile(root, "c++", &[source], "shapes", &flags)?))
         }
-        "java" => match java::at_least(21) {
-            Some(java) => {
-                let classes = java::classes(root)?;
-                run(cmd!("{java} -XX:TieredStopAtLevel=1 -cp {classes} {folder}/Shapes.java"))
-            }
-            None => {
-                println!("skipped the record patterns, which need Java 21");
-                Ok(())
-            }
-        },
+        "java" => {
+            let java = java::java();
+            let classes = java::classes(root)?;
+            run(cmd!("{java} -XX:TieredStopAtLevel=1 -cp {classes} {folder}/Shapes.java"))
+        }
         _ => Ok(()),
     }
 }

@@ -6,36 +6,13 @@ use std::process::Command;
 use crate::files;
 use crate::native::{self, Artifact, PROFILE};
 use crate::once::once;
-use crate::process::{cmd, quiet, run, target, words};
-
-/// The first version of Java that the SDK runs on.
-const LOWEST: u32 = 25;
-
-/// The first version of Maven that builds the SDK.
-const LOWEST_MAVEN: [u32; 2] = [3, 10];
+use crate::process::{cmd, run, target, words};
 
 /// Lets the SDK load its library from the class path without a warning.
 pub const NATIVE_ACCESS: &str = "--enable-native-access=ALL-UNNAMED";
 
 /// Short runs end before the optimizing compiler and a concurrent collector pay off.
 pub const QUICK_START: [&str; 2] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
-
-/// Whether the installed JDK is new enough for the SDK.
-pub fn is_ready() -> bool {
-    version_after("javac ", cmd!("javac --version")).first().is_some_and(|major| *major >= LOWEST)
-}
-
-/// Whether the installed Maven is new enough to build the SDK.
-pub fn has_maven() -> bool {
-    version_after("Apache Maven ", cmd!("mvn --batch-mode --version"))[..] >= LOWEST_MAVEN[..]
-}
-
-/// Returns the numbers of the version that a command prints after `name`, or none if it fails.
-fn version_after(name: &str, command: Command) -> Vec<u32> {
-    let text = quiet(command).unwrap_or_default();
-    let version = text.split_once(name).map_or("", |(_, rest)| rest);
-    version.split(['.', '-', ' ', '\r', '\n']).map_while(|number| number.parse().ok()).collect()
-}
 
 pub fn package(root: &Path) -> PathBuf {
     root.join("sdks/java")
@@ -77,33 +54,15 @@ pub fn scenario_runner(root: &Path) -> Result<Command, String> {
     Ok(runner)
 }
 
-/// The JDKs of this machine with their versions of Java.
-fn installed() -> Vec<(u32, PathBuf)> {
-    let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-    let folders = [
-        PathBuf::from("/usr/lib/jvm"),
-        PathBuf::from("/Library/Java/JavaVirtualMachines"),
-        home.join(".sdkman/candidates/java"),
-    ];
-    let homes = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok()).flatten();
-    let homes = homes.flatten().flat_map(|e| [e.path(), e.path().join("Contents/Home")]);
-    let mut found: Vec<(u32, PathBuf)> = homes
-        .filter_map(|home| {
-            // A line such as JAVA_VERSION="17.0.15".
-            let text = std::fs::read_to_string(home.join("release")).ok()?;
-            let version = text.split("JAVA_VERSION=\"").nth(1)?.split(['.', '"', '-']).next()?;
-            let java = home.join("bin/java");
-            java.exists().then_some((version.parse().ok()?, java))
-        })
-        .collect();
-    found.sort();
-    found
-}
-
 /// Runs the tests, which also run the examples.
 pub fn test(root: &Path) -> Result<(), String> {
     let options = QUICK_START.join(" ");
     run(maven(root, PROFILE)?.args(words!("test -DargLine={options}")))
+}
+
+/// Runs the tests at full size and with the JVM's default options.
+pub fn test_long(root: &Path) -> Result<(), String> {
+    run(maven(root, PROFILE)?.arg("test").env("KIMBERLITE_LONG", "1"))
 }
 
 /// Compares the JDBC driver with PostgreSQL's on the same rows.
@@ -162,14 +121,4 @@ pub fn example(root: &Path, name: &str) -> Result<Command, String> {
 pub fn classes(root: &Path) -> Result<PathBuf, String> {
     once("java-classes", || run(maven(root, PROFILE)?.args(["--quiet", "compile"])))?;
     Ok(package(root).join("target/classes"))
-}
-
-/// The newest installed `java`, if it has at least this version.
-pub fn at_least(version: u32) -> Option<PathBuf> {
-    installed().pop().filter(|(newest, _)| *newest >= version).map(|(_, java)| java)
-}
-
-/// The newest installed virtual machine.
-pub fn newest() -> PathBuf {
-    installed().pop().map_or_else(java, |(_, newest)| newest)
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::native::{self, Artifact, PROFILE};
 use crate::once::once;
-use crate::process::{Arguments, cmd, command, exists, quiet, run, target};
+use crate::process::{Arguments, cmd, command, quiet, run, target};
 use crate::{files, stamp};
 
 pub(crate) fn package(root: &Path) -> PathBuf {

@@ -216,6 +216,7 @@ pub static PARTS: &[Part] = {
         .needing(&[NODE, WASM, CHROMIUM]),
         part(Long, "wasm-versions", "the optimized module on every runtime", wasm::versions)
             .needing(&[NODE, WASM, CHROMIUM, OPENSSL]),
+        part(Long, "java-long", "Java tests at full size", java::test_long).needing(&[JAVA]),
         part(Long, "java-hosts", "Spring Boot 3 and 4, Kotlin and Lombok", java::hosts)
             .needing(&[JAVA]),
         part(Long, "java-postgres", "the JDBC driver compared with PostgreSQL's", java::postgres)

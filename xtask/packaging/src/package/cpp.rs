@@ -5,8 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use xtask::files::{self, copy};
-use xtask::needs::{Toolchain, need};
-use xtask::process::{cmd, exists, path_with, quiet, run, target, words};
+use xtask::process::{cmd, path_with, quiet, run, target, words};
 use xtask::targets::Target;
 use xtask::{cross, native};
 

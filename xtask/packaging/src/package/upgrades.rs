@@ -228,7 +228,7 @@ final class Clinic {
 /// Both runs extract their libraries to the same directory, and Maven supplies the class path.
 fn with_maven(project: &Path, old: &Release, new: &Release) -> Result<(), String> {
     const CLASS_PATH: &str =
-        "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath";
+        "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath";
     println!("--- Maven");
     let repository = project.join("repository");
     files::write(&project.join("src/main/java/Clinic.java"), JAVA)?;
