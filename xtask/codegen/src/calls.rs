@@ -143,7 +143,8 @@ fields = [
             ("kimberlite/admin.hpp", "struct ZebraCount : private internal::Extensible {"),
             ("kimberlite/admin.hpp", "struct CountZebrasOptions : private internal::Extensible {"),
             ("Generated/Admin.cs", "public string Ranger { get; init; } = \"\";"),
-            ("kimberlite/admin.py", "self, *, zebras: int, ranger: str = \"\", ) -> None:"),
+            ("kimberlite/admin.py", "kw_only=True) class ZebraCount"),
+            ("kimberlite/admin.py", "ranger: str = \"\""),
             ("src/generated-admin.ts", "readonly ranger?: string;"),
         ];
         assert_generates(&(spec() + NEW_CALL), &expected);
