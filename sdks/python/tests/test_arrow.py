@@ -251,9 +251,17 @@ def test_pandas_keeps_large_integers(client: Client) -> None:
     assert frame["small"].dtype == "float64"
 
 
-def test_columns_on_asyncio() -> None:
+def test_columns_on_asyncio(monkeypatch: pytest.MonkeyPatch) -> None:
     """On asyncio, tables and cursors provide columns without blocking the loop, also to consumers
     of PyCapsules; mixed types raise the same errors."""
+    loop_ran = threading.Event()
+    read_table = _arrow._table
+
+    def read_after_the_loop_ran(source: Any) -> Any:
+        assert loop_ran.wait(60), "the conversion blocks the loop"
+        return read_table(source)
+
+    monkeypatch.setattr(_arrow, "_table", read_after_the_loop_ran)
 
     async def main() -> None:
         async with await AsyncClient.connect(["memory:"], 1) as client:
@@ -261,12 +269,9 @@ def test_columns_on_asyncio() -> None:
             await client.append(stream, [b"%d" % n for n in range(1000)])
             table = client.event_table(stream, 10, page_events=100)
             reading = asyncio.ensure_future(table.to_arrow())
-            turns = 0
-            while not reading.done():
-                await asyncio.sleep(0)
-                turns += 1
-            assert turns > 1
-            assert reading.result()["offset"].to_pylist() == list(range(10, 1000))
+            await asyncio.sleep(0)
+            loop_ran.set()
+            assert (await reading)["offset"].to_pylist() == list(range(10, 1000))
             reader = pa.RecordBatchReader._import_from_c_capsule(table.__arrow_c_stream__())
             assert reader.read_all() == reading.result()
             wide = await client.event_table(stream, attributes=True).to_arrow()
