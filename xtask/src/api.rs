@@ -16,7 +16,7 @@ const INTENDED: &str = "spec/intended-breaks.toml";
 
 const APIDIFF: &str = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f";
 const JAPICMP: &str = "0.26.1";
-const CARGO_SEMVER_CHECKS: &str = "0.51.0";
+const CARGO_SEMVER_CHECKS: &str = "0.52.0";
 
 /// The public crate, and the one that it re-exports. The tool does not follow re-exports.
 const CRATES: [&str; 2] = ["kimberlite", "kimberlite-client"];
