@@ -68,6 +68,7 @@ pub fn test_rust(root: &Path) -> Result<(), String> {
             }
             // An item ends with its location, which differs between machines.
             let (item, _) = line.strip_prefix("  ")?.rsplit_once(" /")?;
+            let item = item.trim_end_matches(", previously in file");
             Some(format!("{}: {item}", rule.as_ref()?))
         })?);
     }
