@@ -121,6 +121,9 @@ class History:
         _, size, count = STREAMS[stream]
         for _ in range(count // batch if batch > 1 else 200):
             self.client.append(stream, [self.event(size) for _ in range(batch)])
+            # Appends that overlap with background work give each run different counts.
+            if batch > 1:
+                self.server.settle()
 
     def event(self, size: int, subject: str = "") -> NewEvent:
         random = self.random
