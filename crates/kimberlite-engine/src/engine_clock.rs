@@ -7,7 +7,7 @@ use kimberlite_wire::Error;
 use crate::audit::AdminAct;
 use crate::clock::{ClockTrust, ORDINARY_GAP_NS};
 use crate::engine::Engine;
-use crate::removal;
+use crate::removal_job;
 
 /// What an operator monitors about the clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -54,12 +54,12 @@ impl Engine {
     /// Expires the events that are due by the log's time, if the previous process did not close the
     /// database. Short-lived programs call it after enabling removal. It blocks.
     pub fn resume_maintenance(&self) -> Result<(), Error> {
-        removal::resume_maintenance(self.removals())
+        removal_job::resume_maintenance(self.removals())
     }
 
     /// Expires and compacts the events that are due, if any client has read or written events.
     /// Short-lived programs call it before closing. It blocks.
     pub fn finish_maintenance(&self) -> Result<(), Error> {
-        removal::finish_maintenance(self.removals())
+        removal_job::finish_maintenance(self.removals())
     }
 }

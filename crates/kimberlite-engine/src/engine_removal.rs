@@ -8,18 +8,20 @@ use kimberlite_wire::{Error, MemberCompaction, RemovalRecord};
 
 use crate::audit::TrailGap;
 use crate::engine::Engine;
-use crate::removal::report_files::ReportFile;
-use crate::removal::{self, LaterChanges, LaterRule, MemberSurvey, RemovalSettings, RemovalStats};
+use crate::removal::{self, MemberSurvey, RemovalSettings, RemovalStats};
+use crate::report_files::ReportFile;
 use crate::response::BoxFuture;
+use crate::restore::{LaterChanges, LaterRule};
 use crate::state::Successor;
 use crate::stats::QuotaStats;
 use crate::sync::{Ordering, lock};
 use crate::wait::block_on;
+use crate::{backup_report, erasure, removal_job, restore};
 
 impl Engine {
     /// Applies removal settings, and starts the job that schedules expiry and compaction.
     pub fn configure_removal(&self, settings: RemovalSettings) -> Result<(), Error> {
-        removal::configure(self.removals(), settings)
+        removal_job::configure(self.removals(), settings)
     }
 
     /// Allows erasure and expiry without starting a thread. Unless the engine was configured,
@@ -53,7 +55,7 @@ impl Engine {
     /// every second. Polling it may block on the disk.
     #[doc(hidden)]
     pub fn run_erasures(&self) -> BoxFuture<'static, Result<(), Error>> {
-        Box::pin(removal::advance_requests(self.removals().clone()))
+        Box::pin(erasure::advance_requests(self.removals().clone()))
     }
 
     /// The position of the newest removal; 0 if there is none.
@@ -84,13 +86,13 @@ impl Engine {
     /// Deletes the backup reports with these file names from the directory, and returns the rest,
     /// for another member's [`MemberSurvey`]. It blocks.
     pub fn report_files(&self, obsolete: &[String]) -> Result<Vec<ReportFile>, Error> {
-        removal::own_report_files(self.removals(), obsolete)
+        backup_report::own_report_files(self.removals(), obsolete)
     }
 
     /// The position that the backup at a location has reported to have reached, or 0. It blocks.
     #[doc(hidden)]
     pub fn backup_position(&self, location: &str) -> Result<u64, Error> {
-        Ok(removal::known_backups(self.removals(), Vec::new())?.0.position(location))
+        Ok(backup_report::known_backups(self.removals(), Vec::new())?.0.position(location))
     }
 
     /// Compacts all removals without throttling, and blocks until that is done. INVALID_ARGUMENT on
@@ -111,7 +113,7 @@ impl Engine {
 
     /// The next removal records of all tenants after a position, in order; none at the end.
     pub fn removal_records(&self, after_position: u64) -> Result<Vec<RemovalRecord>, Error> {
-        removal::removal_records(&self.read_paths().0, after_position)
+        restore::removal_records(&self.read_paths().0, after_position)
     }
 
     /// Lets a restore or repair add its records to frozen tenants too, until the engine closes.
@@ -168,7 +170,7 @@ impl Engine {
     /// Tells a restored database which events later erasures kept, and which event ids they erased.
     /// Call it before [`Engine::reapply_erasures`], with the later entries. It blocks.
     pub fn reapply_erasure_notes(&self, entries: &[LogEntry]) -> Result<(), Error> {
-        block_on(removal::reapply_notes(self.removals(), entries))
+        block_on(restore::reapply_notes(self.removals(), entries))
     }
 
     /// Repeats later removals in a restored database that is not in use yet, regardless of holds
@@ -177,21 +179,21 @@ impl Engine {
     /// An expiry is repeated only if an erasure relies on it, or its events are already compacted.
     /// CORRUPTION if a record belongs to another history.
     pub fn reapply_erasures(&self, records: &[RemovalRecord]) -> Result<Vec<u64>, Error> {
-        block_on(removal::reapply(self.removals(), records))
+        block_on(restore::reapply(self.removals(), records))
     }
 
     /// Gives a restored database the subjects of the later requests that are still open. Call it
     /// after [`Engine::reapply_erasures`], with the same entries as before that. It blocks.
     #[doc(hidden)]
     pub fn restore_erasure_subjects(&self, entries: &[LogEntry]) -> Result<(), Error> {
-        block_on(removal::restore_subjects(self.removals(), entries))
+        block_on(restore::restore_subjects(self.removals(), entries))
     }
 
     /// Repeats later holds and locked retention periods in a restored database that is not in use
     /// yet. Blocks, and lists every later rule that the database lacked. Call it after
     /// [`Engine::reapply_erasures`], because verifiers reject an erasure that follows a lock.
     pub fn carry_over(&self, later: &LaterChanges) -> Result<Vec<LaterRule>, Error> {
-        block_on(removal::carry_over(self.removals(), later))
+        block_on(restore::carry_over(self.removals(), later))
     }
 
     /// Copies the records of later accesses into the audit trails of a database that is not in use
@@ -215,6 +217,6 @@ impl Engine {
         after_position: u64,
         count: u64,
     ) -> Result<(), Error> {
-        block_on(removal::record_skipped(self.removals(), tenant_id, after_position, count))
+        block_on(restore::record_skipped(self.removals(), tenant_id, after_position, count))
     }
 }

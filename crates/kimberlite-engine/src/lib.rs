@@ -13,9 +13,11 @@
 
 mod audit;
 mod audited_options;
+mod backup_report;
 mod blocks;
 mod caller;
 mod clock;
+mod clock_calls;
 mod commit;
 mod conditional;
 mod engine;
@@ -24,6 +26,7 @@ mod engine_maintenance;
 mod engine_removal;
 #[cfg(all(test, shuttle))]
 mod engine_schedules;
+mod erasure;
 mod errors;
 mod grants;
 #[allow(unsafe_code)]
@@ -36,10 +39,14 @@ mod permissions;
 mod pool;
 mod query;
 mod queue;
+mod quotas;
 mod read;
 mod removal;
+mod removal_job;
 mod replica;
+mod report_files;
 mod response;
+mod restore;
 #[cfg(all(test, shuttle))]
 #[path = "../../../reliability/schedules.rs"]
 mod schedules;
@@ -66,12 +73,10 @@ pub use kimberlite_log::held_locks;
 pub use kimberlite_log::{JobKind, JobStatus, has_database_files};
 pub use options::{EngineOptions, Storage};
 pub use read::log_reads::BackupProgress;
-pub use removal::report_files::{ReportFile, leave_backup_report};
-pub use removal::{
-    LaterChanges, LaterRule, MemberProgress, MemberReports, MemberSurvey, RemovalSettings,
-    RemovalStats,
-};
+pub use removal::{MemberProgress, MemberReports, MemberSurvey, RemovalSettings, RemovalStats};
+pub use report_files::{ReportFile, leave_backup_report};
 pub use response::{BoxFuture, PayloadStream, TaggedResponse};
+pub use restore::{LaterChanges, LaterRule};
 #[doc(hidden)]
 pub use state::TenantFilter;
 pub use state::chains::ChainCheck;

@@ -19,6 +19,7 @@ use crate::read;
 use crate::removal;
 use crate::response::{BoxFuture, TaggedResponse, ready};
 use crate::sync::lock;
+use crate::{backup_report, clock_calls, erasure, quotas, restore};
 
 impl Engine {
     /// Runs the operation that the request asks for; `payload` holds the events of an append.
@@ -151,26 +152,26 @@ impl Engine {
                 change_reader(ReaderChange::Delete { name: request.name })
             }
             Request::Erase(request) => {
-                Box::pin(removal::erase(removals(), caller.clone(), request, tags, deadline))
+                Box::pin(erasure::erase(removals(), caller.clone(), request, tags, deadline))
             }
             Request::SettleErasure(request) => {
-                Box::pin(removal::settle_erasure(removals(), caller.clone(), request, deadline))
+                Box::pin(erasure::settle_erasure(removals(), caller.clone(), request, deadline))
             }
             Request::Expire(request) => {
                 Box::pin(removal::expire(removals(), caller.clone(), request, tags, deadline))
             }
             Request::RemovalStatus(request) => {
                 let (caller, backup) = (caller.clone(), self.backup_progress());
-                Box::pin(removal::removal_status(removals(), caller, request, backup, deadline))
+                Box::pin(erasure::removal_status(removals(), caller, request, backup, deadline))
             }
             Request::PendingReaders(request) => {
-                Box::pin(removal::pending_readers(removals(), caller.clone(), request, deadline))
+                Box::pin(erasure::pending_readers(removals(), caller.clone(), request, deadline))
             }
-            Request::ClockStatus(_) => ready(removal::clock_status(self.removals(), caller)),
+            Request::ClockStatus(_) => ready(clock_calls::clock_status(self.removals(), caller)),
             Request::ConfirmClock(request) => {
-                Box::pin(removal::confirm_clock(removals(), caller.clone(), request, deadline))
+                Box::pin(clock_calls::confirm_clock(removals(), caller.clone(), request, deadline))
             }
-            Request::ReportBackup(report) => Box::pin(removal::report_backup(
+            Request::ReportBackup(report) => Box::pin(backup_report::report_backup(
                 removals(),
                 caller.clone(),
                 (report.backup, tags.or_default(tag::QUERIES_BACKUP)),
@@ -178,7 +179,7 @@ impl Engine {
             )),
             Request::CopyRemovals(request) => {
                 let after = request.after_position;
-                Box::pin(removal::copy_removals(removals(), caller.clone(), after, deadline))
+                Box::pin(restore::copy_removals(removals(), caller.clone(), after, deadline))
             }
             Request::SetPolicy(policy) => {
                 let delete_empty = tags.or_default(tag::DELETE_EMPTY);
@@ -189,10 +190,10 @@ impl Engine {
                 Box::pin(removal::delete_stream(removals(), caller.clone(), request, deadline))
             }
             Request::SetQuota(request) => {
-                Box::pin(removal::set_quota(removals(), caller.clone(), request, deadline))
+                Box::pin(quotas::set_quota(removals(), caller.clone(), request, deadline))
             }
             Request::TenantUsage(request) => {
-                Box::pin(removal::tenant_usage(removals(), caller.clone(), request, deadline))
+                Box::pin(quotas::tenant_usage(removals(), caller.clone(), request, deadline))
             }
             Request::PlaceHold(hold) if tags.or_default(tag::COUNT_HELD) => {
                 // The response must reach the caller in time even if the count does not.

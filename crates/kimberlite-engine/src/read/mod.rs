@@ -4,6 +4,7 @@
 //! reads see applied entries only, take no part in commits, and return bodies as they are stored
 //! unless a filter picks from them or events were erased.
 
+mod audit_record;
 mod block_cursor;
 mod caller_permissions;
 mod catalogue;
@@ -25,8 +26,10 @@ mod snapshot;
 mod stream_finder;
 mod subscription;
 mod transactions;
+pub(crate) mod usage;
 mod verification;
 
+pub(crate) use self::audit_record::audit_record;
 pub(crate) use self::caller_permissions::describe_permissions;
 pub(crate) use self::catalogue::{list_streams, list_tenants, stream_info};
 pub(crate) use self::erased_exports::with_erased_events;

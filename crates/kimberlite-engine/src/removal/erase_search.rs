@@ -37,9 +37,9 @@ const STREAMS_PER_LOOKUP: usize = 1 << 20;
 /// whole stream for them. Only the erasure of a whole stream is that large.
 const MAX_MARKED_SELECTION: u64 = 1 << 17;
 
-pub(super) struct EraseSearch {
+pub(crate) struct EraseSearch {
     reference: Hash,
-    pub(super) subjects: SubjectMatches,
+    pub(crate) subjects: SubjectMatches,
     filter: AttributeFilter,
     /// The selected offsets of the first stream.
     offsets: OffsetSet,
@@ -52,16 +52,16 @@ pub(super) struct EraseSearch {
     next_offset: u64,
     cost: usize,
     /// In a restore, blocks may be redacted already. These are the body hashes in their records.
-    pub(super) restored_hashes: Option<Arc<HashSet<Hash>>>,
+    pub(crate) restored_hashes: Option<Arc<HashSet<Hash>>>,
     /// Without it, event ids are not collected.
-    pub(super) id_key: Option<IdKey>,
+    pub(crate) id_key: Option<IdKey>,
     /// The kept events and erased ids so far, which the caller may take.
-    pub(super) notes: Vec<StreamNote>,
+    pub(crate) notes: Vec<StreamNote>,
     /// With it, `mentioning` collects the erased events whose data mentions a held subject.
-    pub(super) held: Option<HeldMentions>,
-    pub(super) mentioning: Vec<(u64, u64)>,
+    pub(crate) held: Option<HeldMentions>,
+    pub(crate) mentioning: Vec<(u64, u64)>,
     /// With it, `marks` collects those of each record.
-    pub(super) survivors: Option<SurvivorSearch>,
+    pub(crate) survivors: Option<SurvivorSearch>,
     marks: Vec<GapMarks>,
     has_subjects: bool,
     /// The number of selected offsets in the first stream.
@@ -69,7 +69,7 @@ pub(super) struct EraseSearch {
 }
 
 impl EraseSearch {
-    pub(super) fn new(
+    pub(crate) fn new(
         reference: Hash,
         (streams, subjects, offsets): (Vec<Arc<Stream>>, &[String], OffsetSet),
         rules: Rules,
@@ -98,7 +98,7 @@ impl EraseSearch {
 
     /// The search for a filing's events. `kept` has those that its request has kept. A stream that
     /// has been deleted since the filing is left out.
-    pub(super) fn of_filing(
+    pub(crate) fn of_filing(
         reads: &ReadPath,
         (tenant_id, reference): (u64, Hash),
         Part { filing, subjects, .. }: &Part,
@@ -130,13 +130,13 @@ impl EraseSearch {
     }
 
     /// Drops the streams that have no events after a position.
-    pub(super) fn changed_after(mut self, position: u64) -> EraseSearch {
+    pub(crate) fn changed_after(mut self, position: u64) -> EraseSearch {
         self.streams.retain(|stream| stream.last_index() > position);
         self
     }
 
     /// Drops the streams in which the index rules out the subject.
-    pub(super) fn narrow(mut self, loader: &BlockLoader) -> EraseSearch {
+    pub(crate) fn narrow(mut self, loader: &BlockLoader) -> EraseSearch {
         if self.streams.len() > FEW_STREAMS {
             let (index, position) = (loader.index(), self.rules.position);
             let created = self.streams.iter().map(|stream| stream.identity.created_at);
@@ -166,16 +166,16 @@ impl EraseSearch {
     }
 
     /// Takes the commands that must precede the records so far.
-    pub(super) fn take_marks(&mut self, tenant_id: u64) -> impl Iterator<Item = Command> {
+    pub(crate) fn take_marks(&mut self, tenant_id: u64) -> impl Iterator<Item = Command> {
         self.marks.drain(..).map(move |marks| Command::MarkGaps { tenant_id, marks })
     }
 
-    pub(super) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.streams.is_empty()
     }
 
     /// The next records, possibly none.
-    pub(super) fn step(&mut self, loader: &BlockLoader) -> Result<Vec<Erase>, Error> {
+    pub(crate) fn step(&mut self, loader: &BlockLoader) -> Result<Vec<Erase>, Error> {
         let mut records = Vec::new();
         self.cost = 0;
         while self.cost < STEP_COST

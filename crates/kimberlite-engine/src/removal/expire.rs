@@ -10,7 +10,6 @@ use kimberlite_wire::{
 };
 use serde_json::json;
 
-use super::clock_calls::resume;
 use super::delete_stream::record_deletions;
 use super::deleted_tenant::remaining_events;
 use super::expire_search::{ExpireSearch, ExpiryBatch, STEP_STREAMS};
@@ -18,6 +17,7 @@ use super::removal_path::RemovalPath;
 use super::resent::CallStart;
 use super::rules::Rules;
 use super::task::{Tally, Task};
+use crate::audit::records::encode_record;
 use crate::caller::Caller;
 use crate::clock::PLAUSIBLE_GAP_NS;
 use crate::queue::{Deadline, RemovalChange};
@@ -88,7 +88,7 @@ pub(crate) async fn expire_automatically(path: Arc<RemovalPath>) -> Result<(), E
 
 /// An automatic pass over the tenants with events that were due at the last multiple of `step_ns`.
 /// However often it is called, and by whichever process, a tenant gets one pass in each step.
-pub(super) async fn expire_due(path: Arc<RemovalPath>, step_ns: u64) -> Result<(), Error> {
+pub(crate) async fn expire_due(path: Arc<RemovalPath>, step_ns: u64) -> Result<(), Error> {
     let (applied, mut result) = (&path.reads.applied, Ok(()));
     applied.check_open()?;
     let mut tenant_ids = applied.catalogue().tenant_ids();
@@ -133,7 +133,7 @@ fn has_due_events(path: &RemovalPath, tenant_id: u64) -> Result<bool, Error> {
 }
 
 /// The number of events up to a position that would be due under a changed policy.
-pub(super) async fn count_expiring(
+pub(crate) async fn count_expiring(
     task: Task,
     request: &SetPolicyRequest,
     position: u64,
@@ -312,4 +312,14 @@ impl Expiry {
             return Ok(());
         }
     }
+}
+
+/// Ends the suspension after a restore, and confirms the gaps up to `confirmed_ns`.
+pub(crate) async fn resume(task: &Task, confirmed_ns: Option<u64>) -> Result<(), Error> {
+    let mut fields = json!({ "event": "expiry_resumed" });
+    if let Some(confirmed_ns) = confirmed_ns {
+        fields["confirmed_ns"] = json!(confirmed_ns);
+    }
+    let audit = encode_record(task.caller.requester(), fields)?;
+    task.commit(RemovalChange::Resume { audit, confirmed_ns }).await.map(drop)
 }

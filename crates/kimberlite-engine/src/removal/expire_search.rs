@@ -15,43 +15,43 @@ use crate::read::ReadPath;
 use crate::state::{NANOS_PER_MILLI, Policy, PolicyScope, Stream, column_values, stream_names};
 
 /// The streams of one step, and therefore the most records in one entry.
-pub(super) const STEP_STREAMS: usize = 1_024;
+pub(crate) const STEP_STREAMS: usize = 1_024;
 
 /// What one step has found.
 #[derive(Default)]
-pub(super) struct ExpiryBatch {
-    pub(super) records: Vec<Expire>,
+pub(crate) struct ExpiryBatch {
+    pub(crate) records: Vec<Expire>,
     /// The streams that expire as a whole, and so must not grow first.
-    pub(super) unchanged: Vec<StreamOffset>,
+    pub(crate) unchanged: Vec<StreamOffset>,
     /// The streams to delete after these records.
-    pub(super) deletions: Vec<Deletion>,
-    pub(super) bytes: u64,
-    pub(super) kept: u64,
-    pub(super) readers: BTreeSet<String>,
+    pub(crate) deletions: Vec<Deletion>,
+    pub(crate) bytes: u64,
+    pub(crate) kept: u64,
+    pub(crate) readers: BTreeSet<String>,
 }
 
-pub(super) struct ExpireSearch {
+pub(crate) struct ExpireSearch {
     tenant_id: u64,
     rules: Rules,
     /// The last stream id that was searched; `None` at the end.
     after: Option<u64>,
-    pub(super) scope: PolicyScope,
+    pub(crate) scope: PolicyScope,
     /// Whether to skip streams whose policies have changed within a day.
-    pub(super) is_automatic: bool,
+    pub(crate) is_automatic: bool,
 }
 
 impl ExpireSearch {
-    pub(super) fn new(tenant_id: u64, rules: Rules) -> ExpireSearch {
+    pub(crate) fn new(tenant_id: u64, rules: Rules) -> ExpireSearch {
         let expires = rules.retention.policies.values().any(|policy| policy.expire_after_ms > 0);
         let (after, scope) = (expires.then_some(0), PolicyScope::new(0, ""));
         ExpireSearch { tenant_id, rules, after, scope, is_automatic: false }
     }
 
-    pub(super) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.after.is_none()
     }
 
-    pub(super) fn step(&mut self, reads: &ReadPath) -> Result<ExpiryBatch, Error> {
+    pub(crate) fn step(&mut self, reads: &ReadPath) -> Result<ExpiryBatch, Error> {
         let streams: Vec<Arc<Stream>> = {
             let (catalogue, after) = (reads.applied.catalogue(), self.after.unwrap_or(u64::MAX));
             let tenant = catalogue.live(self.tenant_id)?;
@@ -167,7 +167,7 @@ impl ExpireSearch {
 }
 
 /// The record that expires a stream up to a block boundary, and the last block's position.
-pub(super) fn expire_record(
+pub(crate) fn expire_record(
     loader: &BlockLoader,
     stream: &Stream,
     end: u64,
@@ -185,7 +185,7 @@ pub(super) fn expire_record(
 }
 
 /// The block of the event before an offset, which is not 0.
-pub(super) fn header_before(
+pub(crate) fn header_before(
     loader: &BlockLoader,
     stream: &Stream,
     offset: u64,

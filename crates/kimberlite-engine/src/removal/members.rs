@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use kimberlite_wire::Error;
 
-use super::report_files::ReportFile;
+use crate::report_files::ReportFile;
 use crate::response::BoxFuture;
 
 /// How far one member has compacted.

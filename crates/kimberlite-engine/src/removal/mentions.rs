@@ -74,19 +74,19 @@ impl Mention {
 }
 
 /// Finds any of several subjects.
-pub(super) struct Mentions(Arc<[Mention]>);
+pub(crate) struct Mentions(Arc<[Mention]>);
 
 impl Mentions {
-    pub(super) fn new<'a>(subjects: impl Iterator<Item = &'a String>) -> Mentions {
+    pub(crate) fn new<'a>(subjects: impl Iterator<Item = &'a String>) -> Mentions {
         Mentions(subjects.map(|subject| Mention::new(subject)).collect())
     }
 
-    pub(super) fn is_in_value(&self, value: &Value) -> bool {
+    pub(crate) fn is_in_value(&self, value: &Value) -> bool {
         self.0.iter().any(|mention| mention.is_in_value(value))
     }
 
     /// Reads only the blocks that the index lists for a subject's words.
-    pub(super) async fn count_audit_records(&self, task: &mut Task) -> Result<u64, Error> {
+    pub(crate) async fn count_audit_records(&self, task: &mut Task) -> Result<u64, Error> {
         let trail = task.path.reads.applied.catalogue().audit(task.tenant_id)?.clone();
         let mut offsets = HashSet::new();
         for mention in self.0.iter() {
@@ -113,7 +113,7 @@ impl Mentions {
     }
 
     /// How many holds, policies, streams and named readers mention a subject.
-    pub(super) fn count_names(&self, reads: &ReadPath, tenant_id: u64) -> Result<Value, Error> {
+    pub(crate) fn count_names(&self, reads: &ReadPath, tenant_id: u64) -> Result<Value, Error> {
         let catalogue = reads.applied.catalogue();
         let tenant = catalogue.live(tenant_id)?;
         let readers = Vec::from_iter(tenant.readers.keys().cloned());
@@ -161,15 +161,15 @@ impl MentionIndex {
 }
 
 /// Finds the subjects of a tenant's holds in the data of other subjects' events.
-pub(super) struct HeldMentions(MentionIndex);
+pub(crate) struct HeldMentions(MentionIndex);
 
 impl HeldMentions {
-    pub(super) fn new(retention: &Retention) -> HeldMentions {
+    pub(crate) fn new(retention: &Retention) -> HeldMentions {
         let subjects = retention.holds.values().filter(|hold| !hold.subject.is_empty());
         HeldMentions(MentionIndex::new(subjects.map(|hold| Mention::new(&hold.subject))))
     }
 
-    pub(super) fn is_in(&self, data: &[u8], own_subject: &[u8]) -> bool {
+    pub(crate) fn is_in(&self, data: &[u8], own_subject: &[u8]) -> bool {
         let own = String::from_utf8_lossy(own_subject).to_ascii_lowercase();
         !self.0.0.is_empty() && self.0.is_in(&String::from_utf8_lossy(data), &own)
     }

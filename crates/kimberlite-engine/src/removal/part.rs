@@ -3,9 +3,9 @@
 use crate::state::Filing;
 
 #[derive(Clone)]
-pub(super) struct Part {
-    pub(super) filing: Filing,
-    pub(super) subjects: Vec<String>,
+pub(crate) struct Part {
+    pub(crate) filing: Filing,
+    pub(crate) subjects: Vec<String>,
     /// False for a new call, and while a member lacks format 5.
-    pub(super) is_filed: bool,
+    pub(crate) is_filed: bool,
 }

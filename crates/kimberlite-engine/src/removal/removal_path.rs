@@ -23,7 +23,7 @@ use crate::sync::{AtomicBool, AtomicU64, Mutex, Ordering, lock};
 use crate::wait::block_on;
 
 /// The key of [`RemovalPath::turns`] for backup reports. No tenant has this id.
-pub(super) const REPORTS_TURN: u64 = 0;
+pub(crate) const REPORTS_TURN: u64 = 0;
 
 /// Whether an engine removes events, and how it compacts its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,31 +69,31 @@ pub struct RemovalStats {
 
 #[derive(Debug)]
 pub(crate) struct RemovalPath {
-    pub(super) reads: Arc<ReadPath>,
-    pub(super) writes: Arc<WritePath>,
+    pub(crate) reads: Arc<ReadPath>,
+    pub(crate) writes: Arc<WritePath>,
     pub(crate) ledgers: Arc<LedgerPath>,
     pub(crate) log: LogReader,
     /// Has the report files of backups.
-    pub(super) disk: Arc<dyn Disk>,
+    pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<CommitClock>,
     pub(crate) compactor: Arc<Compactor>,
     /// Set on the members of a cluster.
     pub(crate) survey: OnceLock<Box<dyn MemberSurvey>>,
     /// The settings and the expiry job. Without them, removal uses no threads.
-    pub(super) configured: Mutex<Option<(RemovalSettings, Job)>>,
+    pub(crate) configured: Mutex<Option<(RemovalSettings, Job)>>,
     /// The age at which segments are compressed in the background, if they are.
     pub(crate) compression_age: Mutex<Option<Duration>>,
     /// A tenant's removals take turns, because they would invalidate each other's searches.
-    pub(super) turns: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<()>>>>,
+    pub(crate) turns: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<()>>>>,
     /// The commit time of the oldest removal that awaits compaction; 0 for none.
-    pub(super) pending_since_ns: AtomicU64,
-    pub(super) expiry_failures: AtomicU64,
+    pub(crate) pending_since_ns: AtomicU64,
+    pub(crate) expiry_failures: AtomicU64,
     /// Whether a client has read or written events since the database was opened.
-    pub(super) is_used: AtomicBool,
+    pub(crate) is_used: AtomicBool,
     /// Whether the previous process exited without closing, and its maintenance is still to do.
-    pub(super) is_abandoned: AtomicBool,
+    pub(crate) is_abandoned: AtomicBool,
     /// Whether the log already warns of tenants whose removals wait because removal is disabled.
-    pub(super) is_stalled: AtomicBool,
+    pub(crate) is_stalled: AtomicBool,
 }
 
 impl RemovalPath {
@@ -131,7 +131,7 @@ impl RemovalPath {
     }
 
     /// The time by which an automatic pass would expire events now.
-    pub(super) fn maintenance_ns(&self) -> u64 {
+    pub(crate) fn maintenance_ns(&self) -> u64 {
         let lead_ns = if self.is_used.load(Ordering::Relaxed) { MONTHLY_GAP_NS } else { 0 };
         let ClockReading { wall_ns, log_ns, trust, .. } =
             self.clock.accept(self.reads.applied.last_timestamp_ns(), lead_ns);
@@ -153,7 +153,7 @@ impl RemovalPath {
         }
     }
 
-    pub(super) fn settings(&self) -> Option<RemovalSettings> {
+    pub(crate) fn settings(&self) -> Option<RemovalSettings> {
         lock(&self.configured).as_ref().map(|(settings, _)| *settings)
     }
 
@@ -194,7 +194,7 @@ impl RemovalPath {
     }
 
     /// Starts any requested compaction in the background.
-    pub(super) fn start_compaction(&self) {
+    pub(crate) fn start_compaction(&self) {
         if self.owns_log() {
             let writes = self.writes.clone();
             self.compactor.run_in_background(move |position| writes.roll(position));
@@ -219,7 +219,7 @@ impl RemovalPath {
     }
 
     /// Which of these positions each member has compacted. It blocks until all have responded.
-    pub(super) fn member_progress(
+    pub(crate) fn member_progress(
         &self,
         positions: impl Iterator<Item = u64>,
     ) -> Result<Vec<MemberProgress>, Error> {
@@ -234,7 +234,7 @@ impl RemovalPath {
         }])
     }
 
-    pub(super) fn pending_for(&self) -> Option<Duration> {
+    pub(crate) fn pending_for(&self) -> Option<Duration> {
         let since_ns = self.pending_since_ns.load(Ordering::Relaxed);
         // After the clock was set back, a removal is due early rather than late.
         (since_ns > 0).then(|| Duration::from_nanos(self.clock.wall_ns().abs_diff(since_ns)))
@@ -263,7 +263,7 @@ impl RemovalPath {
 }
 
 /// The ledgers that have removals after a position.
-pub(super) fn ledgers_after(applied: &AppliedState, position: u64) -> Vec<Arc<Ledger>> {
+pub(crate) fn ledgers_after(applied: &AppliedState, position: u64) -> Vec<Arc<Ledger>> {
     let catalogue = applied.catalogue();
     let last = |ledger: &Ledger| catalogue.removals.last_of(ledger.stream.identity.tenant_id).any;
     catalogue.ledgers().filter(|ledger| last(ledger) > position).cloned().collect()

@@ -4,13 +4,13 @@ use kimberlite_proof::{Hash, LedgerEntry};
 use kimberlite_wire::{Error, Tags, tag};
 
 use super::expire_search::ExpiryBatch;
-use super::request::audit_record;
-use super::stored_subjects::random;
+use super::random::random;
+use crate::read::audit_record;
 use crate::read::{LoggedRemoval, ReadPath, visit_removals};
 
 /// What the client sends with every attempt of a call.
 #[derive(Clone, Copy, Default)]
-pub(super) struct CallStart {
+pub(crate) struct CallStart {
     /// The position before the first attempt.
     position: Option<u64>,
     /// A random number that tells the call from others.
@@ -18,12 +18,12 @@ pub(super) struct CallStart {
 }
 
 impl CallStart {
-    pub(super) fn of(tags: &Tags) -> CallStart {
+    pub(crate) fn of(tags: &Tags) -> CallStart {
         CallStart { position: tags.get(tag::START_POSITION), token: tags.get(tag::CALL_TOKEN) }
     }
 
     /// The id of the call's filing, which is the same in every attempt if the client sends a token.
-    pub(super) fn id(self) -> Result<u64, Error> {
+    pub(crate) fn id(self) -> Result<u64, Error> {
         match self.position.zip(self.token) {
             Some((position, token)) => Ok(position << 32 | u64::from(token)),
             None => random().map(u64::from_le_bytes),
@@ -31,7 +31,7 @@ impl CallStart {
     }
 
     /// The number of events erased under a reference since then.
-    pub(super) fn erased(
+    pub(crate) fn erased(
         self,
         reads: &ReadPath,
         tenant_id: u64,
@@ -47,7 +47,7 @@ impl CallStart {
     }
 
     /// What explicit calls from the tenant `caller_tenant_id` have expired since then.
-    pub(super) fn expired(
+    pub(crate) fn expired(
         self,
         reads: &ReadPath,
         tenant_id: u64,

@@ -12,10 +12,10 @@ use crate::state::{DAY_NS, PolicyScope, Retention, RetentionTime, Stream, Suspen
 
 /// The subjects that holds on one stream, or on all streams, name.
 #[derive(Clone, Default)]
-pub(super) struct HeldSubjects {
+pub(crate) struct HeldSubjects {
     /// The empty subject stands for every event.
     subjects: HashSet<Box<[u8]>>,
-    pub(super) filter: AttributeFilter,
+    pub(crate) filter: AttributeFilter,
     /// The filter that every event passes.
     unfiltered: AttributeFilter,
 }
@@ -23,25 +23,25 @@ pub(super) struct HeldSubjects {
 impl HeldSubjects {
     /// Many holds on many short streams must not cost their product, so a few events are read
     /// instead of looking up every subject.
-    pub(super) fn filter_for(&self, offsets: &Range<u64>) -> &AttributeFilter {
+    pub(crate) fn filter_for(&self, offsets: &Range<u64>) -> &AttributeFilter {
         let is_short = offsets.end.saturating_sub(offsets.start) < self.subjects.len() as u64;
         if is_short { &self.unfiltered } else { &self.filter }
     }
 }
 
 #[derive(Clone)]
-pub(super) struct Rules {
-    pub(super) retention: Arc<Retention>,
+pub(crate) struct Rules {
+    pub(crate) retention: Arc<Retention>,
     /// Searches cover the events up to this position.
-    pub(super) position: u64,
-    pub(super) time: RetentionTime,
+    pub(crate) position: u64,
+    pub(crate) time: RetentionTime,
     /// By stream; 0 for all streams.
     holds: HashMap<u64, HeldSubjects>,
     views: Arc<Views>,
 }
 
 impl Rules {
-    pub(super) fn new(retention: Arc<Retention>, position: u64, time: RetentionTime) -> Rules {
+    pub(crate) fn new(retention: Arc<Retention>, position: u64, time: RetentionTime) -> Rules {
         let mut holds: HashMap<u64, HeldSubjects> = HashMap::new();
         for hold in retention.holds.values() {
             holds
@@ -57,16 +57,16 @@ impl Rules {
     }
 
     /// The rules of a search in which nothing protects an event.
-    pub(super) fn none(position: u64) -> Rules {
+    pub(crate) fn none(position: u64) -> Rules {
         Rules::new(Arc::default(), position, RetentionTime::default())
     }
 
-    pub(super) fn holds_on(&self, stream_id: u64) -> impl Iterator<Item = &HeldSubjects> {
+    pub(crate) fn holds_on(&self, stream_id: u64) -> impl Iterator<Item = &HeldSubjects> {
         [0, stream_id].into_iter().filter_map(|scope| self.holds.get(&scope))
     }
 
     /// With an empty subject, whether every event of the stream is held.
-    pub(super) fn is_held(&self, stream: &Stream, subject: &[u8]) -> bool {
+    pub(crate) fn is_held(&self, stream: &Stream, subject: &[u8]) -> bool {
         let covers = |held: &HeldSubjects| {
             held.subjects.contains(&b""[..]) || held.subjects.contains(subject)
         };
@@ -76,7 +76,7 @@ impl Rules {
 
     /// Why a stream must stay even without events. Rules that name it would not protect a new
     /// stream with its name.
-    pub(super) fn deletion_obstacle(&self, stream: &Stream) -> Option<&'static str> {
+    pub(crate) fn deletion_obstacle(&self, stream: &Stream) -> Option<&'static str> {
         let stream_id = stream.identity.stream_id;
         if self.holds.contains_key(&stream_id) || self.is_held(stream, b"") {
             return Some("a legal hold covers it; see _holds");
@@ -86,7 +86,7 @@ impl Rules {
     }
 
     /// The name of a view that would fail without this stream.
-    pub(super) fn dependent_view(&self, stream: &Stream) -> Option<&str> {
+    pub(crate) fn dependent_view(&self, stream: &Stream) -> Option<&str> {
         let is_stream = |table: &String| table.eq_ignore_ascii_case(&stream.identity.name);
         let view = self.views.all.iter().find(|view| view.reads.iter().any(is_stream))?;
         Some(&view.name)
@@ -94,7 +94,7 @@ impl Rules {
 
     /// Whether `delete_empty` may delete a stream. A broader policy does not override the stream's
     /// own `keep_for`.
-    pub(super) fn allows_deletion_by_policy(&self, stream: &Stream) -> bool {
+    pub(crate) fn allows_deletion_by_policy(&self, stream: &Stream) -> bool {
         let own = self.retention.policies.get(&PolicyScope::new(stream.identity.stream_id, ""));
         own.is_none_or(|policy| policy.delete_empty || policy.keep_for_ms == 0)
             && self.deletion_obstacle(stream).is_none()
@@ -102,24 +102,24 @@ impl Rules {
     }
 
     /// The commit time from which events are younger than a period.
-    pub(super) fn younger_from_ns(&self, period_ns: u64) -> u64 {
+    pub(crate) fn younger_from_ns(&self, period_ns: u64) -> u64 {
         self.time.younger_from_ns(period_ns)
     }
 
     /// Whether a stream's policies have been unchanged for a day, as automatic expiry requires.
-    pub(super) fn is_settled(&self, stream_id: u64, name: &str) -> bool {
+    pub(crate) fn is_settled(&self, stream_id: u64, name: &str) -> bool {
         let changed_ns = self.retention.last_change_ns(stream_id, name);
         changed_ns.is_none_or(|changed_ns| changed_ns < self.younger_from_ns(DAY_NS))
     }
 
     /// The commit time from which `keep_for` protects a stream's events, if it has such a period.
-    pub(super) fn kept_from_ns(&self, stream: &Stream) -> Option<u64> {
+    pub(crate) fn kept_from_ns(&self, stream: &Stream) -> Option<u64> {
         let period_ns = self.time.with_gaps_ns(self.keep_for_ns(stream)?);
         Some(if self.time.suspension.is_some() { 0 } else { self.younger_from_ns(period_ns) })
     }
 
     /// The same without regard to gaps or a suspension.
-    pub(super) fn period_from_ns(&self, stream: &Stream) -> Option<u64> {
+    pub(crate) fn period_from_ns(&self, stream: &Stream) -> Option<u64> {
         self.keep_for_ns(stream).map(|period_ns| self.younger_from_ns(period_ns))
     }
 
@@ -132,13 +132,13 @@ impl Rules {
 
 impl RemovalPath {
     /// The rules that a client's removal would follow now. Its commit moves the log to the clock.
-    pub(super) fn rules(&self, tenant_id: u64) -> Rules {
+    pub(crate) fn rules(&self, tenant_id: u64) -> Rules {
         let clock = self.read_clock();
         self.rules_at(tenant_id, &clock, clock.wall_ns)
     }
 
     /// The rules for a removal that commits with at least this timestamp.
-    pub(super) fn rules_at(
+    pub(crate) fn rules_at(
         &self,
         tenant_id: u64,
         clock: &ClockReading,
@@ -150,7 +150,7 @@ impl RemovalPath {
         Rules { views: views.unwrap_or_default(), ..Rules::new(retention, position, time) }
     }
 
-    pub(super) fn suspension(&self, tenant_id: u64) -> Option<Suspension> {
+    pub(crate) fn suspension(&self, tenant_id: u64) -> Option<Suspension> {
         let clock = self.read_clock();
         self.retention_at(tenant_id, &clock, clock.wall_ns).1.suspension
     }

@@ -7,14 +7,14 @@ use super::removal_path::RemovalPath;
 use crate::state::Policy;
 use crate::sync::Ordering;
 
-pub(super) const STALLED: &str = "removal is disabled, so expiry policies are not applied and open \
+pub(crate) const STALLED: &str = "removal is disabled, so expiry policies are not applied and open \
     erasure requests do not continue; set enabled = true in the [removal] section of every server \
     and restart it, or add allow_removal=true to an embedded database's address";
 
 impl RemovalPath {
     /// The tenants whose expiry policies or open erasure requests need removal to be enabled.
     /// Enabling it would change nothing for frozen tenants and read-only databases.
-    pub(super) fn stalled_tenants(&self) -> Vec<u64> {
+    pub(crate) fn stalled_tenants(&self) -> Vec<u64> {
         if self.reads.applied.is_removal_enabled() || self.ledgers.is_read_only {
             return Vec::new();
         }
@@ -32,7 +32,7 @@ impl RemovalPath {
     }
 
     /// Logs one warning each time that the condition begins.
-    pub(super) fn log_stalled_tenants(&self) {
+    pub(crate) fn log_stalled_tenants(&self) {
         let stalled = self.stalled_tenants();
         if !self.is_stalled.swap(!stalled.is_empty(), Ordering::Relaxed)
             && let Some(first_tenant) = stalled.first()

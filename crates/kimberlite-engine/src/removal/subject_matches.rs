@@ -9,17 +9,17 @@ use kimberlite_wire::SubjectFinding;
 const MAX_SIMILAR: usize = 5;
 
 #[derive(Default)]
-pub(super) struct SubjectMatches {
+pub(crate) struct SubjectMatches {
     indexes: HashMap<Box<[u8]>, usize>,
     /// The same indexes by the subjects' folded forms; empty unless suggestions are wanted.
     folded: HashMap<String, Vec<usize>>,
     /// In the order of the subjects.
-    pub(super) findings: Vec<SubjectFinding>,
+    pub(crate) findings: Vec<SubjectFinding>,
 }
 
 impl SubjectMatches {
     /// The subjects must be distinct. Without any, every event matches.
-    pub(super) fn new(subjects: &[String]) -> SubjectMatches {
+    pub(crate) fn new(subjects: &[String]) -> SubjectMatches {
         SubjectMatches {
             indexes: subjects.iter().map(|subject| subject.as_bytes().into()).zip(0..).collect(),
             folded: HashMap::new(),
@@ -29,7 +29,7 @@ impl SubjectMatches {
 
     /// Also collects similar subjects, and returns the filter that finds them. The index itself
     /// ignores ASCII case and surrounding spaces.
-    pub(super) fn suggest(&mut self, subjects: &[String]) -> AttributeFilter {
+    pub(crate) fn suggest(&mut self, subjects: &[String]) -> AttributeFilter {
         let mut spellings = Vec::new();
         for (index, subject) in subjects.iter().enumerate() {
             self.folded.entry(fold(subject)).or_default().push(index);
@@ -44,7 +44,7 @@ impl SubjectMatches {
     }
 
     /// Whether an event with this subject is selected. Call it once for each event.
-    pub(super) fn add(&mut self, subject: &[u8]) -> bool {
+    pub(crate) fn add(&mut self, subject: &[u8]) -> bool {
         if let Some(&index) = self.indexes.get(subject) {
             self.findings[index].events += 1;
             return true;
@@ -63,7 +63,7 @@ impl SubjectMatches {
         self.indexes.is_empty()
     }
 
-    pub(super) fn index_of(&self, subject: &str) -> Option<usize> {
+    pub(crate) fn index_of(&self, subject: &str) -> Option<usize> {
         self.indexes.get(subject.as_bytes()).copied()
     }
 }

@@ -13,7 +13,7 @@ use crate::state::{GapMarks, Stream, column_values, parse_block};
 
 /// Follows an erasure through its streams, step by step.
 #[derive(Default)]
-pub(super) struct SurvivorSearch {
+pub(crate) struct SurvivorSearch {
     /// By subject: the offsets that the current step erases in the current stream, ascending.
     erased: HashMap<Vec<u8>, Vec<u64>>,
     /// Whether the current step erases events whose subjects are unknown.
@@ -26,7 +26,7 @@ pub(super) struct SurvivorSearch {
 
 impl SurvivorSearch {
     /// Notes an event that the step erases. Its subject is `None` if that is unknown.
-    pub(super) fn add(&mut self, subject: Option<&[u8]>, offset: u64) {
+    pub(crate) fn add(&mut self, subject: Option<&[u8]>, offset: u64) {
         match subject {
             None => self.is_incomplete = true,
             Some([]) => {}
@@ -39,7 +39,7 @@ impl SurvivorSearch {
     /// A restore may drop that event, so it also marks a neighbor of the erased ones: the survivor
     /// before each, or without any, the first one after them. Only an erasure by offset can leave
     /// an earlier event.
-    pub(super) fn marks(
+    pub(crate) fn marks(
         &mut self,
         loader: &BlockLoader,
         stream: &Stream,
@@ -82,7 +82,7 @@ impl SurvivorSearch {
 }
 
 /// Adds the newest event of each marked subject, for a restore that has dropped the later ones.
-pub(super) fn mark_newest(
+pub(crate) fn mark_newest(
     loader: &BlockLoader,
     stream: &Stream,
     marks: &mut OffsetSet,

@@ -13,12 +13,12 @@ use tokio::sync::OwnedMutexGuard;
 
 use super::removal_path::RemovalPath;
 use super::rules::Rules;
-use super::usage::released_usage;
 use crate::audit::records::encode_record;
 use crate::caller::{Caller, LOCAL_PRINCIPAL, Requester};
 use crate::permissions;
 use crate::queue::{Deadline, FilingBatch, RemovalBatch, RemovalChange, WriteOperation};
 use crate::read::ReadPath;
+use crate::read::usage::released_usage;
 use crate::state::{Command, Filing};
 use crate::sync::lock;
 
@@ -27,31 +27,31 @@ const ACTIVITY: &str = "the removal, which continues where it stopped if you rep
 /// The most that a ledger event adds to its record.
 const EVENT_OVERHEAD_BYTES: usize = 48;
 
-pub(super) struct Task {
-    pub(super) path: Arc<RemovalPath>,
-    pub(super) caller: Arc<Caller>,
+pub(crate) struct Task {
+    pub(crate) path: Arc<RemovalPath>,
+    pub(crate) caller: Arc<Caller>,
     /// Differs from the caller's only for a deleted tenant.
-    pub(super) tenant_id: u64,
-    pub(super) deadline: Deadline,
+    pub(crate) tenant_id: u64,
+    pub(crate) deadline: Deadline,
     /// Whether searches run on the thread that polls the task, instead of the query pool.
     is_inline: bool,
     /// See [`RemovalBatch::valid_at`].
     valid_at: u64,
     /// See [`RemovalBatch::time_ns`].
-    pub(super) time_ns: u64,
+    pub(crate) time_ns: u64,
     /// Whether no client has asked for it, so that it cannot move the log to the clock's time.
-    pub(super) is_automatic: bool,
+    pub(crate) is_automatic: bool,
     /// Completes the TIMEOUT message.
-    pub(super) activity: &'static str,
+    pub(crate) activity: &'static str,
     turn: Option<OwnedMutexGuard<()>>,
     /// Commands for the next commit.
-    pub(super) notes: Vec<Command>,
+    pub(crate) notes: Vec<Command>,
     /// See [`RemovalBatch::later_notes`].
-    pub(super) later_notes: Vec<Command>,
+    pub(crate) later_notes: Vec<Command>,
 }
 
 impl Task {
-    pub(super) fn new(path: Arc<RemovalPath>, caller: Arc<Caller>, deadline: Deadline) -> Task {
+    pub(crate) fn new(path: Arc<RemovalPath>, caller: Arc<Caller>, deadline: Deadline) -> Task {
         let (tenant_id, is_inline) = (caller.tenant_id(), path.settings().is_none());
         Task {
             path,
@@ -70,28 +70,28 @@ impl Task {
     }
 
     /// A task of the engine's own, without a deadline.
-    pub(super) fn local(path: &Arc<RemovalPath>, tenant_id: u64) -> Task {
+    pub(crate) fn local(path: &Arc<RemovalPath>, tenant_id: u64) -> Task {
         let caller = Arc::new(Caller::new(LOCAL_PRINCIPAL, tenant_id, Role::Admin, false));
         let deadline = Deadline::after(None, &path.writes.queue);
         Task { is_inline: true, ..Task::new(path.clone(), caller, deadline) }
     }
 
     /// A task of the engine's own that runs like this call, and ends by its deadline.
-    pub(super) fn as_database(&self) -> Task {
+    pub(crate) fn as_database(&self) -> Task {
         let left = self.deadline.at().map(|at| at.saturating_duration_since(Instant::now()));
         let deadline = Deadline::after(left, &self.path.writes.queue);
         let local = Task::local(&self.path, self.tenant_id);
         Task { deadline, is_inline: self.is_inline, is_automatic: true, ..local }
     }
 
-    pub(super) fn authorize(&self, operation: Operation) -> Result<(), Error> {
+    pub(crate) fn authorize(&self, operation: Operation) -> Result<(), Error> {
         self.path.reads.check(&self.caller, operation)?;
         self.caller.check_removal(operation)?;
         permissions::check_removal_enabled(&self.path.reads.applied, operation.name())
     }
 
     /// Does work that may block on the disk.
-    pub(super) async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&ReadPath) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
@@ -105,7 +105,7 @@ impl Task {
     }
 
     /// Waits for the other tasks with this key of [`RemovalPath::turns`].
-    pub(super) async fn take_turn(&mut self, key: u64) -> Result<(), Error> {
+    pub(crate) async fn take_turn(&mut self, key: u64) -> Result<(), Error> {
         if self.turn.is_none() {
             let turn = lock(&self.path.turns).entry(key).or_default().clone();
             let turn = async { Ok(turn.lock_owned().await) };
@@ -115,7 +115,7 @@ impl Task {
     }
 
     /// Takes the tenant's turn unless another removal has it.
-    pub(super) fn try_turn(&mut self) -> bool {
+    pub(crate) fn try_turn(&mut self) -> bool {
         if self.turn.is_none() {
             let turn = lock(&self.path.turns).entry(self.tenant_id).or_default().clone();
             self.turn = turn.try_lock_owned().ok();
@@ -124,12 +124,12 @@ impl Task {
     }
 
     /// Whether [`Task::begin`] has shown that this member leads.
-    pub(super) fn has_begun(&self) -> bool {
+    pub(crate) fn has_begun(&self) -> bool {
         self.valid_at > 0
     }
 
     /// Starts or restarts a search, as of a new entry.
-    pub(super) async fn begin(&mut self) -> Result<Rules, Error> {
+    pub(crate) async fn begin(&mut self) -> Result<Rules, Error> {
         self.take_turn(self.tenant_id).await?;
         let begun = self.commit(RemovalChange::Begin).await?.unwrap_or_default();
         self.valid_at = begun.position;
@@ -145,7 +145,7 @@ impl Task {
 
     /// Commits records with an audit record, and returns the offset of the latter. `None` if the
     /// search must restart.
-    pub(super) async fn record(
+    pub(crate) async fn record(
         &mut self,
         records: Vec<LedgerEntry>,
         unchanged: Vec<StreamOffset>,
@@ -179,13 +179,13 @@ impl Task {
         Ok(Some(done.first_offset))
     }
 
-    pub(super) fn filing_note(&self, reference: Hash, filing: Filing) -> Command {
+    pub(crate) fn filing_note(&self, reference: Hash, filing: Filing) -> Command {
         Command::SetFiling { tenant_id: self.tenant_id, reference, filing }
     }
 
     /// Commits a request's filings after its notes. With `subjects`, there is one filing, and the
     /// result is that filing with the place of its event.
-    pub(super) async fn file(
+    pub(crate) async fn file(
         &mut self,
         (reference, notes): (Hash, Vec<Command>),
         filings: Vec<Filing>,
@@ -220,7 +220,7 @@ impl Task {
     }
 
     /// Commits the notes, if there are any, without records.
-    pub(super) async fn commit_notes(&mut self) -> Result<(), Error> {
+    pub(crate) async fn commit_notes(&mut self) -> Result<(), Error> {
         let notes = std::mem::take(&mut self.notes);
         if notes.is_empty() {
             return Ok(());
@@ -228,7 +228,7 @@ impl Task {
         self.commit(RemovalChange::Notes(notes)).await.map(drop)
     }
 
-    pub(super) async fn commit(
+    pub(crate) async fn commit(
         &self,
         change: RemovalChange,
     ) -> Result<Option<AppendResponse>, Error> {
@@ -246,7 +246,7 @@ impl Task {
     }
 
     /// Compacts, if the settings ask for that before a call returns.
-    pub(super) async fn finish(mut self) -> Result<(), Error> {
+    pub(crate) async fn finish(mut self) -> Result<(), Error> {
         self.turn = None;
         let path = self.path.clone();
         if !path.owns_log() || !path.settings().is_some_and(|settings| settings.compacts_in_call) {
@@ -262,14 +262,14 @@ impl Task {
 
 /// Counts events, and lists their ranges up to the limit.
 #[derive(Default)]
-pub(super) struct Tally {
-    pub(super) events: u64,
-    pub(super) ranges: Vec<OffsetRange>,
-    pub(super) is_truncated: bool,
+pub(crate) struct Tally {
+    pub(crate) events: u64,
+    pub(crate) ranges: Vec<OffsetRange>,
+    pub(crate) is_truncated: bool,
 }
 
 impl Tally {
-    pub(super) fn add(&mut self, stream_id: u64, first_offset: u64, end_offset: u64) {
+    pub(crate) fn add(&mut self, stream_id: u64, first_offset: u64, end_offset: u64) {
         self.events += end_offset - first_offset;
         let is_full = self.ranges.len() as u64 >= limit::REMOVAL_RANGES;
         match self.ranges.last_mut() {

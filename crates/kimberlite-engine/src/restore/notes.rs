@@ -9,11 +9,11 @@ use kimberlite_proof::reference_hash;
 use kimberlite_wire::Error;
 use serde_json::json;
 
-use super::removal_path::RemovalPath;
-use super::request::filings;
-use super::stored_subjects::{decode, encode};
-use super::survivors::mark_newest;
-use super::task::Task;
+use crate::erasure::request::filings;
+use crate::erasure::stored_subjects::{decode, encode};
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::survivors::mark_newest;
+use crate::removal::task::Task;
 use crate::state::chains::each_block;
 use crate::state::{
     CallProgress, Catalogue, Command, ErasureCall, ErasureNote, Filing, Stage, parse_block,

@@ -7,10 +7,10 @@ use kimberlite_wire::{Error, ErrorCode, PlaceHoldRequest, SetPolicyRequest};
 use serde_json::json;
 
 use super::later_changes::{LaterChanges, LaterHold};
-use super::removal_path::RemovalPath;
-use super::task::Task;
 use crate::commit::change_retention;
 use crate::queue::RetentionChange;
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::task::Task;
 use crate::state::{Command, Hold, PolicyScope, Retention};
 
 /// A hold, policy or tenant's move from after a restore's target.

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kimberlite_wire::Error;
 
-use super::request::{RequestState, audit_record};
+use super::request::RequestState;
+use crate::read::audit_record;
 use crate::read::{ReadPath, StreamFinder};
 
 /// The field that lists them in the audit records that close, preview or attest a request.

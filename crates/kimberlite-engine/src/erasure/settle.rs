@@ -8,12 +8,12 @@ use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{Error, Operation, Response, SettleErasureRequest, SettleErasureResponse};
 use serde_json::json;
 
-use super::erasure::new_note;
-use super::removal_path::RemovalPath;
+use super::attempt::new_note;
 use super::request::RequestState;
-use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Command, ErasureNote, Filing};
 

@@ -12,16 +12,16 @@ use kimberlite_wire::{
 use serde_json::json;
 
 use super::advance::{Effort, advance};
-use super::erasure::{Erasure, Outcome, new_note, opening_notes};
-use super::part::Part;
-use super::removal_path::RemovalPath;
+use super::attempt::{Erasure, Outcome, new_note, opening_notes};
 use super::request::{RequestState, filings};
-use super::resent::CallStart;
 use super::stored_subjects::load;
-use super::task::Task;
 use crate::caller::Caller;
 use crate::ledger::cover_audit;
 use crate::queue::Deadline;
+use crate::removal::part::Part;
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::resent::CallStart;
+use crate::removal::task::Task;
 use crate::response::OperationResult;
 use crate::state::{Filing, Selection, Stage, stream_names};
 

@@ -6,13 +6,13 @@ use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::{Error, Operation, RemovalStatusRequest, RemovalStatusResponse, Response};
 
 use super::advance::{Effort, advance, may_advance};
-use super::backup_report::known_backups;
-use super::removal_path::RemovalPath;
 use super::request::{RequestState, filings};
-use super::task::Task;
+use crate::backup_report::known_backups;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::BackupProgress;
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::Stage;
 

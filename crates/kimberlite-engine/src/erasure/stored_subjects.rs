@@ -7,26 +7,20 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_proof::{Erase, Hash};
+use kimberlite_wire::Error;
 use kimberlite_wire::codec::{Field, Reader};
-use kimberlite_wire::{Error, ErrorCode};
 
-use super::erase_search::EraseSearch;
-use super::rules::Rules;
 use crate::read::ReadPath;
 use crate::read::findings_keys::{self, SUBJECTS_BYTES};
+use crate::removal::erase_search::EraseSearch;
+use crate::removal::random::random;
+use crate::removal::rules::Rules;
 use crate::state::{Filing, Stream, parse_block};
 
 const VERSION: u8 = 1;
 
-pub(super) fn random<const N: usize>() -> Result<[u8; N], Error> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes)
-        .map_err(|e| Error::new(ErrorCode::Internal, format!("no random bytes: {e}")))?;
-    Ok(bytes)
-}
-
 /// The event for a filing. Its salt keeps the hashes that remain from confirming a guess.
-pub(super) fn encode(filing_id: u64, subjects: &[String]) -> Result<Vec<u8>, Error> {
+pub(crate) fn encode(filing_id: u64, subjects: &[String]) -> Result<Vec<u8>, Error> {
     let mut event = vec![VERSION];
     filing_id.put(&mut event);
     random::<32>()?.put(&mut event);
@@ -37,19 +31,19 @@ pub(super) fn encode(filing_id: u64, subjects: &[String]) -> Result<Vec<u8>, Err
 }
 
 /// The subjects in an event, if it belongs to this filing.
-pub(super) fn decode(filing_id: u64, event: &[u8]) -> Option<Vec<String>> {
+pub(crate) fn decode(filing_id: u64, event: &[u8]) -> Option<Vec<String>> {
     let reader = &mut Reader::new(event);
     let header = (u8::take(reader).ok()?, u64::take(reader).ok()?);
     <[u8; 32]>::take(reader).ok()?;
     (header == (VERSION, filing_id)).then(|| Vec::take(reader).ok())?
 }
 
-pub(super) fn stream(reads: &ReadPath, tenant_id: u64) -> Option<Arc<Stream>> {
+pub(crate) fn stream(reads: &ReadPath, tenant_id: u64) -> Option<Arc<Stream>> {
     reads.applied.catalogue().tenant(tenant_id)?.requests.clone()
 }
 
 /// A filing's subjects; `None` if they are lost, as in a restore that lacks part of the log.
-pub(super) fn load(
+pub(crate) fn load(
     reads: &ReadPath,
     tenant_id: u64,
     filing: &Filing,
@@ -71,12 +65,12 @@ pub(super) fn load(
 }
 
 /// The offsets of the keys that encrypt a tenant's findings.
-pub(super) fn keys(reads: &ReadPath, tenant_id: u64) -> Result<Vec<Range<u64>>, Error> {
+pub(crate) fn keys(reads: &ReadPath, tenant_id: u64) -> Result<Vec<Range<u64>>, Error> {
     stream(reads, tenant_id).map_or(Ok(Vec::new()), |it| findings_keys::offsets(&reads.loader, &it))
 }
 
 /// The records that erase the subjects of these filings, and all keys of findings.
-pub(super) fn erase(
+pub(crate) fn erase(
     reads: &ReadPath,
     (tenant_id, reference): (u64, Hash),
     filings: &[Filing],

@@ -7,12 +7,12 @@ use kimberlite_wire::{
 };
 use serde_json::json;
 
-use super::members::MemberReports;
-use super::removal_path::{REPORTS_TURN, RemovalPath};
-use super::report_files::{self, ReportFile, leave_backup_report};
-use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
+use crate::removal::members::MemberReports;
+use crate::removal::removal_path::{REPORTS_TURN, RemovalPath};
+use crate::removal::task::Task;
+use crate::report_files::{self, ReportFile, leave_backup_report};
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Backups, Command};
 
@@ -28,7 +28,7 @@ pub(crate) fn own_report_files(
 }
 
 /// The same on the other members, if there are any.
-pub(super) async fn member_reports(
+pub(crate) async fn member_reports(
     path: &RemovalPath,
     obsolete: Vec<String>,
 ) -> Result<MemberReports, Error> {
@@ -106,7 +106,7 @@ fn is_progress(path: &RemovalPath, before: &BackupState, report: &BackupState) -
 }
 
 /// Moves the report files of all members into the log, where they outlast their directories.
-pub(super) async fn log_report_files(path: &Arc<RemovalPath>) -> Result<(), Error> {
+pub(crate) async fn log_report_files(path: &Arc<RemovalPath>) -> Result<(), Error> {
     let tenant_ids = path.reads.applied.catalogue().tenant_ids();
     let Some(&tenant_id) = tenant_ids.first().filter(|_| uses_removal(path)) else { return Ok(()) };
     let mut task = Task::local(path, tenant_id);

@@ -9,15 +9,15 @@ use kimberlite_proof::{Erase, Expire, Hash, LedgerEntry, reference_hash};
 use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, RemovalRecord, Response};
 use serde_json::json;
 
-use super::erase_search::EraseSearch;
-use super::expire_search::{expire_record, header_before};
-use super::removal_path::{RemovalPath, ledgers_after};
-use super::request::RequestState;
-use super::rules::Rules;
-use super::task::Task;
 use crate::caller::Caller;
+use crate::erasure::request::RequestState;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
+use crate::removal::erase_search::EraseSearch;
+use crate::removal::expire_search::{expire_record, header_before};
+use crate::removal::removal_path::{RemovalPath, ledgers_after};
+use crate::removal::rules::Rules;
+use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{Filing, Stage, Stream};
 

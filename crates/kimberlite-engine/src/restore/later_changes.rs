@@ -6,7 +6,7 @@ use kimberlite_log::{Ancestor, EntryDraft, EntryKind, LogEntry, SequencerPositio
 use kimberlite_proof::{LedgerEntry, Move, MoveStep, Policy};
 use kimberlite_wire::{BackupGeneration, BackupState, Error, RemovalRecord};
 
-use super::restore_notes::is_erasure_note;
+use super::notes::is_erasure_note;
 use crate::audit::LaterAccesses;
 use crate::state::chains::{ChainCheck, LedgerPrefixes, each_block, note_ancestor};
 use crate::state::stream_names::REQUESTS_STREAM;

@@ -7,16 +7,15 @@ use kimberlite_wire::{
     ClockStatusResponse, ConfirmClockRequest, ConfirmClockResponse, Error, ErrorCode, Operation,
     Response,
 };
-use serde_json::json;
 
-use super::removal_path::RemovalPath;
-use super::stalled::STALLED;
-use super::task::Task;
 use crate::audit::AdminAct;
-use crate::audit::records::encode_record;
 use crate::caller::Caller;
 use crate::clock::{ClockReading, HOUR_NS, format_seconds};
 use crate::queue::{Deadline, RemovalChange};
+use crate::removal::expire::resume;
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::stalled::STALLED;
+use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
 
 pub(crate) fn clock_status(path: &RemovalPath, caller: &Caller) -> OperationResult {
@@ -98,14 +97,4 @@ async fn accept_jump(path: &RemovalPath, by: &Caller, clock: &ClockReading) -> R
         }
     }
     Ok(())
-}
-
-/// Ends the suspension after a restore, and confirms the gaps up to `confirmed_ns`.
-pub(super) async fn resume(task: &Task, confirmed_ns: Option<u64>) -> Result<(), Error> {
-    let mut fields = json!({ "event": "expiry_resumed" });
-    if let Some(confirmed_ns) = confirmed_ns {
-        fields["confirmed_ns"] = json!(confirmed_ns);
-    }
-    let audit = encode_record(task.caller.requester(), fields)?;
-    task.commit(RemovalChange::Resume { audit, confirmed_ns }).await.map(drop)
 }

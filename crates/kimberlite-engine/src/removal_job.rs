@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use kimberlite_log::{JobKind, JobStep};
 use kimberlite_wire::Error;
 
-use super::advance::advance_requests;
-use super::backup_report::log_report_files;
-use super::expire::{expire_automatically, expire_due};
-use super::removal_path::{REPORTS_TURN, RemovalPath, RemovalSettings, ledgers_after};
+use crate::backup_report::log_report_files;
 use crate::clock::{HOUR_NS, MINUTE_NS};
+use crate::erasure::advance::advance_requests;
 use crate::panics::guarded;
 use crate::read::visit_removals;
+use crate::removal::expire::{expire_automatically, expire_due};
+use crate::removal::removal_path::{REPORTS_TURN, RemovalPath, RemovalSettings, ledgers_after};
 use crate::state::DAY_NS;
 use crate::sync::{Ordering, lock};
 use crate::wait::block_on;

@@ -7,60 +7,60 @@ use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Erase, Hash, LedgerEntry, reference_hash};
-use kimberlite_wire::{Error, Place};
+use kimberlite_wire::Error;
 use serde_json::Value;
 
-use super::task::{Tally, Task};
-use crate::read::{ReadPath, visit_removals};
-use crate::state::{ErasureCall, Filing, Ledger, ListedCount, RequestNotes, Stage, parse_block};
+use crate::read::{ReadPath, audit_record, visit_removals};
+use crate::removal::task::{Tally, Task};
+use crate::state::{ErasureCall, Filing, Ledger, ListedCount, RequestNotes, Stage};
 
 /// How many ranges the closing audit record lists. The ledger has all of them.
-pub(super) const AUDITED_RANGES: usize = 1_024;
+pub(crate) const AUDITED_RANGES: usize = 1_024;
 
 /// A closing record.
 #[derive(Clone, Copy)]
-pub(super) struct Closing {
-    pub(super) position: u64,
-    pub(super) stream_id: u64,
+pub(crate) struct Closing {
+    pub(crate) position: u64,
+    pub(crate) stream_id: u64,
     kept: u64,
 }
 
 #[derive(Default)]
-pub(super) struct RequestState {
+pub(crate) struct RequestState {
     /// Empty for a request without notes.
-    pub(super) reference: String,
-    pub(super) started_ns: u64,
+    pub(crate) reference: String,
+    pub(crate) started_ns: u64,
     /// The position of its first note or record; 0 if there is no such request.
-    pub(super) first_position: u64,
-    pub(super) erased: Tally,
-    pub(super) shared: u64,
-    pub(super) unsalted: u64,
+    pub(crate) first_position: u64,
+    pub(crate) erased: Tally,
+    pub(crate) shared: u64,
+    pub(crate) unsalted: u64,
     /// The highest number in any receipt.
-    pub(super) audit_records: u64,
+    pub(crate) audit_records: u64,
     /// By stream, the events that any call selected and that are still readable.
-    pub(super) kept: BTreeMap<u64, OffsetSet>,
+    pub(crate) kept: BTreeMap<u64, OffsetSet>,
     /// The calls whose kept events no note lists: those made before every member supported notes,
     /// or whose notes a restore could not read. Only an operator can settle them.
-    pub(super) counted: Vec<Closing>,
+    pub(crate) counted: Vec<Closing>,
     /// Compaction up to this position deletes everything that was removed for the request.
-    pub(super) position: u64,
+    pub(crate) position: u64,
     /// By stream, the lowest removed offset and the position of the newest removal.
-    pub(super) removed: BTreeMap<u64, (u64, u64)>,
+    pub(crate) removed: BTreeMap<u64, (u64, u64)>,
     /// The newest expiry or other request's erasure before its last call, which could not search
     /// those events. Only [`RequestState::load_all`] sets it.
-    pub(super) earlier_removal: u64,
-    pub(super) filings: Vec<Filing>,
+    pub(crate) earlier_removal: u64,
+    pub(crate) filings: Vec<Filing>,
     /// The position of the first filing. Earlier calls have none.
-    pub(super) first_filing: Option<u64>,
+    pub(crate) first_filing: Option<u64>,
     /// Whether a filing changed while the state was loaded, so that its records may be missing.
-    pub(super) is_changing: bool,
+    pub(crate) is_changing: bool,
     /// As in `removed`, for the erased events that stored its subjects.
-    pub(super) removed_subjects: Option<(u64, u64)>,
+    pub(crate) removed_subjects: Option<(u64, u64)>,
     /// The interrupted calls that have no filing.
-    pub(super) unfinished: Vec<ErasureCall>,
+    pub(crate) unfinished: Vec<ErasureCall>,
     /// By stream, the lowest offset in the records that no closing record has followed.
-    pub(super) unclosed: BTreeMap<u64, u64>,
-    pub(super) closings: Vec<Closing>,
+    pub(crate) unclosed: BTreeMap<u64, u64>,
+    pub(crate) closings: Vec<Closing>,
     listed: Vec<ListedCount>,
     settled: Vec<u64>,
     first_note: Option<u64>,
@@ -69,12 +69,12 @@ pub(super) struct RequestState {
 type Requests = BTreeMap<Hash, RequestState>;
 
 impl RequestState {
-    pub(super) fn load(reads: &ReadPath, tenant_id: u64, reference: Hash) -> Result<Self, Error> {
+    pub(crate) fn load(reads: &ReadPath, tenant_id: u64, reference: Hash) -> Result<Self, Error> {
         Ok(fold(reads, tenant_id, Some(reference))?.remove(&reference).unwrap_or_default())
     }
 
     /// INVALID_ARGUMENT if there is no such request.
-    pub(super) fn find(reads: &ReadPath, tenant_id: u64, reference: &str) -> Result<Self, Error> {
+    pub(crate) fn find(reads: &ReadPath, tenant_id: u64, reference: &str) -> Result<Self, Error> {
         let state = RequestState::load(reads, tenant_id, reference_hash(reference))?;
         if state.first_position == 0 {
             return Err(Error::invalid(format!(
@@ -84,7 +84,7 @@ impl RequestState {
         Ok(state)
     }
 
-    pub(super) fn load_all(reads: &ReadPath, tenant_id: u64) -> Result<Requests, Error> {
+    pub(crate) fn load_all(reads: &ReadPath, tenant_id: u64) -> Result<Requests, Error> {
         fold(reads, tenant_id, None)
     }
 
@@ -117,7 +117,7 @@ impl RequestState {
     }
 
     /// Whether the ledger has any record of it, other than for its stored subjects.
-    pub(super) fn has_records(&self) -> bool {
+    pub(crate) fn has_records(&self) -> bool {
         !(self.closings.is_empty() && self.removed.is_empty())
     }
 
@@ -150,7 +150,7 @@ impl RequestState {
     }
 
     /// Adds a record of this request, which need not be committed.
-    pub(super) fn add(&mut self, record: &Erase) {
+    pub(crate) fn add(&mut self, record: &Erase) {
         let stream_id = record.stream_id;
         if record.is_closing() {
             return self.unclosed.retain(|other, _| stream_id != 0 && *other != stream_id);
@@ -166,7 +166,7 @@ impl RequestState {
     }
 
     /// Adds kept events, and returns whether any of them is new.
-    pub(super) fn keep(&mut self, stream_id: u64, offsets: &OffsetSet) -> bool {
+    pub(crate) fn keep(&mut self, stream_id: u64, offsets: &OffsetSet) -> bool {
         let mut is_new = false;
         for range in offsets.ranges() {
             let kept = self.kept.entry(stream_id).or_default();
@@ -190,36 +190,36 @@ impl RequestState {
         self.position = self.position.max(position);
     }
 
-    pub(super) fn counted_events(&self) -> u64 {
+    pub(crate) fn counted_events(&self) -> u64 {
         self.counted.iter().map(|closing| closing.kept).sum()
     }
 
     /// The number of calls that may have left events which `kept` does not list.
-    pub(super) fn unsettled_calls(&self) -> usize {
+    pub(crate) fn unsettled_calls(&self) -> usize {
         let lost = self.filings.iter().filter(|filing| filing.is_lost).count();
         let unnoted = usize::from(self.has_unnoted_interruption());
         self.counted.len() + self.unfinished.len() + lost + unnoted
     }
 
     /// Whether only the ledger shows that a call was interrupted.
-    pub(super) fn has_unnoted_interruption(&self) -> bool {
+    pub(crate) fn has_unnoted_interruption(&self) -> bool {
         let explains = |filing: &Filing| filing.stage == Stage::Erasing || filing.is_lost;
         self.unfinished.is_empty()
             && !self.unclosed.is_empty()
             && !self.filings.iter().any(explains)
     }
 
-    pub(super) fn is_erasing(&self) -> bool {
+    pub(crate) fn is_erasing(&self) -> bool {
         self.filings.iter().any(|filing| filing.stage == Stage::Erasing)
     }
 
     /// Whether any listed event is still kept.
-    pub(super) fn has_kept(&self) -> bool {
+    pub(crate) fn has_kept(&self) -> bool {
         self.kept.values().any(|kept| !kept.is_empty())
     }
 
     /// All kept events. The ranges omit those that are only counted.
-    pub(super) fn kept_events(&self) -> Tally {
+    pub(crate) fn kept_events(&self) -> Tally {
         let events = self.counted_events();
         let mut tally = Tally { events, is_truncated: events > 0, ..Tally::default() };
         for (stream_id, kept) in &self.kept {
@@ -229,19 +229,19 @@ impl RequestState {
     }
 
     /// Whether a call was interrupted that the database cannot finish by itself.
-    pub(super) fn needs_repeat(&self) -> bool {
+    pub(crate) fn needs_repeat(&self) -> bool {
         self.unsettled_calls() > self.counted.len()
     }
 
     /// Whether events of the tenant have expired since the newest closing record.
-    pub(super) fn precedes_expiry(&self, task: &Task) -> bool {
+    pub(crate) fn precedes_expiry(&self, task: &Task) -> bool {
         let last = task.path.reads.applied.catalogue().removals.last_of(task.tenant_id);
         self.closings.last().is_none_or(|newest| newest.position < last.expiry)
     }
 
     /// Whether a call needs a closing record. That record makes compaction and restores cover
     /// earlier removals, whose events the search could not see.
-    pub(super) fn needs_closing(&self, task: &Task, closing: &Erase) -> bool {
+    pub(crate) fn needs_closing(&self, task: &Task, closing: &Erase) -> bool {
         self.differs_from(task, closing) || self.precedes_erasure(task, closing.stream_id)
     }
 
@@ -262,7 +262,7 @@ impl RequestState {
     }
 
     /// Whether a call with this closing record is more than a repeat.
-    pub(super) fn differs_from(&self, task: &Task, closing: &Erase) -> bool {
+    pub(crate) fn differs_from(&self, task: &Task, closing: &Erase) -> bool {
         let is_same = |newest: &Closing| {
             (newest.stream_id, newest.kept) == (closing.stream_id, closing.survivors)
         };
@@ -273,7 +273,7 @@ impl RequestState {
 }
 
 /// A request's filings, without reading the ledger.
-pub(super) fn filings(reads: &ReadPath, tenant_id: u64, reference: &str) -> Vec<Filing> {
+pub(crate) fn filings(reads: &ReadPath, tenant_id: u64, reference: &str) -> Vec<Filing> {
     let catalogue = reads.applied.catalogue();
     let request = catalogue.removals.notes.requests.get(&(tenant_id, reference_hash(reference)));
     request.map(|request| request.filings.clone()).unwrap_or_default()
@@ -383,21 +383,4 @@ fn has_removed(reads: &ReadPath, stream_id: u64, offsets: &OffsetSet) -> bool {
 fn kept_ranges(record: &Value) -> Option<Vec<[u64; 3]>> {
     let ranges: Vec<[u64; 3]> = serde_json::from_value(record["kept_ranges"].clone()).ok()?;
     (ranges.len() < AUDITED_RANGES).then_some(ranges)
-}
-
-/// The audit record that was committed with the removal at a position; null if it has expired.
-pub(super) fn audit_record(
-    reads: &ReadPath,
-    tenant_id: u64,
-    position: u64,
-) -> Result<Value, Error> {
-    let (trail, loader) = (reads.applied.catalogue().audit(tenant_id)?.clone(), &reads.loader);
-    let offset = trail.offset_at(loader.index(), Place::before(position))?;
-    if !(trail.first_offset()..trail.head().0).contains(&offset) {
-        return Ok(Value::Null);
-    }
-    let blocks = loader.find_blocks(&trail, &mut None, offset..offset + 1, 0)?;
-    let bytes = loader.load_checked(&trail, &blocks)?;
-    let record = parse_block(&bytes)?.events().next();
-    Ok(record.and_then(|record| serde_json::from_slice(record).ok()).unwrap_or_default())
 }

@@ -7,12 +7,12 @@ use kimberlite_wire::{
     TenantUsageResponse,
 };
 
-use super::removal_path::RemovalPath;
-use super::task::Task;
-use super::usage::UsageMeasurement;
 use crate::caller::Caller;
 use crate::permissions;
 use crate::queue::{Deadline, MeasuredUsage, QuotaRequest, WriteOperation};
+use crate::read::usage::UsageMeasurement;
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
 
 pub(crate) async fn set_quota(

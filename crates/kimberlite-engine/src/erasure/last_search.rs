@@ -6,13 +6,13 @@ use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::Hash;
 use kimberlite_wire::Error;
 
-use super::erase_search::EraseSearch;
-use super::part::Part;
 use super::pending_readers::{NotifiedReaders, busy_groups, prefetching_groups};
 use super::request::RequestState;
-use super::rules::Rules;
 use super::stored_subjects::load;
 use crate::read::ReadPath;
+use crate::removal::erase_search::EraseSearch;
+use crate::removal::part::Part;
+use crate::removal::rules::Rules;
 use crate::state::{Filing, Stage};
 
 /// The filings that one commit changes.

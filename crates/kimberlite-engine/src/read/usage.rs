@@ -8,8 +8,8 @@ use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::Error;
 
+use super::read_path::ReadPath;
 use crate::blocks::{missing_block, removed_ranges};
-use crate::read::ReadPath;
 use crate::state::{Stream, block_usage};
 
 /// One lookup lists blocks of up to this size in total, without reading them.
@@ -19,26 +19,26 @@ const LOOKUP_BYTES: usize = 4 << 20;
 const STEP_LOOKUPS: usize = 64;
 
 /// Sums the usage of a tenant's retained blocks up to a position, in bounded steps.
-pub(super) struct UsageMeasurement {
+pub(crate) struct UsageMeasurement {
     streams: Vec<Arc<Stream>>,
     position: u64,
     /// Where the last of the streams continues.
     next_offset: u64,
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 impl UsageMeasurement {
-    pub(super) fn new(reads: &ReadPath, tenant_id: u64, position: u64) -> Result<Self, Error> {
+    pub(crate) fn new(reads: &ReadPath, tenant_id: u64, position: u64) -> Result<Self, Error> {
         let streams =
             reads.applied.catalogue().live(tenant_id)?.streams_after(0).cloned().collect();
         Ok(UsageMeasurement { streams, position, next_offset: 0, bytes: 0 })
     }
 
-    pub(super) fn is_done(&self) -> bool {
+    pub(crate) fn is_done(&self) -> bool {
         self.streams.is_empty()
     }
 
-    pub(super) fn step(&mut self, reads: &ReadPath) -> Result<(), Error> {
+    pub(crate) fn step(&mut self, reads: &ReadPath) -> Result<(), Error> {
         for _ in 0..STEP_LOOKUPS {
             let Some(stream) = self.streams.last() else { break };
             let end = stream.end_at(reads.loader.index(), self.position)?;
@@ -58,7 +58,7 @@ impl UsageMeasurement {
 }
 
 /// How much a tenant's usage falls when these records are applied.
-pub(super) fn released_usage(reads: &ReadPath, records: &[LedgerEntry]) -> Result<u64, Error> {
+pub(crate) fn released_usage(reads: &ReadPath, records: &[LedgerEntry]) -> Result<u64, Error> {
     let mut removed: Vec<_> = records
         .iter()
         .flat_map(|record| {

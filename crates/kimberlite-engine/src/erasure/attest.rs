@@ -8,13 +8,13 @@ use kimberlite_proof::reference_hash;
 use kimberlite_wire::{Error, ErrorCode, EventBatch};
 use serde_json::{Value, json};
 
-use super::removal_path::RemovalPath;
 use super::scope::scope;
 use super::unnotified::{UNNOTIFIED, unnotified_readers};
 use crate::audit::records::encode_record;
 use crate::caller::{Caller, Requester};
 use crate::clock::format_seconds;
 use crate::queue::WriteOperation;
+use crate::removal::removal_path::RemovalPath;
 use crate::sql::Attestation;
 use crate::state::{Filing, parse_block};
 use crate::wait::block_on;

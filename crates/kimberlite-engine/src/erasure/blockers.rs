@@ -9,17 +9,18 @@ use kimberlite_wire::{Attribute, BackupState, Error};
 
 use super::advance::{Effort, advance_all};
 use super::attest::attest;
-use super::backup_report::{known_backups, member_reports};
-use super::members::MemberProgress;
 use super::pending_readers::{NotifiedReaders, busy_groups, prefetching_groups};
-use super::removal_path::RemovalPath;
-use super::request::{RequestState, audit_record};
-use super::rules::Rules;
+use super::request::RequestState;
 use super::stored_subjects;
 use super::unnotified::unnotified_readers;
+use crate::backup_report::{known_backups, member_reports};
 use crate::caller::Caller;
 use crate::clock::format_seconds;
+use crate::read::audit_record;
 use crate::read::{ReadPath, StreamFinder};
+use crate::removal::members::MemberProgress;
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::rules::Rules;
 use crate::sql::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 use crate::state::{
     Filing, Selection, Stage, Stream, UNLISTED_BACKUPS, column_values, parse_block, parse_copy,

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use kimberlite_wire::Error;
 use serde_json::{Value, json};
 
-use super::request::{RequestState, audit_record};
+use super::request::RequestState;
+use crate::read::audit_record;
 use crate::read::{ReadPath, StreamFinder};
 
 /// A statement names at most this many selections.

@@ -29,7 +29,7 @@ pub struct ReportFile {
 }
 
 impl ReportFile {
-    pub(super) fn is_readable(&self) -> bool {
+    pub(crate) fn is_readable(&self) -> bool {
         self.name != self.report.location
     }
 }
@@ -60,7 +60,7 @@ pub fn leave_backup_report(
 }
 
 /// Validates a report for a database that is at a position.
-pub(super) fn check(report: &BackupState, known: &Backups, position: u64) -> Result<(), Error> {
+pub(crate) fn check(report: &BackupState, known: &Backups, position: u64) -> Result<(), Error> {
     let (length, max) = (report.location.len() as u64, limit::BACKUP_LOCATION_BYTES);
     let others = known.all().filter(|other| other.location != report.location);
     let count = others.chain([report]).map(|backup| backup.generations.len() as u64).sum();
@@ -86,7 +86,7 @@ fn newest_removal(report: &BackupState) -> u64 {
 }
 
 /// The files, oldest first, as they apply to a log that is at a position.
-pub(super) fn read_all(
+pub(crate) fn read_all(
     disk: &dyn Disk,
     log_id: [u8; 16],
     position: u64,
@@ -121,13 +121,13 @@ fn unbounded(location: String, numbers: &[u64]) -> BackupState {
 }
 
 /// The names of the files that describe a location.
-pub(super) fn names_of(files: &[ReportFile], location: &str) -> Vec<String> {
+pub(crate) fn names_of(files: &[ReportFile], location: &str) -> Vec<String> {
     let matching = files.iter().filter(|file| file.report.location == location);
     matching.map(|file| file.name.clone()).collect()
 }
 
 /// Deletes the report files with these names, and ignores any other name.
-pub(super) fn remove(disk: &dyn Disk, obsolete: &[String]) -> Result<(), Error> {
+pub(crate) fn remove(disk: &dyn Disk, obsolete: &[String]) -> Result<(), Error> {
     for name in names(disk)?.iter().filter(|name| obsolete.contains(name)) {
         match disk.remove(name).and_then(|()| disk.sync_names()) {
             Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(failed(disk, &e)),

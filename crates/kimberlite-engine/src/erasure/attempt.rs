@@ -13,16 +13,17 @@ use kimberlite_wire::{
 use serde_json::{Value, json};
 
 use super::earlier_releases::{continued_calls, unknown_call};
-use super::erase_search::EraseSearch;
-use super::mentions::{HeldMentions, Mentions};
-use super::part::Part;
 use super::request::{AUDITED_RANGES, RequestState, filings};
-use super::resent::CallStart;
-use super::rules::Rules;
-use super::stored_subjects::{self, random};
-use super::task::{Tally, Task};
+use super::stored_subjects;
 use super::unnotified::{UNNOTIFIED, unnotified_readers};
 use crate::read::ReadPath;
+use crate::removal::erase_search::EraseSearch;
+use crate::removal::mentions::{HeldMentions, Mentions};
+use crate::removal::part::Part;
+use crate::removal::random::random;
+use crate::removal::resent::CallStart;
+use crate::removal::rules::Rules;
+use crate::removal::task::{Tally, Task};
 use crate::state::{
     CallProgress, Command, ErasureCall, ErasureNote, Filing, Selection, Stage, Stream, StreamNote,
 };

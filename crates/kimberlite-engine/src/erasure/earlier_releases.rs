@@ -6,8 +6,8 @@
 use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::{Attribute, Error};
 
-use super::part::Part;
 use crate::read::ReadPath;
+use crate::removal::part::Part;
 use crate::state::{CallProgress, ErasureCall, Selection, column_values, parse_block};
 
 /// The ids of the interrupted calls that a part finishes.

@@ -10,12 +10,12 @@ use kimberlite_wire::{
     Error, EventFilter, Operation, PendingReadersRequest, PendingReadersResponse, Place, Response,
 };
 
-use super::removal_path::RemovalPath;
 use super::request::RequestState;
-use super::task::Task;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, StreamFinder, notice_place, visit_removals};
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::{NANOS_PER_MILLI, NamedReader};
 

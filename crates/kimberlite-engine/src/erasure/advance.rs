@@ -10,22 +10,22 @@ use kimberlite_proof::{LedgerEntry, reference_hash};
 use kimberlite_wire::{Error, ErrorCode};
 use serde_json::json;
 
-use super::erasure::{Erasure, closing_record};
+use super::attempt::{Erasure, closing_record};
 use super::last_search::next_stages;
-use super::removal_path::RemovalPath;
 use super::request::{RequestState, filings};
-use super::resent::CallStart;
 use super::stored_subjects;
-use super::task::Task;
 use super::unnotified::UNNOTIFIED;
 use crate::queue::Deadline;
+use crate::removal::removal_path::RemovalPath;
+use crate::removal::resent::CallStart;
+use crate::removal::task::Task;
 use crate::state::{Filing, Stage};
 
 /// The longest wait for a commit on behalf of a query, which cannot be cancelled meanwhile.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effort {
+pub(crate) enum Effort {
     Everything,
     /// Does not count new events again, which would repeat a search every second.
     Scheduled,
@@ -34,7 +34,7 @@ pub(super) enum Effort {
 }
 
 /// Advances one request, and returns whether that changed anything.
-pub(super) async fn advance(
+pub(crate) async fn advance(
     task: &mut Task,
     reference: &str,
     effort: Effort,
@@ -99,7 +99,7 @@ async fn commit_stages(
 
 /// Advances the open requests of one tenant or of all, unless another removal is running there.
 /// A failure of one request does not stop the others. Polling it may block on the disk.
-pub(super) async fn advance_all(
+pub(crate) async fn advance_all(
     path: &Arc<RemovalPath>,
     only: Option<u64>,
     effort: Effort,
@@ -133,7 +133,7 @@ pub(super) async fn advance_all(
     result
 }
 
-pub(super) fn may_advance(task: &Task) -> bool {
+pub(crate) fn may_advance(task: &Task) -> bool {
     let applied = &task.path.reads.applied;
     let catalogue = applied.catalogue();
     applied.is_removal_enabled()

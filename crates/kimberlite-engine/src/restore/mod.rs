@@ -1,0 +1,12 @@
+//! Gives a restored database the removals, requests and rules from after its target.
+
+mod carry_over;
+mod later_changes;
+mod notes;
+mod removals;
+
+pub use self::carry_over::LaterRule;
+pub(crate) use self::carry_over::carry_over;
+pub use self::later_changes::LaterChanges;
+pub(crate) use self::notes::{reapply_notes, restore_subjects};
+pub(crate) use self::removals::{copy_removals, reapply, record_skipped, removal_records};
