@@ -1683,27 +1683,44 @@ scenarios:
       - verify_cluster: {stream: s, expected_count: 2, expected_head: $head, expected_unhashed_writers: 0}
 
   - name: holds_count_their_events
-    doc: A hold reports how many events it protects, and is placed even if there are none.
+    doc: A hold reports how many events it protects, and a stream may have none.
     setup:
       - create_stream: {name: s, data_class: PHI}
       - create_stream: {name: t, data_class: NonPHI}
       - append: {stream: s, events: [a, b, c], subjects: [p7, p8, p7]}
       - append: {stream: t, events: [d], subjects: [p7], save_position: p}
     steps:
-      - hold_events: {name: a, subject: p7, expected_created: true, expected_events: 3, expected_is_counted: true, expected_position_at_least: $p+1}
-      - hold_events: {name: a, subject: p7, expected_created: false, expected_events: 3}
-      - hold_events: {name: b, subject: p7, stream: s, expected_events: 2}
-      - hold_events: {name: c, stream: s, expected_events: 3}
-      - hold_events: {name: d, expected_events: 4}
-      - hold_events: {name: e, subject: P7, expected_created: true, expected_events: 0, expected_is_counted: true}
-      - hold_events: {name: e, subject: p7, expected_error: INVALID_ARGUMENT}
+      - place_hold: {name: a, subject: p7, expected_created: true, expected_events: 3, expected_is_counted: true, expected_position_at_least: $p+1}
+      - place_hold: {name: a, subject: p7, expected_created: false, expected_events: 3}
+      - place_hold: {name: b, subject: p7, stream: s, expected_events: 2}
+      - place_hold: {name: c, stream: s, expected_events: 3}
+      - place_hold: {name: d, expected_events: 4}
+      - create_stream: {name: u, data_class: PHI}
+      - place_hold: {name: e, stream: u, expected_created: true, expected_events: 0, expected_is_counted: true}
       - query: {sql: "SELECT count(*) FROM _holds", expected_values: [[5]]}
+
+  - name: holds_in_advance
+    doc: A subject without events in the hold's scope gets a hold only in advance, which protects its later events.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - create_stream: {name: t, data_class: PHI}
+      - append: {stream: s, events: [a], subjects: [p7]}
+    steps:
+      - place_hold: {name: a, subject: P7, expected_error: INVALID_ARGUMENT, expected_error_reason: 20, expected_error_detail_contains: was not placed}
+      - place_hold: {name: a, subject: p7, stream: t, expected_error: INVALID_ARGUMENT, expected_error_reason: 20}
+      - query: {sql: "SELECT count(*) FROM _holds", expected_values: [[0]]}
+      - place_hold: {name: a, subject: p8, in_advance: true, expected_created: true, expected_events: 0, expected_is_counted: true}
+      - place_hold: {name: a, subject: p8, expected_created: false, expected_events: 0}
+      - place_hold: {name: a, subject: P7, expected_error: INVALID_ARGUMENT, expected_error_reason: 0}
+      - append: {stream: t, events: [b], subjects: [p8]}
+      - erase_subject: {reference: r, subject: p8, expected_erased: 0, expected_kept: 1}
 
   - name: legal_holds
     doc: A hold keeps its scope, can be repeated, and blocks deleting the tenant until it is released.
     setup:
       - create_stream: {name: s, data_class: PHI}
-      - append: {stream: s, events: [a], save_position: p}
+      - append: {stream: s, events: [a], subjects: ["patient/é"], save_position: p}
       - acting_for: {user: counsel, as: counsel}
     steps:
       - place_hold: {client: counsel, name: a, subject: "patient/é", timeout_ms: 60000, expected_created: true, expected_position_at_least: $p+1}
@@ -1832,9 +1849,9 @@ scenarios:
       - place_hold: {name: case, stream: bills}
       - signed_checkpoint: {save_value: signed, save_first_line: origin}
     steps:
-      - erase: {reference: r1, subject: p7, prefix: vi, dry_run: true, expected_erased: 2, expected_kept: 0, expected_proof: ""}
+      - erase_subject: {reference: r1, subject: p7, prefix: vi, dry_run: true, expected_erased: 2, expected_kept: 0, expected_proof: ""}
       - read: {stream: visits, expected_events: [a, b, c]}
-      - erase:
+      - erase_subject:
           {reference: r1, subject: p7, expected_erased: 2, expected_kept: 1, expected_shared: 0, expected_unsalted: 0,
            expected_ranges: [[$v, 0, 1], [$v, 2, 3]], expected_kept_ranges: [[$b, 0, 1]], expected_truncated: false, save_proof: proof}
       - read: {stream: visits, expected_events: ["", b, ""], expected_types: [kimberlite.erased, null, kimberlite.erased], expected_subjects: [null, p9, null]}
@@ -1843,7 +1860,7 @@ scenarios:
       - verify_proof: {proof: $proof, public_key: *key, origin: $origin, expected_stream_name: _audit}
       - verify_history: {checkpoint: $signed, public_key: *key, expected_erased: [[$v, 0, 1], [$v, 2, 3]], expected_unverifiable: []}
       - release_hold: {name: case}
-      - erase: {reference: r1, subject: p7, expected_erased: 3, expected_erased_earlier: 2, expected_kept: 0, save_position: p}
+      - erase_subject: {reference: r1, subject: p7, expected_erased: 3, expected_erased_earlier: 2, expected_kept: 0, save_position: p}
       - removal_status: {reference: r1, expected_is_backed_up: false, expected_position_at_least: $p+1}
 
   - name: removal_notices
@@ -1856,7 +1873,7 @@ scenarios:
       - reader: {name: model, subscription: named, removal_notices: true}
       - next: {subscription: named, wanted: 2, expected_events: [a, b]}
     steps:
-      - erase: {reference: r, subject: p7}
+      - erase_subject: {reference: r, subject: p7}
       - append: {stream: s, events: [c], types: [t]}
       - next: {subscription: plain, expected_events: [c]}
       - next: {subscription: named, wanted: 2, expected_types: [kimberlite.removal, t], expected_streams: [s, s], expected_subjects: [null, null]}
@@ -1886,11 +1903,11 @@ scenarios:
       - subscribe: {stream: s, from_offset: 2, subscription: one, removal_notices: true}
       - follow: {from_now: true, removal_notices: true}
     steps:
-      - erase: {reference: r1, stream: s, offsets: [0]}
+      - erase_offsets: {reference: r1, stream: s, offsets: [0]}
       - next: {subscription: one, expected_types: [kimberlite.removal]}
       - next: {expected_types: [kimberlite.removal]}
       - cluster: {do: kill_leader}
-      - erase: {reference: r2, stream: s, offsets: [1]}
+      - erase_offsets: {reference: r2, stream: s, offsets: [1]}
       - append: {stream: s, events: [c]}
       - next: {subscription: one, wanted: 2, expected_types: [kimberlite.removal, null]}
       - next: {wanted: 2, expected_types: [kimberlite.removal, null]}
@@ -1903,15 +1920,17 @@ scenarios:
       - create_stream: {name: s, data_class: NonPHI}
       - append: {stream: s, events: [a, b, c]}
     steps:
-      - erase: {reference: r, expected_error: INVALID_ARGUMENT}
-      - erase: {reference: r, stream: s, subject: "", expected_error: INVALID_ARGUMENT}
-      - erase: {reference: r, stream: s, offsets: [], expected_error: INVALID_ARGUMENT}
-      - erase: {reference: r, stream: s, offsets: [0, 2], expected_erased: 2, expected_shared: 1}
+      - erase_stream: {reference: r, stream: 0, expected_error: INVALID_ARGUMENT}
+      - erase_subject: {reference: r, stream: s, subject: "", expected_error: INVALID_ARGUMENT}
+      - erase_subjects: {reference: r, subjects: [p7], stream: s, offsets: [], expected_error: INVALID_ARGUMENT}
+      - erase_subjects: {reference: r, subjects: [p7], prefix: "", expected_error: INVALID_ARGUMENT}
+      - erase_offsets: {reference: r, stream: s, offsets: [], expected_error: INVALID_ARGUMENT}
+      - erase_offsets: {reference: r, stream: s, offsets: [0, 2], expected_erased: 2, expected_shared: 1}
       - read: {stream: s, expected_events: ["", b, ""]}
       - removal_status: {compact: true, expected_is_removed: true, expected_members: [["", true, "", 0, 0]]}
 
   - name: erasure_with_a_named_scope
-    doc: Each call erases only what its name says, and rejects an empty selection.
+    doc: Each call erases only what its name says, and rejects an empty selection. An unmatched subject keeps its request open.
     backends: [embedded, server]
     setup:
       - create_stream: {name: s, data_class: NonPHI}
@@ -1929,6 +1948,8 @@ scenarios:
       - read: {stream: s, expected_events: ["", b, "", d]}
       - erase_stream: {reference: r3, stream: s, expected_erased: 2}
       - read: {stream: t, expected_events: [e]}
+      - erase_subject: {reference: r4, subject: typo, expected_erased: 0}
+      - query: {sql: "SELECT reference FROM _erasures WHERE blocker = 'unmatched'", expected_values: [[r4]]}
 
   - name: erasure_of_several_subjects
     doc: One call erases all subjects within its scope, and an unmatched subject waits for a confirmation.
@@ -1951,14 +1972,30 @@ scenarios:
            expected_subjects: [[p7, 2, false, []], [zoë, 1, false, []], ["P8 ", 0, true, [p8]], [p7, 2, false, []]]}
       - read: {stream: s, expected_events: [a, twin of held/9, c, d]}
       - erase_subjects:
-          {reference: r, subjects: [p7, zoë, "P8 "], expected_unconfirmed: 1, expected_new_events: 0,
+          {reference: r, subjects: [p7, zoë, "P8 "], expected_unconfirmed: 2, expected_new_events: 0,
            expected_subjects_contains: ["P8 ", 0, true, [p8]]}
       - read: {stream: s, expected_events: ["", "", c, d]}
       - removal_status: {reference: r, expected_erased: 3}
       - resolve_erasure: {reference: r, accept_unmatched: true, dry_run: true}
       - query: {sql: "SELECT count(*) FROM _erasures WHERE blocker = 'unmatched'", expected_values: [[1]]}
-      - resolve_erasure: {reference: r, accept_unmatched: true, expected_unconfirmed: 0, expected_subjects: []}
+      - resolve_erasure: {reference: r, accept_unmatched: true, expected_unconfirmed: 1, expected_subjects: []}
       - query: {sql: "SELECT count(*) FROM _erasures WHERE blocker = 'unmatched'", expected_values: [[0]]}
+
+  - name: erasure_with_a_similar_spelling
+    doc: Events whose subject differs only in case or spaces keep a request open until they are erased or accepted.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c, d], subjects: [p7, P7, p8, "p8 "]}
+    steps:
+      - erase_subjects: {reference: r7, subjects: [p7], expected_unconfirmed: 1, expected_subjects: [[p7, 1, false, [P7]]]}
+      - erase_subject: {reference: r8, subject: p8, expected_erased: 1}
+      - resolve_erasure: {reference: r7, accept_similar: true, dry_run: true}
+      - query: {sql: "SELECT reference, events FROM _erasures WHERE blocker = 'similar' ORDER BY 1", expected_values: [[r7, 1], [r8, 1]]}
+      - resolve_erasure: {reference: r7, accept_similar: true, expected_unconfirmed: 0}
+      - erase_subjects: {reference: r8, subjects: ["p8 "], expected_unconfirmed: 0}
+      - query: {sql: "SELECT count(*) FROM _erasures WHERE blocker = 'similar'", expected_values: [[0]]}
+      - read: {stream: s, expected_events: ["", b, "", ""]}
 
   - name: resolving_an_erasure
     doc: Kept events and new events are erased only by a decision, which needs nothing but the reference.
@@ -1995,13 +2032,13 @@ scenarios:
       - append: {stream: "1", events: [a, b, c, d], subjects: [p, q, r, p]}
     steps:
       - set_policy: {stream: {name: FIRST}, keep_for_ms: 1000, dry_run: true, expected_streams: 1}
-      - hold_events: {name: counted, stream: {name: "1"}, expected_events: 4}
+      - place_hold: {name: counted, stream: {name: "1"}, expected_events: 4}
       - release_hold: {name: counted}
       - place_hold: {name: case, stream: {name: first}, expected_created: true}
-      - erase: {reference: r1, stream: {name: first}, expected_erased: 0, expected_kept: 3}
+      - erase_stream: {reference: r1, stream: {name: first}, expected_erased: 0, expected_kept: 3}
       - erase_subject: {reference: r2, subject: p, stream: {name: "1"}, expected_erased: 2, expected_kept: 0}
       - erase_subjects: {reference: r3, subjects: [q], stream: {name: "1"}}
-      - erase: {reference: r4, stream: {name: "1"}, expected_erased: 1}
+      - erase_stream: {reference: r4, stream: {name: "1"}, expected_erased: 1}
       - query: {sql: 'SELECT count(data) FROM "first"', expected_values: [[3]]}
 
   - name: unknown_stream_names_never_widen_a_call
@@ -2009,14 +2046,13 @@ scenarios:
       - create_stream: {name: s, data_class: NonPHI}
       - append: {stream: s, events: [a], subjects: [p]}
     steps:
-      - erase: {reference: r, subject: p, stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
-      - erase: {reference: r, subject: p, stream: {name: ""}, expected_error: INVALID_ARGUMENT}
-      - erase: {reference: r, subject: p, stream: {name: "0"}, expected_error: STREAM_NOT_FOUND}
-      - erase: {reference: r, subject: p, stream: {name: {repeat: x, times: 256}}, expected_error: LIMIT_EXCEEDED}
+      - erase_subject: {reference: r, subject: p, stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
       - erase_subject: {reference: r, subject: p, stream: {name: ""}, expected_error: INVALID_ARGUMENT}
+      - erase_subject: {reference: r, subject: p, stream: {name: "0"}, expected_error: STREAM_NOT_FOUND}
+      - erase_subject: {reference: r, subject: p, stream: {name: {repeat: x, times: 256}}, expected_error: LIMIT_EXCEEDED}
       - erase_subjects: {reference: r, subjects: [p], stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
       - place_hold: {name: case, stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
-      - hold_events: {name: case, stream: {name: ""}, expected_error: INVALID_ARGUMENT}
+      - place_hold: {name: case, stream: {name: ""}, expected_error: INVALID_ARGUMENT}
       - set_policy: {stream: {name: missing}, keep_for_ms: 100000, expected_error: STREAM_NOT_FOUND}
       - erase_subject: {reference: r, subject: p, expected_erased: 1}
 
@@ -2025,14 +2061,14 @@ scenarios:
     backends: [embedded, server, cluster]
     setup:
       - create_stream: {name: s, data_class: NonPHI}
-      - hold_events: {name: early, stream: {name: s}, expected_events: 0}
+      - place_hold: {name: early, stream: {name: s}, expected_events: 0}
       - release_hold: {name: early}
       - connect: {client: other}
       - delete_stream: {client: other, stream: s}
       - create_stream: {client: other, name: s, data_class: NonPHI}
       - append: {client: other, stream: s, events: [a, b]}
     steps:
-      - erase: {reference: r, stream: {name: s}, expected_erased: 2}
+      - erase_stream: {reference: r, stream: {name: s}, expected_erased: 2}
 
   - name: stream_names_in_groups
     setup:
@@ -2202,7 +2238,7 @@ scenarios:
     setup:
       - connect: {client: operator, token: operator}
     steps:
-      - erase: {client: operator, reference: r, subject: p7, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal}
+      - erase_subject: {client: operator, reference: r, subject: p7, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal}
       - expire: {client: operator, expected_error: PERMISSION_DENIED}
       - settle_erasure: {client: operator, reference: r, reason: repeated, expected_error: PERMISSION_DENIED}
       - removal_status: {client: operator, expected_is_expiry_suspended: false}

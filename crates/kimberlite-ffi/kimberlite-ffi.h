@@ -229,6 +229,12 @@ struct ArrowArrayStream {
 #define KMB_REASON_HISTORY_CHANGED 19
 
 /**
+ * INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value
+ * is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
+ */
+#define KMB_REASON_SUBJECT_WITHOUT_EVENTS 20
+
+/**
  * The handler succeeded.
  */
 #define KMB_HANDLER_HANDLED 0
@@ -778,16 +784,11 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_SET_POLICY 6
 
 /**
- * Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
- * events cannot be removed.
+ * Places a legal hold on a stream, a subject or, if neither is given, the whole tenant, and counts
+ * the events that it protects. Held events cannot be removed. A new hold on a subject without
+ * events fails with the reason `SubjectWithoutEvents`.
  */
 #define KMB_INVOKE_PLACE_HOLD 7
-
-/**
- * Places the same legal hold as place_hold, and counts the events that it protects. A count of 0
- * often means a misspelled subject.
- */
-#define KMB_INVOKE_HOLD_EVENTS 90
 
 /**
  * Releases a legal hold, if it exists.
@@ -834,15 +835,8 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_VERIFY_CLUSTER 81
 
 /**
- * Permanently erases the events that match all given options, unless a hold or retention period
- * protects them. Requires a subject or a stream; a stream alone selects all of its events.
- * Repeating a call finishes its work.
- */
-#define KMB_INVOKE_ERASE 9
-
-/**
- * Permanently erases a subject's events, unless a hold or retention period protects them.
- * Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled subject.
+ * Permanently erases a subject's events, unless a hold or retention period protects them. It files
+ * the same request as erase_subjects, which also returns what it found for the subject.
  */
 #define KMB_INVOKE_ERASE_SUBJECT 16
 
@@ -878,7 +872,8 @@ struct ArrowArrayStream {
 /**
  * Files an erasure request with all subjects of a person, and permanently erases their events,
  * unless a hold or retention period protects them. The database finishes a filed request by
- * itself, also after a crash.
+ * itself, also after a crash. A repeat is recognized while the request stores its subjects; after
+ * its last search, they count as unmatched.
  */
 #define KMB_INVOKE_ERASE_SUBJECTS 82
 

@@ -109,6 +109,10 @@ const (
 	// REMOVED: events that the caller has read may have been removed since. Discard them and read
 	// again.
 	ErrorReasonHistoryChanged ErrorReason = 19
+	// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The
+	// value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
+	// exists.
+	ErrorReasonSubjectWithoutEvents ErrorReason = 20
 )
 
 // String returns the value's name, which is the same in every language.
@@ -154,6 +158,8 @@ func (v ErrorReason) String() string {
 		return "ScopeWidened"
 	case ErrorReasonHistoryChanged:
 		return "HistoryChanged"
+	case ErrorReasonSubjectWithoutEvents:
+		return "SubjectWithoutEvents"
 	}
 	return unknown("ErrorReason", uint64(v))
 }

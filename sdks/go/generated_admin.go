@@ -92,10 +92,13 @@ type PlaceHoldOptions struct {
 	Subject *string
 	// Selects the stream by its name instead of its id. Set it with [Ptr].
 	StreamName *string
+	// Places the hold even if no event has its subject yet.
+	InAdvance bool
 }
 
-// PlaceHold places a legal hold on a stream, a subject or, if neither is given, the whole tenant.
-// Held events cannot be removed.
+// PlaceHold places a legal hold on a stream, a subject or, if neither is given, the whole tenant,
+// and counts the events that it protects. Held events cannot be removed. A new hold on a subject
+// without events fails with the reason `SubjectWithoutEvents`.
 //
 // name: the hold's name, such as a case number.
 func (c *Client) PlaceHold(
@@ -114,52 +117,15 @@ func (c *Client) PlaceHold(
 	if options.StreamName != nil {
 		args.putText("stream_name", *options.StreamName)
 	}
+	if options.InAdvance {
+		args.putFlag("in_advance", options.InAdvance)
+	}
 	traced := TracedCall{Operation: "place_hold"}
 	r, err := c.invoke(ctx, traced, 7, args, true)
 	if err != nil {
 		return PlaceHoldResult{}, err
 	}
 	return readPlaceHoldResult(r), nil
-}
-
-// HoldEventsOptions are the options of [Client.HoldEvents].
-type HoldEventsOptions struct {
-	_ keyed
-	_ [0]func() // Prevents ==, so that a later version can add a slice.
-	// Holds only events of this stream. Set it with [Ptr].
-	Stream *StreamID
-	// Holds only events with this subject. Set it with [Ptr].
-	Subject *string
-	// Selects the stream by its name instead of its id. Set it with [Ptr].
-	StreamName *string
-}
-
-// HoldEvents places the same legal hold as place_hold, and counts the events that it protects. A
-// count of 0 often means a misspelled subject.
-//
-// name: the hold's name, such as a case number.
-func (c *Client) HoldEvents(
-	ctx context.Context,
-	name string,
-	options HoldEventsOptions,
-) (HoldEventsResult, error) {
-	var args record
-	args.putText("name", name)
-	if options.Stream != nil {
-		args.putNumber("stream", uint64(*options.Stream))
-	}
-	if options.Subject != nil {
-		args.putText("subject", *options.Subject)
-	}
-	if options.StreamName != nil {
-		args.putText("stream_name", *options.StreamName)
-	}
-	traced := TracedCall{Operation: "hold_events"}
-	r, err := c.invoke(ctx, traced, 90, args, true)
-	if err != nil {
-		return HoldEventsResult{}, err
-	}
-	return readHoldEventsResult(r), nil
 }
 
 // ReleaseHold releases a legal hold, if it exists.
@@ -349,69 +315,6 @@ func (c *Client) VerifyCluster(
 	return readVerifiedStream(r), nil
 }
 
-// EraseOptions are the options of [Client.Erase].
-type EraseOptions struct {
-	_ keyed
-	// Erases only events with exactly this subject. Set it with [Ptr].
-	Subject *string
-	// Erases only events of this stream. Set it with [Ptr].
-	Stream *StreamID
-	// Searches only streams whose names start with this prefix. Set it with [Ptr].
-	Prefix *string
-	// Erases only the events at these offsets of the stream. Set it with [Ptr].
-	Offsets *[]Offset
-	// Reports the result without erasing anything.
-	DryRun bool
-	// Selects the stream by its name instead of its id. Set it with [Ptr].
-	StreamName *string
-}
-
-// Erase permanently erases the events that match all given options, unless a hold or retention
-// period protects them. Requires a subject or a stream; a stream alone selects all of its events.
-// Repeating a call finishes its work.
-//
-// reference: identifies the request, such as a ticket number. It is kept permanently, so it must
-// not name a person.
-//
-// Deprecated: A nil option widens this call. Use one of [Client.EraseSubject],
-// [Client.EraseOffsets], [Client.EraseStream].
-func (c *Client) Erase(
-	ctx context.Context,
-	reference string,
-	options EraseOptions,
-) (ErasureReceipt, error) {
-	var args record
-	args.putText("reference", reference)
-	if options.Subject != nil {
-		args.putText("subject", *options.Subject)
-	}
-	if options.Stream != nil {
-		args.putNumber("stream", uint64(*options.Stream))
-	}
-	if options.Prefix != nil {
-		args.putText("prefix", *options.Prefix)
-	}
-	if options.Offsets != nil {
-		var offsetsList record
-		for _, element := range *options.Offsets {
-			offsetsList.putNumber("", uint64(element))
-		}
-		args.putText("offsets", string(offsetsList))
-	}
-	if options.DryRun {
-		args.putFlag("dry_run", options.DryRun)
-	}
-	if options.StreamName != nil {
-		args.putText("stream_name", *options.StreamName)
-	}
-	traced := TracedCall{Operation: "erase"}
-	r, err := c.invoke(ctx, traced, 9, args, true)
-	if err != nil {
-		return ErasureReceipt{}, err
-	}
-	return readErasureReceipt(r), nil
-}
-
 // EraseSubjectOptions are the options of [Client.EraseSubject].
 type EraseSubjectOptions struct {
 	_ keyed
@@ -426,13 +329,14 @@ type EraseSubjectOptions struct {
 }
 
 // EraseSubject permanently erases a subject's events, unless a hold or retention period protects
-// them. Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
+// them. It files the same request as erase_subjects, which also returns what it found for the
 // subject.
 //
 // reference: identifies the request, such as a ticket number. It is kept permanently, so it must
 // not name a person.
 //
-// subject: the exact subject.
+// subject: the exact subject. The request stays open until someone decides if no event has it, or
+// if events have a spelling that differs only in case or spaces.
 func (c *Client) EraseSubject(
 	ctx context.Context,
 	reference string,
@@ -638,13 +542,14 @@ type EraseSubjectsOptions struct {
 
 // EraseSubjects files an erasure request with all subjects of a person, and permanently erases
 // their events, unless a hold or retention period protects them. The database finishes a filed
-// request by itself, also after a crash.
+// request by itself, also after a crash. A repeat is recognized while the request stores its
+// subjects; after its last search, they count as unmatched.
 //
 // reference: identifies the request, such as a ticket number. It is kept permanently, so it must
 // not name a person.
 //
-// subjects: the exact subjects; at least one. A subject without any event keeps the request open
-// until someone confirms it.
+// subjects: the exact subjects; at least one. The request stays open until someone decides if a
+// subject has no events, or if events have a spelling that differs only in case or spaces.
 func (c *Client) EraseSubjects(
 	ctx context.Context,
 	reference string,
@@ -699,6 +604,9 @@ type ResolveErasureOptions struct {
 	AcceptUnmatched bool
 	// Reports the result without deciding or erasing anything.
 	DryRun bool
+	// States that the events with a similar spelling of a subject are another person's, and keeps
+	// them.
+	AcceptSimilar bool
 }
 
 // ResolveErasure makes the decisions that an open erasure request waits for. At least one decision
@@ -726,6 +634,9 @@ func (c *Client) ResolveErasure(
 	}
 	if options.DryRun {
 		args.putFlag("dry_run", options.DryRun)
+	}
+	if options.AcceptSimilar {
+		args.putFlag("accept_similar", options.AcceptSimilar)
 	}
 	traced := TracedCall{Operation: "resolve_erasure"}
 	r, err := c.invoke(ctx, traced, 83, args, true)
@@ -1389,23 +1300,8 @@ func readSetPolicyResult(r record) (result SetPolicyResult) {
 	return result
 }
 
-// PlaceHoldResult is the result of placing a legal hold.
+// PlaceHoldResult is a legal hold that is in force, and the number of events that it protects.
 type PlaceHoldResult struct {
-	_ keyed
-	// Whether this call created the hold.
-	Created bool
-	// The position that the result reflects.
-	Position Position
-}
-
-func readPlaceHoldResult(r record) (result PlaceHoldResult) {
-	result.Created = r.number() != 0
-	result.Position = Position(r.number())
-	return result
-}
-
-// HoldEventsResult is a legal hold that is in force, and the number of events that it protects.
-type HoldEventsResult struct {
 	_ keyed
 	_ [0]func() // Prevents ==, so that a later version can add a slice.
 	// Whether this call created the hold.
@@ -1419,7 +1315,7 @@ type HoldEventsResult struct {
 	IsCounted bool
 }
 
-func readHoldEventsResult(r record) (result HoldEventsResult) {
+func readPlaceHoldResult(r record) (result PlaceHoldResult) {
 	result.Created = r.number() != 0
 	result.Position = Position(r.number())
 	result.Events = r.number()
@@ -1706,7 +1602,8 @@ type SubjectMatch struct {
 	Events uint64
 	// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
 	IsUnmatched bool
-	// If it is unmatched, existing subjects that differ only in case or spaces.
+	// The subjects that differ from it only in case or spaces, and have events. The call does not
+	// erase those.
 	Similar []string
 }
 
@@ -1733,7 +1630,8 @@ type ErasureOutcome struct {
 	HeldMentions []EventRange
 	// The number of new events that the last search found, and that await a decision.
 	NewEvents uint64
-	// The number of the request's unmatched subjects that await a confirmation.
+	// The number of the request's subjects that await `accept_unmatched`, plus those that await
+	// `accept_similar`.
 	Unconfirmed uint64
 }
 

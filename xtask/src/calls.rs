@@ -32,9 +32,6 @@ pub struct Call {
     /// The wire operations that it sends.
     #[serde(default)]
     pub operations: Vec<String>,
-    /// The calls to use instead.
-    #[serde(default)]
-    pub replaced_by: Vec<String>,
     pub doc: String,
     #[serde(default)]
     pub arguments: Vec<CallField>,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::try_join_all;
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    CallOptions, ClusterChange, Config, EraseOptions, EventBatch, NewEvent, RemovalStatusOptions,
+    CallOptions, ClusterChange, Config, EventBatch, NewEvent, RemovalStatusOptions,
     SetPolicyOptions, StreamId, Transaction, block_on,
 };
 
@@ -116,11 +116,11 @@ fn compaction(context: &BenchContext, directory: &Path, table: &mut Table) -> Re
         })
     };
     let (mut usual, mut during) = (Vec::new(), Vec::new());
-    let (mut erase, mut now) = (EraseOptions::default(), RemovalStatusOptions::default());
+    let mut now = RemovalStatusOptions::default();
     now.compact = true;
     for turn in 0..TURNS {
-        erase.subject = Some(subject(turn));
-        client.erase(&format!("request-{turn}"), &erase, CALL)?;
+        let reference = format!("request-{turn}");
+        client.erase_subject(&reference, &subject(turn), &Default::default(), CALL)?;
         let start = Instant::now();
         while let Some(member) = client.removal_status(&now, CALL)?.members.pop()
             && !member.is_removed

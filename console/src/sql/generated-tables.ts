@@ -10,7 +10,7 @@ export const TABLES = {
   _access: 'id timestamp subject seen principal acting_for purpose operation stream events first_offset last_offset timestamp_ns sql by_subject fingerprint peer rows until_ns inventory data_class',
   _append_rules: 'streams require_json require_subject created_by created created_ns',
   _audit: 'id timestamp data timestamp_ns text event principal acting_for purpose operation stream stream_id streams from_offset end_offset from_ns until_ns subjects partial sql calls tenant_id token detail fingerprint peer rows',
-  _erasures: 'reference state requested erased kept blocker name stream events until detail requested_ns until_ns reference_hash unnotified',
+  _erasures: 'reference state requested erased kept blocker name stream events until detail requested_ns until_ns reference_hash unnotified request_stage',
   _events: 'stream position id timestamp data type subject event_id time metadata written_by acting_for purpose timestamp_ns text time_ns',
   _holds: 'name stream subject placed_by placed placed_ns',
   _indexes: 'streams path ready created_by created created_ns',

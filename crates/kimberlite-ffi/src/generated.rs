@@ -221,6 +221,10 @@ pub const KMB_REASON_SCOPE_WIDENED: u32 = 18;
 /// again.
 pub const KMB_REASON_HISTORY_CHANGED: u32 = 19;
 
+/// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value
+/// is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
+pub const KMB_REASON_SUBJECT_WITHOUT_EVENTS: u32 = 20;
+
 /// The handler succeeded.
 pub const KMB_HANDLER_HANDLED: u32 = 0;
 
@@ -585,13 +589,10 @@ pub const KMB_APPEND_CREATE_STREAM: u32 = 16;
 /// Settings that are omitted or false stay unchanged.
 pub const KMB_INVOKE_SET_POLICY: u32 = 6;
 
-/// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
-/// events cannot be removed.
+/// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant, and counts
+/// the events that it protects. Held events cannot be removed. A new hold on a subject without
+/// events fails with the reason `SubjectWithoutEvents`.
 pub const KMB_INVOKE_PLACE_HOLD: u32 = 7;
-
-/// Places the same legal hold as place_hold, and counts the events that it protects. A count of 0
-/// often means a misspelled subject.
-pub const KMB_INVOKE_HOLD_EVENTS: u32 = 90;
 
 /// Releases a legal hold, if it exists.
 pub const KMB_INVOKE_RELEASE_HOLD: u32 = 8;
@@ -621,13 +622,8 @@ pub const KMB_INVOKE_VERIFY_CHECKPOINT: u32 = 5;
 /// `CORRUPTION` if any copy is damaged.
 pub const KMB_INVOKE_VERIFY_CLUSTER: u32 = 81;
 
-/// Permanently erases the events that match all given options, unless a hold or retention period
-/// protects them. Requires a subject or a stream; a stream alone selects all of its events.
-/// Repeating a call finishes its work.
-pub const KMB_INVOKE_ERASE: u32 = 9;
-
-/// Permanently erases a subject's events, unless a hold or retention period protects them.
-/// Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled subject.
+/// Permanently erases a subject's events, unless a hold or retention period protects them. It files
+/// the same request as erase_subjects, which also returns what it found for the subject.
 pub const KMB_INVOKE_ERASE_SUBJECT: u32 = 16;
 
 /// Permanently erases the events at the given offsets, unless a hold or retention period protects
@@ -651,7 +647,8 @@ pub const KMB_INVOKE_SETTLE_ERASURE: u32 = 19;
 
 /// Files an erasure request with all subjects of a person, and permanently erases their events,
 /// unless a hold or retention period protects them. The database finishes a filed request by
-/// itself, also after a crash.
+/// itself, also after a crash. A repeat is recognized while the request stores its subjects; after
+/// its last search, they count as unmatched.
 pub const KMB_INVOKE_ERASE_SUBJECTS: u32 = 82;
 
 /// Makes the decisions that an open erasure request waits for. At least one decision is required;

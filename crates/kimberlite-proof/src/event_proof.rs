@@ -142,6 +142,8 @@ pub struct ProofSummary {
     pub disclosed_events: u32,
     /// See [`ProvenEvent::other_subjects`].
     pub other_subjects: u64,
+    /// The event's data.
+    pub data: Vec<u8>,
 }
 
 /// Checks that a proof's hashes lead to its checkpoint, but not who signed that.
@@ -154,6 +156,7 @@ pub fn inspect_proof(proof: &str) -> Result<ProofSummary, Error> {
         stream_id: event.stream_id,
         disclosed_events: event.other_events as u32 + 1,
         other_subjects: event.other_subjects,
+        data: event.data,
     })
 }
 

@@ -61,21 +61,10 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             if a.get("stream_name").is_some() {
                 options = options.stream_name(a["stream_name"].text());
             }
+            if a.get("in_advance").is_some() {
+                options = options.in_advance(a["in_advance"] == true);
+            }
             let result = client.place_hold(a["name"].text(), &options, &call_options(a))?;
-            Ok(result.to_json())
-        }
-        "hold_events" => {
-            let mut options = kimberlite_client::HoldEventsOptions::default();
-            if a.get("stream").is_some() {
-                options = options.stream(a["stream"].stream());
-            }
-            if a.get("subject").is_some() {
-                options = options.subject(a["subject"].text());
-            }
-            if a.get("stream_name").is_some() {
-                options = options.stream_name(a["stream_name"].text());
-            }
-            let result = client.hold_events(a["name"].text(), &options, &call_options(a))?;
             Ok(result.to_json())
         }
         "release_hold" => {
@@ -134,31 +123,6 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
         }
         "verify_cluster" => {
             let result = client.verify_cluster(a["stream"].stream(), &call_options(a))?;
-            Ok(result.to_json())
-        }
-        "erase" => {
-            let mut options = kimberlite_client::EraseOptions::default();
-            if a.get("subject").is_some() {
-                options = options.subject(a["subject"].text());
-            }
-            if a.get("stream").is_some() {
-                options = options.stream(a["stream"].stream());
-            }
-            if a.get("prefix").is_some() {
-                options = options.prefix(a["prefix"].text());
-            }
-            if a.get("offsets").is_some() {
-                options = options.offsets(
-                    a["offsets"].items().iter().map(Json::number).collect::<Vec<_>>().as_slice(),
-                );
-            }
-            if a.get("dry_run").is_some() {
-                options = options.dry_run(a["dry_run"] == true);
-            }
-            if a.get("stream_name").is_some() {
-                options = options.stream_name(a["stream_name"].text());
-            }
-            let result = client.erase(a["reference"].text(), &options, &call_options(a))?;
             Ok(result.to_json())
         }
         "erase_subject" => {
@@ -288,6 +252,9 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             }
             if a.get("dry_run").is_some() {
                 options = options.dry_run(a["dry_run"] == true);
+            }
+            if a.get("accept_similar").is_some() {
+                options = options.accept_similar(a["accept_similar"] == true);
             }
             let result =
                 client.resolve_erasure(a["reference"].text(), &options, &call_options(a))?;
@@ -559,12 +526,6 @@ impl ToJson for kimberlite_client::SetPolicyResult {
 }
 
 impl ToJson for kimberlite_client::PlaceHoldResult {
-    fn to_json(&self) -> Json {
-        Json::from([self.created.to_json(), self.position.to_json()])
-    }
-}
-
-impl ToJson for kimberlite_client::HoldEventsResult {
     fn to_json(&self) -> Json {
         Json::from([
             self.created.to_json(),

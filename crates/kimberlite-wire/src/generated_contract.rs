@@ -282,6 +282,7 @@ pub mod sql_table {
                 "until_ns",
                 "reference_hash",
                 "unnotified",
+                "request_stage",
             ],
         ),
         (
@@ -693,11 +694,13 @@ pub enum ErrorReason {
     ScopeWidened = 18,
     /// REMOVED: events that the caller has read may have been removed since. Discard them and read again.
     HistoryChanged = 19,
+    /// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
+    SubjectWithoutEvents = 20,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 20] = [
+    pub const ALL: [ErrorReason; 21] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -718,6 +721,7 @@ impl ErrorReason {
         ErrorReason::RuleViolated,
         ErrorReason::ScopeWidened,
         ErrorReason::HistoryChanged,
+        ErrorReason::SubjectWithoutEvents,
     ];
 
     /// The value with this number, if there is one.
@@ -743,6 +747,7 @@ impl ErrorReason {
             17 => Some(ErrorReason::RuleViolated),
             18 => Some(ErrorReason::ScopeWidened),
             19 => Some(ErrorReason::HistoryChanged),
+            20 => Some(ErrorReason::SubjectWithoutEvents),
             _ => None,
         }
     }
@@ -775,6 +780,7 @@ impl ErrorReason {
             ErrorReason::RuleViolated => "RuleViolated",
             ErrorReason::ScopeWidened => "ScopeWidened",
             ErrorReason::HistoryChanged => "HistoryChanged",
+            ErrorReason::SubjectWithoutEvents => "SubjectWithoutEvents",
         }
     }
 }

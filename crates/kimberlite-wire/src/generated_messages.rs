@@ -1016,7 +1016,7 @@ pub struct SubjectFinding {
     pub events: u64,
     /// Whether no event has matched it, as far as the request knows.
     pub is_unmatched: bool,
-    /// If it is unmatched, subjects that differ only in case or spaces.
+    /// The subjects that differ from it only in case or spaces, and have events.
     pub similar: Vec<String>,
 }
 
@@ -1062,7 +1062,7 @@ pub struct ErasureFindings {
     pub held_mentions: Vec<OffsetRange>,
     /// The number of events that the last search found, and that await a decision.
     pub new_events: u64,
-    /// The number of the request's unmatched subjects that await a confirmation.
+    /// The number of the request's subjects that await `accept_unmatched`, plus those that await `accept_similar`.
     pub unconfirmed: u64,
 }
 

@@ -456,7 +456,7 @@ pub mod tag {
     pub const SEPARATE_BLOCKS: Tag<bool> = Tag::new(26, false);
     /// The query is audited whatever it reads, and cannot record an attestation.
     pub const AUDITED_READ_ONLY: Tag<bool> = Tag::new(27, true);
-    /// Replaces `subject`. A subject without any event blocks the request's statement.
+    /// Replaces `subject` with a list, for which the response has `findings`.
     pub const SUBJECTS: Tag<Vec<String>> = Tag::new(28, true);
     /// Applies an operator's decision to the existing request. The request selects nothing itself.
     pub const DECISION: Tag<ErasureDecision> = Tag::new(29, true);
@@ -500,6 +500,10 @@ pub mod tag {
     pub const REJECTION: Tag<Vec<u8>> = Tag::new(57, false);
     /// The ascending indexes of the first 1,000 events whose ids are in use.
     pub const USED_IDS: Tag<Vec<u32>> = Tag::new(58, false);
+    /// With `decision`, whose fields may then all be false: the events with a similar spelling of a subject are another person's.
+    pub const ACCEPT_SIMILAR: Tag<bool> = Tag::new(59, true);
+    /// With `count_held`, rejects a new hold if no event in its scope has its subject. If the server cannot determine that in time, it places the hold.
+    pub const NEEDS_EVENTS: Tag<bool> = Tag::new(60, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -808,5 +812,17 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::USED_IDS.number,
         requests: &[],
         is_valid: |bytes| is_valid(tag::USED_IDS, bytes),
+    },
+    TaggedField {
+        name: "accept_similar",
+        number: tag::ACCEPT_SIMILAR.number,
+        requests: &[Operation::Erase],
+        is_valid: |bytes| is_valid(tag::ACCEPT_SIMILAR, bytes),
+    },
+    TaggedField {
+        name: "needs_events",
+        number: tag::NEEDS_EVENTS.number,
+        requests: &[Operation::PlaceHold],
+        is_valid: |bytes| is_valid(tag::NEEDS_EVENTS, bytes),
     },
 ];

@@ -6,16 +6,16 @@ use kimberlite_client::Error;
 pub use kimberlite_client::{
     AppendRuleChange, BlockingEvent, BlockingEvents, ClockConfirmation, ClockStatus,
     CreateViewOptions, CreateViewResult, DeleteStreamOptions, DeleteStreamResult,
-    DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseOptions, EraseStreamOptions,
+    DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseStreamOptions,
     EraseSubjectOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReaders, ErasureReceipt,
     ErasureSettlement, EventRange, ExpireOptions, ExpireResult, GroupStatus, HistoryReport,
-    HoldEventsOptions, HoldEventsResult, IndexChange, IssueProofOptions, IssuedProof,
-    MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult,
-    ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions,
-    ReplayParkedOptions, ResolveErasureOptions, RewindReaderOptions, RewindResult,
-    SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, SubjectMatch,
-    TenantUsage, TokenIdentity, VerifiedCheckpoint, VerifiedStream, ViewInfo, ViewList, WaitResult,
-    parse_removal_notice, verify_checkpoint, verify_proof,
+    IndexChange, IssueProofOptions, IssuedProof, MemberRemoval, ParkedEvent, ParkedResult,
+    PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProvenEvent, ReleaseHoldResult,
+    RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions, ResolveErasureOptions,
+    RewindReaderOptions, RewindResult, SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult,
+    SignedCheckpointOptions, SubjectMatch, TenantUsage, TokenIdentity, VerifiedCheckpoint,
+    VerifiedStream, ViewInfo, ViewList, WaitResult, parse_removal_notice, verify_checkpoint,
+    verify_proof,
 };
 
 use crate::client::Client;
@@ -27,8 +27,9 @@ impl Client {
         self.as_core().set_policy(options, &self.options).await
     }
 
-    /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
-    /// events cannot be removed.
+    /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant, and
+    /// counts the events that it protects. Held events cannot be removed. A new hold on a subject
+    /// without events fails with the reason `SubjectWithoutEvents`.
     ///
     /// `name`: The hold's name, such as a case number.
     pub async fn place_hold(
@@ -37,18 +38,6 @@ impl Client {
         options: &PlaceHoldOptions,
     ) -> Result<PlaceHoldResult, Error> {
         self.as_core().place_hold(name, options, &self.options).await
-    }
-
-    /// Places the same legal hold as place_hold, and counts the events that it protects. A count of
-    /// 0 often means a misspelled subject.
-    ///
-    /// `name`: The hold's name, such as a case number.
-    pub async fn hold_events(
-        &self,
-        name: &str,
-        options: &HoldEventsOptions,
-    ) -> Result<HoldEventsResult, Error> {
-        self.as_core().hold_events(name, options, &self.options).await
     }
 
     /// Releases a legal hold, if it exists.
@@ -118,28 +107,14 @@ impl Client {
         self.as_core().verify_cluster(stream, &self.options).await
     }
 
-    /// Permanently erases the events that match all given options, unless a hold or retention
-    /// period protects them. Requires a subject or a stream; a stream alone selects all of its
-    /// events. Repeating a call finishes its work.
-    ///
-    /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
-    /// must not name a person.
-    pub async fn erase(
-        &self,
-        reference: &str,
-        options: &EraseOptions,
-    ) -> Result<ErasureReceipt, Error> {
-        self.as_core().erase(reference, options, &self.options).await
-    }
-
-    /// Permanently erases a subject's events, unless a hold or retention period protects them.
-    /// Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
-    /// subject.
+    /// Permanently erases a subject's events, unless a hold or retention period protects them. It
+    /// files the same request as erase_subjects, which also returns what it found for the subject.
     ///
     /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
     /// must not name a person.
     ///
-    /// `subject`: The exact subject.
+    /// `subject`: The exact subject. The request stays open until someone decides if no event has
+    /// it, or if events have a spelling that differs only in case or spaces.
     pub async fn erase_subject(
         &self,
         reference: &str,
@@ -215,13 +190,15 @@ impl Client {
 
     /// Files an erasure request with all subjects of a person, and permanently erases their events,
     /// unless a hold or retention period protects them. The database finishes a filed request by
-    /// itself, also after a crash.
+    /// itself, also after a crash. A repeat is recognized while the request stores its subjects;
+    /// after its last search, they count as unmatched.
     ///
     /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
     /// must not name a person.
     ///
-    /// `subjects`: The exact subjects; at least one. A subject without any event keeps the request
-    /// open until someone confirms it.
+    /// `subjects`: The exact subjects; at least one. The request stays open until someone decides
+    /// if a subject has no events, or if events have a spelling that differs only in case or
+    /// spaces.
     pub async fn erase_subjects(
         &self,
         reference: &str,
@@ -461,15 +438,6 @@ mod blocking {
             block_on(self.to_async().place_hold(name, options))
         }
 
-        /// See [`crate::Client::hold_events`].
-        pub fn hold_events(
-            &self,
-            name: &str,
-            options: &HoldEventsOptions,
-        ) -> Result<HoldEventsResult, Error> {
-            block_on(self.to_async().hold_events(name, options))
-        }
-
         /// See [`crate::Client::release_hold`].
         pub fn release_hold(&self, name: &str) -> Result<ReleaseHoldResult, Error> {
             block_on(self.to_async().release_hold(name))
@@ -514,15 +482,6 @@ mod blocking {
         /// See [`crate::Client::verify_cluster`].
         pub fn verify_cluster(&self, stream: crate::StreamId) -> Result<VerifiedStream, Error> {
             block_on(self.to_async().verify_cluster(stream))
-        }
-
-        /// See [`crate::Client::erase`].
-        pub fn erase(
-            &self,
-            reference: &str,
-            options: &EraseOptions,
-        ) -> Result<ErasureReceipt, Error> {
-            block_on(self.to_async().erase(reference, options))
         }
 
         /// See [`crate::Client::erase_subject`].

@@ -64,7 +64,8 @@ static const struct {
      ", requested_ns"
      ", until_ns"
      ", reference_hash"
-     ", unnotified"},
+     ", unnotified"
+     ", request_stage"},
     {"_events",
      "*"
      ", timestamp_ns"

@@ -23,12 +23,6 @@ inline Json fields_of(const kimberlite::SetPolicyResult &r) {
 inline Json fields_of(const kimberlite::PlaceHoldResult &r) {
   return row(
       r.created,
-      r.position);
-}
-
-inline Json fields_of(const kimberlite::HoldEventsResult &r) {
-  return row(
-      r.created,
       r.position,
       r.events,
       r.is_counted);
@@ -350,16 +344,8 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("stream")) options.stream = stream(a["stream"]);
     if (a.contains("subject")) options.subject = text(a["subject"]);
     if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
+    if (a.contains("in_advance")) options.in_advance = a["in_advance"].get<bool>();
     const auto result = client.place_hold(text(a["name"]), options);
-    return fields_of(result);
-  }
-  if (op == "hold_events") {
-    kimberlite::HoldEventsOptions options;
-    options.timeout = timeout(a);
-    if (a.contains("stream")) options.stream = stream(a["stream"]);
-    if (a.contains("subject")) options.subject = text(a["subject"]);
-    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
-    const auto result = client.hold_events(text(a["name"]), options);
     return fields_of(result);
   }
   if (op == "release_hold") {
@@ -412,18 +398,6 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     const auto result = a.contains("stream_name")
         ? client.verify_cluster(text(a["stream_name"]), options)
         : client.verify_cluster(stream(a["stream"]), options);
-    return fields_of(result);
-  }
-  if (op == "erase") {
-    kimberlite::EraseOptions options;
-    options.timeout = timeout(a);
-    if (a.contains("subject")) options.subject = text(a["subject"]);
-    if (a.contains("stream")) options.stream = stream(a["stream"]);
-    if (a.contains("prefix")) options.prefix = text(a["prefix"]);
-    if (a.contains("offsets")) options.offsets = a["offsets"].get<std::vector<kimberlite::Offset>>();
-    if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
-    if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
-    const auto result = client.erase(text(a["reference"]), options);
     return fields_of(result);
   }
   if (op == "erase_subject") {
@@ -495,6 +469,7 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("keep_new")) options.keep_new = a["keep_new"].get<bool>();
     if (a.contains("accept_unmatched")) options.accept_unmatched = a["accept_unmatched"].get<bool>();
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
+    if (a.contains("accept_similar")) options.accept_similar = a["accept_similar"].get<bool>();
     const auto result = client.resolve_erasure(text(a["reference"]), options);
     return fields_of(result);
   }

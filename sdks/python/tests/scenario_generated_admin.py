@@ -17,12 +17,7 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "place_hold": (
         "place_hold",
-        {"name": "name", "stream": "stream", "stream_name": "stream", "subject": "subject", "timeout_ms": "timeout_ms"},
-        lambda result: result,
-    ),
-    "hold_events": (
-        "hold_events",
-        {"name": "name", "stream": "stream", "stream_name": "stream", "subject": "subject", "timeout_ms": "timeout_ms"},
+        {"name": "name", "stream": "stream", "stream_name": "stream", "subject": "subject", "in_advance": "in_advance", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "release_hold": (
@@ -65,11 +60,6 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"stream": "stream", "stream_name": "stream", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
-    "erase": (
-        "erase",
-        {"reference": "reference", "subject": "subject", "stream": "stream", "stream_name": "stream", "prefix": "prefix", "offsets": "offsets", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
-        lambda result: result,
-    ),
     "erase_subject": (
         "erase_subject",
         {"reference": "reference", "subject": "subject", "stream": "stream", "stream_name": "stream", "prefix": "prefix", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
@@ -107,7 +97,7 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "resolve_erasure": (
         "resolve_erasure",
-        {"reference": "reference", "erase_kept": "erase_kept", "erase_new": "erase_new", "keep_new": "keep_new", "accept_unmatched": "accept_unmatched", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        {"reference": "reference", "erase_kept": "erase_kept", "erase_new": "erase_new", "keep_new": "keep_new", "accept_unmatched": "accept_unmatched", "dry_run": "dry_run", "accept_similar": "accept_similar", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "delete_stream": (

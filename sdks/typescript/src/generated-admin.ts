@@ -73,22 +73,10 @@ export interface PlaceHoldOptions<Stream extends StreamId | string = StreamId> e
    * Holds only events with this subject. It may be omitted, but not `undefined`.
    */
   subject?: string;
-}
-
-/**
- * The options of {@link Client.holdEvents}.
- *
- * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
- */
-export interface HoldEventsOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
   /**
-   * Holds only events of this stream. It may be omitted, but not `undefined`.
+   * Places the hold even if no event has its subject yet.
    */
-  stream?: Stream;
-  /**
-   * Holds only events with this subject. It may be omitted, but not `undefined`.
-   */
-  subject?: string;
+  inAdvance?: boolean | undefined;
 }
 
 /** The options of {@link Client.signedCheckpoint}. */
@@ -105,35 +93,6 @@ export interface IssueProofOptions extends CallOptions {
    * Fails with INVALID_ARGUMENT if the proof would disclose other subjects.
    */
   singleSubject?: boolean | undefined;
-}
-
-/**
- * The options of {@link Client.erase}.
- *
- * @typeParam Stream The type of `stream`: an id by default, or `string` for a name.
- */
-export interface EraseOptions<Stream extends StreamId | string = StreamId> extends CallOptions {
-  /**
-   * Erases only events with exactly this subject. It may be omitted, but not `undefined`.
-   */
-  subject?: string;
-  /**
-   * Erases only events of this stream. It may be omitted, but not `undefined`.
-   */
-  stream?: Stream;
-  /**
-   * Searches only streams whose names start with this prefix. It may be omitted, but not
-   * `undefined`.
-   */
-  prefix?: string;
-  /**
-   * Erases only the events at these offsets of the stream. It may be omitted, but not `undefined`.
-   */
-  offsets?: readonly (number | bigint)[];
-  /**
-   * Reports the result without erasing anything.
-   */
-  dryRun?: boolean | undefined;
 }
 
 /**
@@ -246,6 +205,11 @@ export interface ResolveErasureOptions extends CallOptions {
    * Reports the result without deciding or erasing anything.
    */
   dryRun?: boolean | undefined;
+  /**
+   * States that the events with a similar spelling of a subject are another person's, and keeps
+   * them.
+   */
+  acceptSimilar?: boolean | undefined;
 }
 
 /** The options of {@link Client.deleteStream}. */
@@ -354,30 +318,9 @@ function readSetPolicyResult(r: RecordReader): SetPolicyResult {
 }
 
 /**
- * The result of placing a legal hold.
- */
-export interface PlaceHoldResult {
-  /**
-   * Whether this call created the hold.
-   */
-  readonly created: boolean;
-  /**
-   * The position that the result reflects.
-   */
-  readonly position: Position;
-}
-
-function readPlaceHoldResult(r: RecordReader): PlaceHoldResult {
-  return withJson({
-    created: r.number() === 1,
-    position: r.number(),
-  });
-}
-
-/**
  * A legal hold that is in force, and the number of events that it protects.
  */
-export interface HoldEventsResult {
+export interface PlaceHoldResult {
   /**
    * Whether this call created the hold.
    */
@@ -397,7 +340,7 @@ export interface HoldEventsResult {
   readonly isCounted: boolean;
 }
 
-function readHoldEventsResult(r: RecordReader): HoldEventsResult {
+function readPlaceHoldResult(r: RecordReader): PlaceHoldResult {
   return withJson({
     created: r.number() === 1,
     position: r.number(),
@@ -805,7 +748,8 @@ export interface SubjectMatch {
    */
   readonly isUnmatched: boolean;
   /**
-   * If it is unmatched, existing subjects that differ only in case or spaces.
+   * The subjects that differ from it only in case or spaces, and have events. The call does not
+   * erase those.
    */
   readonly similar: readonly string[];
 }
@@ -841,7 +785,8 @@ export interface ErasureOutcome {
    */
   readonly newEvents: number;
   /**
-   * The number of the request's unmatched subjects that await a confirmation.
+   * The number of the request's subjects that await `accept_unmatched`, plus those that await
+   * `accept_similar`.
    */
   readonly unconfirmed: number;
 }
@@ -1670,15 +1615,16 @@ export abstract class AdminMethods {
   }
 
   /**
-   * Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
-   * events cannot be removed.
+   * Places a legal hold on a stream, a subject or, if neither is given, the whole tenant, and
+   * counts the events that it protects. Held events cannot be removed. A new hold on a subject
+   * without events fails with the reason `SubjectWithoutEvents`.
    * @param name The hold's name, such as a case number.
    */
   async placeHold(
     name: string,
     options: PlaceHoldOptions<StreamId | string> = {},
   ): Promise<PlaceHoldResult> {
-    checkKnown(options, 'options', ['stream', 'subject', ...OPTIONS.call]);
+    checkKnown(options, 'options', ['stream', 'subject', 'inAdvance', ...OPTIONS.call]);
     const call = new Invocation(7);
     call.text('name', name);
     if ('stream' in options) {
@@ -1687,30 +1633,11 @@ export abstract class AdminMethods {
     if ('subject' in options) {
       call.text('subject', options.subject);
     }
+    if (options.inAdvance !== undefined) {
+      call.flag('in_advance', options.inAdvance, 'inAdvance');
+    }
     const r = await this[INVOKE]('place_hold', call, options);
     return readPlaceHoldResult(r);
-  }
-
-  /**
-   * Places the same legal hold as place_hold, and counts the events that it protects. A count of 0
-   * often means a misspelled subject.
-   * @param name The hold's name, such as a case number.
-   */
-  async holdEvents(
-    name: string,
-    options: HoldEventsOptions<StreamId | string> = {},
-  ): Promise<HoldEventsResult> {
-    checkKnown(options, 'options', ['stream', 'subject', ...OPTIONS.call]);
-    const call = new Invocation(90);
-    call.text('name', name);
-    if ('stream' in options) {
-      call.stream('stream', options.stream);
-    }
-    if ('subject' in options) {
-      call.text('subject', options.subject);
-    }
-    const r = await this[INVOKE]('hold_events', call, options);
-    return readHoldEventsResult(r);
   }
 
   /**
@@ -1821,44 +1748,12 @@ export abstract class AdminMethods {
   }
 
   /**
-   * Permanently erases the events that match all given options, unless a hold or retention period
-   * protects them. Requires a subject or a stream; a stream alone selects all of its events.
-   * Repeating a call finishes its work.
+   * Permanently erases a subject's events, unless a hold or retention period protects them. It
+   * files the same request as erase_subjects, which also returns what it found for the subject.
    * @param reference Identifies the request, such as a ticket number. It is kept permanently, so it
    * must not name a person.
-   */
-  async erase(
-    reference: string,
-    options: EraseOptions<StreamId | string> = {},
-  ): Promise<ErasureReceipt> {
-    checkKnown(options, 'options', ['subject', 'stream', 'prefix', 'offsets', 'dryRun', ...OPTIONS.call]);
-    const call = new Invocation(9);
-    call.text('reference', reference);
-    if ('subject' in options) {
-      call.text('subject', options.subject);
-    }
-    if ('stream' in options) {
-      call.stream('stream', options.stream);
-    }
-    if ('prefix' in options) {
-      call.text('prefix', options.prefix);
-    }
-    if ('offsets' in options) {
-      call.numbers('offsets', options.offsets);
-    }
-    if (options.dryRun !== undefined) {
-      call.flag('dry_run', options.dryRun, 'dryRun');
-    }
-    const r = await this[INVOKE]('erase', call, options);
-    return readErasureReceipt(r);
-  }
-
-  /**
-   * Permanently erases a subject's events, unless a hold or retention period protects them.
-   * Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled subject.
-   * @param reference Identifies the request, such as a ticket number. It is kept permanently, so it
-   * must not name a person.
-   * @param subject The exact subject.
+   * @param subject The exact subject. The request stays open until someone decides if no event has
+   * it, or if events have a spelling that differs only in case or spaces.
    */
   async eraseSubject(
     reference: string,
@@ -1991,11 +1886,12 @@ export abstract class AdminMethods {
   /**
    * Files an erasure request with all subjects of a person, and permanently erases their events,
    * unless a hold or retention period protects them. The database finishes a filed request by
-   * itself, also after a crash.
+   * itself, also after a crash. A repeat is recognized while the request stores its subjects; after
+   * its last search, they count as unmatched.
    * @param reference Identifies the request, such as a ticket number. It is kept permanently, so it
    * must not name a person.
-   * @param subjects The exact subjects; at least one. A subject without any event keeps the request
-   * open until someone confirms it.
+   * @param subjects The exact subjects; at least one. The request stays open until someone decides
+   * if a subject has no events, or if events have a spelling that differs only in case or spaces.
    */
   async eraseSubjects(
     reference: string,
@@ -2031,7 +1927,7 @@ export abstract class AdminMethods {
     reference: string,
     options: ResolveErasureOptions = {},
   ): Promise<ErasureOutcome> {
-    checkKnown(options, 'options', ['eraseKept', 'eraseNew', 'keepNew', 'acceptUnmatched', 'dryRun', ...OPTIONS.call]);
+    checkKnown(options, 'options', ['eraseKept', 'eraseNew', 'keepNew', 'acceptUnmatched', 'dryRun', 'acceptSimilar', ...OPTIONS.call]);
     const call = new Invocation(83);
     call.text('reference', reference);
     if (options.eraseKept !== undefined) {
@@ -2048,6 +1944,9 @@ export abstract class AdminMethods {
     }
     if (options.dryRun !== undefined) {
       call.flag('dry_run', options.dryRun, 'dryRun');
+    }
+    if (options.acceptSimilar !== undefined) {
+      call.flag('accept_similar', options.acceptSimilar, 'acceptSimilar');
     }
     const r = await this[INVOKE]('resolve_erasure', call, options);
     return readErasureOutcome(r);

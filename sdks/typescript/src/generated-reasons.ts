@@ -42,6 +42,8 @@ export const ErrorReason = {
   ScopeWidened: 18,
   /** REMOVED: events that the caller has read may have been removed since. Discard them and read again. */
   HistoryChanged: 19,
+  /** INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists. */
+  SubjectWithoutEvents: 20,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

@@ -154,7 +154,8 @@ fields = [
     #[test]
     fn a_released_call_gains_an_option() {
         let expected = [
-            "std::nullopt; std::optional<std::string> stream_name = std::nullopt; bool zebra =",
+            "timeout = std::nullopt; std::optional<std::string> stream_name = std::nullopt; bool \
+             in_advance = false; bool zebra =",
             "KIMBERLITE_BINDINGS(PlaceHoldOptions, 3, value.stream, value.subject, value.timeout);",
         ];
         let spec = with_field("place_hold", "name = 'zebra', type = 'bool'");

@@ -31,6 +31,17 @@ pub(super) async fn attest(client: &Client, column: &str, value: &str) -> CliRes
     Ok(client.issue_proof(trail, offset, &alone).await?.proof)
 }
 
+/// Describes the events that no search could cover, if this audit record is the statement of an
+/// erasure that has any.
+pub(super) fn unsearchable_events(record: &[u8]) -> Option<String> {
+    let record: Value = serde_json::from_slice(record).ok()?;
+    let count = record["without_subject"].as_u64()?;
+    if record["event"] != "erasure_attested" || count == 0 {
+        return None;
+    }
+    Some(format!("PHI events in its scope that have no subject, so no search finds them: {count}"))
+}
+
 /// The SHA-256 hash of a file, in hexadecimal.
 pub(super) fn hash_file(path: &Path) -> CliResult<String> {
     let mut file = File::open(path).map_err(|e| Failure::file(path, &e))?;

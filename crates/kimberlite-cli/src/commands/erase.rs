@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::ArgGroup;
 use kimberlite::{
-    Client, EraseOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReceipt,
-    ResolveErasureOptions, SignedCheckpointOptions, StreamId, SubjectMatch, Value,
+    Client, EraseOffsetsOptions, EraseStreamOptions, EraseSubjectsOptions, ErasureOutcome,
+    ErasureReceipt, ResolveErasureOptions, SignedCheckpointOptions, StreamId, SubjectMatch, Value,
 };
 
 use super::clock::print_warnings;
@@ -104,6 +104,10 @@ pub(super) struct ResolveArgs {
     #[arg(long, group = "decision")]
     accept_unmatched: bool,
 
+    /// States that the events with a similar spelling of a subject are another person's
+    #[arg(long, group = "decision")]
+    accept_similar: bool,
+
     #[command(flatten)]
     common: CommonOptions,
 }
@@ -132,12 +136,7 @@ async fn erase(args: &Args, client: &Client, file: Option<Output>) -> CliResult<
         return Ok(());
     }
     let question = format!("Events to erase: {}. This cannot be undone. Erase?", new(&preview));
-    let call = async {
-        match is_repeat(&preview) {
-            true => repeat(args, client, stream).await,
-            false => send(args, client, stream, false).await,
-        }
-    };
+    let call = send(args, client, stream, false);
     args.common.commit(client, reference, &question, file, call).await
 }
 
@@ -148,52 +147,25 @@ async fn send(
     stream: Option<StreamId>,
     dry_run: bool,
 ) -> CliResult<ErasureOutcome> {
+    let reference = &args.reference;
     let subjects = distinct(&args.subject);
-    if subjects.is_empty() {
-        return send_one(args, client, stream, None, dry_run).await;
-    }
-    let mut options = EraseSubjectsOptions::default().dry_run(dry_run);
-    options.stream = stream;
-    options.prefix = args.prefix.clone();
-    options.offsets = args.offsets.clone();
-    Ok(client.erase_subjects(&args.reference, &subjects, &options).await?)
-}
-
-/// Calls `erase`, whose subject does not keep the request open if it has no event.
-async fn send_one(
-    args: &Args,
-    client: &Client,
-    stream: Option<StreamId>,
-    subject: Option<&str>,
-    dry_run: bool,
-) -> CliResult<ErasureOutcome> {
-    let mut options = EraseOptions::default().dry_run(dry_run);
-    (options.subject, options.stream) = (subject.map(String::from), stream);
-    (options.prefix, options.offsets) = (args.prefix.clone(), args.offsets.clone());
     let mut outcome = ErasureOutcome::default();
-    outcome.receipt = client.erase(&args.reference, &options).await?;
-    Ok(outcome)
-}
-
-/// Whether the request has erased events, and no subject has any event or a similar spelling. That
-/// is how a repeated command looks once the database has forgotten its subjects.
-fn is_repeat(preview: &ErasureOutcome) -> bool {
-    let is_gone = |subject: &SubjectMatch| subject.is_unmatched && subject.similar.is_empty();
-    preview.receipt.erased_earlier > 0
-        && !preview.subjects.is_empty()
-        && preview.subjects.iter().all(is_gone)
-}
-
-/// Scripts repeat the command after a timeout, so a repeat must not reopen its request. The
-/// statement still counts its subjects as unmatched.
-async fn repeat(
-    args: &Args,
-    client: &Client,
-    stream: Option<StreamId>,
-) -> CliResult<ErasureOutcome> {
-    let mut outcome = ErasureOutcome::default();
-    for subject in distinct(&args.subject) {
-        outcome = send_one(args, client, stream, Some(subject), false).await?;
+    match (stream, &args.offsets) {
+        (Some(stream), Some(offsets)) if subjects.is_empty() => {
+            let options = EraseOffsetsOptions::default().dry_run(dry_run);
+            outcome.receipt = client.erase_offsets(reference, stream, offsets, &options).await?;
+        }
+        (Some(stream), None) if subjects.is_empty() => {
+            let options = EraseStreamOptions::default().dry_run(dry_run);
+            outcome.receipt = client.erase_stream(reference, stream, &options).await?;
+        }
+        _ => {
+            let mut options = EraseSubjectsOptions::default().dry_run(dry_run);
+            options.stream = stream;
+            options.prefix = args.prefix.clone();
+            options.offsets = args.offsets.clone();
+            outcome = client.erase_subjects(reference, &subjects, &options).await?;
+        }
     }
     Ok(outcome)
 }
@@ -204,7 +176,8 @@ async fn decide(args: &ResolveArgs, client: &Client, file: Option<Output>) -> Cl
         .erase_kept(args.erase_kept)
         .erase_new(args.erase_new)
         .keep_new(args.keep_new)
-        .accept_unmatched(args.accept_unmatched);
+        .accept_unmatched(args.accept_unmatched)
+        .accept_similar(args.accept_similar);
     let dry_run = options.clone().dry_run(true);
     let preview = with_spinner("searching", client.resolve_erasure(reference, &dry_run)).await?;
     out.line("current blockers:")?;
@@ -310,17 +283,34 @@ fn warn(args: &Args, preview: &ErasureOutcome) {
     } else if preview.receipt.erased_earlier > 0 {
         note("warning: continuing the request with this reference; a new request needs a new one");
     }
-    for SubjectMatch { subject, similar, .. } in preview.subjects.iter().filter(|s| s.is_unmatched)
-    {
+    for found in &preview.subjects {
+        warn_of_spelling(found, preview.receipt.erased_earlier > 0);
+    }
+}
+
+/// Warns of a subject that will keep its request open until someone decides.
+fn warn_of_spelling(found: &SubjectMatch, is_continued: bool) {
+    let SubjectMatch { subject, similar, .. } = found;
+    if found.is_unmatched {
         note(&format!("warning: no event has the subject {subject:?}"));
         similar.iter().for_each(|other| note(&format!("  did you mean {other:?}?")));
-        note(match is_repeat(preview) {
-            true => "  unless this command repeats an earlier one, check the spelling",
-            false => {
-                "  check the spelling; once it is filed, this subject keeps the request open until \
-                 you run `kimberlite removals resolve` with --accept-unmatched"
-            }
-        });
+        note(
+            "  check the spelling; once it is filed, this subject keeps the request open until you \
+             run `kimberlite removals resolve` with --accept-unmatched",
+        );
+        if is_continued && similar.is_empty() {
+            note("  if an earlier command has erased this subject, you need not repeat it");
+        }
+    } else {
+        for other in similar {
+            note(&format!("warning: events have the subject {other:?}, similar to {subject:?}"));
+        }
+    }
+    if !similar.is_empty() {
+        note(
+            "  a similar spelling keeps the request open; for the same person, add it with \
+             --subject, and otherwise run `kimberlite removals resolve` with --accept-similar",
+        );
     }
 }
 

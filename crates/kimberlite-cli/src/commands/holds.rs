@@ -1,7 +1,7 @@
 //! The command `kimberlite holds`: lists, places and releases legal holds.
 
 use clap::Subcommand;
-use kimberlite::{At, Client, HoldEventsOptions};
+use kimberlite::{At, Client, ErrorReason, PlaceHoldOptions, PlaceHoldResult};
 
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
@@ -23,6 +23,7 @@ fn list_sql(format: RowFormat) -> String {
     after_help = "Examples:
   kimberlite holds place case-12 --subject patient/9
   kimberlite holds place case-13 --subject patient/7 --subject lab/1042
+  kimberlite holds place case-14 --subject patient/30 --in-advance
   kimberlite holds
   kimberlite holds release case-12"
 )]
@@ -78,6 +79,9 @@ enum Action {
     /// Lists the tenant's holds; the default
     List(ListArgs),
     /// Holds existing and future events; without options, all of the tenant's
+    ///
+    /// A subject without events may be misspelled, so it gets no hold and the exit code is 2,
+    /// unless you pass --in-advance. The other subjects still get theirs.
     Place(PlaceArgs),
     /// Releases holds; needs allow_removal
     Release {
@@ -102,6 +106,10 @@ struct PlaceArgs {
     /// named NAME/1, NAME/2 and so on
     #[arg(long)]
     subject: Vec<String>,
+
+    /// Places the hold even if no event has its subject yet
+    #[arg(long, requires = "subject")]
+    in_advance: bool,
 
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -133,36 +141,50 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn place(client: &Client, args: &PlaceArgs, lines: &mut Vec<String>) -> CliResult<()> {
-    let mut options = HoldEventsOptions::default();
+    let mut options = PlaceHoldOptions::default().in_advance(args.in_advance);
     if let Some(name) = &args.stream {
         options.stream = Some(find_stream(client, name).await?.stream_id.into());
     }
     let subjects = distinct(&args.subject);
+    let mut rejections = Vec::new();
     for index in 0..subjects.len().max(1) {
         let name = match subjects.len() {
             0 | 1 => args.name.clone(),
             _ => format!("{}/{}", args.name, index + 1),
         };
         options.subject = subjects.get(index).map(ToString::to_string);
-        let hold = client.hold_events(&name, &options).await?;
-        let mut line = match hold.created {
-            true => format!("placed hold {name}"),
-            false => format!("hold {name} is already in place"),
-        };
-        line.extend(hold.is_counted.then(|| format!("; events that it protects: {}", hold.events)));
-        lines.push(line);
-        // This is not an error, because a hold also covers future events.
-        let warning = match (hold.is_counted, hold.events, &options.subject) {
-            (false, ..) => "the server did not count the events that it protects".to_string(),
-            (_, 1.., _) => continue,
-            (_, _, None) => "it matches no events".to_string(),
-            (_, _, Some(subject)) => {
-                format!("it matches no events; check the case and spaces of {subject:?}")
+        match client.place_hold(&name, &options).await {
+            Ok(hold) => lines.push(report(&name, &hold, &options)),
+            // One misspelled subject must not leave the following ones unprotected.
+            Err(error) if error.reason() == ErrorReason::SubjectWithoutEvents => {
+                let subject = options.subject.as_deref().unwrap_or_default();
+                rejections.push(format!("{subject:?}: {}", error.detail));
             }
-        };
-        note(&escape::text(&format!("warning: hold {name}: {warning}")));
+            Err(error) => return Err(error.into()),
+        }
     }
-    Ok(())
+    if rejections.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::usage(escape::text(&rejections.join("; ")))
+        .hint("subjects are compared byte for byte; --in-advance holds one that has no events yet"))
+}
+
+/// Returns the output for a hold that is in force, and warns if it may protect nothing.
+fn report(name: &str, hold: &PlaceHoldResult, options: &PlaceHoldOptions) -> String {
+    let warn = |warning: &str| note(&escape::text(&format!("warning: hold {name}: {warning}")));
+    let state = match hold.created {
+        true => format!("placed hold {name}"),
+        false => format!("hold {name} is already in place"),
+    };
+    if !hold.is_counted {
+        warn("the server did not count the events that it protects, so check its scope");
+        return state;
+    }
+    if hold.events == 0 && !options.in_advance {
+        warn("it matches no events");
+    }
+    format!("{state}; events that it protects: {}", hold.events)
 }
 
 async fn release(client: &Client, names: &[String], lines: &mut Vec<String>) -> CliResult<()> {

@@ -13,6 +13,7 @@ const POLL_PAUSE: Duration = Duration::from_millis(250);
 
 /// Members are omitted, because `removal_status` reports on them.
 const BLOCKERS_SQL: &str = "SELECT coalesce(CASE blocker WHEN 'new_events' THEN 'new events' \
+    WHEN 'similar' THEN 'events with a similar spelling' \
     ELSE 'kept in ' || stream END || ': ' || events || '; ', '') || detail \
     FROM _erasures WHERE reference = ? AND blocker <> 'member'";
 
@@ -143,6 +144,7 @@ impl Blockers {
             ("repeat", "--erase-kept"),
             ("new_events", "--erase-new or --keep-new"),
             ("unmatched", "--accept-unmatched"),
+            ("similar", "--accept-similar (or erase the similar spelling under this reference)"),
         ];
         let open = decisions.iter().filter(|(blocker, _)| self.has_any(&[blocker]));
         let flags = Vec::from_iter(open.map(|(_, flags)| *flags)).join(", and ");

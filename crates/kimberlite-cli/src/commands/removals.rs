@@ -6,8 +6,9 @@ use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, RemovalStatus, Value};
 use kimberlite_backup::{Source, register};
+use kimberlite_proof::inspect_proof;
 
-use super::attestations::attest;
+use super::attestations::{attest, unsearchable_events};
 use super::clock::print_warnings;
 use super::erase::{ResolveArgs, resolve};
 use super::holds::ListArgs;
@@ -200,10 +201,14 @@ async fn state(client: &Client, args: &StatementArgs) -> CliResult<()> {
     let mut file = Output::create(&args.output, true)?;
     // Without a signing key, this fails before the statement is recorded.
     client.signed_checkpoint(&Default::default()).await?;
-    file.text(&attest(client, "erasure", &args.reference).await?)?;
+    let statement = attest(client, "erasure", &args.reference).await?;
+    file.text(&statement)?;
     file.finish()?;
     let mut out = Output::stdout();
     out.line("request: complete")?;
+    if let Some(line) = unsearchable_events(&inspect_proof(&statement)?.data) {
+        out.line(&format!("  {line}"))?;
+    }
     print_request_readers(&mut out, client, &args.reference).await?;
     out.finish()
 }

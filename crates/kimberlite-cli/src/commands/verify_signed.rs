@@ -7,10 +7,10 @@ use base64::engine::general_purpose::STANDARD;
 use kimberlite::{Client, HistoryReport, ProvenEvent, verify_checkpoint, verify_proof};
 use kimberlite_proof::Checkpoint;
 
-use super::attestations::verify_manifest;
+use super::attestations::{unsearchable_events, verify_manifest};
 use super::prove::warn_of_disclosure;
 use super::ranges::print_ranges;
-use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode};
 use crate::consistency::{CheckpointPair, checkpoint_of};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
@@ -162,6 +162,11 @@ fn print_event(mut out: Output, event: &ProvenEvent, comparison: Option<&str>) -
     ];
     for (label, value) in fields.iter().filter(|(_, value)| !value.is_empty()) {
         out.line(&format!("     {label:12}{}", escape::text(value)))?;
+    }
+    if event.stream_name == AUDIT_STREAM
+        && let Some(line) = unsearchable_events(&event.data)
+    {
+        out.line(&format!("     {line}"))?;
     }
     warn_of_disclosure(event.other_events, event.other_subjects);
     if event.rewritten {

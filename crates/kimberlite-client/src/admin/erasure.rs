@@ -1,12 +1,14 @@
 //! Files erasure requests, and makes the decisions that they wait for.
+//!
+//! Each call takes what it erases as a required argument, so that a missing value cannot widen it.
 
 use kimberlite_wire::{
     EraseRequest, ErasureDecision, Error, Request, Response, SubjectFinding, Tagged, tag,
 };
 
 use super::generated_types::{
-    EraseOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReceipt, ResolveErasureOptions,
-    SubjectMatch,
+    EraseOffsetsOptions, EraseStreamOptions, EraseSubjectOptions, EraseSubjectsOptions,
+    ErasureOutcome, ErasureReceipt, ResolveErasureOptions, SubjectMatch,
 };
 use super::proofs::prove;
 use super::removal::{ranges, remove};
@@ -14,13 +16,16 @@ use crate::client::Client;
 use crate::config::CallOptions;
 use crate::types::{StreamId, unexpected_response};
 
-pub(super) async fn erase(
+pub(super) async fn erase_subject(
     client: &Client,
     reference: &str,
-    options: &EraseOptions,
+    subject: &str,
+    options: &EraseSubjectOptions,
     call: &CallOptions,
 ) -> Result<ErasureReceipt, Error> {
-    Ok(send(client, request(reference, options), options.dry_run, call).await?.receipt)
+    let EraseSubjectOptions { stream, prefix, dry_run, .. } = options.clone();
+    let options = EraseSubjectsOptions { stream, prefix, dry_run, ..Default::default() };
+    Ok(erase_subjects(client, reference, &[subject.to_string()], &options, call).await?.receipt)
 }
 
 pub(super) async fn erase_subjects(
@@ -30,10 +35,43 @@ pub(super) async fn erase_subjects(
     options: &EraseSubjectsOptions,
     call: &CallOptions,
 ) -> Result<ErasureOutcome, Error> {
-    let EraseSubjectsOptions { stream, prefix, offsets, dry_run, .. } = options.clone();
-    let options = EraseOptions { stream, prefix, offsets, dry_run, ..EraseOptions::default() };
-    let request = request(reference, &options).with(tag::SUBJECTS, subjects.to_vec());
-    send(client, request, dry_run, call).await
+    debug_assert!(!subjects.is_empty(), "a request without subjects selects a whole stream");
+    let request = EraseRequest {
+        stream_id: options.stream.map_or(0, u64::from),
+        prefix: options.prefix.clone().unwrap_or_default(),
+        offsets: options.offsets.clone().unwrap_or_default(),
+        ..request(reference, options.dry_run)
+    };
+    let request = Tagged::from(Request::Erase(request)).with(tag::SUBJECTS, subjects.to_vec());
+    send(client, request, options.dry_run, call).await
+}
+
+pub(super) async fn erase_offsets(
+    client: &Client,
+    reference: &str,
+    stream: StreamId,
+    offsets: &[u64],
+    options: &EraseOffsetsOptions,
+    call: &CallOptions,
+) -> Result<ErasureReceipt, Error> {
+    debug_assert!(!offsets.is_empty(), "a request without offsets selects a whole stream");
+    let request = EraseRequest {
+        stream_id: stream.into(),
+        offsets: offsets.to_vec(),
+        ..request(reference, options.dry_run)
+    };
+    Ok(send(client, Request::Erase(request).into(), options.dry_run, call).await?.receipt)
+}
+
+pub(super) async fn erase_stream(
+    client: &Client,
+    reference: &str,
+    stream: StreamId,
+    options: &EraseStreamOptions,
+    call: &CallOptions,
+) -> Result<ErasureReceipt, Error> {
+    let request = EraseRequest { stream_id: stream.into(), ..request(reference, options.dry_run) };
+    Ok(send(client, Request::Erase(request).into(), options.dry_run, call).await?.receipt)
 }
 
 pub(super) async fn resolve_erasure(
@@ -42,22 +80,24 @@ pub(super) async fn resolve_erasure(
     options: &ResolveErasureOptions,
     call: &CallOptions,
 ) -> Result<ErasureOutcome, Error> {
-    let ResolveErasureOptions { erase_kept, erase_new, keep_new, accept_unmatched, dry_run } =
-        *options;
+    let ResolveErasureOptions {
+        erase_kept,
+        erase_new,
+        keep_new,
+        accept_unmatched,
+        dry_run,
+        accept_similar,
+    } = *options;
     let decision = ErasureDecision { erase_kept, erase_new, keep_new, accept_unmatched };
-    let request = request(reference, &EraseOptions::default().dry_run(dry_run));
-    send(client, request.with(tag::DECISION, decision), dry_run, call).await
+    let mut request = Tagged::from(Request::Erase(request(reference, dry_run)));
+    // This field marks the request as a decision, so it is sent even if it is all false.
+    request.tags.set(tag::DECISION, decision);
+    send(client, request.with(tag::ACCEPT_SIMILAR, accept_similar), dry_run, call).await
 }
 
-fn request(reference: &str, options: &EraseOptions) -> Tagged<Request> {
-    Tagged::from(Request::Erase(EraseRequest {
-        reference: reference.to_string(),
-        subject: options.subject.clone().unwrap_or_default(),
-        stream_id: options.stream.map_or(0, u64::from),
-        prefix: options.prefix.clone().unwrap_or_default(),
-        offsets: options.offsets.clone().unwrap_or_default(),
-        dry_run: options.dry_run,
-    }))
+/// Returns a request that selects nothing yet.
+fn request(reference: &str, dry_run: bool) -> EraseRequest {
+    EraseRequest { reference: reference.to_string(), dry_run, ..EraseRequest::default() }
 }
 
 async fn send(

@@ -22,14 +22,12 @@ pub async fn invoke(
     match number {
         6 => Box::pin(set_policy(client, record, call)).await,
         7 => Box::pin(place_hold(client, record, call)).await,
-        90 => Box::pin(hold_events(client, record, call)).await,
         8 => Box::pin(release_hold(client, record, call)).await,
         1 => Box::pin(signed_checkpoint(client, record, call)).await,
         2 => Box::pin(prove(client, record, call)).await,
         15 => Box::pin(issue_proof(client, record, call)).await,
         3 => Box::pin(verify_history(client, record, call)).await,
         81 => Box::pin(verify_cluster(client, record, call)).await,
-        9 => Box::pin(erase(client, record, call)).await,
         16 => Box::pin(erase_subject(client, record, call)).await,
         17 => Box::pin(erase_offsets(client, record, call)).await,
         18 => Box::pin(erase_stream(client, record, call)).await,
@@ -85,9 +83,8 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
             crate::aggregate::relay::transact(record)
         }
         _ if [
-            6, 7, 90, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 82, 83, 80, 41, 12, 13, 14,
-            32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56,
-            57, 58,
+            6, 7, 8, 1, 2, 15, 3, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 41, 12, 13, 14, 32, 33,
+            34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -134,26 +131,16 @@ async fn set_policy(client: &Client, record: &[u8], call: &CallOptions) -> Resul
 }
 
 async fn place_hold(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["name", "stream", "subject", "stream_name"])?;
+    let given =
+        Arguments::parse(record, &["name", "stream", "subject", "stream_name", "in_advance"])?;
     let name: String = given.required("name")?;
     let options = PlaceHoldOptions {
         stream: given.optional("stream")?,
         subject: given.optional("subject")?,
         stream_name: given.optional("stream_name")?,
+        in_advance: given.optional("in_advance")?.unwrap_or(false),
     };
     let result = client.place_hold(&name, &options, call).await?;
-    result.to_record()
-}
-
-async fn hold_events(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["name", "stream", "subject", "stream_name"])?;
-    let name: String = given.required("name")?;
-    let options = HoldEventsOptions {
-        stream: given.optional("stream")?,
-        subject: given.optional("subject")?,
-        stream_name: given.optional("stream_name")?,
-    };
-    let result = client.hold_events(&name, &options, call).await?;
     result.to_record()
 }
 
@@ -241,24 +228,6 @@ async fn verify_cluster(
     let target = Target::find(client, id, stream_name.as_deref(), call).await?;
     let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.verify_cluster(stream, call).await?;
-    result.to_record()
-}
-
-async fn erase(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(
-        record,
-        &["reference", "subject", "stream", "prefix", "offsets", "dry_run", "stream_name"],
-    )?;
-    let reference: String = given.required("reference")?;
-    let options = EraseOptions {
-        subject: given.optional("subject")?,
-        stream: given.optional("stream")?,
-        prefix: given.optional("prefix")?,
-        offsets: given.optional("offsets")?,
-        dry_run: given.optional("dry_run")?.unwrap_or(false),
-        stream_name: given.optional("stream_name")?,
-    };
-    let result = client.erase(&reference, &options, call).await?;
     result.to_record()
 }
 
@@ -380,7 +349,15 @@ async fn resolve_erasure(
 ) -> Result<Vec<u8>, Error> {
     let given = Arguments::parse(
         record,
-        &["reference", "erase_kept", "erase_new", "keep_new", "accept_unmatched", "dry_run"],
+        &[
+            "reference",
+            "erase_kept",
+            "erase_new",
+            "keep_new",
+            "accept_unmatched",
+            "dry_run",
+            "accept_similar",
+        ],
     )?;
     let reference: String = given.required("reference")?;
     let options = ResolveErasureOptions {
@@ -389,6 +366,7 @@ async fn resolve_erasure(
         keep_new: given.optional("keep_new")?.unwrap_or(false),
         accept_unmatched: given.optional("accept_unmatched")?.unwrap_or(false),
         dry_run: given.optional("dry_run")?.unwrap_or(false),
+        accept_similar: given.optional("accept_similar")?.unwrap_or(false),
     };
     let result = client.resolve_erasure(&reference, &options, call).await?;
     result.to_record()
@@ -731,12 +709,6 @@ impl ToRecord for SetPolicyResult {
 }
 
 impl ToRecord for PlaceHoldResult {
-    fn to_record(&self) -> Result<Vec<u8>, Error> {
-        record_of(&[("created", &self.created), ("position", &self.position)])
-    }
-}
-
-impl ToRecord for HoldEventsResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[
             ("created", &self.created),

@@ -75,8 +75,9 @@ impl Client {
         super::retention::set_policy(&client, options, &call).await
     }
 
-    /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
-    /// events cannot be removed.
+    /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant, and
+    /// counts the events that it protects. Held events cannot be removed. A new hold on a subject
+    /// without events fails with the reason `SubjectWithoutEvents`.
     ///
     /// `name`: The hold's name, such as a case number.
     pub async fn place_hold(
@@ -99,32 +100,6 @@ impl Client {
             Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
         let options = &PlaceHoldOptions { stream, stream_name: None, ..options.clone() };
         super::retention::place_hold(&client, name, options, &call).await
-    }
-
-    /// Places the same legal hold as place_hold, and counts the events that it protects. A count of
-    /// 0 often means a misspelled subject.
-    ///
-    /// `name`: The hold's name, such as a case number.
-    pub async fn hold_events(
-        &self,
-        name: &str,
-        options: &HoldEventsOptions,
-        call: &CallOptions,
-    ) -> Result<HoldEventsResult, Error> {
-        name.check("name")?;
-        if let Some(value) = &options.stream {
-            value.check("stream")?;
-        }
-        if let Some(value) = &options.subject {
-            value.check("subject")?;
-        }
-        if let Some(value) = &options.stream_name {
-            value.check("stream_name")?;
-        }
-        let Target { client, stream, call } =
-            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
-        let options = &HoldEventsOptions { stream, stream_name: None, ..options.clone() };
-        super::retention::hold_events(&client, name, options, &call).await
     }
 
     /// Releases a legal hold, if it exists.
@@ -215,48 +190,14 @@ impl Client {
         super::verification::verify_cluster(self, stream, call).await
     }
 
-    /// Permanently erases the events that match all given options, unless a hold or retention
-    /// period protects them. Requires a subject or a stream; a stream alone selects all of its
-    /// events. Repeating a call finishes its work.
-    ///
-    /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
-    /// must not name a person.
-    pub async fn erase(
-        &self,
-        reference: &str,
-        options: &EraseOptions,
-        call: &CallOptions,
-    ) -> Result<ErasureReceipt, Error> {
-        reference.check("reference")?;
-        if let Some(value) = &options.subject {
-            value.check("subject")?;
-        }
-        if let Some(value) = &options.stream {
-            value.check("stream")?;
-        }
-        if let Some(value) = &options.prefix {
-            value.check("prefix")?;
-        }
-        if let Some(value) = &options.offsets {
-            value.check("offsets")?;
-        }
-        if let Some(value) = &options.stream_name {
-            value.check("stream_name")?;
-        }
-        let Target { client, stream, call } =
-            Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
-        let options = &EraseOptions { stream, stream_name: None, ..options.clone() };
-        super::erasure::erase(&client, reference, options, &call).await
-    }
-
-    /// Permanently erases a subject's events, unless a hold or retention period protects them.
-    /// Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
-    /// subject.
+    /// Permanently erases a subject's events, unless a hold or retention period protects them. It
+    /// files the same request as erase_subjects, which also returns what it found for the subject.
     ///
     /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
     /// must not name a person.
     ///
-    /// `subject`: The exact subject.
+    /// `subject`: The exact subject. The request stays open until someone decides if no event has
+    /// it, or if events have a spelling that differs only in case or spaces.
     pub async fn erase_subject(
         &self,
         reference: &str,
@@ -278,7 +219,7 @@ impl Client {
         let Target { client, stream, call } =
             Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
         let options = &EraseSubjectOptions { stream, stream_name: None, ..options.clone() };
-        super::erase_scopes::erase_subject(&client, reference, subject, options, &call).await
+        super::erasure::erase_subject(&client, reference, subject, options, &call).await
     }
 
     /// Permanently erases the events at the given offsets, unless a hold or retention period
@@ -301,7 +242,7 @@ impl Client {
         reference.check("reference")?;
         stream.check("stream")?;
         offsets.check("offsets")?;
-        super::erase_scopes::erase_offsets(self, reference, stream, offsets, options, call).await
+        super::erasure::erase_offsets(self, reference, stream, offsets, options, call).await
     }
 
     /// Permanently erases all events of a stream, unless a hold or retention period protects them.
@@ -320,7 +261,7 @@ impl Client {
     ) -> Result<ErasureReceipt, Error> {
         reference.check("reference")?;
         stream.check("stream")?;
-        super::erase_scopes::erase_stream(self, reference, stream, options, call).await
+        super::erasure::erase_stream(self, reference, stream, options, call).await
     }
 
     /// Permanently removes the events that are due under the tenant's policies, and ends a
@@ -365,13 +306,15 @@ impl Client {
 
     /// Files an erasure request with all subjects of a person, and permanently erases their events,
     /// unless a hold or retention period protects them. The database finishes a filed request by
-    /// itself, also after a crash.
+    /// itself, also after a crash. A repeat is recognized while the request stores its subjects;
+    /// after its last search, they count as unmatched.
     ///
     /// `reference`: Identifies the request, such as a ticket number. It is kept permanently, so it
     /// must not name a person.
     ///
-    /// `subjects`: The exact subjects; at least one. A subject without any event keeps the request
-    /// open until someone confirms it.
+    /// `subjects`: The exact subjects; at least one. The request stays open until someone decides
+    /// if a subject has no events, or if events have a spelling that differs only in case or
+    /// spaces.
     pub async fn erase_subjects(
         &self,
         reference: &str,
@@ -727,16 +670,6 @@ mod blocking {
             block_on(self.to_async().place_hold(name, options, call))
         }
 
-        /// See [`crate::Client::hold_events`].
-        pub fn hold_events(
-            &self,
-            name: &str,
-            options: &HoldEventsOptions,
-            call: &CallOptions,
-        ) -> Result<HoldEventsResult, Error> {
-            block_on(self.to_async().hold_events(name, options, call))
-        }
-
         /// See [`crate::Client::release_hold`].
         pub fn release_hold(
             &self,
@@ -793,16 +726,6 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<VerifiedStream, Error> {
             block_on(self.to_async().verify_cluster(stream, call))
-        }
-
-        /// See [`crate::Client::erase`].
-        pub fn erase(
-            &self,
-            reference: &str,
-            options: &EraseOptions,
-            call: &CallOptions,
-        ) -> Result<ErasureReceipt, Error> {
-            block_on(self.to_async().erase(reference, options, call))
         }
 
         /// See [`crate::Client::erase_subject`].

@@ -121,6 +121,8 @@ pub struct PlaceHoldOptions {
     pub subject: Option<String>,
     /// Selects the stream by its name instead of its id.
     pub stream_name: Option<String>,
+    /// Places the hold even if no event has its subject yet.
+    pub in_advance: bool,
 }
 
 impl PlaceHoldOptions {
@@ -144,39 +146,11 @@ impl PlaceHoldOptions {
         self.stream_name = Some(stream_name.into());
         self
     }
-}
 
-/// The options of [`Client::hold_events`](crate::Client::hold_events).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct HoldEventsOptions {
-    /// Holds only events of this stream.
-    pub stream: Option<crate::types::StreamId>,
-    /// Holds only events with this subject.
-    pub subject: Option<String>,
-    /// Selects the stream by its name instead of its id.
-    pub stream_name: Option<String>,
-}
-
-impl HoldEventsOptions {
-    /// Holds only events of this stream.
+    /// Places the hold even if no event has its subject yet.
     #[must_use]
-    pub fn stream(mut self, stream: crate::types::StreamId) -> Self {
-        self.stream = Some(stream);
-        self
-    }
-
-    /// Holds only events with this subject.
-    #[must_use]
-    pub fn subject(mut self, subject: impl Into<String>) -> Self {
-        self.subject = Some(subject.into());
-        self
-    }
-
-    /// Selects the stream by its name instead of its id.
-    #[must_use]
-    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
-        self.stream_name = Some(stream_name.into());
+    pub fn in_advance(mut self, in_advance: bool) -> Self {
+        self.in_advance = in_advance;
         self
     }
 }
@@ -211,68 +185,6 @@ impl IssueProofOptions {
     #[must_use]
     pub fn single_subject(mut self, single_subject: bool) -> Self {
         self.single_subject = single_subject;
-        self
-    }
-}
-
-/// The options of [`Client::erase`](crate::Client::erase).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct EraseOptions {
-    /// Erases only events with exactly this subject.
-    pub subject: Option<String>,
-    /// Erases only events of this stream.
-    pub stream: Option<crate::types::StreamId>,
-    /// Searches only streams whose names start with this prefix.
-    pub prefix: Option<String>,
-    /// Erases only the events at these offsets of the stream.
-    pub offsets: Option<Vec<u64>>,
-    /// Reports the result without erasing anything.
-    pub dry_run: bool,
-    /// Selects the stream by its name instead of its id.
-    pub stream_name: Option<String>,
-}
-
-impl EraseOptions {
-    /// Erases only events with exactly this subject.
-    #[must_use]
-    pub fn subject(mut self, subject: impl Into<String>) -> Self {
-        self.subject = Some(subject.into());
-        self
-    }
-
-    /// Erases only events of this stream.
-    #[must_use]
-    pub fn stream(mut self, stream: crate::types::StreamId) -> Self {
-        self.stream = Some(stream);
-        self
-    }
-
-    /// Searches only streams whose names start with this prefix.
-    #[must_use]
-    pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
-        self.prefix = Some(prefix.into());
-        self
-    }
-
-    /// Erases only the events at these offsets of the stream.
-    #[must_use]
-    pub fn offsets(mut self, offsets: impl Into<Vec<u64>>) -> Self {
-        self.offsets = Some(offsets.into());
-        self
-    }
-
-    /// Reports the result without erasing anything.
-    #[must_use]
-    pub fn dry_run(mut self, dry_run: bool) -> Self {
-        self.dry_run = dry_run;
-        self
-    }
-
-    /// Selects the stream by its name instead of its id.
-    #[must_use]
-    pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
-        self.stream_name = Some(stream_name.into());
         self
     }
 }
@@ -474,6 +386,9 @@ pub struct ResolveErasureOptions {
     pub accept_unmatched: bool,
     /// Reports the result without deciding or erasing anything.
     pub dry_run: bool,
+    /// States that the events with a similar spelling of a subject are another person's, and keeps
+    /// them.
+    pub accept_similar: bool,
 }
 
 impl ResolveErasureOptions {
@@ -509,6 +424,14 @@ impl ResolveErasureOptions {
     #[must_use]
     pub fn dry_run(mut self, dry_run: bool) -> Self {
         self.dry_run = dry_run;
+        self
+    }
+
+    /// States that the events with a similar spelling of a subject are another person's, and keeps
+    /// them.
+    #[must_use]
+    pub fn accept_similar(mut self, accept_similar: bool) -> Self {
+        self.accept_similar = accept_similar;
         self
     }
 }
@@ -683,20 +606,10 @@ pub struct SetPolicyResult {
     pub shortens_retention: bool,
 }
 
-/// The result of placing a legal hold.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct PlaceHoldResult {
-    /// Whether this call created the hold.
-    pub created: bool,
-    /// The position that the result reflects.
-    pub position: u64,
-}
-
 /// A legal hold that is in force, and the number of events that it protects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct HoldEventsResult {
+pub struct PlaceHoldResult {
     /// Whether this call created the hold.
     pub created: bool,
     /// The position that the result reflects.
@@ -939,7 +852,8 @@ pub struct SubjectMatch {
     pub events: u64,
     /// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
     pub is_unmatched: bool,
-    /// If it is unmatched, existing subjects that differ only in case or spaces.
+    /// The subjects that differ from it only in case or spaces, and have events. The call does not
+    /// erase those.
     pub similar: Vec<String>,
 }
 
@@ -956,7 +870,8 @@ pub struct ErasureOutcome {
     pub held_mentions: Vec<EventRange>,
     /// The number of new events that the last search found, and that await a decision.
     pub new_events: u64,
-    /// The number of the request's unmatched subjects that await a confirmation.
+    /// The number of the request's subjects that await `accept_unmatched`, plus those that await
+    /// `accept_similar`.
     pub unconfirmed: u64,
 }
 

@@ -3,7 +3,6 @@
 
 mod append_rules;
 mod clock;
-mod erase_scopes;
 mod erasure;
 pub(crate) mod generated_dispatch;
 mod generated_methods;

@@ -2,17 +2,17 @@
 
 use bytes::Bytes;
 use kimberlite_wire::{
-    Error, PlaceHoldRequest, ReleaseHoldRequest, Request, Response, SetPolicyRequest, Tagged, tag,
+    Error, ErrorReason, PlaceHoldRequest, ReleaseHoldRequest, Request, Response, SetPolicyRequest,
+    Tagged, tag,
 };
 
 use super::generated_types::{
-    HoldEventsOptions, HoldEventsResult, PlaceHoldOptions, PlaceHoldResult, ReleaseHoldResult,
-    SetPolicyOptions, SetPolicyResult,
+    PlaceHoldOptions, PlaceHoldResult, ReleaseHoldResult, SetPolicyOptions, SetPolicyResult,
 };
 use super::values::milliseconds;
 use crate::client::Client;
 use crate::config::CallOptions;
-use crate::types::{StreamId, unexpected_response};
+use crate::types::unexpected_response;
 
 pub(super) async fn set_policy(
     client: &Client,
@@ -61,41 +61,36 @@ pub(super) async fn place_hold(
     options: &PlaceHoldOptions,
     call: &CallOptions,
 ) -> Result<PlaceHoldResult, Error> {
-    let request = hold_request(name, options.stream, options.subject.as_deref());
-    let HoldEventsResult { created, position, .. } = place(client, request, call).await?;
-    Ok(PlaceHoldResult { created, position })
-}
-
-pub(super) async fn hold_events(
-    client: &Client,
-    name: &str,
-    options: &HoldEventsOptions,
-    call: &CallOptions,
-) -> Result<HoldEventsResult, Error> {
-    let request = hold_request(name, options.stream, options.subject.as_deref());
-    place(client, request.with(tag::COUNT_HELD, true), call).await
-}
-
-fn hold_request(name: &str, stream: Option<StreamId>, subject: Option<&str>) -> Tagged<Request> {
-    Tagged::from(Request::PlaceHold(PlaceHoldRequest {
+    let needs_events = options.subject.is_some() && !options.in_advance;
+    let request = PlaceHoldRequest {
         name: name.to_string(),
-        stream_id: stream.map_or(0, u64::from),
-        subject: subject.unwrap_or_default().to_string(),
-    }))
-}
-
-async fn place(
-    client: &Client,
-    request: Tagged<Request>,
-    call: &CallOptions,
-) -> Result<HoldEventsResult, Error> {
+        stream_id: options.stream.map_or(0, u64::from),
+        subject: options.subject.clone().unwrap_or_default(),
+    };
+    let request = Tagged::from(Request::PlaceHold(request))
+        .with(tag::COUNT_HELD, true)
+        .with(tag::NEEDS_EVENTS, needs_events);
     let answer = client.backend.call(request, Bytes::new(), call, None).await?;
     let Response::PlaceHold(body) = answer.body else {
         return Err(unexpected_response(&answer.body));
     };
     let counted = answer.tags.get(tag::HELD_EVENTS);
-    let (events, is_counted) = (counted.unwrap_or(0), counted.is_some());
-    Ok(HoldEventsResult { created: body.created, position: body.position, events, is_counted })
+    // A server that could not check first has placed the hold. The caller must still learn that it
+    // protects nothing. Releasing it needs another permission, and is never safe to do unasked.
+    if needs_events && body.created && counted == Some(0) {
+        let detail = format!(
+            "the hold {name:?} was placed, but no event in its scope has its subject. If the \
+             subject is misspelled, place another hold and release this one"
+        );
+        let error = Error::invalid(detail).with_reason(ErrorReason::SubjectWithoutEvents);
+        return Err(error.with_value(1));
+    }
+    Ok(PlaceHoldResult {
+        created: body.created,
+        position: body.position,
+        events: counted.unwrap_or(0),
+        is_counted: counted.is_some(),
+    })
 }
 
 pub(super) async fn release_hold(

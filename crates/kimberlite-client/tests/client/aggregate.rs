@@ -76,8 +76,8 @@ impl Account {
     }
 
     fn erase(&self, offset: u64) {
-        let options = EraseOptions::default().stream(self.id()).offsets([offset]);
-        self.client.erase("request", &options, &NONE).unwrap();
+        let options = EraseOffsetsOptions::default();
+        self.client.erase_offsets("request", self.id(), &[offset], &options, &NONE).unwrap();
     }
 }
 
@@ -162,7 +162,7 @@ fn saved_offsets_stay_with_their_stream() {
     let [account, _] = accounts();
     let (client, old) = (&account.client, account.execute("ab"));
     assert_eq!(account.read(Progress::default()).unwrap(), "!ab");
-    client.erase("r", &EraseOptions::default().stream(account.id()), &NONE).unwrap();
+    client.erase_stream("r", account.id(), &Default::default(), &NONE).unwrap();
     client.delete_stream(account.id(), &Default::default(), &NONE).unwrap();
     let id = client.create_stream("s", DataClass::NonPhi, &NONE).unwrap();
     let events = EventBatch::from_events(["c", "d", "e"].map(NewEvent::new)).unwrap();

@@ -5,7 +5,7 @@ use std::task::{Context, Waker};
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    AppendOptions, Config, DataClass, ErrorCode, EventFilter, HoldEventsOptions, ReadOptions, Stop,
+    AppendOptions, Config, DataClass, ErrorCode, EventFilter, PlaceHoldOptions, ReadOptions, Stop,
     SubjectCondition, SubscribeOptions, block_on,
 };
 use kimberlite_server::{Server, ServerConfig};
@@ -227,8 +227,8 @@ fn an_administrative_call_keeps_offsets_bound_to_their_stream() {
         stream(&other, "s");
         append(&other, "s", 1).unwrap();
 
-        let scope = HoldEventsOptions::default().stream_name("s");
-        assert_eq!(client.hold_events("case", &scope, &NONE).unwrap().events, 1);
+        let scope = PlaceHoldOptions::default().stream_name("s");
+        assert_eq!(client.place_hold("case", &scope, &NONE).unwrap().events, 1);
         let mut stale = AppendOptions::default();
         stale.expected_offset = Some(1);
         let rejected = client.append_named("s", events(2..3), &stale, &NONE).unwrap_err();

@@ -14,7 +14,7 @@ fn only_survivors_keep_their_origin() {
     let (doctor, batch) =
         (client.acting_for("dr", "care").unwrap(), EventBatch::from_events(events));
     doctor.append(s, ExpectedOffset::Any, batch.unwrap(), &NONE).unwrap();
-    client.erase("r", &EraseOptions::default().stream(s).offsets([0, 3]), &NONE).unwrap();
+    client.erase_offsets("r", s, &[0, 3], &Default::default(), &NONE).unwrap();
     let origins = |page: Page| {
         let sources = (0..page.count()).map(|index| page.source(index).unwrap());
         Vec::from_iter(sources.map(|of| {

@@ -16,7 +16,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    Config, EraseOptions, ErrorCode, EventFilter, GroupStatus, Role, StreamId, SubscribeOptions,
+    Config, ErrorCode, EventFilter, GroupStatus, Role, StreamId, SubscribeOptions,
 };
 use kimberlite_server::{Tenants, TokenConfig};
 use kimberlite_testbed::{seeds, send_signal, test_size, wait_for, wait_until};
@@ -278,7 +278,7 @@ impl Run {
                 let reference = format!("stream-{}", closed.0);
                 let addresses = self.cluster.configs.iter().map(|config| &config.listen[0]);
                 let officer = Client::connect(Config::new(addresses).token(OFFICER)).unwrap();
-                officer.erase(&reference, &EraseOptions::default().stream(closed), &NONE).unwrap();
+                officer.erase_stream(&reference, closed, &Default::default(), &NONE).unwrap();
                 officer.delete_stream(closed, &Default::default(), &NONE).unwrap();
             }
         }

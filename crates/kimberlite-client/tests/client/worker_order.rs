@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::{
-    At, Config, EraseOptions, ErrorCode, EventBatch, EventFilter, ExpectedOffset, HandlerOutcome,
-    NewEvent, SetPolicyOptions, StreamId, SubscriptionState, limit,
+    At, Config, ErrorCode, EventBatch, EventFilter, ExpectedOffset, HandlerOutcome, NewEvent,
+    SetPolicyOptions, StreamId, SubscriptionState, limit,
 };
 use kimberlite_testbed::{wait_for, wait_until};
 
@@ -91,7 +91,7 @@ fn an_expired_parked_event_is_reported() {
 fn a_deleted_stream_leaves_nothing_to_miss() {
     let (client, id, worker) = with_parked_subject();
     worker.leave(&NONE).unwrap();
-    client.erase("all", &EraseOptions::default().stream(id), &NONE).unwrap();
+    client.erase_stream("all", id, &Default::default(), &NONE).unwrap();
     client.delete_stream(id, &Default::default(), &NONE).unwrap();
     assert_eq!(blocking(&client), []);
     let id = stream(&client, "accounts");

@@ -7,8 +7,8 @@ use std::time::Duration;
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::system_event_type::REMOVAL;
 use kimberlite_client::{
-    Config, EraseOptions, ErrorCode, EventBatch, EventFilter, ExpectedOffset, NewEvent, Page,
-    SetPolicyOptions, StreamId, SubscribeOptions, SubscriptionState, block_on,
+    Config, ErrorCode, EventBatch, EventFilter, ExpectedOffset, NewEvent, Page, SetPolicyOptions,
+    StreamId, SubscribeOptions, SubscriptionState, block_on,
 };
 use kimberlite_testbed::{TIMEOUT, wait_until};
 use kimberlite_wire::constant::READER_LEASE_MS;
@@ -64,7 +64,7 @@ pub fn handle(worker: &Subscription, error_type: Option<&str>) -> u64 {
 }
 
 pub fn erase(client: &Client, id: StreamId, offset: u64) {
-    client.erase("r", &EraseOptions::default().stream(id).offsets(vec![offset]), &NONE).unwrap();
+    client.erase_offsets("r", id, &[offset], &Default::default(), &NONE).unwrap();
 }
 
 /// Leaving commits exactly the settled events.
@@ -156,7 +156,7 @@ fn a_retry_sees_erasures() {
     let (client, id) = database(3);
     let worker = join(&client, group().partitions(1).max_attempts(2).removal_notices(true));
     assert_eq!(next(&worker).first_offset(), 0);
-    client.erase("r", &EraseOptions::default().stream(id).offsets(vec![0u64, 1]), &NONE).unwrap();
+    client.erase_offsets("r", id, &[0, 1], &Default::default(), &NONE).unwrap();
     append(&client, id, 3..4);
     worker.settle(Some("Failure")).unwrap();
     assert_eq!(handle(&worker, None), 2);
@@ -208,7 +208,7 @@ fn an_overdue_handler_is_followed_by_its_notice() {
     let (client, id) = database(3);
     let worker = join(&client, group().partitions(1).removal_notices(true));
     next(&worker);
-    client.erase("other", &EraseOptions::default().stream(id).offsets(vec![1u64]), &NONE).unwrap();
+    client.erase_offsets("other", id, &[1], &Default::default(), &NONE).unwrap();
     erase(&client, id, 0);
     client.rewind_reader(GROUP, &Default::default(), &NONE).unwrap();
     // Within one lease, the worker either learns of the rewind or loses the lease.

@@ -25,7 +25,8 @@ impl Engine {
     /// Runs the operation that the request asks for; `payload` holds the events of an append.
     ///
     /// Appends and other writes are queued before this returns, so that the order of calls is the
-    /// order of appends. The calling thread hashes a large append first.
+    /// order of appends. The calling thread hashes a large append first. Only a hold that needs
+    /// events is queued later, after its check.
     ///
     /// `timeout` bounds waiting and queries. A write that has not begun by then is not made
     /// (TIMEOUT); one that has begun is waited for. Dropping the future cancels reads and queries,
@@ -196,10 +197,15 @@ impl Engine {
                 Box::pin(quotas::tenant_usage(removals(), caller.clone(), request, deadline))
             }
             Request::PlaceHold(hold) if tags.or_default(tag::COUNT_HELD) => {
-                // The response must reach the caller in time even if the count does not.
-                let limit = Deadline::after(timeout.map(|timeout| timeout / 2), &writes.queue);
-                let placed = retain(RetentionChange::PlaceHold(hold.clone()));
-                Box::pin(read::with_held_events(reads.clone(), caller.clone(), hold, placed, limit))
+                let change = RetentionChange::PlaceHold(hold.clone());
+                let operation = match change_retention(applied, caller, change) {
+                    Ok(operation) => operation,
+                    Err(error) => return ready(Err(error)),
+                };
+                let lookups = lookups.clone();
+                let submit = move || lookups.submit(operation, deadline.at(), false);
+                let held = read::HeldEvents { reads: reads.clone(), caller: caller.clone(), hold };
+                held.place(submit, tags.or_default(tag::NEEDS_EVENTS), timeout, &writes.queue)
             }
             Request::PlaceHold(request) => retain(RetentionChange::PlaceHold(request)),
             Request::ReleaseHold(request) => retain(RetentionChange::ReleaseHold(request)),

@@ -18,18 +18,11 @@ __attribute__((unused)) static void convert_SetPolicyResult(cJSON *list, KmbFiel
 static void put_PlaceHoldResult_fields(cJSON *list, KmbField record) {
   convert_bool(list, field_of(record, "created", NULL));
   convert_number(list, field_of(record, "position", NULL));
-}
-
-__attribute__((unused)) static void convert_PlaceHoldResult(cJSON *list, KmbField record) { put_PlaceHoldResult_fields(put_list(list), record); }
-
-static void put_HoldEventsResult_fields(cJSON *list, KmbField record) {
-  convert_bool(list, field_of(record, "created", NULL));
-  convert_number(list, field_of(record, "position", NULL));
   convert_number(list, field_of(record, "events", NULL));
   convert_bool(list, field_of(record, "is_counted", NULL));
 }
 
-__attribute__((unused)) static void convert_HoldEventsResult(cJSON *list, KmbField record) { put_HoldEventsResult_fields(put_list(list), record); }
+__attribute__((unused)) static void convert_PlaceHoldResult(cJSON *list, KmbField record) { put_PlaceHoldResult_fields(put_list(list), record); }
 
 static void put_ReleaseHoldResult_fields(cJSON *list, KmbField record) {
   convert_bool(list, field_of(record, "released", NULL));
@@ -367,15 +360,9 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "place_hold") == 0) {
-    const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", "stream_name", "stream_name", NULL };
+    const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", "stream_name", "stream_name", "in_advance", "in_advance", NULL };
     TRY(invoke(KMB_INVOKE_PLACE_HOLD, false, names, a, &out));
     put_PlaceHoldResult_fields(result, out);
-    return KMB_OK;
-  }
-  if (strcmp(op, "hold_events") == 0) {
-    const char *const names[] = { "name", "name", "stream", "stream", "subject", "subject", "stream_name", "stream_name", NULL };
-    TRY(invoke(KMB_INVOKE_HOLD_EVENTS, false, names, a, &out));
-    put_HoldEventsResult_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "release_hold") == 0) {
@@ -426,12 +413,6 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     put_VerifiedStream_fields(result, out);
     return KMB_OK;
   }
-  if (strcmp(op, "erase") == 0) {
-    const char *const names[] = { "reference", "reference", "subject", "subject", "stream", "stream", "prefix", "prefix", "offsets", "offsets", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
-    TRY(invoke(KMB_INVOKE_ERASE, false, names, a, &out));
-    put_ErasureReceipt_fields(result, out);
-    return KMB_OK;
-  }
   if (strcmp(op, "erase_subject") == 0) {
     const char *const names[] = { "reference", "reference", "subject", "subject", "stream", "stream", "prefix", "prefix", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_ERASE_SUBJECT, false, names, a, &out));
@@ -475,7 +456,7 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "resolve_erasure") == 0) {
-    const char *const names[] = { "reference", "reference", "erase_kept", "erase_kept", "erase_new", "erase_new", "keep_new", "keep_new", "accept_unmatched", "accept_unmatched", "dry_run", "dry_run", NULL };
+    const char *const names[] = { "reference", "reference", "erase_kept", "erase_kept", "erase_new", "erase_new", "keep_new", "keep_new", "accept_unmatched", "accept_unmatched", "dry_run", "dry_run", "accept_similar", "accept_similar", NULL };
     TRY(invoke(KMB_INVOKE_RESOLVE_ERASURE, false, names, a, &out));
     put_ErasureOutcome_fields(result, out);
     return KMB_OK;

@@ -24,7 +24,8 @@ impl ErrorReason {
             | Self::InsecureListener
             | Self::UnknownType
             | Self::InvalidData
-            | Self::RuleViolated => ErrorCode::InvalidArgument,
+            | Self::RuleViolated
+            | Self::SubjectWithoutEvents => ErrorCode::InvalidArgument,
         }
     }
 }

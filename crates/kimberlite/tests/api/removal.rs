@@ -58,7 +58,7 @@ fn the_remaining_history_verifies() {
         let before = sign();
         expire_all(&client, visit(&client, "old", "unsigned"));
         visit(&client, "old", "c");
-        let receipt = client.erase("r-1", &EraseOptions::default().subject("a")).unwrap();
+        let receipt = client.erase_subject("r-1", "a", &Default::default()).unwrap();
         let proven = verify_proof(&receipt.proof, KEY, before.lines().next().unwrap()).unwrap();
         assert_eq!(proven.other_events, 0);
         assert!(String::from_utf8(proven.data).unwrap().contains(r#""reference":"r-1""#));
@@ -177,7 +177,7 @@ fn policy_changes_do_not_silently_expose_events() {
 fn the_status_reports_kept_events() {
     let client = Client::connect("memory:?allow_removal").unwrap();
     let erase = || {
-        assert_eq!(client.erase("r", &EraseOptions::default().subject("a")).unwrap().shared, 0);
+        assert_eq!(client.erase_subject("r", "a", &Default::default()).unwrap().shared, 0);
         let status = client.removal_status(&RemovalStatusOptions::default().reference("r"));
         status.map(|status| (status.erased, status.kept)).unwrap()
     };
@@ -219,7 +219,7 @@ fn a_subscription_resumes_after_a_notice() {
         let stream = visit(&client, "visits", "a b a");
         let open = |options: SubscribeOptions| client.subscribe_with(options.removal_notices(true));
         let live = open(SubscribeOptions::all_streams(FROM_NOW)).unwrap();
-        let receipt = client.erase("r \"1\"", &EraseOptions::default().subject("a")).unwrap();
+        let receipt = client.erase_subject("r \"1\"", "a", &Default::default()).unwrap();
         let page = live.next(Some(TIMEOUT)).unwrap().unwrap();
         let (event, _, source) = page.events_with_sources().next().unwrap();
         let notice = parse_removal_notice(std::str::from_utf8(event.data).unwrap()).unwrap();

@@ -56,18 +56,8 @@ struct PlaceHoldOptions {
   Timeout timeout = std::nullopt;
   /// Selects the stream by its name instead of its id.
   std::optional<std::string> stream_name = std::nullopt;
-};
-
-/// The options of `hold_events`. Set them by name, because later versions may add more.
-struct HoldEventsOptions : private internal::Extensible {
-  /// Holds only events of this stream.
-  std::optional<StreamId> stream = std::nullopt;
-  /// Holds only events with this subject.
-  std::optional<std::string> subject = std::nullopt;
-  /// Selects the stream by its name instead of its id.
-  std::optional<std::string> stream_name = std::nullopt;
-  /// The call's deadline.
-  Timeout timeout = std::nullopt;
+  /// Places the hold even if no event has its subject yet.
+  bool in_advance = false;
 };
 
 /// The options of `signed_checkpoint`. Set them by name, because later versions may add more.
@@ -84,24 +74,6 @@ struct IssueProofOptions {
   bool single_subject = false;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
-};
-
-/// The options of `erase`. Set them by name, because later versions may add more.
-struct EraseOptions {
-  /// Erases only events with exactly this subject.
-  std::optional<std::string> subject = std::nullopt;
-  /// Erases only events of this stream.
-  std::optional<StreamId> stream = std::nullopt;
-  /// Searches only streams whose names start with this prefix.
-  std::optional<std::string> prefix = std::nullopt;
-  /// Erases only the events at these offsets of the stream.
-  std::optional<std::vector<Offset>> offsets = std::nullopt;
-  /// Reports the result without erasing anything.
-  bool dry_run = false;
-  /// The call's deadline.
-  Timeout timeout = std::nullopt;
-  /// Selects the stream by its name instead of its id.
-  std::optional<std::string> stream_name = std::nullopt;
 };
 
 /// The options of `erase_subject`. Set them by name, because later versions may add more.
@@ -182,6 +154,9 @@ struct ResolveErasureOptions : private internal::Extensible {
   bool accept_unmatched = false;
   /// Reports the result without deciding or erasing anything.
   bool dry_run = false;
+  /// States that the events with a similar spelling of a subject are another person's, and keeps
+  /// them.
+  bool accept_similar = false;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
 };
@@ -258,16 +233,8 @@ struct SetPolicyResult {
   bool shortens_retention{};
 };
 
-/// The result of placing a legal hold.
-struct PlaceHoldResult {
-  /// Whether this call created the hold.
-  bool created{};
-  /// The position that the result reflects.
-  Position position{};
-};
-
 /// A legal hold that is in force, and the number of events that it protects.
-struct HoldEventsResult : private internal::Extensible {
+struct PlaceHoldResult : private internal::Extensible {
   /// Whether this call created the hold.
   bool created{};
   /// The position that the result reflects.
@@ -441,7 +408,8 @@ struct SubjectMatch : private internal::Extensible {
   std::uint64_t events{};
   /// Whether no event has matched it, in this call or an earlier one. It may be misspelled.
   bool is_unmatched{};
-  /// If it is unmatched, existing subjects that differ only in case or spaces.
+  /// The subjects that differ from it only in case or spaces, and have events. The call does not
+  /// erase those.
   std::vector<std::string> similar{};
 };
 
@@ -456,7 +424,8 @@ struct ErasureOutcome : private internal::Extensible {
   std::vector<EventRange> held_mentions{};
   /// The number of new events that the last search found, and that await a decision.
   std::uint64_t new_events{};
-  /// The number of the request's unmatched subjects that await a confirmation.
+  /// The number of the request's subjects that await `accept_unmatched`, plus those that await
+  /// `accept_similar`.
   std::uint64_t unconfirmed{};
 };
 
@@ -751,13 +720,6 @@ inline SetPolicyResult read_set_policy_result(RecordReader r) {
 
 inline PlaceHoldResult read_place_hold_result(RecordReader r) {
   PlaceHoldResult result;
-  result.created = r.number() != 0;
-  result.position = r.number();
-  return result;
-}
-
-inline HoldEventsResult read_hold_events_result(RecordReader r) {
-  HoldEventsResult result;
   result.created = r.number() != 0;
   result.position = r.number();
   result.events = r.number();
@@ -1166,8 +1128,9 @@ class AdminCalls {
         KMB_INVOKE_SET_POLICY, arguments, options.timeout, internal::read_set_policy_result);
   }
 
-  /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
-  /// events cannot be removed.
+  /// Places a legal hold on a stream, a subject or, if neither is given, the whole tenant, and
+  /// counts the events that it protects. Held events cannot be removed. A new hold on a subject
+  /// without events fails with the reason `SubjectWithoutEvents`.
   /// @param name The hold's name, such as a case number.
   /// @param options The options.
   /// @return `PlaceHoldResult`
@@ -1177,23 +1140,9 @@ class AdminCalls {
     if (options.stream) arguments.add("stream", *options.stream);
     if (options.subject) arguments.add("subject", *options.subject);
     if (options.stream_name) arguments.add("stream_name", *options.stream_name);
+    if (options.in_advance) arguments.add("in_advance", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_PLACE_HOLD, arguments, options.timeout, internal::read_place_hold_result);
-  }
-
-  /// Places the same legal hold as place_hold, and counts the events that it protects. A count of 0
-  /// often means a misspelled subject.
-  /// @param name The hold's name, such as a case number.
-  /// @param options The options.
-  /// @return `HoldEventsResult`
-  auto hold_events(std::string_view name, const HoldEventsOptions &options) {
-    internal::RecordWriter arguments;
-    arguments.add("name", name);
-    if (options.stream) arguments.add("stream", *options.stream);
-    if (options.subject) arguments.add("subject", *options.subject);
-    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_HOLD_EVENTS, arguments, options.timeout, internal::read_hold_events_result);
   }
 
   /// Releases a legal hold, if it exists.
@@ -1273,31 +1222,12 @@ class AdminCalls {
         KMB_INVOKE_VERIFY_CLUSTER, arguments, options.timeout, internal::read_verified_stream);
   }
 
-  /// Permanently erases the events that match all given options, unless a hold or retention period
-  /// protects them. Requires a subject or a stream; a stream alone selects all of its events.
-  /// Repeating a call finishes its work.
+  /// Permanently erases a subject's events, unless a hold or retention period protects them. It
+  /// files the same request as erase_subjects, which also returns what it found for the subject.
   /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
   /// it must not name a person.
-  /// @param options The options.
-  /// @return `ErasureReceipt`
-  auto erase(std::string_view reference, const EraseOptions &options) {
-    internal::RecordWriter arguments;
-    arguments.add("reference", reference);
-    if (options.subject) arguments.add("subject", *options.subject);
-    if (options.stream) arguments.add("stream", *options.stream);
-    if (options.prefix) arguments.add("prefix", *options.prefix);
-    if (options.offsets) arguments.add("offsets", *options.offsets);
-    if (options.dry_run) arguments.add("dry_run", 1U);
-    if (options.stream_name) arguments.add("stream_name", *options.stream_name);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_ERASE, arguments, options.timeout, internal::read_erasure_receipt);
-  }
-
-  /// Permanently erases a subject's events, unless a hold or retention period protects them.
-  /// Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled subject.
-  /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
-  /// it must not name a person.
-  /// @param subject The exact subject.
+  /// @param subject The exact subject. The request stays open until someone decides if no event has
+  /// it, or if events have a spelling that differs only in case or spaces.
   /// @param options The options.
   /// @return `ErasureReceipt`
   auto erase_subject(std::string_view reference, std::string_view subject, const EraseSubjectOptions &options) {
@@ -1386,11 +1316,12 @@ class AdminCalls {
 
   /// Files an erasure request with all subjects of a person, and permanently erases their events,
   /// unless a hold or retention period protects them. The database finishes a filed request by
-  /// itself, also after a crash.
+  /// itself, also after a crash. A repeat is recognized while the request stores its subjects;
+  /// after its last search, they count as unmatched.
   /// @param reference Identifies the request, such as a ticket number. It is kept permanently, so
   /// it must not name a person.
-  /// @param subjects The exact subjects; at least one. A subject without any event keeps the
-  /// request open until someone confirms it.
+  /// @param subjects The exact subjects; at least one. The request stays open until someone decides
+  /// if a subject has no events, or if events have a spelling that differs only in case or spaces.
   /// @param options The options.
   /// @return `ErasureOutcome`
   auto erase_subjects(std::string_view reference, const std::vector<std::string> &subjects, const EraseSubjectsOptions &options) {
@@ -1419,6 +1350,7 @@ class AdminCalls {
     if (options.keep_new) arguments.add("keep_new", 1U);
     if (options.accept_unmatched) arguments.add("accept_unmatched", 1U);
     if (options.dry_run) arguments.add("dry_run", 1U);
+    if (options.accept_similar) arguments.add("accept_similar", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_RESOLVE_ERASURE, arguments, options.timeout, internal::read_erasure_outcome);
   }
@@ -1788,10 +1720,6 @@ KIMBERLITE_BINDINGS(SetPolicyOptions, 11, value.stream, value.prefix, value.keep
 
 /// @cond
 KIMBERLITE_BINDINGS(PlaceHoldOptions, 3, value.stream, value.subject, value.timeout);
-/// @endcond
-
-/// @cond
-KIMBERLITE_BINDINGS(EraseOptions, 6, value.subject, value.stream, value.prefix, value.offsets, value.dry_run, value.timeout);
 /// @endcond
 
 /// @cond

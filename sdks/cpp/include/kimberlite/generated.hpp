@@ -141,6 +141,10 @@ enum class ErrorReason : std::uint32_t {
   /// REMOVED: events that the caller has read may have been removed since. Discard them and read
   /// again.
   HistoryChanged = 19,
+  /// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The
+  /// value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
+  /// exists.
+  SubjectWithoutEvents = 20,
 };
 
 /// The name in the contract, the same in every language.
@@ -166,6 +170,7 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::RuleViolated: return "RuleViolated";
     case ErrorReason::ScopeWidened: return "ScopeWidened";
     case ErrorReason::HistoryChanged: return "HistoryChanged";
+    case ErrorReason::SubjectWithoutEvents: return "SubjectWithoutEvents";
   }
   return "unknown";
 }

@@ -29,7 +29,9 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Places a legal hold on a stream, a subject or, if neither is given, the whole
-        /// tenant. Held events cannot be removed.</summary>
+        /// tenant, and counts the events that it protects. Held events cannot be removed. A new
+        /// hold on a subject without events fails with the reason
+        /// <c>SubjectWithoutEvents</c>.</summary>
         /// <param name="name">The hold's name, such as a case number.</param>
         /// <param name="options">The options.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -47,27 +49,6 @@ namespace Kimberlite.Client
                     (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
                 },
                 r => PlaceHoldResult.Read(r),
-                cancellationToken);
-
-        /// <summary>Places the same legal hold as place_hold, and counts the events that it
-        /// protects. A count of 0 often means a misspelled subject.</summary>
-        /// <param name="name">The hold's name, such as a case number.</param>
-        /// <param name="options">The options.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The result.</returns>
-        public Task<HoldEventsResult> HoldEventsAsync(
-            string name,
-            HoldEventsOptions options,
-            CancellationToken cancellationToken = default) =>
-            InvokeAsync(
-                connection.Trace("hold_events"),
-                90,
-                call =>
-                {
-                    call.Add("name", name);
-                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
-                },
-                r => HoldEventsResult.Read(r),
                 cancellationToken);
 
         /// <summary>Releases a legal hold, if it exists.</summary>
@@ -259,35 +240,14 @@ namespace Kimberlite.Client
                 r => VerifiedStream.Read(r),
                 cancellationToken);
 
-        /// <summary>Permanently erases the events that match all given options, unless a hold or
-        /// retention period protects them. Requires a subject or a stream; a stream alone selects
-        /// all of its events. Repeating a call finishes its work.</summary>
-        /// <param name="reference">Identifies the request, such as a ticket number. It is kept
-        /// permanently, so it must not name a person.</param>
-        /// <param name="options">The options.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The result.</returns>
-        public Task<ErasureReceipt> EraseAsync(
-            string reference,
-            EraseOptions options,
-            CancellationToken cancellationToken = default) =>
-            InvokeAsync(
-                connection.Trace("erase"),
-                9,
-                call =>
-                {
-                    call.Add("reference", reference);
-                    (options ?? throw new InvalidArgumentException("options is null")).AddTo(call);
-                },
-                r => ErasureReceipt.Read(r),
-                cancellationToken);
-
         /// <summary>Permanently erases a subject's events, unless a hold or retention period
-        /// protects them. Repeating a call finishes its work. Prefer erase_subjects, which reports
-        /// a misspelled subject.</summary>
+        /// protects them. It files the same request as erase_subjects, which also returns what it
+        /// found for the subject.</summary>
         /// <param name="reference">Identifies the request, such as a ticket number. It is kept
         /// permanently, so it must not name a person.</param>
-        /// <param name="subject">The exact subject.</param>
+        /// <param name="subject">The exact subject. The request stays open until someone decides if
+        /// no event has it, or if events have a spelling that differs only in case or
+        /// spaces.</param>
         /// <param name="options">The options.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -474,11 +434,13 @@ namespace Kimberlite.Client
 
         /// <summary>Files an erasure request with all subjects of a person, and permanently erases
         /// their events, unless a hold or retention period protects them. The database finishes a
-        /// filed request by itself, also after a crash.</summary>
+        /// filed request by itself, also after a crash. A repeat is recognized while the request
+        /// stores its subjects; after its last search, they count as unmatched.</summary>
         /// <param name="reference">Identifies the request, such as a ticket number. It is kept
         /// permanently, so it must not name a person.</param>
-        /// <param name="subjects">The exact subjects; at least one. A subject without any event
-        /// keeps the request open until someone confirms it.</param>
+        /// <param name="subjects">The exact subjects; at least one. The request stays open until
+        /// someone decides if a subject has no events, or if events have a spelling that differs
+        /// only in case or spaces.</param>
         /// <param name="options">The options.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -1359,58 +1321,8 @@ namespace Kimberlite.Client
             set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
         }
 
-        internal void AddTo(Invocation call)
-        {
-            if (Stream is { } givenStream)
-            {
-                call.Add("stream", givenStream);
-            }
-            if (Subject is { } givenSubject)
-            {
-                call.Add("subject", givenSubject);
-            }
-            if (StreamName is { } givenStreamName)
-            {
-                call.Add("stream_name", givenStreamName);
-            }
-        }
-    }
-
-    /// <summary>The options of <see cref="KimberliteClient.HoldEventsAsync"/>.</summary>
-    public sealed class HoldEventsOptions
-    {
-        private StreamId? stream;
-
-        /// <summary>Holds only events of this stream. It may be left unset, but not set to
-        /// null.</summary>
-        [System.Diagnostics.CodeAnalysis.DisallowNull]
-        public StreamId? Stream
-        {
-            get => stream;
-            set => stream = value ?? throw new InvalidArgumentException("Stream is null");
-        }
-
-        private string? subject;
-
-        /// <summary>Holds only events with this subject. It may be left unset, but not set to
-        /// null.</summary>
-        [System.Diagnostics.CodeAnalysis.DisallowNull]
-        public string? Subject
-        {
-            get => subject;
-            set => subject = value ?? throw new InvalidArgumentException("Subject is null");
-        }
-
-        private string? streamName;
-
-        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
-        /// set to null.</summary>
-        [System.Diagnostics.CodeAnalysis.DisallowNull]
-        public string? StreamName
-        {
-            get => streamName;
-            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
-        }
+        /// <summary>Places the hold even if no event has its subject yet.</summary>
+        public bool InAdvance { get; set; }
 
         internal void AddTo(Invocation call)
         {
@@ -1425,6 +1337,10 @@ namespace Kimberlite.Client
             if (StreamName is { } givenStreamName)
             {
                 call.Add("stream_name", givenStreamName);
+            }
+            if (InAdvance)
+            {
+                call.Add("in_advance", true);
             }
         }
     }
@@ -1456,96 +1372,6 @@ namespace Kimberlite.Client
             if (SingleSubject)
             {
                 call.Add("single_subject", true);
-            }
-        }
-    }
-
-    /// <summary>The options of <see cref="KimberliteClient.EraseAsync"/>.</summary>
-    public sealed class EraseOptions
-    {
-        private string? subject;
-
-        /// <summary>Erases only events with exactly this subject. It may be left unset, but not set
-        /// to null.</summary>
-        [System.Diagnostics.CodeAnalysis.DisallowNull]
-        public string? Subject
-        {
-            get => subject;
-            set => subject = value ?? throw new InvalidArgumentException("Subject is null");
-        }
-
-        private StreamId? stream;
-
-        /// <summary>Erases only events of this stream. It may be left unset, but not set to
-        /// null.</summary>
-        [System.Diagnostics.CodeAnalysis.DisallowNull]
-        public StreamId? Stream
-        {
-            get => stream;
-            set => stream = value ?? throw new InvalidArgumentException("Stream is null");
-        }
-
-        private string? prefix;
-
-        /// <summary>Searches only streams whose names start with this prefix. It may be left unset,
-        /// but not set to null.</summary>
-        [System.Diagnostics.CodeAnalysis.DisallowNull]
-        public string? Prefix
-        {
-            get => prefix;
-            set => prefix = value ?? throw new InvalidArgumentException("Prefix is null");
-        }
-
-        private IReadOnlyList<long>? offsets;
-
-        /// <summary>Erases only the events at these offsets of the stream. It may be left unset,
-        /// but not set to null.</summary>
-        [System.Diagnostics.CodeAnalysis.DisallowNull]
-        public IReadOnlyList<long>? Offsets
-        {
-            get => offsets;
-            set => offsets = value ?? throw new InvalidArgumentException("Offsets is null");
-        }
-
-        /// <summary>Reports the result without erasing anything.</summary>
-        public bool DryRun { get; set; }
-
-        private string? streamName;
-
-        /// <summary>Selects the stream by its name instead of its id. It may be left unset, but not
-        /// set to null.</summary>
-        [System.Diagnostics.CodeAnalysis.DisallowNull]
-        public string? StreamName
-        {
-            get => streamName;
-            set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
-        }
-
-        internal void AddTo(Invocation call)
-        {
-            if (Subject is { } givenSubject)
-            {
-                call.Add("subject", givenSubject);
-            }
-            if (Stream is { } givenStream)
-            {
-                call.Add("stream", givenStream);
-            }
-            if (Prefix is { } givenPrefix)
-            {
-                call.Add("prefix", givenPrefix);
-            }
-            if (Offsets is { } givenOffsets)
-            {
-                call.Add("offsets", givenOffsets);
-            }
-            if (DryRun)
-            {
-                call.Add("dry_run", true);
-            }
-            if (StreamName is { } givenStreamName)
-            {
-                call.Add("stream_name", givenStreamName);
             }
         }
     }
@@ -1785,6 +1611,10 @@ namespace Kimberlite.Client
         /// <summary>Reports the result without deciding or erasing anything.</summary>
         public bool DryRun { get; set; }
 
+        /// <summary>States that the events with a similar spelling of a subject are another
+        /// person's, and keeps them.</summary>
+        public bool AcceptSimilar { get; set; }
+
         internal void AddTo(Invocation call)
         {
             if (EraseKept)
@@ -1806,6 +1636,10 @@ namespace Kimberlite.Client
             if (DryRun)
             {
                 call.Add("dry_run", true);
+            }
+            if (AcceptSimilar)
+            {
+                call.Add("accept_similar", true);
             }
         }
     }
@@ -2023,24 +1857,8 @@ namespace Kimberlite.Client
         };
     }
 
-    /// <summary>The result of placing a legal hold.</summary>
-    public sealed class PlaceHoldResult
-    {
-        /// <summary>Whether this call created the hold.</summary>
-        public bool Created { get; init; }
-
-        /// <summary>The position that the result reflects.</summary>
-        public long Position { get; init; }
-
-        internal static PlaceHoldResult Read(RecordReader r) => new PlaceHoldResult
-        {
-            Created = r.Number() != 0,
-            Position = r.Number(),
-        };
-    }
-
     /// <summary>A legal hold that is in force, and the number of events that it protects.</summary>
-    public sealed class HoldEventsResult
+    public sealed class PlaceHoldResult
     {
         /// <summary>Whether this call created the hold.</summary>
         public bool Created { get; init; }
@@ -2055,7 +1873,7 @@ namespace Kimberlite.Client
         /// <summary>False if counting failed or took too long. <c>events</c> is then 0.</summary>
         public bool IsCounted { get; init; }
 
-        internal static HoldEventsResult Read(RecordReader r) => new HoldEventsResult
+        internal static PlaceHoldResult Read(RecordReader r) => new PlaceHoldResult
         {
             Created = r.Number() != 0,
             Position = r.Number(),
@@ -2396,8 +2214,8 @@ namespace Kimberlite.Client
         /// misspelled.</summary>
         public bool IsUnmatched { get; init; }
 
-        /// <summary>If it is unmatched, existing subjects that differ only in case or
-        /// spaces.</summary>
+        /// <summary>The subjects that differ from it only in case or spaces, and have events. The
+        /// call does not erase those.</summary>
         public IReadOnlyList<string> Similar { get; init; } = Array.Empty<string>();
 
         internal static SubjectMatch Read(RecordReader r) => new SubjectMatch
@@ -2426,8 +2244,8 @@ namespace Kimberlite.Client
         /// decision.</summary>
         public long NewEvents { get; init; }
 
-        /// <summary>The number of the request's unmatched subjects that await a
-        /// confirmation.</summary>
+        /// <summary>The number of the request's subjects that await <c>accept_unmatched</c>, plus
+        /// those that await <c>accept_similar</c>.</summary>
         public long Unconfirmed { get; init; }
 
         internal static ErasureOutcome Read(RecordReader r) => new ErasureOutcome

@@ -368,6 +368,11 @@ namespace Kimberlite.Client
         /// them and read again.</summary>
         internal const uint ReasonHistoryChanged = 19;
 
+        /// <summary>INVALID_ARGUMENT: no event has the subject of a new hold, and <c>in_advance</c>
+        /// is not set. The value is 0 if nothing was placed, and 1 if the server could not check
+        /// first, so that the hold exists.</summary>
+        internal const uint ReasonSubjectWithoutEvents = 20;
+
         /// <summary>The handler succeeded.</summary>
         internal const uint HandlerHandled = 0;
 

@@ -81,6 +81,10 @@ namespace Kimberlite.Client
         /// <summary>REMOVED: events that the caller has read may have been removed since. Discard
         /// them and read again.</summary>
         HistoryChanged = 19,
+        /// <summary>INVALID_ARGUMENT: no event has the subject of a new hold, and <c>in_advance</c>
+        /// is not set. The value is 0 if nothing was placed, and 1 if the server could not check
+        /// first, so that the hold exists.</summary>
+        SubjectWithoutEvents = 20,
     }
 
     /// <summary>The severity of a log message.</summary>

@@ -14,14 +14,12 @@ namespace Kimberlite.Client.Tests.Scenarios
         {
             "SetPolicyAsync",
             "PlaceHoldAsync",
-            "HoldEventsAsync",
             "ReleaseHoldAsync",
             "SignedCheckpointAsync",
             "ProveAsync",
             "IssueProofAsync",
             "VerifyHistoryAsync",
             "VerifyClusterAsync",
-            "EraseAsync",
             "EraseSubjectAsync",
             "EraseOffsetsAsync",
             "EraseStreamAsync",
@@ -77,16 +75,8 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("stream")) options.Stream = a.Stream("stream");
                 if (a.Has("subject")) options.Subject = a.Text("subject");
                 if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
+                if (a.Has("in_advance")) options.InAdvance = a.Flag("in_advance");
                 var result = await client.PlaceHoldAsync(a.Text("name"), options);
-                return result;
-            }
-            if (op == "hold_events")
-            {
-                var options = new HoldEventsOptions();
-                if (a.Has("stream")) options.Stream = a.Stream("stream");
-                if (a.Has("subject")) options.Subject = a.Text("subject");
-                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
-                var result = await client.HoldEventsAsync(a.Text("name"), options);
                 return result;
             }
             if (op == "release_hold")
@@ -137,18 +127,6 @@ namespace Kimberlite.Client.Tests.Scenarios
                 var result = a.Has("stream_name")
                     ? await client.VerifyClusterAsync(a.Text("stream_name"))
                     : await client.VerifyClusterAsync(a.Stream("stream"));
-                return result;
-            }
-            if (op == "erase")
-            {
-                var options = new EraseOptions();
-                if (a.Has("subject")) options.Subject = a.Text("subject");
-                if (a.Has("stream")) options.Stream = a.Stream("stream");
-                if (a.Has("prefix")) options.Prefix = a.Text("prefix");
-                if (a.Has("offsets")) options.Offsets = a.Numbers("offsets");
-                if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
-                if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
-                var result = await client.EraseAsync(a.Text("reference"), options);
                 return result;
             }
             if (op == "erase_subject")
@@ -219,6 +197,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("keep_new")) options.KeepNew = a.Flag("keep_new");
                 if (a.Has("accept_unmatched")) options.AcceptUnmatched = a.Flag("accept_unmatched");
                 if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
+                if (a.Has("accept_similar")) options.AcceptSimilar = a.Flag("accept_similar");
                 var result = await client.ResolveErasureAsync(a.Text("reference"), options);
                 return result;
             }
@@ -405,8 +384,7 @@ namespace Kimberlite.Client.Tests.Scenarios
         private static object? Fields(object? value) => value switch
         {
             SetPolicyResult r => new object[] { r.Streams, r.Position, r.Expiring, r.ShortensRetention },
-            PlaceHoldResult r => new object[] { r.Created, r.Position },
-            HoldEventsResult r => new object[] { r.Created, r.Position, r.Events, r.IsCounted },
+            PlaceHoldResult r => new object[] { r.Created, r.Position, r.Events, r.IsCounted },
             ReleaseHoldResult r => new object[] { r.Released, r.Position },
             EventRange r => new object[] { r.StreamId, r.FirstOffset, r.EndOffset },
             HistoryReport r => new object[] { r.Origin, r.CheckpointSize, r.Streams, r.Events, r.Restores, r.Erased, r.Rewritten, r.Unverifiable, r.Expired },

@@ -213,6 +213,8 @@ const (
 	ReasonScopeWidened = 18
 	// REMOVED: events that the caller has read may have been removed since. Discard them and read again.
 	ReasonHistoryChanged = 19
+	// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
+	ReasonSubjectWithoutEvents = 20
 )
 
 // The result of a worker's handler.

@@ -58,20 +58,10 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		if a.has("stream_name") {
 			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
 		}
+		if a.has("in_advance") {
+			options.InAdvance = a["in_advance"] == true
+		}
 		result, err := client.PlaceHold(ctx, a.text("name"), options)
-		return result, err
-	case "hold_events":
-		var options kimberlite.HoldEventsOptions
-		if a.has("stream") {
-			options.Stream = kimberlite.Ptr(a.stream("stream"))
-		}
-		if a.has("subject") {
-			options.Subject = kimberlite.Ptr(a.text("subject"))
-		}
-		if a.has("stream_name") {
-			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
-		}
-		result, err := client.HoldEvents(ctx, a.text("name"), options)
 		return result, err
 	case "release_hold":
 		result, err := client.ReleaseHold(ctx, a.text("name"))
@@ -104,29 +94,6 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		return result, err
 	case "verify_cluster":
 		result, err := client.VerifyCluster(ctx, a.stream("stream"))
-		return result, err
-	case "erase":
-		var options kimberlite.EraseOptions
-		if a.has("subject") {
-			options.Subject = kimberlite.Ptr(a.text("subject"))
-		}
-		if a.has("stream") {
-			options.Stream = kimberlite.Ptr(a.stream("stream"))
-		}
-		if a.has("prefix") {
-			options.Prefix = kimberlite.Ptr(a.text("prefix"))
-		}
-		if a.has("offsets") {
-			options.Offsets = kimberlite.Ptr(listOf(a, "offsets", number[kimberlite.Offset]))
-		}
-		if a.has("dry_run") {
-			options.DryRun = a["dry_run"] == true
-		}
-		if a.has("stream_name") {
-			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
-		}
-		//lint:ignore SA1019 Deprecated calls must keep working.
-		result, err := client.Erase(ctx, a.text("reference"), options)
 		return result, err
 	case "erase_subject":
 		var options kimberlite.EraseSubjectOptions
@@ -216,6 +183,9 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		if a.has("dry_run") {
 			options.DryRun = a["dry_run"] == true
+		}
+		if a.has("accept_similar") {
+			options.AcceptSimilar = a["accept_similar"] == true
 		}
 		result, err := client.ResolveErasure(ctx, a.text("reference"), options)
 		return result, err

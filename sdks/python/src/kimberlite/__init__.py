@@ -108,7 +108,6 @@ if TYPE_CHECKING:
         ExpireResult,
         GroupStatus,
         HistoryReport,
-        HoldEventsResult,
         IndexChange,
         IssuedProof,
         MemberRemoval,
@@ -154,11 +153,10 @@ else:
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
             CreateViewResult DeleteStreamResult DropViewResult ErasureOutcome ErasureReaders
             ErasureReceipt ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport
-            HoldEventsResult IndexChange IssuedProof MemberRemoval ParkedEvent ParkedResult
-            PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
-            RemovalStatus RewindResult SetPolicyResult SubjectMatch TenantUsage TokenIdentity
-            VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult parse_removal_notice
-            verify_checkpoint verify_proof
+            IndexChange IssuedProof MemberRemoval ParkedEvent ParkedResult PartitionStatus
+            PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult
+            SetPolicyResult SubjectMatch TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream
+            ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -226,7 +224,6 @@ __all__ = [
     "ForkedError",
     "GroupStatus",
     "HistoryReport",
-    "HoldEventsResult",
     "IndexChange",
     "InternalError",
     "InvalidArgumentError",

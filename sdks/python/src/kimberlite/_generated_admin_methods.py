@@ -26,7 +26,6 @@ if TYPE_CHECKING:
         ExpireResult,
         GroupStatus,
         HistoryReport,
-        HoldEventsResult,
         IndexChange,
         IssuedProof,
         ParkedResult,
@@ -122,10 +121,12 @@ class AdminMethods:
         *,
         stream: StreamId | str = _OMITTED,
         subject: str = _OMITTED,
+        in_advance: bool = False,
         timeout_ms: int | None = None,
     ) -> PlaceHoldResult:
-        """Places a legal hold on a stream, a subject or, if neither is given, the whole tenant.
-        Held events cannot be removed.
+        """Places a legal hold on a stream, a subject or, if neither is given, the whole tenant, and
+        counts the events that it protects. Held events cannot be removed. A new hold on a subject
+        without events fails with the reason `SubjectWithoutEvents`.
 
         :param name:
             The hold's name, such as a case number.
@@ -133,6 +134,8 @@ class AdminMethods:
             Holds only events of this stream.
         :param subject:
             Holds only events with this subject.
+        :param in_advance:
+            Places the hold even if no event has its subject yet.
         """
         from kimberlite._records import Invocation
         from kimberlite.admin import read_place_hold_result
@@ -143,38 +146,10 @@ class AdminMethods:
             call.stream("stream", stream)
         if subject is not _OMITTED:
             call.text("subject", subject)
+        if in_advance is not False:
+            call.flag("in_advance", in_advance)
         operation = call.operation("place_hold", self._handle, timeout_ms)
         return read_place_hold_result(self._queue.run(operation))
-
-    def hold_events(
-        self: Any,
-        name: str,
-        *,
-        stream: StreamId | str = _OMITTED,
-        subject: str = _OMITTED,
-        timeout_ms: int | None = None,
-    ) -> HoldEventsResult:
-        """Places the same legal hold as place_hold, and counts the events that it protects. A count
-        of 0 often means a misspelled subject.
-
-        :param name:
-            The hold's name, such as a case number.
-        :param stream:
-            Holds only events of this stream.
-        :param subject:
-            Holds only events with this subject.
-        """
-        from kimberlite._records import Invocation
-        from kimberlite.admin import read_hold_events_result
-
-        call = Invocation(90)
-        call.text("name", name)
-        if stream is not _OMITTED:
-            call.stream("stream", stream)
-        if subject is not _OMITTED:
-            call.text("subject", subject)
-        operation = call.operation("hold_events", self._handle, timeout_ms)
-        return read_hold_events_result(self._queue.run(operation))
 
     def release_hold(
         self: Any,
@@ -312,53 +287,6 @@ class AdminMethods:
         operation = call.operation("verify_cluster", self._handle, timeout_ms)
         return read_verified_stream(self._queue.run(operation))
 
-    def erase(
-        self: Any,
-        reference: str,
-        *,
-        subject: str = _OMITTED,
-        stream: StreamId | str = _OMITTED,
-        prefix: str = _OMITTED,
-        offsets: Iterable[int] = _OMITTED,
-        dry_run: bool = False,
-        timeout_ms: int | None = None,
-    ) -> ErasureReceipt:
-        """Permanently erases the events that match all given options, unless a hold or retention
-        period protects them. Requires a subject or a stream; a stream alone selects all of its
-        events. Repeating a call finishes its work.
-
-        :param reference:
-            Identifies the request, such as a ticket number. It is kept permanently, so it must not
-            name a person.
-        :param subject:
-            Erases only events with exactly this subject.
-        :param stream:
-            Erases only events of this stream.
-        :param prefix:
-            Searches only streams whose names start with this prefix.
-        :param offsets:
-            Erases only the events at these offsets of the stream.
-        :param dry_run:
-            Reports the result without erasing anything.
-        """
-        from kimberlite._records import Invocation
-        from kimberlite.admin import read_erasure_receipt
-
-        call = Invocation(9)
-        call.text("reference", reference)
-        if subject is not _OMITTED:
-            call.text("subject", subject)
-        if stream is not _OMITTED:
-            call.stream("stream", stream)
-        if prefix is not _OMITTED:
-            call.text("prefix", prefix)
-        if offsets is not _OMITTED:
-            call.numbers("offsets", offsets)
-        if dry_run is not False:
-            call.flag("dry_run", dry_run)
-        operation = call.operation("erase", self._handle, timeout_ms)
-        return read_erasure_receipt(self._queue.run(operation))
-
     def erase_subject(
         self: Any,
         reference: str,
@@ -370,14 +298,15 @@ class AdminMethods:
         timeout_ms: int | None = None,
     ) -> ErasureReceipt:
         """Permanently erases a subject's events, unless a hold or retention period protects them.
-        Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
+        It files the same request as erase_subjects, which also returns what it found for the
         subject.
 
         :param reference:
             Identifies the request, such as a ticket number. It is kept permanently, so it must not
             name a person.
         :param subject:
-            The exact subject.
+            The exact subject. The request stays open until someone decides if no event has it, or
+            if events have a spelling that differs only in case or spaces.
         :param stream:
             Searches only this stream.
         :param prefix:
@@ -553,14 +482,15 @@ class AdminMethods:
     ) -> ErasureOutcome:
         """Files an erasure request with all subjects of a person, and permanently erases their
         events, unless a hold or retention period protects them. The database finishes a filed
-        request by itself, also after a crash.
+        request by itself, also after a crash. A repeat is recognized while the request stores its
+        subjects; after its last search, they count as unmatched.
 
         :param reference:
             Identifies the request, such as a ticket number. It is kept permanently, so it must not
             name a person.
         :param subjects:
-            The exact subjects; at least one. A subject without any event keeps the request open
-            until someone confirms it.
+            The exact subjects; at least one. The request stays open until someone decides if a
+            subject has no events, or if events have a spelling that differs only in case or spaces.
         :param stream:
             Searches only this stream.
         :param prefix:
@@ -596,6 +526,7 @@ class AdminMethods:
         keep_new: bool = False,
         accept_unmatched: bool = False,
         dry_run: bool = False,
+        accept_similar: bool = False,
         timeout_ms: int | None = None,
     ) -> ErasureOutcome:
         """Makes the decisions that an open erasure request waits for. At least one decision is
@@ -613,6 +544,9 @@ class AdminMethods:
             Confirms that the subjects without any event need no erasure.
         :param dry_run:
             Reports the result without deciding or erasing anything.
+        :param accept_similar:
+            States that the events with a similar spelling of a subject are another person's, and
+            keeps them.
         """
         from kimberlite._records import Invocation
         from kimberlite.admin import read_erasure_outcome
@@ -629,6 +563,8 @@ class AdminMethods:
             call.flag("accept_unmatched", accept_unmatched)
         if dry_run is not False:
             call.flag("dry_run", dry_run)
+        if accept_similar is not False:
+            call.flag("accept_similar", accept_similar)
         operation = call.operation("resolve_erasure", self._handle, timeout_ms)
         return read_erasure_outcome(self._queue.run(operation))
 

@@ -71,6 +71,11 @@ class ErrorReason(enum.IntEnum):
     """REMOVED: events that the caller has read may have been removed since. Discard them and read
     again."""
 
+    SUBJECT_WITHOUT_EVENTS = 20
+    """INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The
+    value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
+    exists."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

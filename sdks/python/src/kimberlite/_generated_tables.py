@@ -80,6 +80,7 @@ SYSTEM_TABLES: Final[dict[str, tuple[list[str], list[str]]]] = {
             "until_ns",
             "reference_hash",
             "unnotified",
+            "request_stage",
         ],
         [],
     ),

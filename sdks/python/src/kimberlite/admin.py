@@ -34,25 +34,8 @@ def read_set_policy_result(r: Reader) -> SetPolicyResult:
     )
 
 
-@dataclasses.dataclass(frozen=True)
-class PlaceHoldResult:
-    """The result of placing a legal hold."""
-
-    created: bool
-    """Whether this call created the hold."""
-    position: Position
-    """The position that the result reflects."""
-
-
-def read_place_hold_result(r: Reader) -> PlaceHoldResult:
-    return PlaceHoldResult(
-        created=bool(r.number()),
-        position=Position(r.number()),
-    )
-
-
 @dataclasses.dataclass(frozen=True, kw_only=True)
-class HoldEventsResult:
+class PlaceHoldResult:
     """A legal hold that is in force, and the number of events that it protects."""
 
     created: bool
@@ -68,8 +51,8 @@ class HoldEventsResult:
     __match_args__ = ()
 
 
-def read_hold_events_result(r: Reader) -> HoldEventsResult:
-    return HoldEventsResult(
+def read_place_hold_result(r: Reader) -> PlaceHoldResult:
+    return PlaceHoldResult(
         created=bool(r.number()),
         position=Position(r.number()),
         events=r.number(),
@@ -368,7 +351,8 @@ class SubjectMatch:
     is_unmatched: bool
     """Whether no event has matched it, in this call or an earlier one. It may be misspelled."""
     similar: tuple[str, ...]
-    """If it is unmatched, existing subjects that differ only in case or spaces."""
+    """The subjects that differ from it only in case or spaces, and have events. The call does not
+    erase those."""
 
     __match_args__ = ()
 
@@ -396,7 +380,8 @@ class ErasureOutcome:
     new_events: int
     """The number of new events that the last search found, and that await a decision."""
     unconfirmed: int
-    """The number of the request's unmatched subjects that await a confirmation."""
+    """The number of the request's subjects that await `accept_unmatched`, plus those that await
+    `accept_similar`."""
 
     __match_args__ = ()
 
@@ -1052,7 +1037,6 @@ __all__ = [
     "ExpireResult",
     "GroupStatus",
     "HistoryReport",
-    "HoldEventsResult",
     "IndexChange",
     "IssuedProof",
     "MemberRemoval",

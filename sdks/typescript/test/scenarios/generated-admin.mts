@@ -33,18 +33,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
           ...(a.has('stream') && { stream: a.nameOrId() }),
           ...(a.has('subject') && { subject: a.text('subject') }),
           ...(a.has('stream_name') && { stream: a.nameOrId() }),
-        },
-      );
-      return result;
-    }
-    case 'hold_events': {
-      const result = await client.holdEvents(
-        a.text('name'),
-        {
-          ...a.call,
-          ...(a.has('stream') && { stream: a.nameOrId() }),
-          ...(a.has('subject') && { subject: a.text('subject') }),
-          ...(a.has('stream_name') && { stream: a.nameOrId() }),
+          ...(a.has('in_advance') && { inAdvance: a.flag('in_advance') }),
         },
       );
       return result;
@@ -119,21 +108,6 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.nameOrId(),
         {
           ...a.call,
-        },
-      );
-      return result;
-    }
-    case 'erase': {
-      const result = await client.erase(
-        a.text('reference'),
-        {
-          ...a.call,
-          ...(a.has('subject') && { subject: a.text('subject') }),
-          ...(a.has('stream') && { stream: a.nameOrId() }),
-          ...(a.has('prefix') && { prefix: a.text('prefix') }),
-          ...(a.has('offsets') && { offsets: a.numbers('offsets') }),
-          ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
-          ...(a.has('stream_name') && { stream: a.nameOrId() }),
         },
       );
       return result;
@@ -230,6 +204,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
           ...(a.has('keep_new') && { keepNew: a.flag('keep_new') }),
           ...(a.has('accept_unmatched') && { acceptUnmatched: a.flag('accept_unmatched') }),
           ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
+          ...(a.has('accept_similar') && { acceptSimilar: a.flag('accept_similar') }),
         },
       );
       return result;

@@ -99,54 +99,6 @@ pub fn of_friendly(t: &mut Table) {
         "stream_name",
         blocking.place_hold("x", &PlaceHoldOptions::default().stream_name("")),
     );
-    rejects(
-        t,
-        "Client::hold_events",
-        "name",
-        block_on(client.hold_events("", &HoldEventsOptions::default())),
-    );
-    rejects(
-        t,
-        "blocking::Client::hold_events",
-        "name",
-        blocking.hold_events("", &HoldEventsOptions::default()),
-    );
-    rejects(
-        t,
-        "Client::hold_events",
-        "stream",
-        block_on(client.hold_events("x", &HoldEventsOptions::default().stream(StreamId(0)))),
-    );
-    rejects(
-        t,
-        "blocking::Client::hold_events",
-        "stream",
-        blocking.hold_events("x", &HoldEventsOptions::default().stream(StreamId(0))),
-    );
-    rejects(
-        t,
-        "Client::hold_events",
-        "subject",
-        block_on(client.hold_events("x", &HoldEventsOptions::default().subject(""))),
-    );
-    rejects(
-        t,
-        "blocking::Client::hold_events",
-        "subject",
-        blocking.hold_events("x", &HoldEventsOptions::default().subject("")),
-    );
-    rejects(
-        t,
-        "Client::hold_events",
-        "stream_name",
-        block_on(client.hold_events("x", &HoldEventsOptions::default().stream_name(""))),
-    );
-    rejects(
-        t,
-        "blocking::Client::hold_events",
-        "stream_name",
-        blocking.hold_events("x", &HoldEventsOptions::default().stream_name("")),
-    );
     rejects(t, "Client::release_hold", "name", block_on(client.release_hold("")));
     rejects(t, "blocking::Client::release_hold", "name", blocking.release_hold(""));
     rejects(
@@ -181,73 +133,6 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::verify_history", "public_key", blocking.verify_history("x", ""));
     rejects(t, "Client::verify_cluster", "stream", block_on(client.verify_cluster(StreamId(0))));
     rejects(t, "blocking::Client::verify_cluster", "stream", blocking.verify_cluster(StreamId(0)));
-    rejects(t, "Client::erase", "reference", block_on(client.erase("", &EraseOptions::default())));
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "reference",
-        blocking.erase("", &EraseOptions::default()),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "subject",
-        block_on(client.erase("x", &EraseOptions::default().subject(""))),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "subject",
-        blocking.erase("x", &EraseOptions::default().subject("")),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "stream",
-        block_on(client.erase("x", &EraseOptions::default().stream(StreamId(0)))),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "stream",
-        blocking.erase("x", &EraseOptions::default().stream(StreamId(0))),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "prefix",
-        block_on(client.erase("x", &EraseOptions::default().prefix(""))),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "prefix",
-        blocking.erase("x", &EraseOptions::default().prefix("")),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "offsets",
-        block_on(client.erase("x", &EraseOptions::default().offsets([0; 0].as_slice()))),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "offsets",
-        blocking.erase("x", &EraseOptions::default().offsets([0; 0].as_slice())),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "stream_name",
-        block_on(client.erase("x", &EraseOptions::default().stream_name(""))),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "stream_name",
-        blocking.erase("x", &EraseOptions::default().stream_name("")),
-    );
     rejects(
         t,
         "Client::erase_subject",
@@ -827,54 +712,6 @@ pub fn of_client(t: &mut Table) {
         "stream_name",
         blocking.place_hold("x", &PlaceHoldOptions::default().stream_name(""), &call),
     );
-    rejects(
-        t,
-        "Client::hold_events",
-        "name",
-        block_on(client.hold_events("", &HoldEventsOptions::default(), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::hold_events",
-        "name",
-        blocking.hold_events("", &HoldEventsOptions::default(), &call),
-    );
-    rejects(
-        t,
-        "Client::hold_events",
-        "stream",
-        block_on(client.hold_events("x", &HoldEventsOptions::default().stream(StreamId(0)), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::hold_events",
-        "stream",
-        blocking.hold_events("x", &HoldEventsOptions::default().stream(StreamId(0)), &call),
-    );
-    rejects(
-        t,
-        "Client::hold_events",
-        "subject",
-        block_on(client.hold_events("x", &HoldEventsOptions::default().subject(""), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::hold_events",
-        "subject",
-        blocking.hold_events("x", &HoldEventsOptions::default().subject(""), &call),
-    );
-    rejects(
-        t,
-        "Client::hold_events",
-        "stream_name",
-        block_on(client.hold_events("x", &HoldEventsOptions::default().stream_name(""), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::hold_events",
-        "stream_name",
-        blocking.hold_events("x", &HoldEventsOptions::default().stream_name(""), &call),
-    );
     rejects(t, "Client::release_hold", "name", block_on(client.release_hold("", &call)));
     rejects(t, "blocking::Client::release_hold", "name", blocking.release_hold("", &call));
     rejects(
@@ -938,78 +775,6 @@ pub fn of_client(t: &mut Table) {
         "blocking::Client::verify_cluster",
         "stream",
         blocking.verify_cluster(StreamId(0), &call),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "reference",
-        block_on(client.erase("", &EraseOptions::default(), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "reference",
-        blocking.erase("", &EraseOptions::default(), &call),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "subject",
-        block_on(client.erase("x", &EraseOptions::default().subject(""), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "subject",
-        blocking.erase("x", &EraseOptions::default().subject(""), &call),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "stream",
-        block_on(client.erase("x", &EraseOptions::default().stream(StreamId(0)), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "stream",
-        blocking.erase("x", &EraseOptions::default().stream(StreamId(0)), &call),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "prefix",
-        block_on(client.erase("x", &EraseOptions::default().prefix(""), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "prefix",
-        blocking.erase("x", &EraseOptions::default().prefix(""), &call),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "offsets",
-        block_on(client.erase("x", &EraseOptions::default().offsets([0; 0].as_slice()), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "offsets",
-        blocking.erase("x", &EraseOptions::default().offsets([0; 0].as_slice()), &call),
-    );
-    rejects(
-        t,
-        "Client::erase",
-        "stream_name",
-        block_on(client.erase("x", &EraseOptions::default().stream_name(""), &call)),
-    );
-    rejects(
-        t,
-        "blocking::Client::erase",
-        "stream_name",
-        blocking.erase("x", &EraseOptions::default().stream_name(""), &call),
     );
     rejects(
         t,
@@ -1660,36 +1425,14 @@ fn builders(t: &mut Table) {
     t.holds("PlaceHoldOptions::stream_name", "any value", || {
         PlaceHoldOptions::default().stream_name("").stream_name.is_some()
     });
-    t.holds("HoldEventsOptions::stream", "any value", || {
-        HoldEventsOptions::default().stream(StreamId(0)).stream.is_some()
-    });
-    t.holds("HoldEventsOptions::subject", "any value", || {
-        HoldEventsOptions::default().subject("").subject.is_some()
-    });
-    t.holds("HoldEventsOptions::stream_name", "any value", || {
-        HoldEventsOptions::default().stream_name("").stream_name.is_some()
+    t.holds("PlaceHoldOptions::in_advance", "any value", || {
+        PlaceHoldOptions::default().in_advance(true).in_advance
     });
     t.holds("SignedCheckpointOptions::since", "any value", || {
         SignedCheckpointOptions::default().since("").since.is_some()
     });
     t.holds("IssueProofOptions::single_subject", "any value", || {
         IssueProofOptions::default().single_subject(true).single_subject
-    });
-    t.holds("EraseOptions::subject", "any value", || {
-        EraseOptions::default().subject("").subject.is_some()
-    });
-    t.holds("EraseOptions::stream", "any value", || {
-        EraseOptions::default().stream(StreamId(0)).stream.is_some()
-    });
-    t.holds("EraseOptions::prefix", "any value", || {
-        EraseOptions::default().prefix("").prefix.is_some()
-    });
-    t.holds("EraseOptions::offsets", "any value", || {
-        EraseOptions::default().offsets([0; 0].as_slice()).offsets.is_some()
-    });
-    t.holds("EraseOptions::dry_run", "any value", || EraseOptions::default().dry_run(true).dry_run);
-    t.holds("EraseOptions::stream_name", "any value", || {
-        EraseOptions::default().stream_name("").stream_name.is_some()
     });
     t.holds("EraseSubjectOptions::stream", "any value", || {
         EraseSubjectOptions::default().stream(StreamId(0)).stream.is_some()
@@ -1751,6 +1494,9 @@ fn builders(t: &mut Table) {
     t.holds("ResolveErasureOptions::dry_run", "any value", || {
         ResolveErasureOptions::default().dry_run(true).dry_run
     });
+    t.holds("ResolveErasureOptions::accept_similar", "any value", || {
+        ResolveErasureOptions::default().accept_similar(true).accept_similar
+    });
     t.holds("DeleteStreamOptions::dry_run", "any value", || {
         DeleteStreamOptions::default().dry_run(true).dry_run
     });
@@ -1801,9 +1547,8 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 90, 8, 1, 2, 15, 3, 4, 5, 81, 9, 16, 17, 18, 10, 11, 19, 82, 83, 80, 41, 40, 12, 13,
-        14, 32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56,
-        57, 58,
+        6, 7, 8, 1, 2, 15, 3, 4, 5, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 41, 40, 12, 13, 14, 32,
+        33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

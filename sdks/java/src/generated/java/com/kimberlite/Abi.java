@@ -531,6 +531,13 @@ final class Abi {
     static final int REASON_HISTORY_CHANGED = 19;
 
     /**
+     * INVALID_ARGUMENT: no event has the subject of a new hold, and {@code in_advance} is not set.
+     * The value is 0 if nothing was placed, and 1 if the server could not check first, so that the
+     * hold exists.
+     */
+    static final int REASON_SUBJECT_WITHOUT_EVENTS = 20;
+
+    /**
      * The handler succeeded.
      */
     static final int HANDLER_HANDLED = 0;

@@ -31,8 +31,9 @@ abstract class AsyncAdminMethods {
     }
 
     /**
-     * Places a legal hold on a stream, a subject or, if neither is given, the whole tenant. Held
-     * events cannot be removed.
+     * Places a legal hold on a stream, a subject or, if neither is given, the whole tenant, and
+     * counts the events that it protects. Held events cannot be removed. A new hold on a subject
+     * without events fails with the reason {@code SubjectWithoutEvents}.
      *
      * @param name The hold's name, such as a case number.
      * @param options the options
@@ -50,28 +51,6 @@ abstract class AsyncAdminMethods {
         };
         return start(
                 call.operation("place_hold", 0, operations(), read));
-    }
-
-    /**
-     * Places the same legal hold as place_hold, and counts the events that it protects. A count of
-     * 0 often means a misspelled subject.
-     *
-     * @param name The hold's name, such as a case number.
-     * @param options the options
-     * @return the result
-     */
-    public CompletableFuture<HoldEventsResult> holdEvents(String name, HoldEventsOptions options) {
-        Invocation call = new Invocation(90);
-        call.add("name", name);
-        options.addTo(call);
-        var read = new java.util.function.Function<Invocation.Reader, HoldEventsResult>() {
-            @Override
-            public HoldEventsResult apply(Invocation.Reader r) {
-                return HoldEventsResult.read(r);
-            }
-        };
-        return start(
-                call.operation("hold_events", 0, operations(), read));
     }
 
     /**
@@ -294,37 +273,13 @@ abstract class AsyncAdminMethods {
     }
 
     /**
-     * Permanently erases the events that match all given options, unless a hold or retention period
-     * protects them. Requires a subject or a stream; a stream alone selects all of its events.
-     * Repeating a call finishes its work.
+     * Permanently erases a subject's events, unless a hold or retention period protects them. It
+     * files the same request as erase_subjects, which also returns what it found for the subject.
      *
      * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
      * it must not name a person.
-     * @param options the options
-     * @return the result
-     */
-    public CompletableFuture<ErasureReceipt> erase(String reference, EraseOptions options) {
-        Invocation call = new Invocation(9);
-        call.add("reference", reference);
-        options.addTo(call);
-        var read = new java.util.function.Function<Invocation.Reader, ErasureReceipt>() {
-            @Override
-            public ErasureReceipt apply(Invocation.Reader r) {
-                return ErasureReceipt.read(r);
-            }
-        };
-        return start(
-                call.operation("erase", 0, operations(), read));
-    }
-
-    /**
-     * Permanently erases a subject's events, unless a hold or retention period protects them.
-     * Repeating a call finishes its work. Prefer erase_subjects, which reports a misspelled
-     * subject.
-     *
-     * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
-     * it must not name a person.
-     * @param subject The exact subject.
+     * @param subject The exact subject. The request stays open until someone decides if no event
+     * has it, or if events have a spelling that differs only in case or spaces.
      * @param options the options
      * @return the result
      */
@@ -552,12 +507,14 @@ abstract class AsyncAdminMethods {
     /**
      * Files an erasure request with all subjects of a person, and permanently erases their events,
      * unless a hold or retention period protects them. The database finishes a filed request by
-     * itself, also after a crash.
+     * itself, also after a crash. A repeat is recognized while the request stores its subjects;
+     * after its last search, they count as unmatched.
      *
      * @param reference Identifies the request, such as a ticket number. It is kept permanently, so
      * it must not name a person.
-     * @param subjects The exact subjects; at least one. A subject without any event keeps the
-     * request open until someone confirms it.
+     * @param subjects The exact subjects; at least one. The request stays open until someone
+     * decides if a subject has no events, or if events have a spelling that differs only in case or
+     * spaces.
      * @param options the options
      * @return the result
      */

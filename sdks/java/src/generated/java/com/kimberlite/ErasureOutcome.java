@@ -86,7 +86,8 @@ public final class ErasureOutcome {
     }
 
     /**
-     * The number of the request's unmatched subjects that await a confirmation.
+     * The number of the request's subjects that await {@code accept_unmatched}, plus those that
+     * await {@code accept_similar}.
      *
      * @return the value
      */

@@ -107,7 +107,14 @@ public enum ErrorReason {
      * REMOVED: events that the caller has read may have been removed since. Discard them and read
      * again.
      */
-    HISTORY_CHANGED;
+    HISTORY_CHANGED,
+
+    /**
+     * INVALID_ARGUMENT: no event has the subject of a new hold, and {@code in_advance} is not set.
+     * The value is 0 if nothing was placed, and 1 if the server could not check first, so that the
+     * hold exists.
+     */
+    SUBJECT_WITHOUT_EVENTS;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -130,6 +137,7 @@ public enum ErrorReason {
             case 17 -> RULE_VIOLATED;
             case 18 -> SCOPE_WIDENED;
             case 19 -> HISTORY_CHANGED;
+            case 20 -> SUBJECT_WITHOUT_EVENTS;
             default -> UNSPECIFIED;
         };
     }

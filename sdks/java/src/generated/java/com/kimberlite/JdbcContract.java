@@ -100,7 +100,8 @@ final class JdbcContract {
                             "requested_ns",
                             "until_ns",
                             "reference_hash",
-                            "unnotified"),
+                            "unnotified",
+                            "request_stage"),
                     List.of())),
             Map.entry("_events", new Table(
                     List.of(

@@ -6,19 +6,22 @@ package com.kimberlite;
 public final class PlaceHoldOptions {
     /** Sets no option. */
     public static final PlaceHoldOptions DEFAULT =
-            new PlaceHoldOptions(null, null, null);
+            new PlaceHoldOptions(null, null, null, null);
 
     private final StreamId stream;
     private final String subject;
     private final String streamName;
+    private final Boolean inAdvance;
 
     private PlaceHoldOptions(
             StreamId stream,
             String subject,
-            String streamName) {
+            String streamName,
+            Boolean inAdvance) {
         this.stream = stream;
         this.subject = subject;
         this.streamName = streamName;
+        this.inAdvance = inAdvance;
     }
 
     /**
@@ -29,7 +32,7 @@ public final class PlaceHoldOptions {
      */
     public PlaceHoldOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new PlaceHoldOptions(stream, subject, null);
+        return new PlaceHoldOptions(stream, subject, null, inAdvance);
     }
 
     /**
@@ -40,7 +43,7 @@ public final class PlaceHoldOptions {
      */
     public PlaceHoldOptions withSubject(String subject) {
         java.util.Objects.requireNonNull(subject, "subject");
-        return new PlaceHoldOptions(stream, subject, streamName);
+        return new PlaceHoldOptions(stream, subject, streamName, inAdvance);
     }
 
     /**
@@ -51,7 +54,17 @@ public final class PlaceHoldOptions {
      */
     public PlaceHoldOptions withStreamName(String streamName) {
         java.util.Objects.requireNonNull(streamName, "streamName");
-        return new PlaceHoldOptions(null, subject, streamName);
+        return new PlaceHoldOptions(null, subject, streamName, inAdvance);
+    }
+
+    /**
+     * Places the hold even if no event has its subject yet.
+     *
+     * @param inAdvance the option's value
+     * @return a copy with this option
+     */
+    public PlaceHoldOptions withInAdvance(boolean inAdvance) {
+        return new PlaceHoldOptions(stream, subject, streamName, inAdvance);
     }
 
     void addTo(Invocation call) {
@@ -63,6 +76,9 @@ public final class PlaceHoldOptions {
         }
         if (streamName != null) {
             call.add("stream_name", streamName);
+        }
+        if (inAdvance != null) {
+            call.add("in_advance", inAdvance);
         }
     }
 }

@@ -2,18 +2,174 @@
 
 package com.kimberlite;
 
+import com.fasterxml.jackson.annotation.JsonAutoDetect;
+import com.fasterxml.jackson.annotation.JsonCreator;
+import com.fasterxml.jackson.annotation.JsonProperty;
+
 /**
- * The result of placing a legal hold.
- *
- * @param created Whether this call created the hold.
- * @param position The position that the result reflects.
+ * A legal hold that is in force, and the number of events that it protects.
  */
-public record PlaceHoldResult(
-        boolean created,
-        long position) {
+public final class PlaceHoldResult {
+    private final boolean created;
+    private final long position;
+    private final long events;
+    private final boolean isCounted;
+
+    @JsonCreator(mode = JsonCreator.Mode.DELEGATING)
+    private PlaceHoldResult(Builder builder) {
+        created = builder.created;
+        position = builder.position;
+        events = builder.events;
+        isCounted = builder.isCounted;
+    }
+
+    /**
+     * Starts a value, such as one for a test.
+     *
+     * @return a builder whose fields are zero or empty; nested results must be set
+     */
+    public static Builder builder() {
+        return new Builder();
+    }
+
     static PlaceHoldResult read(Invocation.Reader r) {
-        return new PlaceHoldResult(
-                r.number() != 0,
-                r.number());
+        return builder()
+                .created(r.number() != 0)
+                .position(r.number())
+                .events(r.number())
+                .isCounted(r.number() != 0)
+                .build();
+    }
+
+    /**
+     * Whether this call created the hold.
+     *
+     * @return the value
+     */
+    @JsonProperty
+    public boolean created() {
+        return created;
+    }
+
+    /**
+     * The position that the result reflects.
+     *
+     * @return the value
+     */
+    @JsonProperty
+    public long position() {
+        return position;
+    }
+
+    /**
+     * The number of existing events that the hold protects, without audit records. It also protects
+     * later events.
+     *
+     * @return the value
+     */
+    @JsonProperty
+    public long events() {
+        return events;
+    }
+
+    /**
+     * False if counting failed or took too long. {@code events} is then 0.
+     *
+     * @return the value
+     */
+    @JsonProperty
+    public boolean isCounted() {
+        return isCounted;
+    }
+
+    private Object[] components() {
+        return new Object[] {
+            created, position, events, isCounted
+        };
+    }
+
+    @Override
+    public boolean equals(Object other) {
+        return other instanceof PlaceHoldResult that
+                && java.util.Arrays.deepEquals(components(), that.components());
+    }
+
+    @Override
+    public int hashCode() {
+        return java.util.Arrays.deepHashCode(components());
+    }
+
+    @Override
+    public String toString() {
+        return "PlaceHoldResult["
+                + "created=" + created
+                + ", position=" + position
+                + ", events=" + events
+                + ", isCounted=" + isCounted
+                + "]";
+    }
+
+    /** Builds a {@link PlaceHoldResult}. */
+    @JsonAutoDetect(fieldVisibility = JsonAutoDetect.Visibility.ANY)
+    public static final class Builder {
+        private boolean created;
+        private long position;
+        private long events;
+        private boolean isCounted;
+
+        private Builder() {}
+
+        /**
+         * Sets {@link PlaceHoldResult#created()}.
+         *
+         * @param created the value
+         * @return this builder
+         */
+        public Builder created(boolean created) {
+            this.created = created;
+            return this;
+        }
+
+        /**
+         * Sets {@link PlaceHoldResult#position()}.
+         *
+         * @param position the value
+         * @return this builder
+         */
+        public Builder position(long position) {
+            this.position = position;
+            return this;
+        }
+
+        /**
+         * Sets {@link PlaceHoldResult#events()}.
+         *
+         * @param events the value
+         * @return this builder
+         */
+        public Builder events(long events) {
+            this.events = events;
+            return this;
+        }
+
+        /**
+         * Sets {@link PlaceHoldResult#isCounted()}.
+         *
+         * @param isCounted the value
+         * @return this builder
+         */
+        public Builder isCounted(boolean isCounted) {
+            this.isCounted = isCounted;
+            return this;
+        }
+
+        /**
+         * Creates the value.
+         *
+         * @return a value with this builder's fields
+         */
+        public PlaceHoldResult build() {
+            return new PlaceHoldResult(this);
+        }
     }
 }

@@ -6,25 +6,28 @@ package com.kimberlite;
 public final class ResolveErasureOptions {
     /** Sets no option. */
     public static final ResolveErasureOptions DEFAULT =
-            new ResolveErasureOptions(null, null, null, null, null);
+            new ResolveErasureOptions(null, null, null, null, null, null);
 
     private final Boolean eraseKept;
     private final Boolean eraseNew;
     private final Boolean keepNew;
     private final Boolean acceptUnmatched;
     private final Boolean dryRun;
+    private final Boolean acceptSimilar;
 
     private ResolveErasureOptions(
             Boolean eraseKept,
             Boolean eraseNew,
             Boolean keepNew,
             Boolean acceptUnmatched,
-            Boolean dryRun) {
+            Boolean dryRun,
+            Boolean acceptSimilar) {
         this.eraseKept = eraseKept;
         this.eraseNew = eraseNew;
         this.keepNew = keepNew;
         this.acceptUnmatched = acceptUnmatched;
         this.dryRun = dryRun;
+        this.acceptSimilar = acceptSimilar;
     }
 
     /**
@@ -34,7 +37,7 @@ public final class ResolveErasureOptions {
      * @return a copy with this option
      */
     public ResolveErasureOptions withEraseKept(boolean eraseKept) {
-        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun);
+        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun, acceptSimilar);
     }
 
     /**
@@ -44,7 +47,7 @@ public final class ResolveErasureOptions {
      * @return a copy with this option
      */
     public ResolveErasureOptions withEraseNew(boolean eraseNew) {
-        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun);
+        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun, acceptSimilar);
     }
 
     /**
@@ -54,7 +57,7 @@ public final class ResolveErasureOptions {
      * @return a copy with this option
      */
     public ResolveErasureOptions withKeepNew(boolean keepNew) {
-        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun);
+        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun, acceptSimilar);
     }
 
     /**
@@ -64,7 +67,7 @@ public final class ResolveErasureOptions {
      * @return a copy with this option
      */
     public ResolveErasureOptions withAcceptUnmatched(boolean acceptUnmatched) {
-        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun);
+        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun, acceptSimilar);
     }
 
     /**
@@ -74,7 +77,18 @@ public final class ResolveErasureOptions {
      * @return a copy with this option
      */
     public ResolveErasureOptions withDryRun(boolean dryRun) {
-        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun);
+        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun, acceptSimilar);
+    }
+
+    /**
+     * States that the events with a similar spelling of a subject are another person's, and keeps
+     * them.
+     *
+     * @param acceptSimilar the option's value
+     * @return a copy with this option
+     */
+    public ResolveErasureOptions withAcceptSimilar(boolean acceptSimilar) {
+        return new ResolveErasureOptions(eraseKept, eraseNew, keepNew, acceptUnmatched, dryRun, acceptSimilar);
     }
 
     void addTo(Invocation call) {
@@ -92,6 +106,9 @@ public final class ResolveErasureOptions {
         }
         if (dryRun != null) {
             call.add("dry_run", dryRun);
+        }
+        if (acceptSimilar != null) {
+            call.add("accept_similar", acceptSimilar);
         }
     }
 }

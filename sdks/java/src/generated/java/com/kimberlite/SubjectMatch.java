@@ -73,7 +73,8 @@ public final class SubjectMatch {
     }
 
     /**
-     * If it is unmatched, existing subjects that differ only in case or spaces.
+     * The subjects that differ from it only in case or spaces, and have events. The call does not
+     * erase those.
      *
      * @return the value
      */

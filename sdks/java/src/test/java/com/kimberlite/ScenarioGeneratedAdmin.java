@@ -61,24 +61,11 @@ final class ScenarioGeneratedAdmin {
                 if (a.has("stream_name")) {
                     chosen = chosen.withStreamName(a.text("stream_name"));
                 }
+                if (a.has("in_advance")) {
+                    chosen = chosen.withInAdvance(a.flag("in_advance"));
+                }
                 var options = chosen;
                 var result = scenario.of(c -> c.placeHold(name, options), c -> c.placeHold(name, options));
-                return result;
-            }
-            case "hold_events" -> {
-                var name = a.text("name");
-                var chosen = HoldEventsOptions.DEFAULT;
-                if (a.has("stream")) {
-                    chosen = chosen.withStream(a.stream("stream"));
-                }
-                if (a.has("subject")) {
-                    chosen = chosen.withSubject(a.text("subject"));
-                }
-                if (a.has("stream_name")) {
-                    chosen = chosen.withStreamName(a.text("stream_name"));
-                }
-                var options = chosen;
-                var result = scenario.of(c -> c.holdEvents(name, options), c -> c.holdEvents(name, options));
                 return result;
             }
             case "release_hold" -> {
@@ -141,31 +128,6 @@ final class ScenarioGeneratedAdmin {
                 var result = a.has("stream_name")
                         ? scenario.of(c -> c.verifyCluster(a.text("stream_name")), c -> c.verifyCluster(a.text("stream_name")))
                         : scenario.of(c -> c.verifyCluster(stream), c -> c.verifyCluster(stream));
-                return result;
-            }
-            case "erase" -> {
-                var reference = a.text("reference");
-                var chosen = EraseOptions.DEFAULT;
-                if (a.has("subject")) {
-                    chosen = chosen.withSubject(a.text("subject"));
-                }
-                if (a.has("stream")) {
-                    chosen = chosen.withStream(a.stream("stream"));
-                }
-                if (a.has("prefix")) {
-                    chosen = chosen.withPrefix(a.text("prefix"));
-                }
-                if (a.has("offsets")) {
-                    chosen = chosen.withOffsets(a.numbers("offsets"));
-                }
-                if (a.has("dry_run")) {
-                    chosen = chosen.withDryRun(a.flag("dry_run"));
-                }
-                if (a.has("stream_name")) {
-                    chosen = chosen.withStreamName(a.text("stream_name"));
-                }
-                var options = chosen;
-                var result = scenario.of(c -> c.erase(reference, options), c -> c.erase(reference, options));
                 return result;
             }
             case "erase_subject" -> {
@@ -285,6 +247,9 @@ final class ScenarioGeneratedAdmin {
                 }
                 if (a.has("dry_run")) {
                     chosen = chosen.withDryRun(a.flag("dry_run"));
+                }
+                if (a.has("accept_similar")) {
+                    chosen = chosen.withAcceptSimilar(a.flag("accept_similar"));
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.resolveErasure(reference, options), c -> c.resolveErasure(reference, options));
@@ -507,9 +472,6 @@ final class ScenarioGeneratedAdmin {
             return List.<Object>of(r.streams(), r.position(), r.expiring(), r.shortensRetention());
         }
         if (value instanceof PlaceHoldResult r) {
-            return List.<Object>of(r.created(), r.position());
-        }
-        if (value instanceof HoldEventsResult r) {
             return List.<Object>of(r.created(), r.position(), r.events(), r.isCounted());
         }
         if (value instanceof ReleaseHoldResult r) {
