@@ -37,6 +37,9 @@ use crate::wait::block_on;
 /// The bounds of a segment's size: a block's position in it is stored in 32 bits.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 16..=2 << 30;
 
+/// How many tasks of the database's own may run at a time, and how many slow ones in addition.
+const OWN_WORK_THREADS: usize = 4;
+
 /// An open database. Clones are the same engine; dropping the last one closes it. The payload of a
 /// response does not keep it open.
 #[derive(Clone, Debug)]
@@ -79,6 +82,7 @@ impl EngineInner {
         self.removals.close();
         self.writes.queue.close();
         self.reads.applied.close();
+        self.reads.statements.close();
         self.reads.pool.close();
         self.lookups.close();
         self.queries.statements.clear();
@@ -134,7 +138,8 @@ impl Engine {
         let has_disk = !matches!(options.storage, Storage::Memory);
         let encrypted_disk = options.encrypted_disk().cloned();
         let writes = Arc::new(WritePath::new(decider, has_disk));
-        let pool = QueryPool::new(options.query_threads, options.query_slow_threads);
+        let statements = QueryPool::new(options.query_threads, options.query_slow_threads);
+        let pool = QueryPool::new(OWN_WORK_THREADS, OWN_WORK_THREADS);
         let scrubber = Arc::new(Scrubber::from(&log));
         let log_reads = Arc::new(LogReads::new(log_id, log.clone(), options.clock.clone()));
         let role = match (options.read_only, applied.may_lag) {
@@ -151,7 +156,15 @@ impl Engine {
         }
         index.set_field_source(Arc::new(DeclaredIndexes(Arc::downgrade(&applied))));
         let cached_loader = loader.with_cache(&applied);
-        let reads = Arc::new(ReadPath { applied, audit, loader, cached_loader, pool, log_reads });
+        let reads = Arc::new(ReadPath {
+            applied,
+            audit,
+            loader,
+            cached_loader,
+            statements,
+            pool,
+            log_reads,
+        });
         let lookups = Arc::new(LookupQueue::new(&reads, &writes));
         let ledgers = Arc::new(LedgerPath {
             successors: Mutex::new(Some(Arc::default())),
@@ -268,11 +281,12 @@ impl Engine {
 
     /// What runs and waits at the moment.
     pub fn load(&self) -> Load {
-        let (queries_running, queries_waiting, queries_aside) = self.inner.reads.pool.load();
+        let statements = self.inner.reads.statements.load();
+        let own_work = self.inner.reads.pool.load();
         Load {
-            queries_running,
-            queries_waiting,
-            queries_aside,
+            queries_running: statements.running + own_work.running,
+            queries_waiting: statements.waiting + own_work.waiting,
+            queries_aside: statements.parked + own_work.parked,
             query_bytes: self.inner.queries.memory.total.used(),
             queued_bytes: self.inner.writes.queue.bytes(),
         }

@@ -142,9 +142,9 @@ impl CommitStats {
 /// What runs and waits in an open database at the moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Load {
-    /// Queries and verifications that run.
+    /// Queries, verifications and the database's own searches that run.
     pub queries_running: usize,
-    /// Queries and verifications that wait for a thread.
+    /// The same kinds of work that wait for a thread.
     pub queries_waiting: usize,
     /// Queries that are parked: nobody reads their rows, or they run past their time.
     pub queries_aside: usize,

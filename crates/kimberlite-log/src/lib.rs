@@ -135,6 +135,8 @@ pub use format::entry::{
 };
 pub use format::log_entry::LogEntry;
 pub use format::sequencer::SequencerPosition;
+#[doc(hidden)]
+pub use format::spelling_key::fold_subject;
 pub use format::vote::Vote;
 pub use format::word_key::unquoted_layers;
 pub use index::attribute_filter::{AttributeFilter, Candidates};

@@ -30,6 +30,7 @@ mod partitions;
 mod quotas;
 mod removal;
 mod retention;
+mod rule_changes;
 mod salts;
 mod scope_gaps;
 mod sequencer;

@@ -1,8 +1,11 @@
 //! Sequences erasures and expiries, whose events were selected outside the committer.
 
+use std::sync::Arc;
+
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{AppendResponse, Response};
 
+use super::rule_changes::RuleChanges;
 use super::sequencer::CommitGroup;
 use crate::queue::{CommitResult, RemovalBatch, RemovalChange};
 use crate::state::{Command, GapMarks, QuotaChange};
@@ -117,11 +120,16 @@ impl CommitGroup<'_> {
 
     fn is_outdated(&mut self, tenant_id: u64, batch: &RemovalBatch) -> bool {
         let retention = self.retention(tenant_id);
+        let time = self.retention_time(tenant_id, &retention);
+        // The batch shares the rules that it has followed, so any change has copied them.
+        let has_same_rules = Arc::ptr_eq(&retention, &batch.rules);
         self.staged.removing.contains(&tenant_id)
             || self.catalogue.removals.last_of(tenant_id).any > batch.valid_at
             || (batch.released_bytes.is_none() && self.catalogue.quota(tenant_id).is_some())
-            || retention.changed_at > batch.valid_at
-            || self.retention_time(tenant_id, &retention).now_ns < batch.time_ns
+            || time.now_ns < batch.time_ns
+            || (!has_same_rules
+                && RuleChanges::new(batch, &retention, &time)
+                    .cover_batch(&self.catalogue, tenant_id))
             || batch.unchanged.iter().any(|end| {
                 self.stream(end.stream_id).is_none_or(|stream| stream.next_offset != end.offset)
             })

@@ -127,7 +127,7 @@ impl CommitGroup<'_> {
         self.staged.retention.entry(tenant_id).or_insert_with(new)
     }
 
-    /// A tenant's rules, including this group's changes, which also advance `changed_at`.
+    /// A tenant's rules, including this group's changes.
     pub(super) fn retention(&mut self, tenant_id: u64) -> Arc<Retention> {
         let position = self.decided_position();
         let staged = self.staged_retention(tenant_id);

@@ -314,6 +314,8 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
     let deletion = log.machine.applied.catalogue().stream(2).unwrap().deletion();
     let batch = crate::queue::RemovalBatch {
         valid_at: log.next_entry.index - 1,
+        rules: log.machine.applied.catalogue().live(1).unwrap().retention.clone(),
+        contents: None,
         time_ns: 0,
         is_automatic: false,
         unchanged: vec![kimberlite_wire::StreamOffset { stream_id: 2, offset: 0 }],
@@ -325,7 +327,10 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
         audit_tenant_id: 1,
         audit: EventBatch::from_events(["{}"]).unwrap(),
     };
-    WriteOperation::Removal { tenant_id: 1, change: crate::queue::RemovalChange::Record(batch) }
+    WriteOperation::Removal {
+        tenant_id: 1,
+        change: crate::queue::RemovalChange::Record(Box::new(batch)),
+    }
 }
 
 /// Within a group, an earlier append or hold prevents a deletion, and a later one fails.

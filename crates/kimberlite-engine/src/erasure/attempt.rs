@@ -183,8 +183,7 @@ impl Attempt<'_> {
             search.held = held;
             Ok((search, continued_calls(reads, &unfinished, &part)?))
         });
-        let (search, continued) = prepared.await?;
-        let mut search = self.task.run(move |reads| Ok(search.narrow(&reads.loader))).await?;
+        let (mut search, continued) = prepared.await?;
         search.id_key = Some(self.note.id_key);
         search.survivors = (!self.erasure.is_dry_run).then(Default::default);
         let mut continued = Some(continued);

@@ -94,6 +94,12 @@ fn erasure_record(
         let detail = format!("the erasure {reference:?} was settled without a repeat; repeat it");
         return Err(Error::new(ErrorCode::Retained, detail));
     }
+    let scopes = Vec::from_iter(request.filings.iter().map(|filing| {
+        let selection = &filing.selection;
+        (selection.stream_id, selection.prefix.clone(), filing.position.max(filing.searched))
+    }));
+    let without_subject =
+        crate::removal::count_without_subject(&path.reads, tenant_id, &scopes, check)?;
     let mut record = json!({
         "event": "erasure_attested",
         "reference": reference,
@@ -103,6 +109,7 @@ fn erasure_record(
         "erased": request.erased.events,
         "kept": request.filings.iter().map(|filing| filing.new_events).sum::<u64>(),
         "unmatched": request.filings.iter().map(Filing::unmatched).sum::<u64>(),
+        "without_subject": without_subject,
         UNNOTIFIED: unnotified_readers(&path.reads, tenant_id, &request)?,
     });
     if is_truncated {

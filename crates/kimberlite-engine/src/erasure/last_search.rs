@@ -120,7 +120,7 @@ impl NewEvents<'_> {
         let (request, rules) =
             ((self.tenant_id, self.reference), Rules::none(part.filing.searched));
         let search = EraseSearch::of_filing(self.reads, request, &part, BTreeMap::new(), rules)?;
-        let mut search = search.changed_after(part.filing.position).narrow(&self.reads.loader);
+        let mut search = search.changed_after(part.filing.position);
         let mut count = 0;
         while !search.is_done() {
             for record in search.step(&self.reads.loader)? {

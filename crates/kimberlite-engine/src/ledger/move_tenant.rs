@@ -178,7 +178,7 @@ async fn respond(
     };
     let ledger = path.ledger(tenant_id).ok_or_else(other)?;
     let (size, loader) = (path.tree_size(&ledger, 0)?, reads.loader.clone());
-    let signed = reads.on(&reads.pool, caller, move |_| {
+    let signed = reads.on_pool(caller, move |_| {
         let mut hashes = TreeReader::new(&loader, &ledger);
         let mut root = |size| tree::root(size, |level, index| hashes.subtree(level, index));
         if has_streams || ((1..=size).contains(&frozen.size) && root(frozen.size)? == frozen.root) {

@@ -51,7 +51,7 @@ pub(crate) async fn prove(
     let ledger = path.ledger(caller.tenant_id()).ok_or_else(|| not_covered(&stream, offset))?;
     let (size, loader) = (path.tree_size(&ledger, tree_size)?, reads.loader.clone());
     let prover = Prover { loader, ledger, stream: stream.clone(), offset, size, position };
-    let built = reads.on(&reads.pool, &caller, move |_| prover.build(signer));
+    let built = reads.on_pool(&caller, move |_| prover.build(signer));
     let (offsets, body) = deadline.bound("the proof", built).await?;
     if stream.identity.data_class == DataClass::Phi {
         // Unlike a read, a proof passes its whole block to the application.

@@ -38,7 +38,7 @@ pub(crate) async fn sign(
         ledger.covered_position.fetch_max(position, Ordering::SeqCst);
     }
     let (size, loader) = (path.tree_size(&ledger, request.tree_size)?, reads.loader.clone());
-    let signed = reads.on(&reads.pool, &caller, move |_| {
+    let signed = reads.on_pool(&caller, move |_| {
         let mut hashes = TreeReader::new(&loader, &ledger);
         let mut subtree = |level, index| hashes.subtree(level, index);
         // A ledger that is too short is signed anyway: the checkpoint is evidence of the rollback.
@@ -76,7 +76,7 @@ async fn cover(
 
     while !search.is_done() {
         let loader = reads.loader.clone();
-        let step = reads.on(&reads.pool, caller, move |_| Ok((search.step(&loader)?, search)));
+        let step = reads.on_pool(caller, move |_| Ok((search.step(&loader)?, search)));
         let (heads, rest) = deadline.bound(ACTIVITY, step).await?;
         if !heads.is_empty() {
             commit_heads(path, caller.tenant_id(), heads, rest.is_for_receipt, deadline).await?;

@@ -1,4 +1,4 @@
-//! The threads that run queries and verifications: a few, started on demand.
+//! A pool of a few threads, which are started on demand.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -50,6 +50,14 @@ struct WaitingTask {
 #[derive(Debug)]
 pub(crate) struct QueryPool {
     shared: Arc<PoolShared>,
+}
+
+/// The numbers of a pool's tasks. Slow ones are not counted.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct PoolLoad {
+    pub(crate) running: usize,
+    pub(crate) waiting: usize,
+    pub(crate) parked: usize,
 }
 
 #[derive(Debug)]
@@ -229,10 +237,9 @@ impl QueryPool {
         self.shared.add_thread()
     }
 
-    /// How many tasks are active, wait, and are parked.
-    pub(crate) fn load(&self) -> (usize, usize, usize) {
+    pub(crate) fn load(&self) -> PoolLoad {
         let state = lock(&self.shared.state);
-        (state.active(), state.waiting.len(), state.parked())
+        PoolLoad { running: state.active(), waiting: state.waiting.len(), parked: state.parked() }
     }
 
     /// Parks the pipe's running task while it waits for its reader, so that another one may run.
@@ -472,7 +479,7 @@ mod tests {
         assert!(error.retry_after_ms > 0 && error.detail.contains("drop"), "{error}");
         pool.unpark(&parked[0].0);
         drop(parked);
-        wait_until("the parked tasks finish", || pool.load() == (0, 0, 0));
+        wait_until("the parked tasks finish", || pool.load() == PoolLoad::default());
         let (started, _release) = submit_endless(&pool, &Arc::default());
         started.recv_timeout(TIMEOUT).unwrap();
         wait_until("spare threads exit", || lock(&pool.shared.state).threads <= 2);
@@ -515,7 +522,7 @@ mod tests {
         for _ in 0..2 {
             begin(2).recv_timeout(TIMEOUT).unwrap();
         }
-        assert_eq!(pool.load().0, 3);
+        assert_eq!(pool.load().running, 3);
         drop(endless);
         waiting.recv_timeout(TIMEOUT).unwrap();
         pool.close();

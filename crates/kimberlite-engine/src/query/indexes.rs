@@ -28,7 +28,7 @@ pub(crate) async fn set_index(
         }
     };
     let log_index = reads.loader.index().clone();
-    let updated = reads.on(&reads.pool, &caller, move |_| log_index.update_fields());
+    let updated = reads.on_pool(&caller, move |_| log_index.update_fields());
     // The declaration is durable, and the next segment or query starts the work again.
     if let Err(error) = deadline.bound("updating the index", updated).await {
         tracing::warn!(%error, "the index of a field is built later");

@@ -131,7 +131,7 @@ impl Query {
         let reads = self.queries.reads.clone();
         let position = self.snapshot.position;
         let running = RunningQuery { query: self, started, timeout, pipe: pipe.clone() };
-        reads.pool.submit(&pipe, Box::new(move || running.run(sender)))?;
+        reads.statements.submit(&pipe, Box::new(move || running.run(sender)))?;
         let columns = async { columns.await.unwrap_or_else(|_| Err(reads.applied.end_error())) };
         let columns = deadline.bound("the query", columns).await?;
         let body = Response::Query(QueryResponse { columns, position });
@@ -273,7 +273,7 @@ impl RunningQuery {
             SendOutcome::TimedOut if soon < deadline => {}
             sent => return Ok(sent),
         }
-        let pool = &self.query.queries.reads.pool;
+        let pool = &self.query.queries.reads.statements;
         pool.park(&self.pipe)?;
         let sent = self.pipe.send(batch, deadline);
         pool.unpark(&self.pipe);

@@ -14,11 +14,14 @@ use kimberlite_wire::{
 };
 use tokio::sync::watch;
 
+use super::batch_contents::BatchContents;
 use super::guards::WriteGuards;
 use super::reply::ReplySender;
 use crate::caller::Caller;
 use crate::clock::TimeDemand;
-use crate::state::{AppendRule, Command, FieldIndex, Filing, Requirements, Successor, View};
+use crate::state::{
+    AppendRule, Command, FieldIndex, Filing, Requirements, Retention, Successor, View,
+};
 
 /// The largest append, in bytes, that is copied about as quickly as one thread wakes another.
 const MAX_INLINE_APPEND_BYTES: usize = 256 << 10;
@@ -185,7 +188,7 @@ pub(crate) enum RemovalChange {
         confirmed_ns: Option<u64>,
     },
     File(Box<FilingBatch>),
-    Record(RemovalBatch),
+    Record(Box<RemovalBatch>),
     /// Commands of format 3, which are dropped while a member does not support it.
     Notes(Vec<Command>),
 }
@@ -205,10 +208,14 @@ pub(crate) struct FilingBatch {
 }
 
 /// Ledger records and their audit record, which get an entry of their own.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct RemovalBatch {
-    /// The records are rejected if the tenant's rules or removals changed after this position.
+    /// The records are rejected if the tenant has a removal after this position.
     pub(crate) valid_at: u64,
+    /// The rules that the search followed. A later rule rejects the records that it covers.
+    pub(crate) rules: Arc<Retention>,
+    /// Without them, a later rule rejects the records that it may cover.
+    pub(crate) contents: Option<BatchContents>,
     /// The time by which they were selected, which the log and the clock must both have reached.
     pub(crate) time_ns: u64,
     pub(crate) is_automatic: bool,

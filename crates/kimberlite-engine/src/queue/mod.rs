@@ -3,12 +3,14 @@
 //! Writes and the audit push jobs into [`CommitQueue`]; only `commit` takes them out. Invariant:
 //! jobs leave in the order in which they came, and the bytes that wait are bounded.
 
+mod batch_contents;
 mod commit_queue;
 mod deadline;
 mod guards;
 mod job;
 pub(crate) mod reply;
 
+pub(crate) use self::batch_contents::BatchContents;
 pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
 pub(crate) use self::deadline::Deadline;
 pub(crate) use self::guards::{IdGuard, MatchedEvent, Matches, SubjectGuard, UsedIds, WriteGuards};

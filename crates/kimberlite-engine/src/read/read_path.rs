@@ -24,6 +24,9 @@ pub(crate) struct ReadPath {
     pub(crate) loader: BlockLoader,
     /// Only for returning events. Anything that verifies or proves them must read the files.
     pub(crate) cached_loader: BlockLoader,
+    /// Runs the scans whose length a caller chooses: SQL statements and verifications.
+    pub(crate) statements: QueryPool,
+    /// Runs the database's own work, which must not wait for those.
     pub(crate) pool: QueryPool,
     pub(crate) log_reads: Arc<super::log_reads::LogReads>,
 }
@@ -53,9 +56,9 @@ impl ReadPath {
         permissions::stream(&self.applied.catalogue(), caller, Action::Any, id).cloned()
     }
 
-    /// Does work on a thread of the pool that would hold up the other connections of the caller's.
+    /// Does the database's own work on another thread, so that it delays no other connection.
     /// Dropping the future cancels it, which the work can see in the pipe.
-    pub(super) async fn on_pool<T: Send + 'static>(
+    pub(crate) async fn on_pool<T: Send + 'static>(
         &self,
         caller: &Caller,
         work: impl FnOnce(&Pipe) -> Result<T, Error> + Send + 'static,

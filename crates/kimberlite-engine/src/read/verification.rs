@@ -51,8 +51,9 @@ pub(crate) async fn verify(
         ticket.add(0, end_offset);
     }
     let loader = reads.loader.clone();
-    let checked = reads
-        .on_pool(&caller, move |work| check_chain(&stream, &loader, (end_offset, position), work));
+    let checked = reads.on(&reads.statements, &caller, move |work| {
+        check_chain(&stream, &loader, (end_offset, position), work)
+    });
     let checked = deadline.bound("the verification", checked).await?;
     let found = checked.response(position);
     // Any stream may have had more events behind the damage.

@@ -13,6 +13,7 @@ use kimberlite_wire::{Attribute, Error, limit};
 use super::mentions::HeldMentions;
 use super::part::Part;
 use super::rules::Rules;
+use super::scope_streams::candidate_streams;
 use super::subject_matches::SubjectMatches;
 use super::survivors::SurvivorSearch;
 use crate::blocks::{BlockBatch, BlockLoader, BlockSearch, is_authentic, tombstone_hash};
@@ -26,12 +27,6 @@ const STEP_COST: usize = 16 << 20;
 
 /// What a lookup, a block and an erased range each count for. This also bounds a step's records.
 const ITEM_COST: usize = 4 << 10;
-
-/// Up to this many streams are searched one by one.
-const FEW_STREAMS: usize = 64;
-
-/// How many streams the index is asked about at once.
-const STREAMS_PER_LOOKUP: usize = 1 << 20;
 
 /// Without subjects, a larger selection marks no survivors, because each step would search the
 /// whole stream for them. Only the erasure of a whole stream is that large.
@@ -77,7 +72,7 @@ impl EraseSearch {
         EraseSearch {
             reference,
             subjects: SubjectMatches::new(subjects),
-            filter: AttributeFilter::new(&[""; 0], subjects),
+            filter: AttributeFilter::for_similar_subjects(subjects),
             offsets,
             offsets_by_stream: BTreeMap::new(),
             rules,
@@ -105,26 +100,20 @@ impl EraseSearch {
         kept: BTreeMap<u64, OffsetSet>,
         rules: Rules,
     ) -> Result<EraseSearch, Error> {
-        let (selection, catalogue) = (&filing.selection, reads.applied.catalogue());
-        let by_id = |id: &u64| catalogue.client_stream(tenant_id, *id).ok().cloned();
-        let mut streams = Vec::new();
-        if filing.is_of_kept {
-            streams.extend(kept.keys().filter_map(by_id));
-        } else if selection.stream_id != 0 {
-            streams.extend(by_id(&selection.stream_id));
-        } else {
-            let names = catalogue.live(tenant_id)?.names_from(&selection.prefix);
-            let named = names.take_while(|(name, _)| name.starts_with(&selection.prefix));
-            streams.extend(named.map(|(_, stream)| stream.clone()));
-        }
-        drop(catalogue);
-        streams.sort_by_key(|stream| stream.identity.stream_id);
-        let selected = (streams, &subjects[..], selection.offsets.clone());
+        let selection = &filing.selection;
+        let selected = (Vec::new(), &subjects[..], selection.offsets.clone());
         let mut search = EraseSearch::new(reference, selected, rules);
+        let by_id =
+            |id: &u64| reads.applied.catalogue().client_stream(tenant_id, *id).ok().cloned();
         if filing.is_of_kept {
+            search.streams.extend(kept.keys().filter_map(by_id));
             search.offsets_by_stream = kept;
-        } else if filing.must_match {
-            search.filter = search.subjects.suggest(subjects);
+        } else if selection.stream_id != 0 {
+            search.streams.extend(by_id(&selection.stream_id));
+        } else {
+            let scope = (tenant_id, selection.prefix.as_str());
+            let streams = candidate_streams(reads, scope, &search.filter, search.rules.position)?;
+            search.streams = streams.into();
         }
         Ok(search)
     }
@@ -132,28 +121,6 @@ impl EraseSearch {
     /// Drops the streams that have no events after a position.
     pub(crate) fn changed_after(mut self, position: u64) -> EraseSearch {
         self.streams.retain(|stream| stream.last_index() > position);
-        self
-    }
-
-    /// Drops the streams in which the index rules out the subject.
-    pub(crate) fn narrow(mut self, loader: &BlockLoader) -> EraseSearch {
-        if self.streams.len() > FEW_STREAMS {
-            let (index, position) = (loader.index(), self.rules.position);
-            let created = self.streams.iter().map(|stream| stream.identity.created_at);
-            let since = lookup_start(created.collect(), position);
-            let identities = self.streams.iter().map(|stream| &stream.identity);
-            let young = identities.filter(|identity| identity.created_at >= since);
-            let young: Vec<u64> = young.map(|identity| identity.stream_id).collect();
-            let search = |ids: &[u64]| {
-                index
-                    .candidate_streams_in(ids, &self.filter, since..=position, &|| true)
-                    .unwrap_or_else(|| ids.to_vec())
-            };
-            let found: HashSet<u64> = young.chunks(STREAMS_PER_LOOKUP).flat_map(search).collect();
-            self.streams.retain(|stream| {
-                stream.identity.created_at < since || found.contains(&stream.identity.stream_id)
-            });
-        }
         self
     }
 
@@ -303,14 +270,4 @@ impl EraseSearch {
         };
         is_authentic(stream, block) || self.restored_hashes.as_ref().is_some_and(is_restored)
     }
-}
-
-/// The position from which the index is asked about all streams at once, given where each was
-/// created. That reads the index of deleted streams too, so a few much older streams are left to be
-/// searched one by one if that halves the history to read.
-fn lookup_start(mut created: Vec<u64>, position: u64) -> u64 {
-    created.sort_unstable();
-    let mut pairs = created.windows(2).take(FEW_STREAMS);
-    let gap = pairs.rfind(|pair| pair[1] - pair[0] > position.saturating_sub(pair[1]));
-    gap.map_or(created[0], |pair| pair[1])
 }

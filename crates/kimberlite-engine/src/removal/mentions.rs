@@ -1,7 +1,7 @@
 //! Finds subjects in text: in the places that an erasure cannot change, and in the events that it
 //! would erase although they concern a held subject.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use kimberlite_log::unquoted_layers;
@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use super::task::Task;
 use crate::blocks::WordSearch;
 use crate::read::ReadPath;
-use crate::state::{Retention, parse_block};
+use crate::state::{NameWords, Retention, Stream, parse_block};
+use crate::sync::lock;
 
 /// A block of audit records rarely exceeds 64 KiB, so this bounds a read to about 4 MiB.
 const BLOCKS_PER_READ: usize = 64;
@@ -117,9 +118,9 @@ impl Mentions {
         let catalogue = reads.applied.catalogue();
         let tenant = catalogue.live(tenant_id)?;
         let readers = Vec::from_iter(tenant.readers.keys().cloned());
-        let streams = Vec::from_iter(tenant.streams_after(0).cloned());
         let retention = tenant.retention.clone();
         drop(catalogue);
+        let streams = self.candidate_names(reads, tenant_id)?;
         let all = MentionIndex::new(self.0.iter().cloned());
         let is_in = |text: &str| all.is_in(text, "");
         let holds = retention.holds.iter().map(|(name, h)| [name, &h.subject, &h.placed_by]);
@@ -129,6 +130,40 @@ impl Mentions {
             "streams": streams.iter().filter(|stream| is_in(&stream.identity.name)).count(),
             "readers": readers.iter().filter(|name| is_in(name)).count(),
         }))
+    }
+
+    /// Returns the streams whose names may mention a subject.
+    fn candidate_names(&self, reads: &ReadPath, tenant_id: u64) -> Result<Vec<Arc<Stream>>, Error> {
+        if self.0.is_empty() {
+            return Ok(Vec::new());
+        }
+        let streams_after = |stream_id| -> Result<Vec<Arc<Stream>>, Error> {
+            Ok(reads
+                .applied
+                .catalogue()
+                .live(tenant_id)?
+                .streams_after(stream_id)
+                .cloned()
+                .collect())
+        };
+        let names = reads.applied.catalogue().live(tenant_id)?.name_words.clone();
+        let mut names = lock(&names);
+        // Starting over drops the deleted streams.
+        if names.streams > 2 * reads.applied.catalogue().streams().len() {
+            *names = NameWords::default();
+        }
+        for stream in streams_after(names.last_stream_id)? {
+            names.add(stream.identity.stream_id, &stream.identity.name);
+        }
+        let mut stream_ids = BTreeSet::new();
+        for mention in self.0.iter() {
+            match names.candidates(&mention.text) {
+                Some(found) => stream_ids.extend(found),
+                None => return streams_after(0),
+            }
+        }
+        let catalogue = reads.applied.catalogue();
+        Ok(stream_ids.into_iter().filter_map(|id| catalogue.stream(id).cloned()).collect())
     }
 }
 

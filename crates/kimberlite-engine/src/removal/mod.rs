@@ -1,9 +1,10 @@
 //! Erasure and expiry. Searches run outside the committer, which receives their records in bounded
 //! batches. Compaction later removes the bytes.
 //!
-//! Invariant: a batch commits only if the tenant's holds, policies and removals are unchanged since
-//! its search began.
+//! Invariant: a batch commits only if no other removal of the tenant has committed since its search
+//! began, and no hold or policy that was set since then covers its events.
 
+mod batch_contents;
 mod delete_stream;
 mod deleted_tenant;
 pub(crate) mod erase_search;
@@ -16,11 +17,13 @@ pub(crate) mod random;
 pub(crate) mod removal_path;
 pub(crate) mod resent;
 pub(crate) mod rules;
+mod scope_streams;
 mod set_policy;
 pub(crate) mod stalled;
 pub(crate) mod subject_matches;
 pub(crate) mod survivors;
 pub(crate) mod task;
+mod without_subject;
 
 pub(crate) use self::delete_stream::delete_stream;
 pub(crate) use self::expire::{expire, expire_automatically};
@@ -28,3 +31,4 @@ pub use self::members::{MemberProgress, MemberReports, MemberSurvey};
 pub(crate) use self::removal_path::RemovalPath;
 pub use self::removal_path::{RemovalSettings, RemovalStats};
 pub(crate) use self::set_policy::finish_policy;
+pub(crate) use self::without_subject::count_without_subject;

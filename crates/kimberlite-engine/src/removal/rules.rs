@@ -8,7 +8,7 @@ use kimberlite_log::AttributeFilter;
 
 use super::removal_path::RemovalPath;
 use crate::clock::ClockReading;
-use crate::state::{DAY_NS, PolicyScope, Retention, RetentionTime, Stream, Suspension, Views};
+use crate::state::{DAY_NS, Retention, RetentionTime, Stream, Suspension, Views};
 
 /// The subjects that holds on one stream, or on all streams, name.
 #[derive(Clone, Default)]
@@ -81,7 +81,7 @@ impl Rules {
         if self.holds.contains_key(&stream_id) || self.is_held(stream, b"") {
             return Some("a legal hold covers it; see _holds");
         }
-        let own = self.retention.policies.get(&PolicyScope::new(stream_id, ""));
+        let own = self.retention.own_policy(stream_id);
         own.is_some_and(|policy| policy.locked).then_some("it has its own locked policy")
     }
 
@@ -95,7 +95,7 @@ impl Rules {
     /// Whether `delete_empty` may delete a stream. A broader policy does not override the stream's
     /// own `keep_for`.
     pub(crate) fn allows_deletion_by_policy(&self, stream: &Stream) -> bool {
-        let own = self.retention.policies.get(&PolicyScope::new(stream.identity.stream_id, ""));
+        let own = self.retention.own_policy(stream.identity.stream_id);
         own.is_none_or(|policy| policy.delete_empty || policy.keep_for_ms == 0)
             && self.deletion_obstacle(stream).is_none()
             && self.dependent_view(stream).is_none()
@@ -114,8 +114,7 @@ impl Rules {
 
     /// The commit time from which `keep_for` protects a stream's events, if it has such a period.
     pub(crate) fn kept_from_ns(&self, stream: &Stream) -> Option<u64> {
-        let period_ns = self.time.with_gaps_ns(self.keep_for_ns(stream)?);
-        Some(if self.time.suspension.is_some() { 0 } else { self.younger_from_ns(period_ns) })
+        self.keep_for_ns(stream).map(|period_ns| self.time.kept_from_ns(period_ns))
     }
 
     /// The same without regard to gaps or a suspension.

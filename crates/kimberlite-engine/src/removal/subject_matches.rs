@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use kimberlite_log::AttributeFilter;
+use kimberlite_log::fold_subject;
 use kimberlite_wire::SubjectFinding;
 
 /// The suggestions for one subject.
@@ -11,68 +11,54 @@ const MAX_SIMILAR: usize = 5;
 #[derive(Default)]
 pub(crate) struct SubjectMatches {
     indexes: HashMap<Box<[u8]>, usize>,
-    /// The same indexes by the subjects' folded forms; empty unless suggestions are wanted.
+    /// The same indexes by the subjects' folded spellings.
     folded: HashMap<String, Vec<usize>>,
     /// In the order of the subjects.
     pub(crate) findings: Vec<SubjectFinding>,
+    /// For each subject, the number of readable events whose subject differs from it only in case or
+    /// spaces, and is none of the other subjects.
+    pub(crate) similar_events: Vec<u64>,
 }
 
 impl SubjectMatches {
     /// The subjects must be distinct. Without any, every event matches.
     pub(crate) fn new(subjects: &[String]) -> SubjectMatches {
+        let mut folded = HashMap::<_, Vec<_>>::new();
+        for (index, subject) in subjects.iter().enumerate() {
+            folded.entry(fold_subject(subject)).or_default().push(index);
+        }
         SubjectMatches {
             indexes: subjects.iter().map(|subject| subject.as_bytes().into()).zip(0..).collect(),
-            folded: HashMap::new(),
+            folded,
             findings: vec![SubjectFinding::default(); subjects.len()],
+            similar_events: vec![0; subjects.len()],
         }
-    }
-
-    /// Also collects similar subjects, and returns the filter that finds them. The index itself
-    /// ignores ASCII case and surrounding spaces.
-    pub(crate) fn suggest(&mut self, subjects: &[String]) -> AttributeFilter {
-        let mut spellings = Vec::new();
-        for (index, subject) in subjects.iter().enumerate() {
-            self.folded.entry(fold(subject)).or_default().push(index);
-            let cases = [subject.to_lowercase(), subject.to_uppercase()];
-            spellings.extend([subject.clone(), subject.replace(is_space, ""), fold(subject)]);
-            spellings.extend(cases);
-        }
-        spellings.retain(|spelling| !spelling.is_empty());
-        spellings.sort_unstable();
-        spellings.dedup();
-        AttributeFilter::new(&[""; 0], &spellings)
     }
 
     /// Whether an event with this subject is selected. Call it once for each event.
     pub(crate) fn add(&mut self, subject: &[u8]) -> bool {
+        if self.indexes.is_empty() {
+            return true;
+        }
         if let Some(&index) = self.indexes.get(subject) {
             self.findings[index].events += 1;
             return true;
         }
-        if !self.folded.is_empty()
-            && let Ok(subject) = str::from_utf8(subject)
+        if let Ok(subject) = str::from_utf8(subject)
             && !subject.is_empty()
         {
-            for &index in self.folded.get(&fold(subject)).into_iter().flatten() {
+            for &index in self.folded.get(&fold_subject(subject)).into_iter().flatten() {
+                self.similar_events[index] += 1;
                 let similar = &mut self.findings[index].similar;
                 if similar.len() < MAX_SIMILAR && !similar.iter().any(|other| other == subject) {
                     similar.push(subject.to_string());
                 }
             }
         }
-        self.indexes.is_empty()
+        false
     }
 
     pub(crate) fn index_of(&self, subject: &str) -> Option<usize> {
         self.indexes.get(subject.as_bytes()).copied()
     }
-}
-
-/// Includes the invisible spaces that come with text copied from documents.
-fn is_space(character: char) -> bool {
-    character.is_whitespace() || matches!(character, '\u{200b}' | '\u{feff}')
-}
-
-fn fold(subject: &str) -> String {
-    subject.replace(is_space, "").to_lowercase()
 }

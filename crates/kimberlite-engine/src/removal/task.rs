@@ -11,6 +11,7 @@ use kimberlite_wire::{
 use serde_json::Value;
 use tokio::sync::OwnedMutexGuard;
 
+use super::batch_contents::{expired_events, read_contents};
 use super::removal_path::RemovalPath;
 use super::rules::Rules;
 use crate::audit::records::encode_record;
@@ -19,7 +20,7 @@ use crate::permissions;
 use crate::queue::{Deadline, FilingBatch, RemovalBatch, RemovalChange, WriteOperation};
 use crate::read::ReadPath;
 use crate::read::usage::released_usage;
-use crate::state::{Command, Filing};
+use crate::state::{Command, Filing, Retention};
 use crate::sync::lock;
 
 const ACTIVITY: &str = "the removal, which continues where it stopped if you repeat the call,";
@@ -27,16 +28,25 @@ const ACTIVITY: &str = "the removal, which continues where it stopped if you rep
 /// The most that a ledger event adds to its record.
 const EVENT_OVERHEAD_BYTES: usize = 48;
 
+/// An expiry selects its events from the index, so repeating its search is cheaper than reading more
+/// events than this. It does so only a few times, because rules may keep changing.
+const MAX_READ_EVENTS: u64 = 1 << 20;
+const MAX_CHEAP_SEARCHES: u32 = 3;
+
 pub(crate) struct Task {
     pub(crate) path: Arc<RemovalPath>,
     pub(crate) caller: Arc<Caller>,
     /// Differs from the caller's only for a deleted tenant.
     pub(crate) tenant_id: u64,
     pub(crate) deadline: Deadline,
-    /// Whether searches run on the thread that polls the task, instead of the query pool.
+    /// Whether searches run on the thread that polls the task, instead of [`ReadPath::pool`].
     is_inline: bool,
     /// See [`RemovalBatch::valid_at`].
     valid_at: u64,
+    /// See [`RemovalBatch::rules`].
+    rules: Arc<Retention>,
+    /// The number of searches that it has begun.
+    searches: u32,
     /// See [`RemovalBatch::time_ns`].
     pub(crate) time_ns: u64,
     /// Whether no client has asked for it, so that it cannot move the log to the clock's time.
@@ -60,6 +70,8 @@ impl Task {
             deadline,
             is_inline,
             valid_at: 0,
+            rules: Arc::default(),
+            searches: 0,
             time_ns: 0,
             is_automatic: false,
             activity: ACTIVITY,
@@ -100,7 +112,7 @@ impl Task {
         if self.is_inline {
             return work(reads);
         }
-        let done = reads.on(&reads.pool, &self.caller, move |_| work(&shared));
+        let done = reads.on_pool(&self.caller, move |_| work(&shared));
         self.deadline.bound(self.activity, done).await
     }
 
@@ -140,6 +152,8 @@ impl Task {
         };
         let mut rules = self.path.rules_at(self.tenant_id, &clock, timestamp_ns);
         (rules.position, self.time_ns) = (begun.position, rules.time.now_ns);
+        self.rules = rules.retention.clone();
+        self.searches += 1;
         Ok(rules)
     }
 
@@ -161,6 +175,8 @@ impl Task {
         let by = Requester::new(self.caller.origin(), source.map(|source| &**source));
         let batch = RemovalBatch {
             valid_at: self.valid_at,
+            rules: self.rules.clone(),
+            contents: None,
             time_ns: self.time_ns,
             is_automatic: self.is_automatic,
             unchanged,
@@ -172,11 +188,42 @@ impl Task {
             audit_tenant_id: self.caller.tenant_id(),
             audit: encode_record(by, audit)?,
         };
-        let Some(done) = self.commit(RemovalChange::Record(batch)).await? else { return Ok(None) };
+        let Some(done) = self.commit_batch(Box::new(batch)).await? else { return Ok(None) };
         if is_validated {
             self.valid_at = done.position;
         }
         Ok(Some(done.first_offset))
+    }
+
+    /// The committer cannot read events, so it rejects a batch that a new rule may cover. The batch
+    /// is then sent again with its contents, and only a rule that covers them rejects it.
+    async fn commit_batch(
+        &mut self,
+        mut batch: Box<RemovalBatch>,
+    ) -> Result<Option<AppendResponse>, Error> {
+        if let Some(done) = self.commit(RemovalChange::Record(batch.clone())).await? {
+            return Ok(Some(done));
+        }
+        let is_large = expired_events(&batch.records) > MAX_READ_EVENTS;
+        if !self.have_rules_changed() || (is_large && self.searches <= MAX_CHEAP_SEARCHES) {
+            return Ok(None);
+        }
+        let read = self.run(move |reads| {
+            batch.contents = Some(read_contents(reads, &batch.records)?);
+            Ok(batch)
+        });
+        match read.await {
+            Ok(batch) => self.commit(RemovalChange::Record(batch)).await,
+            // A new search may not need the damaged block.
+            Err(error) if error.code == ErrorCode::Corruption => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn have_rules_changed(&self) -> bool {
+        let catalogue = self.path.reads.applied.catalogue();
+        let tenant = catalogue.tenant(self.tenant_id);
+        tenant.is_some_and(|tenant| !Arc::ptr_eq(&tenant.retention, &self.rules))
     }
 
     pub(crate) fn filing_note(&self, reference: Hash, filing: Filing) -> Command {

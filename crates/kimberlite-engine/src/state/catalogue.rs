@@ -13,6 +13,7 @@ use super::group_changes::GroupChanges;
 use super::ledger::Ledger;
 use super::moves::Moves;
 use super::name_summary::NameSummary;
+use super::name_words::NameWords;
 use super::named_reader::{NamedReader, ReaderRecord};
 use super::principals::Principals;
 use super::quota::Quota;
@@ -25,7 +26,7 @@ use super::time_gaps::TimeGaps;
 use super::time_stalls::TimeStalls;
 use super::views::Views;
 use super::worker_group::WorkerGroup;
-use crate::sync::{AtomicU64, Ordering};
+use crate::sync::{AtomicU64, Mutex, Ordering};
 
 /// All tenants and streams at the applied position.
 #[derive(Debug, Default)]
@@ -109,6 +110,7 @@ pub(crate) struct Tenant {
     /// By folded name.
     pub(super) former_streams: BTreeMap<String, FormerStream>,
     pub(crate) changes: Arc<StreamChanges>,
+    pub(crate) name_words: Arc<Mutex<NameWords>>,
     pub(crate) readers: BTreeMap<String, NamedReader>,
     /// Shared, so that readers need not hold the catalogue's lock.
     pub(crate) retention: Arc<Retention>,
@@ -284,6 +286,7 @@ impl Catalogue {
             deletions: DeletionSummary::default(),
             former_streams: BTreeMap::new(),
             changes: Arc::default(),
+            name_words: Arc::default(),
             readers: BTreeMap::new(),
             retention: Arc::default(),
             views: Arc::default(),

@@ -107,6 +107,11 @@ impl Retention {
         self.changed_at = position;
     }
 
+    /// The policy that names a stream by its id.
+    pub(crate) fn own_policy(&self, stream_id: u64) -> Option<Policy> {
+        self.policies.get(&PolicyScope::new(stream_id, "")).copied()
+    }
+
     /// The policies that apply to a stream, the most specific first.
     pub(crate) fn policies_of(&self, stream_id: u64, name: &str) -> Vec<Policy> {
         matching(&self.policies, stream_id, name)
@@ -120,9 +125,7 @@ impl Retention {
     pub(crate) fn expiry_of(&self, stream_id: u64, name: &str) -> Option<Policy> {
         let expires = |policy: &Policy| policy.expire_after_ms > 0;
         match name {
-            AUDIT_STREAM => {
-                self.policies.get(&PolicyScope::new(stream_id, "")).copied().filter(expires)
-            }
+            AUDIT_STREAM => self.own_policy(stream_id).filter(expires),
             _ => self.policies_of(stream_id, name).into_iter().find(expires),
         }
     }

@@ -151,6 +151,14 @@ impl RetentionTime {
         self.stalls.round_down(self.now_ns.saturating_add(1).saturating_sub(period_ns))
     }
 
+    /// The commit time from which a `keep_for` period protects events.
+    pub(crate) fn kept_from_ns(&self, period_ns: u64) -> u64 {
+        match self.suspension {
+            Some(_) => 0,
+            None => self.younger_from_ns(self.with_gaps_ns(period_ns)),
+        }
+    }
+
     /// When a period ends for an event with this commit time, at the earliest.
     pub(crate) fn end_ns(&self, commit_ns: u64, period_ns: u64) -> u64 {
         self.stalls.round_up(commit_ns, self.now_ns).saturating_add(period_ns)

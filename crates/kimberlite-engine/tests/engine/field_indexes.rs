@@ -7,7 +7,7 @@ use kimberlite_log::{Disk, DiskFault, FaultyDisk, UnsyncedWrites};
 use kimberlite_testbed::{seeds, test_size, wait_until};
 use kimberlite_wire::*;
 
-use crate::removal::residue::run_keys;
+use crate::removal::residue::{is_field_key, run_keys};
 use crate::removal::site::{Site, at_offsets};
 use crate::sql_index::{Random, append, damage, on, spoil_index};
 use crate::state::names;
@@ -242,7 +242,7 @@ fn a_lookup_reads_only_candidates() {
 
 fn field_key_count(disk: &FaultyDisk) -> usize {
     let runs = names(disk, "index-").into_iter();
-    runs.flat_map(|run| run_keys(disk, &run)).filter(|key| key.0 >> 56 == 8).count()
+    runs.flat_map(|run| run_keys(disk, &run)).filter(is_field_key).count()
 }
 
 /// Erasing an event removes its key, and dropping the index removes all keys.

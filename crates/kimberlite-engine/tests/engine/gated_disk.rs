@@ -1,4 +1,4 @@
-//! A disk on which a test can count its own I/O, and block the reads of query threads.
+//! A disk on which a test can count and follow its own I/O, and block the reads of query threads.
 
 use std::cell::Cell;
 use std::io;
@@ -22,6 +22,18 @@ pub fn work_of(function: impl FnOnce()) -> DiskWork {
     WORK.take();
     function();
     WORK.take()
+}
+
+type ReadHook = Box<dyn FnMut(&[u8])>;
+
+thread_local!(static READ_HOOK: Cell<Option<ReadHook>> = Cell::default());
+
+/// Runs a function, and passes the bytes of each of its reads on the calling thread to `hook`.
+pub fn after_each_read<T>(hook: impl FnMut(&[u8]) + 'static, function: impl FnOnce() -> T) -> T {
+    READ_HOOK.set(Some(Box::new(hook)));
+    let result = function();
+    READ_HOOK.take();
+    result
 }
 
 #[derive(Debug, Default)]
@@ -120,6 +132,10 @@ impl DiskFile for GatedFile {
         let count = self.file.read_at(position, buffer)?;
         let DiskWork { reads, read_bytes, syncs } = WORK.get();
         WORK.set(DiskWork { reads: reads + 1, read_bytes: read_bytes + buffer.len(), syncs });
+        if let Some(mut hook) = READ_HOOK.take() {
+            hook(&buffer[..count]);
+            READ_HOOK.set(Some(hook));
+        }
         Ok(count)
     }
 

@@ -1,12 +1,15 @@
 //! A query holds a thread only while it works.
 
 use std::sync::Arc;
+use std::task::{Context, Waker};
 
-use kimberlite_engine::{Engine, EngineOptions, Storage};
+use bytes::Bytes;
+use kimberlite_engine::{Engine, EngineOptions, RemovalSettings, Storage};
 use kimberlite_testbed::wait_until;
 use kimberlite_wire::*;
 
 use crate::gated_disk::GatedDisk;
+use crate::removal::site::{of_subject, officer};
 use crate::support::*;
 
 fn unfinished(engine: &Engine) -> usize {
@@ -88,4 +91,30 @@ fn a_close_never_truncates_a_result_silently() {
     let unread = writer.call(Request::Query(request)).unwrap().payload.unwrap();
     engine.close();
     assert_eq!(code(drain(unread, 1 << 18)), ErrorCode::Closed);
+}
+
+/// Erasure, expiry, signing, proofs and lags finish while statements have all of their threads.
+#[test]
+fn the_databases_own_work_never_waits_for_statements() {
+    let engine = open(EngineOptions { storage: Storage::Memory, query_threads: 1, ..small() });
+    engine.configure_removal(RemovalSettings { enabled: true, ..Default::default() }).unwrap();
+    let officer = officer(engine.clone());
+    let visits = officer.stream("visits");
+    officer.visit(visits, "a b");
+    let sql =
+        "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n";
+    let endless = Request::Query(QueryRequest { sql: sql.to_string(), ..Default::default() });
+    let running = officer.call(endless.clone()).unwrap();
+    let mut waiting = officer.start(endless, Bytes::new());
+    let mut is_waiting =
+        || waiting.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending();
+    assert!(is_waiting());
+
+    assert_eq!(officer.erase(of_subject("a")).unwrap().erased, 1);
+    assert_eq!(officer.expire().unwrap().expired, 0);
+    officer.sign().unwrap();
+    assert_eq!(officer.proven(visits, 1).unwrap().data, b"<b>");
+    officer.call(Request::ListReaders(Default::default())).unwrap();
+    assert!(is_waiting() && engine.load().queries_waiting > 0);
+    drop(running);
 }

@@ -11,10 +11,14 @@ use kimberlite_wire::stored_block::StoredBlock;
 
 use super::attribute_list::TIME_FLAG;
 use super::key_hash::mix;
+use super::spelling_key::{second_spelling, visit_without_subject};
 use super::word_key::word_hashes;
 
 /// A period has 2^42 ns, which is 73 minutes.
 const PERIOD_BITS: u32 = 42;
+
+/// The hash under which events without a subject are listed.
+pub(crate) const NO_SUBJECT_HASH: u32 = 0x6e6f_6e65;
 
 /// The hash of a value, from which [`key_in`] makes its key.
 pub(crate) fn hash_value(attribute: Attribute, value: &[u8]) -> u32 {
@@ -70,8 +74,17 @@ pub(crate) fn hashes_of_block(
     mut take: impl FnMut(u32, u32),
 ) -> Option<()> {
     with_view(block, |view| {
-        for attribute in [Attribute::Type, Attribute::Subject] {
-            visit_values(view, attribute, |value| take(hash_value(attribute, value), 0))?;
+        visit_values(view, Attribute::Type, |value| take(hash_value(Attribute::Type, value), 0))?;
+        visit_values(view, Attribute::Subject, |subject| {
+            take(hash_value(Attribute::Subject, subject), 0);
+            if let Some(folded) = second_spelling(subject) {
+                take(hash_value(Attribute::Subject, folded.as_bytes()), 0);
+            }
+        })?;
+        let mut lacks_subject = false;
+        visit_without_subject(view, |_| lacks_subject = true);
+        if lacks_subject {
+            take(NO_SUBJECT_HASH, 0);
         }
         visit_periods(view, |period| take(period, TIME_FLAG))
     })

@@ -23,5 +23,6 @@ pub(crate) mod run_page;
 pub(crate) mod segment;
 pub(crate) mod segment_summary;
 pub(crate) mod sequencer;
+pub(crate) mod spelling_key;
 pub(crate) mod vote;
 pub(crate) mod word_key;

@@ -16,6 +16,13 @@ const KIND_SHIFT: u32 = 56;
 /// The copies of events count as a field with this id, so that the same work adds and drops them.
 pub(crate) const COPIES_ID: u64 = 0;
 
+/// The keys of [`super::spelling_key`] count as a field with this id. Runs without them therefore
+/// get them in the background, and a release that does not know them drops them.
+pub(crate) const SPELLINGS_ID: u64 = 1;
+
+/// The major part of the keys that list the events without a subject.
+pub(crate) const NO_SUBJECT: u64 = KeyKind::Field.major(SPELLINGS_ID << HASH_BITS);
+
 /// A key and an offset, by which postings are sorted.
 pub(crate) type RunPlace = (RunKey, u64);
 
@@ -53,7 +60,7 @@ pub(crate) struct RunKey {
 }
 
 impl KeyKind {
-    pub(crate) fn major(self, value: u64) -> u64 {
+    pub(crate) const fn major(self, value: u64) -> u64 {
         (self as u64) << KIND_SHIFT | value & ((1 << KIND_SHIFT) - 1)
     }
 }
@@ -140,6 +147,11 @@ impl KeyHasher {
             [field_id, key].into_iter().for_each(|number| hasher.write(&number.to_le_bytes()));
         };
         self.hash(KeyKind::Field, write) | u64::from(field_id as u16) << HASH_BITS
+    }
+
+    /// The major part of the keys of a folded spelling. It is odd, and so never [`NO_SUBJECT`].
+    pub(crate) fn spelling(self, folded: &str) -> u64 {
+        self.hash(KeyKind::Field, |hasher| hasher.write(folded.as_bytes())) | NO_SUBJECT | 1
     }
 
     fn hash(mut self, kind: KeyKind, write: impl FnOnce(&mut SipHasher13)) -> u64 {

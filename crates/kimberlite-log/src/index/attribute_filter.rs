@@ -8,10 +8,13 @@ use kimberlite_wire::Attribute;
 
 use super::fields::IndexedField;
 use super::time_search::SearchedList;
-use crate::format::attribute_key::{hash_event_id, hash_field_key, hash_value, key_in, period_of};
+use crate::format::attribute_key::{
+    NO_SUBJECT_HASH, hash_event_id, hash_field_key, hash_value, key_in, period_of,
+};
 use crate::format::attribute_list::posting;
 use crate::format::block_location::BlockLocation;
-use crate::format::run_key::KeyHasher;
+use crate::format::run_key::{KeyHasher, NO_SUBJECT};
+use crate::format::spelling_key::{fold_subject, second_spelling};
 use crate::format::word_key::{BLOB_HASH, required_hashes};
 
 /// The most blocks that one step of a search returns.
@@ -38,6 +41,16 @@ pub struct AttributeFilter {
     /// The types, and then the subjects or event ids. Each log hashes them with its own secret.
     values: Vec<(Attribute, Box<[u8]>)>,
     pub(super) field: Option<WantedField>,
+    spellings: WantedSpellings,
+}
+
+/// Which keys of [`crate::format::spelling_key`] an event may have instead of a wanted subject.
+#[derive(Clone, Default)]
+enum WantedSpellings {
+    #[default]
+    None,
+    Folded(Arc<[String]>),
+    NoSubject,
 }
 
 // A filter never changes its field, so a panic cannot leave it inconsistent.
@@ -65,6 +78,8 @@ pub(crate) struct FilterKeys {
     pub(super) periods: Option<RangeInclusive<u32>>,
     /// Set if the selective ones belong to a field.
     pub(super) field_id: Option<u64>,
+    /// Those of spellings. A match may have one of these instead of a selective one.
+    pub(super) spellings: Vec<u64>,
 }
 
 impl std::fmt::Debug for AttributeFilter {
@@ -82,6 +97,27 @@ impl AttributeFilter {
             types: sorted(types.iter().map(|value| hash_value(of_type, value.as_ref()))),
             subjects: sorted(subjects.iter().map(|value| hash_value(of_subject, value.as_ref()))),
             values: copies(of_type, types).chain(copies(of_subject, subjects)).collect(),
+            ..AttributeFilter::default()
+        }
+    }
+
+    /// Asks for events whose subject differs from one of these at most in case and spaces. An empty
+    /// list allows every event.
+    #[doc(hidden)]
+    pub fn for_similar_subjects(subjects: &[String]) -> AttributeFilter {
+        let second = subjects.iter().filter_map(|subject| second_spelling(subject.as_bytes()));
+        let values = Vec::from_iter(subjects.iter().cloned().chain(second));
+        let folded = subjects.iter().map(|subject| fold_subject(subject)).collect();
+        let spellings = WantedSpellings::Folded(folded);
+        AttributeFilter { spellings, ..AttributeFilter::new(&[""; 0], &values) }
+    }
+
+    /// Asks for events that have no subject.
+    #[doc(hidden)]
+    pub fn without_subject() -> AttributeFilter {
+        AttributeFilter {
+            subjects: vec![NO_SUBJECT_HASH],
+            spellings: WantedSpellings::NoSubject,
             ..AttributeFilter::default()
         }
     }
@@ -131,7 +167,12 @@ impl AttributeFilter {
             _ if self.subjects.is_empty() => (keys(true), Vec::new()),
             _ => (keys(false), keys(true)),
         };
-        FilterKeys { selective, types, periods: self.periods.clone(), field_id }
+        let spellings = match &self.spellings {
+            WantedSpellings::None => Vec::new(),
+            WantedSpellings::Folded(all) => sorted(all.iter().map(|it| hasher.spelling(it))),
+            WantedSpellings::NoSubject => vec![NO_SUBJECT],
+        };
+        FilterKeys { selective, types, periods: self.periods.clone(), field_id, spellings }
     }
 
     /// At least one filter, all of which a block of audit records passes if a string value has a

@@ -23,7 +23,7 @@ use crate::errors::storage;
 use crate::event_copies::events_in;
 use crate::format::block_location::BlockLocation;
 use crate::format::file_names;
-use crate::format::run_key::{KeyKind, RunKey};
+use crate::format::run_key::{KeyKind, RunKey, SPELLINGS_ID};
 use crate::format::run_page::RunPosting;
 use crate::offset_set::OffsetSet;
 
@@ -63,7 +63,7 @@ impl ListingCheck {
         }
         let batch = self.batch.get_or_insert_with(|| {
             let (mut batch, fields) = (RunBuilder::new(self.index.hasher), self.index.fields());
-            self.field_ids = fields.iter().map(|field| field.id()).collect();
+            self.field_ids = fields.iter().map(|field| field.id()).chain([SPELLINGS_ID]).collect();
             (batch.fields, batch.has_copies) =
                 (FieldLister::new(fields), self.index.is_exclusive());
             self.erased = OffsetSet::default();

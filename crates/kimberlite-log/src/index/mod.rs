@@ -30,8 +30,9 @@ mod stream_lists;
 mod stream_search;
 mod time_matches;
 mod time_search;
+mod without_subject;
 
-use std::ops::{Range, RangeInclusive};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -39,6 +40,7 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use crate::format::block_location::BlockLocation;
 use crate::format::run_key::COPIES_ID;
+use crate::offset_set::OffsetSet;
 use attribute_filter::{AttributeFilter, Candidates};
 use attribute_search::AttributeSearch;
 use fields::FieldSource;
@@ -147,19 +149,7 @@ impl LogIndex {
         position: u64,
         may_continue: &dyn Fn() -> bool,
     ) -> Option<Vec<u64>> {
-        self.candidate_streams_in(stream_ids, filter, 0..=position, may_continue)
-    }
-
-    /// The same for streams that have no events before the first of `positions`. It skips most of
-    /// the earlier history.
-    pub fn candidate_streams_in(
-        &self,
-        stream_ids: &[u64],
-        filter: &AttributeFilter,
-        positions: RangeInclusive<u64>,
-        may_continue: &dyn Fn() -> bool,
-    ) -> Option<Vec<u64>> {
-        search_streams(&self.segments, Some(stream_ids), filter, positions, may_continue)
+        search_streams(&self.segments, Some(stream_ids), filter, position, may_continue)
     }
 
     /// [`LogIndex::candidate_streams`] among the streams of all tenants, in ascending order. Its
@@ -170,7 +160,19 @@ impl LogIndex {
         position: u64,
         may_continue: &dyn Fn() -> bool,
     ) -> Option<Vec<u64>> {
-        search_streams(&self.segments, None, filter, 0..=position, may_continue)
+        search_streams(&self.segments, None, filter, position, may_continue)
+    }
+
+    /// Counts the events without a subject among these offsets of a stream, without reading a block.
+    /// Also returns the offsets that the count omits, because no run has their keys yet. The offsets
+    /// must exclude removed events.
+    #[doc(hidden)]
+    pub fn count_without_subject(
+        &self,
+        stream_id: u64,
+        offsets: &OffsetSet,
+    ) -> Result<(u64, OffsetSet), Error> {
+        self.segments.count_without_subject(stream_id, offsets)
     }
 
     /// From now on, runs get the keys of this database's fields. Only the first call has an effect.

@@ -9,12 +9,16 @@ use crate::format::attribute_key::{visit_periods, visit_values, with_view};
 use crate::format::block_location::BlockLocation;
 use crate::format::bytes::u16_at;
 use crate::format::run::{RunSource, RunWriter};
-use crate::format::run_key::{COPIES_ID, KeyHasher, KeyKind, RunKey};
+use crate::format::run_key::{COPIES_ID, KeyHasher, KeyKind, NO_SUBJECT, RunKey, SPELLINGS_ID};
+use crate::format::spelling_key::{ListedEvents, second_spelling, visit_without_subject};
 use crate::format::word_key::{may_have_words, word_hashes};
 use crate::index::fields::{FieldLister, as_candidate, visit_field_keys};
 
 /// The events after this much of a segment get no copies, which bounds the builder's memory.
 const MAX_COPIED_BYTES: usize = 128 << 20;
+
+/// The `detail` of a [`KeyKind::Field`] key that lists all events of its block.
+const ALL_EVENTS: u32 = u32::MAX;
 
 /// A key of a block. It takes 16 bytes, because a segment can have millions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,8 +81,11 @@ impl RunBuilder {
         let copy = whole.map_or(0, |block| keep(copies, |out| out.extend_from_slice(block)));
         add(RunKey::of_stream(stream_id).major, copy);
         let fields = self.fields.fields_of(header.tenant_id, stream_id);
-        let has_values = (header.has_attributes() || fields.len() > 0) && !header.is_expired();
-        if !has_values && !may_have_words(header, bytes) {
+        let has_values = header.has_attributes() || header.is_redacted() || fields.len() > 0;
+        if (!has_values || header.is_expired()) && !may_have_words(header, bytes) {
+            if !header.is_expired() {
+                add(NO_SUBJECT, ALL_EVENTS);
+            }
             return;
         }
         let listed = StoredBlock::parse(bytes).ok().and_then(|stored| {
@@ -101,6 +108,15 @@ impl RunBuilder {
                         add(same[0].0, keep(copies, |out| copier.copy(indexes, out)));
                     }
                 }
+                visit_values(view, Attribute::Subject, |subject| {
+                    if let Some(folded) = second_spelling(subject) {
+                        add(hasher.spelling(&folded), ALL_EVENTS);
+                    }
+                })?;
+                visit_without_subject(view, |events| match events {
+                    ListedEvents::All => add(NO_SUBJECT, ALL_EVENTS),
+                    ListedEvents::One(index) => add(NO_SUBJECT, index),
+                });
                 visit_periods(view, |period| {
                     add(KeyKind::Period.major(period.into()), 0);
                     add(KeyKind::StreamPeriod.major(stream_id), period);
@@ -132,7 +148,7 @@ impl RunBuilder {
                 let (mut minor, mut posting) = self.blocks[*block as usize];
                 if kind.is(KeyKind::StreamPeriod) {
                     minor = (*detail).into();
-                } else if kind.is(KeyKind::Field) {
+                } else if kind.is(KeyKind::Field) && *detail != ALL_EVENTS {
                     posting.first_offset += u64::from(*detail);
                     posting.count = 1;
                 }
@@ -161,6 +177,7 @@ impl RunBuilder {
         let covered =
             BlockLocation { segment: segment as u32, ..as_candidate(segment..segment + 1) };
         ids.extend(self.has_copies.then_some(COPIES_ID));
+        ids.push(SPELLINGS_ID);
         ids.sort_unstable();
         ids.into_iter().for_each(|id| writer.push(RunKey::of_coverage(id), &covered, &[]));
         if let first_offset @ 1.. = self.compacted_through {

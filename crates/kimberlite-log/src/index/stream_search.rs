@@ -4,7 +4,6 @@
 //! sequentially, into cached lists. In an indexed segment without a run, every stream may match.
 
 use std::cell::RefCell;
-use std::ops::RangeInclusive;
 use std::slice;
 use std::sync::Arc;
 
@@ -17,7 +16,7 @@ use super::segment_index::{IndexPart, SegmentIndex};
 use super::stream_lists::TailList;
 use crate::bounded_cache::NumberMap;
 use crate::format::footer::FooterId;
-use crate::format::run_key::{KeyKind, RunKey};
+use crate::format::run_key::{KeyKind, RunKey, SPELLINGS_ID};
 use crate::format::segment::SEGMENT_HEADER_BYTES;
 use crate::scan::FileWindow;
 
@@ -30,7 +29,7 @@ pub(super) fn search_streams(
     index: &SegmentIndex,
     stream_ids: Option<&[u64]>,
     filter: &AttributeFilter,
-    positions: RangeInclusive<u64>,
+    position: u64,
     may_continue: &dyn Fn() -> bool,
 ) -> Option<Vec<u64>> {
     let periods = filter.periods.as_ref().filter(|_| filter.needs_times());
@@ -39,11 +38,12 @@ pub(super) fn search_streams(
     let later_periods = periods.map(|range| range.end() - range.start());
     (!hashes.is_empty() && filter.searched != Searched::EventIds).then_some(())?;
     stream_ids.is_none_or(<[u64]>::is_sorted).then_some(())?;
+    let keys = filter.keys(index.hasher);
     let majors = match periods {
         Some(range) => {
             vec![[range.start(), range.end()].map(|at| KeyKind::Period.major((*at).into()))]
         }
-        None => filter.keys(index.hasher).selective.into_iter().map(|major| [major; 2]).collect(),
+        None => keys.selective.iter().chain(&keys.spellings).map(|major| [*major; 2]).collect(),
     };
     let found = RefCell::default();
     let search = StreamSearch {
@@ -51,14 +51,14 @@ pub(super) fn search_streams(
         filter,
         stream_ids,
         majors,
+        needs_spellings: !keys.spellings.is_empty(),
         hashes,
         later_periods,
         found,
         may_continue,
     };
-    let first_segment = index.segment_to_search(*positions.start());
-    let indexed = index.with_rebuilds(|| search.in_roots(first_segment)).ok()??;
-    search.in_tail(indexed, *positions.end())?;
+    let indexed = index.with_rebuilds(|| search.in_roots()).ok()??;
+    search.in_tail(indexed, position)?;
     let mut found = Vec::from_iter(search.found.into_inner().into_keys());
     found.retain(|id| stream_ids.is_none_or(|ids| ids.binary_search(id).is_ok()));
     found.sort_unstable();
@@ -71,6 +71,7 @@ struct StreamSearch<'a> {
     stream_ids: Option<&'a [u64]>,
     /// Inclusive ranges of the major parts of keys in runs.
     majors: Vec<[u64; 2]>,
+    needs_spellings: bool,
     hashes: &'a [u32],
     /// Set if the only hash is the first period of a range.
     later_periods: Option<u32>,
@@ -83,12 +84,11 @@ impl StreamSearch<'_> {
         self.found.borrow_mut().insert(stream_id, ());
     }
 
-    /// Searches the indexed segments from one on, and returns the last of them. `None` if it gives
-    /// up.
-    fn in_roots(&self, first_segment: u64) -> IndexResult<Option<u64>> {
+    /// Searches the indexed segments, and returns the last of them. `None` if it gives up.
+    fn in_roots(&self) -> IndexResult<Option<u64>> {
         let roots = self.index.roots();
         let field_id = self.filter.field.as_ref().map(|(field, _)| field.id());
-        for part in roots.iter().take_while(|part| part.last_segment() >= first_segment) {
+        for part in roots.iter() {
             let has_field = |id| part.reader(self.index).map_or(Ok(false), |run| run.has_field(id));
             match part {
                 _ if !(self.may_continue)() || !field_id.map_or(Ok(true), has_field)? => {
@@ -109,7 +109,10 @@ impl StreamSearch<'_> {
             Some(&[least, .., most]) => (least, most),
             _ => (0, u64::MAX),
         };
-        self.majors.iter().try_for_each(|&[first, last]| {
+        let lacks_keys = self.needs_spellings && !reader.has_field(SPELLINGS_ID)?;
+        let every_stream = [[RunKey::of_stream(0).major; 2]];
+        let majors = if lacks_keys { &every_stream[..] } else { &self.majors[..] };
+        majors.iter().try_for_each(|&[first, last]| {
             let keys = RunKey { major: first, minor: least }..=RunKey { major: last, minor: most };
             reader.visit_keys(keys, true, &mut |postings| self.mark(postings.key.minor))
         })

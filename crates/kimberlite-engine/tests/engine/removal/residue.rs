@@ -63,6 +63,14 @@ pub fn run_keys(disk: &dyn Disk, name: &str) -> Vec<(u64, u64)> {
     keys
 }
 
+/// The top 24 bits of the keys of spellings, which count as the field 1.
+pub const SPELLING_KEYS: u64 = 0x08_0001;
+
+/// Whether a key belongs to a declared field.
+pub fn is_field_key((major, _): &(u64, u64)) -> bool {
+    major >> 56 == 8 && major >> 40 != SPELLING_KEYS
+}
+
 fn content(disk: &dyn Disk, name: &str) -> Vec<u8> {
     let file = disk.open_for_reading(name).unwrap();
     let mut bytes = vec![0; file.len().unwrap() as usize];
@@ -129,7 +137,8 @@ fn search(
                 found.extend(listed.map(|(what, _)| format!("{what} {id} in index")));
             }
             // Only the secret event has the indexed field.
-            found.extend(keys.iter().find(|key| key.0 >> 56 == 8).map(|_| "field in index".into()));
+            found
+                .extend(keys.iter().find(|key| is_field_key(key)).map(|_| "field in index".into()));
         }
         files.push((name.split('-').next().unwrap().to_string(), with_decompressed(&bytes)));
     }

@@ -157,7 +157,7 @@ impl<'a> RunReader<'a> {
     }
 
     /// Passes a key's postings that overlap `offsets` to `take`, until it returns `false`.
-    pub(super) fn visit(
+    pub(crate) fn visit(
         self,
         key: RunKey,
         (offsets, backwards): (&Range<u64>, bool),

@@ -1,9 +1,10 @@
-//! Finds the segments whose runs lack the keys of a declared field, or copies of events.
+//! Finds the segments whose runs lack the keys of a declared field or of spellings, or copies of
+//! events.
 
 use std::collections::BTreeSet;
 
 use super::reader::RunReader;
-use crate::format::run_key::{COPIES_ID, RunKey};
+use crate::format::run_key::{COPIES_ID, RunKey, SPELLINGS_ID};
 use crate::index::rebuild::IndexResult;
 use crate::index::run_set::{Run, RunSet};
 use crate::index::segment_index::SegmentIndex;
@@ -21,7 +22,8 @@ impl<'a> DeclaredFields<'a> {
     pub(super) fn of(index: &'a SegmentIndex) -> Option<DeclaredFields<'a>> {
         let (position, fields) = index.field_source.get()?.fields()?;
         let copies = index.has_copies().then_some(COPIES_ID);
-        let ids = fields.iter().map(|field| field.id()).chain(copies).collect();
+        let ids =
+            fields.iter().map(|field| field.id()).chain(copies).chain([SPELLINGS_ID]).collect();
         Some(DeclaredFields { index, ids, last_segment: index.segment_to_search(position + 1) - 1 })
     }
 

@@ -7,7 +7,7 @@ use super::reader::{RunReader, postings_in, prefetch_pages};
 use crate::disk::waits::read_together;
 use crate::format::block_location::BlockLocation;
 use crate::format::run::KEY_END;
-use crate::format::run_key::{KeyKind, RunKey};
+use crate::format::run_key::{KeyKind, RunKey, SPELLINGS_ID};
 use crate::index::attribute_filter::{FilterKeys, MAX_BLOCKS};
 use crate::index::fields::as_candidate;
 use crate::index::footer_cache::{CachedPart, FooterPart, RUNS};
@@ -100,6 +100,9 @@ impl RunSearch<'_> {
         if let Some(id) = keys.field_id {
             return self.find_field(id);
         }
+        if !keys.spellings.is_empty() {
+            return self.find_with_spellings();
+        }
         let mut found = Vec::new();
         for major in &keys.selective {
             self.collect(self.key(*major), self.offsets.clone(), &mut found)?;
@@ -123,6 +126,27 @@ impl RunSearch<'_> {
         let (reader, stream) = (self.reader, RunKey::of_stream(self.stream_id));
         let pages = || Vec::from_iter(ranges.iter().map(|range| (reader, stream, range.start)));
         read_together(|| self.locate(&ranges), || prefetch_pages(&pages()))
+    }
+
+    /// In a run that lacks the keys of spellings, every block is a candidate.
+    fn find_with_spellings(&mut self) -> IndexResult<Vec<BlockLocation>> {
+        let keys = self.keys;
+        if !self.reader.has_field(SPELLINGS_ID)? {
+            return self.locate(std::slice::from_ref(&self.offsets.clone()));
+        }
+        let mut listed = Vec::new();
+        for major in &keys.spellings {
+            self.collect(self.key(*major), self.offsets.clone(), &mut listed)?;
+        }
+        self.keep_first(&mut listed);
+        let mut ranges = Vec::from_iter(listed.iter().map(offsets_in));
+        join(&mut ranges, usize::MAX);
+        let mut blocks = self.locate(&ranges)?;
+        for major in &keys.selective {
+            self.collect(self.key(*major), self.offsets.clone(), &mut blocks)?;
+        }
+        self.keep_first(&mut blocks);
+        Ok(blocks)
     }
 
     /// Returns ranges of events instead of blocks.

@@ -400,9 +400,6 @@ fn attribute_search(t: &mut Table, reader: &LogReader) {
     t.holds("AttributeFilter::hash_subject", "impossible values", || {
         AttributeFilter::hash_subject(&[]) != AttributeFilter::hash_subject(&[0xff; 1000])
     });
-    t.holds("LogIndex::candidate_streams_in", "positions beyond the end", || {
-        index.candidate_streams_in(&[1], &filter, u64::MAX..=u64::MAX, &|| true).is_none()
-    });
     t.holds("AttributeFilter::for_event_ids", "an impossible id", || {
         !AttributeFilter::for_event_ids(&[&[0xff; 1000][..]]).allows_all()
     });
