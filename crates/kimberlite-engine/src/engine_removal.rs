@@ -1,6 +1,7 @@
 //! The engine's methods for erasure, expiry, compaction and quotas.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use kimberlite_log::{Compactor, LogEntry};
 use kimberlite_proof::{Move, MoveStep};
@@ -56,6 +57,15 @@ impl Engine {
     #[doc(hidden)]
     pub fn run_erasures(&self) -> BoxFuture<'static, Result<(), Error>> {
         Box::pin(erasure::advance_requests(self.removals().clone()))
+    }
+
+    /// Lets time pass for the leases of worker groups, which follow the real clock, so that a
+    /// simulation need not wait for them.
+    #[doc(hidden)]
+    pub fn age_worker_leases(&self, elapsed: Duration) {
+        for (.., reader) in self.writes().applied.catalogue().readers() {
+            reader.group.iter().for_each(|group| group.members().age(elapsed));
+        }
     }
 
     /// The position of the newest removal; 0 if there is none.

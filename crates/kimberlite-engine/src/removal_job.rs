@@ -9,7 +9,7 @@ use kimberlite_wire::Error;
 
 use crate::backup_report::log_report_files;
 use crate::clock::{HOUR_NS, MINUTE_NS};
-use crate::erasure::advance::advance_requests;
+use crate::erasure::advance_requests;
 use crate::panics::guarded;
 use crate::read::visit_removals;
 use crate::removal::expire::{expire_automatically, expire_due};

@@ -7,7 +7,7 @@ use kimberlite_wire::{DataClass, Error, EventBatch};
 use super::sequencer::CommitGroup;
 use crate::queue::{AppendEvents, FilingBatch};
 use crate::state::stream_names::REQUESTS_STREAM;
-use crate::state::{Command, Filing};
+use crate::state::{Command, Transition};
 
 impl CommitGroup<'_> {
     /// The filing precedes its subjects in the log, so that no stored subject lacks an owner.
@@ -23,7 +23,8 @@ impl CommitGroup<'_> {
         };
         let (stream_id, exists) = self.requests_stream(tenant_id);
         let stored_at = self.stream(stream_id).map_or(0, |stream| stream.next_offset);
-        let filing = Filing { stored_in: stream_id, stored_at, ..filing.clone() };
+        let mut filing = filing.clone();
+        filing.apply(Transition::Stored { stream_id, offset: stored_at });
         self.push_command(&Command::SetFiling { tenant_id, reference, filing });
         self.store(tenant_id, (stream_id, exists), subjects);
         self.audit(tenant_id, &batch.audit)?;

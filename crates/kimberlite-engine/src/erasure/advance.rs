@@ -6,40 +6,40 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kimberlite_proof::{LedgerEntry, reference_hash};
+use kimberlite_proof::{Hash, LedgerEntry, reference_hash};
 use kimberlite_wire::{Error, ErrorCode};
 use serde_json::json;
 
-use super::attempt::{Erasure, closing_record};
-use super::last_search::next_stages;
-use super::request::{RequestState, filings};
+use super::attempt::{Erasure, closing_record, new_note};
+use super::last_search::{NextStages, next_stages};
+use super::records::filings;
 use super::stored_subjects;
 use super::unnotified::UNNOTIFIED;
 use crate::queue::Deadline;
 use crate::removal::removal_path::RemovalPath;
 use crate::removal::resent::CallStart;
 use crate::removal::task::Task;
-use crate::state::{Filing, Stage};
+use crate::state::{Command, ErasureNote, Filing, Stage, Transition};
 
 /// The longest wait for a commit on behalf of a query, which cannot be cancelled meanwhile.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Effort {
+pub(super) enum Effort {
     Everything,
-    /// Does not count new events again, which would repeat a search every second.
+    /// Does not count undecided events again, which would repeat a search every second.
     Scheduled,
     /// Does not resume an erasure, which could outlast the query.
     ForQuery,
 }
 
 /// Advances one request, and returns whether that changed anything.
-pub(crate) async fn advance(
+pub(super) async fn advance(
     task: &mut Task,
     reference: &str,
     effort: Effort,
 ) -> Result<bool, Error> {
-    let is_erasing = |filing: &Filing| filing.stage == Stage::Erasing;
+    let is_erasing = |filing: &Filing| filing.stage() == Stage::Erasing;
     let mut has_changed = false;
     if effort != Effort::ForQuery
         && filings(&task.path.reads, task.tenant_id, reference).iter().any(is_erasing)
@@ -57,9 +57,9 @@ pub(crate) async fn advance(
         let (tenant_id, hash) = (task.tenant_id, reference_hash(reference));
         let (now_ns, recounts) = (task.path.read_clock().wall_ns, effort != Effort::Scheduled);
         let found = task.run(move |reads| next_stages(reads, (tenant_id, hash), now_ns, recounts));
-        let Some((state, changed)) = found.await? else { return Ok(has_changed) };
+        let Some(next) = found.await? else { return Ok(has_changed) };
         // A member writes nothing until there is work, and decides only once it is known to lead.
-        if task.has_begun() && commit_stages(task, reference, &state, changed).await? {
+        if task.has_begun() && commit_stages(task, reference, next).await? {
             has_changed = true;
         } else {
             task.begin().await?;
@@ -72,8 +72,7 @@ pub(crate) async fn advance(
 async fn commit_stages(
     task: &mut Task,
     reference: &str,
-    state: &RequestState,
-    changed: Vec<Filing>,
+    NextStages { request, changed }: NextStages,
 ) -> Result<bool, Error> {
     let (tenant_id, hash) = (task.tenant_id, reference_hash(reference));
     let audit = json!({
@@ -83,28 +82,54 @@ async fn commit_stages(
         "new_events": changed.iter().map(|filing| filing.new_events).sum::<u64>(),
         UNNOTIFIED: [],
     });
-    let searched = Vec::from_iter(changed.iter().filter(|f| f.stage == Stage::Searched).cloned());
+    let searched = Vec::from_iter(changed.iter().filter(|f| f.stage() == Stage::Searched).cloned());
     task.notes = changed.into_iter().map(|filing| task.filing_note(hash, filing)).collect();
-    let done = |filing: &Filing| Filing { stage: Stage::Done, ..filing.clone() };
-    task.later_notes = searched.iter().map(|filing| task.filing_note(hash, done(filing))).collect();
+    for mut filing in searched.iter().cloned() {
+        filing.apply(Transition::Forgotten);
+        let note = task.filing_note(hash, filing);
+        task.later_notes.push(note);
+    }
     // The search could not see expired events, so compaction and restores must cover their expiry.
-    let finished = searched.iter().filter(|filing| !filing.is_abandoned());
-    let streams = Vec::from_iter(finished.map(|filing| filing.selection.stream_id));
-    let closing = (!streams.is_empty() && state.precedes_expiry(task))
-        .then(|| closing_record(&task.path.reads, hash, &streams));
+    let has_searched = |filing: &&Filing| filing.subjects > 0 && !filing.is_abandoned();
+    let streams =
+        Vec::from_iter(searched.iter().filter(has_searched).map(|it| it.selection.stream_id));
+    let last_expiry = task.path.reads.applied.catalogue().removals.last_of(tenant_id).expiry;
+    let mut closing = None;
+    if !streams.is_empty() && request.precedes(last_expiry) {
+        closing = Some(closing_record(&task.path.reads, hash, &streams));
+        let unnotified = Some(Vec::new());
+        let note = ErasureNote { unnotified, ..new_note(reference, request.started_ns)? };
+        task.notes.push(Command::NoteErasure { tenant_id, note });
+    }
     let erased = task.run(move |reads| stored_subjects::erase(reads, (tenant_id, hash), &searched));
     let records = erased.await?.into_iter().chain(closing).map(LedgerEntry::Erase).collect();
     Ok(task.record(records, Vec::new(), audit).await?.is_some())
 }
 
-/// Advances the open requests of one tenant or of all, unless another removal is running there.
-/// A failure of one request does not stop the others. Polling it may block on the disk.
-pub(crate) async fn advance_all(
+/// Advances a tenant's open requests, or only the one with this hash, before a query reads them.
+pub(super) async fn advance_for_query(
     path: &Arc<RemovalPath>,
-    only: Option<u64>,
+    tenant_id: u64,
+    only: Option<Hash>,
+) -> Result<(), Error> {
+    let open = match only {
+        None => path.reads.applied.catalogue().removals.requests().open(Some(tenant_id)),
+        Some(hash) => {
+            let request = path.reads.applied.catalogue().removals.requests().get(tenant_id, &hash);
+            let open = request.filter(|request| request.has_open_filing());
+            Vec::from_iter(open.map(|request| (tenant_id, request.reference.clone())))
+        }
+    };
+    advance_all(path, &open, Effort::ForQuery).await
+}
+
+/// Advances requests, which are ordered by tenant, unless another removal is running there.
+/// A failure of one request does not stop the others. Polling it may block on the disk.
+async fn advance_all(
+    path: &Arc<RemovalPath>,
+    open: &[(u64, String)],
     effort: Effort,
 ) -> Result<(), Error> {
-    let open = path.reads.applied.catalogue().removals.notes.open_requests(only);
     let mut result = Ok(());
     for requests in open.chunk_by(|a, b| a.0 == b.0) {
         let mut task = Task::local(path, requests[0].0);
@@ -133,7 +158,7 @@ pub(crate) async fn advance_all(
     result
 }
 
-pub(crate) fn may_advance(task: &Task) -> bool {
+pub(super) fn may_advance(task: &Task) -> bool {
     let applied = &task.path.reads.applied;
     let catalogue = applied.catalogue();
     applied.is_removal_enabled()
@@ -143,5 +168,6 @@ pub(crate) fn may_advance(task: &Task) -> bool {
 
 /// See [`crate::Engine::run_erasures`].
 pub(crate) async fn advance_requests(path: Arc<RemovalPath>) -> Result<(), Error> {
-    advance_all(&path, None, Effort::Scheduled).await
+    let open = path.reads.applied.catalogue().removals.requests().open(None);
+    advance_all(&path, &open, Effort::Scheduled).await
 }

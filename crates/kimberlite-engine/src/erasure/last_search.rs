@@ -1,130 +1,130 @@
 //! The last search of an erasure request, which finds the events that were written while it ran.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::Hash;
 use kimberlite_wire::Error;
 
-use super::pending_readers::{NotifiedReaders, busy_groups, prefetching_groups};
-use super::request::RequestState;
-use super::stored_subjects::load;
+use super::matching::similar_spellings;
+use super::waits::Recipients;
+use super::{records, stored_subjects};
 use crate::read::ReadPath;
 use crate::removal::erase_search::EraseSearch;
 use crate::removal::part::Part;
 use crate::removal::rules::Rules;
-use crate::state::{Filing, Stage};
+use crate::state::{ErasureRequest, Filing, Similar, Stage, Transition};
 
 /// The filings that one commit changes.
 const FILINGS_PER_COMMIT: usize = 256;
 
-/// Makes the searches that are due. Returns the request and its filings that must be noted; `None`
-/// if there are none. With `recounts`, it also notices that new events have been removed since.
+/// A request, and those of its filings that must be committed.
+pub(super) struct NextStages {
+    pub(super) request: Arc<ErasureRequest>,
+    pub(super) changed: Vec<Filing>,
+}
+
+/// Makes the searches that are due; `None` if they change nothing. With `recounts`, it also notices
+/// that the events which await a decision have been removed since.
 pub(super) fn next_stages(
     reads: &ReadPath,
     (tenant_id, reference): (u64, Hash),
     now_ns: u64,
     recounts: bool,
-) -> Result<Option<(RequestState, Vec<Filing>)>, Error> {
-    let last_removal = reads.applied.catalogue().removals.last_of(tenant_id).any;
-    let needs_recount = |filing: &Filing| {
-        recounts && filing.stage == Stage::Found && last_removal > filing.searched
-    };
-    if !may_be_due(reads, (tenant_id, reference), &needs_recount) {
-        return Ok(None);
-    }
-    let state = RequestState::load(reads, tenant_id, reference)?;
-    let is_ready = is_ready(reads, (tenant_id, now_ns), &state)?;
+) -> Result<Option<NextStages>, Error> {
+    let request = records::load(reads, tenant_id, reference)?;
+    let is_ready = request.awaits_last_search()
+        && Recipients::load(reads, tenant_id, now_ns).waits(&request)?.is_empty();
     // A reader commits after its writes, so this position must be taken after the readers' places.
     let position = reads.applied.position();
-    let mut search = NewEvents { reads, tenant_id, reference, seen: BTreeMap::new() };
+    let last_removal = reads.applied.catalogue().removals.last_of(tenant_id).any;
+    let mut search = LastSearch { reads, tenant_id, reference, position, seen: BTreeMap::new() };
     let mut changed = Vec::new();
-    for before in &state.filings {
-        let is_due = (before.stage == Stage::Waiting && is_ready) || needs_recount(before);
-        let mut filing = before.clone();
-        if is_due || before.stage == Stage::Erasing {
-            match load(reads, tenant_id, before)? {
-                Some(subjects) if is_due => search.update(&mut filing, subjects, position)?,
-                Some(_) => {}
-                None => filing = Filing { stored_in: 0, ..before.abandoned() },
-            }
+    for before in &request.filings {
+        let is_due = match before.stage() {
+            Stage::Erasing | Stage::Searched => true,
+            Stage::Similar => recounts,
+            Stage::Waiting => is_ready,
+            Stage::Found => recounts && last_removal > before.searched,
+            Stage::Done => false,
+        };
+        if !is_due {
+            continue;
         }
-        changed.extend((filing != *before || filing.stage == Stage::Searched).then_some(filing));
+        let mut filing = before.clone();
+        if let Some(transition) = search.examine(before)? {
+            filing.apply(transition);
+        }
+        if filing != *before || filing.stage() == Stage::Searched {
+            changed.push(filing);
+        }
         if changed.len() == FILINGS_PER_COMMIT {
             break;
         }
     }
-    Ok((!changed.is_empty()).then_some((state, changed)))
+    Ok((!changed.is_empty()).then_some(NextStages { request, changed }))
 }
 
-/// Rules out work from memory alone, because a hold can keep a request open for years.
-fn may_be_due(
-    reads: &ReadPath,
-    request: (u64, Hash),
-    needs_recount: &dyn Fn(&Filing) -> bool,
-) -> bool {
-    let catalogue = reads.applied.catalogue();
-    let Some(notes) = catalogue.removals.notes.requests.get(&request) else { return false };
-    let has_kept = notes.kept.iter().any(|(stream_id, kept)| {
-        catalogue.stream(*stream_id).is_some_and(|stream| {
-            kept.within(stream.first_offset()..u64::MAX).any(|range| !stream.was_erased(range))
-        })
-    });
-    notes.filings.iter().any(|filing| match filing.stage {
-        Stage::Erasing | Stage::Searched => true,
-        Stage::Waiting => !has_kept,
-        Stage::Found | Stage::Done => needs_recount(filing),
-    })
-}
-
-/// Whether nobody can still be deriving events from those that the request selects.
-fn is_ready(reads: &ReadPath, tenant: (u64, u64), state: &RequestState) -> Result<bool, Error> {
-    Ok(!state.has_kept()
-        && !state.is_erasing()
-        && NotifiedReaders::load(reads, tenant.0).pending(reads, state)?.is_empty()
-        && prefetching_groups(reads, tenant, state)?.is_empty()
-        && busy_groups(reads, tenant.0, state)?.is_empty())
-}
-
-/// Counts new events, each once even if several filings select it.
-struct NewEvents<'a> {
+struct LastSearch<'a> {
     reads: &'a ReadPath,
     tenant_id: u64,
     reference: Hash,
+    position: u64,
+    /// By stream, the new events so far. Each counts once, even if several filings select it.
     seen: BTreeMap<u64, OffsetSet>,
 }
 
-impl NewEvents<'_> {
-    /// Makes a filing's last search at a position, or else counts its findings again.
-    fn update(
-        &mut self,
-        filing: &mut Filing,
-        subjects: Vec<String>,
-        position: u64,
-    ) -> Result<(), Error> {
-        let is_recount = filing.stage == Stage::Found;
-        if !is_recount {
-            filing.searched = position;
+impl LastSearch<'_> {
+    /// What happens to a filing that is due.
+    fn examine(&mut self, filing: &Filing) -> Result<Option<Transition>, Error> {
+        if filing.stage() == Stage::Searched {
+            return Ok(None);
         }
-        filing.new_events =
-            self.count(Part { filing: filing.clone(), subjects, is_filed: true })?;
-        filing.stage = match filing.new_events {
-            0 if is_recount => Stage::Waiting,
-            0 => Stage::Searched,
-            _ => Stage::Found,
+        let Some(subjects) = stored_subjects::load(self.reads, self.tenant_id, filing)? else {
+            return Ok(Some(Transition::SubjectsLost));
         };
-        Ok(())
+        let part = Part { filing: filing.clone(), subjects, is_filed: true };
+        Ok(match filing.stage() {
+            Stage::Similar => {
+                let (_, similar) = self.search(&part, self.position, &mut BTreeMap::new())?;
+                Some(Transition::SimilarCounted(similar))
+            }
+            Stage::Waiting if part.subjects.is_empty() => Some(Transition::Passed),
+            Stage::Waiting => {
+                let (new_events, similar) = self.count_new(&part, self.position)?;
+                Some(Transition::Searched { position: self.position, new_events, similar })
+            }
+            Stage::Found => Some(Transition::NewCounted(self.count_new(&part, filing.searched)?.0)),
+            Stage::Erasing | Stage::Searched | Stage::Done => None,
+        })
     }
 
-    fn count(&mut self, part: Part) -> Result<u64, Error> {
-        let (request, rules) =
-            ((self.tenant_id, self.reference), Rules::none(part.filing.searched));
-        let search = EraseSearch::of_filing(self.reads, request, &part, BTreeMap::new(), rules)?;
-        let mut search = search.changed_after(part.filing.position);
+    fn count_new(&mut self, part: &Part, position: u64) -> Result<(u64, Similar), Error> {
+        let mut seen = std::mem::take(&mut self.seen);
+        let found = self.search(part, position, &mut seen);
+        self.seen = seen;
+        found
+    }
+
+    /// Counts the subjects' events up to a position that `seen` lacks, and the similar spellings.
+    fn search(
+        &self,
+        part: &Part,
+        position: u64,
+        seen: &mut BTreeMap<u64, OffsetSet>,
+    ) -> Result<(u64, Similar), Error> {
+        let request = (self.tenant_id, self.reference);
+        let rules = Rules::none(position);
+        let mut search = EraseSearch::of_filing(self.reads, request, part, BTreeMap::new(), rules)?;
+        // The older events matter only if some of them may have a similar spelling.
+        if part.filing.similar == Some(Similar::default()) {
+            search = search.changed_after(part.filing.position);
+        }
         let mut count = 0;
         while !search.is_done() {
             for record in search.step(&self.reads.loader)? {
-                let seen = self.seen.entry(record.stream_id).or_default();
+                let seen = seen.entry(record.stream_id).or_default();
                 for range in &record.ranges {
                     let offsets = range.first_offset..range.end_offset;
                     let known = OffsetSet::from_iter(seen.within(offsets.clone())).count();
@@ -133,6 +133,6 @@ impl NewEvents<'_> {
                 }
             }
         }
-        Ok(count)
+        Ok((count, similar_spellings(&search.subjects)))
     }
 }

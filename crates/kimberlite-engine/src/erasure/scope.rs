@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use kimberlite_wire::Error;
 use serde_json::{Value, json};
 
-use super::request::RequestState;
-use crate::read::audit_record;
 use crate::read::{ReadPath, StreamFinder};
+use crate::state::{CallScope, ErasureRequest};
 
 /// A statement names at most this many selections.
 const MAX_SELECTIONS: usize = 1_024;
@@ -19,7 +18,7 @@ const MAX_SELECTIONS: usize = 1_024;
 pub(super) fn scope(
     reads: &ReadPath,
     tenant_id: u64,
-    request: &RequestState,
+    request: &ErasureRequest,
 ) -> Result<(Vec<Value>, bool), Error> {
     let mut selections = BTreeMap::<(u64, Option<String>, Option<&str>), Option<u64>>::new();
     let mut add = |key, position: Option<u64>| {
@@ -35,13 +34,9 @@ pub(super) fn scope(
         let position = filing.position.max(filing.searched);
         add((selection.stream_id, Some(selection.prefix.clone()), Some(by)), Some(position));
     }
-    let is_unfiled = |position| request.first_filing.is_none_or(|first| position < first);
-    for closing in request.closings.iter().filter(|closing| is_unfiled(closing.position)) {
-        let record = audit_record(reads, tenant_id, closing.position)?;
-        if record["event"] != "erasure_settled" {
-            let by = record["other_mentions"].is_object().then_some("subject");
-            let prefix = record["scope"]["prefix"].as_str().map(String::from);
-            add((closing.stream_id, prefix, by), record["position"].as_u64());
+    for closing in &request.closings {
+        if let Some(CallScope { prefix, position, is_by_subject }) = closing.scope.clone() {
+            add((closing.stream_id, prefix, is_by_subject.then_some("subject")), position);
         }
     }
     let is_truncated = selections.len() > MAX_SELECTIONS;
@@ -55,4 +50,19 @@ pub(super) fn scope(
         scope.push(json!({ "by": by, "streams": streams, "position": position }));
     }
     Ok((scope, is_truncated))
+}
+
+/// The stream, prefix and position of each selection, without the limit of [`scope`].
+pub(super) fn searched_streams(request: &ErasureRequest) -> Vec<(u64, String, u64)> {
+    let mut scopes = Vec::new();
+    for filing in request.filings.iter().filter(|filing| !filing.selection.offsets.is_empty()) {
+        let position = filing.position.max(filing.searched);
+        scopes.push((filing.selection.stream_id, filing.selection.prefix.clone(), position));
+    }
+    for closing in &request.closings {
+        if let Some(CallScope { prefix, .. }) = &closing.scope {
+            scopes.push((closing.stream_id, prefix.clone().unwrap_or_default(), closing.position));
+        }
+    }
+    scopes
 }

@@ -9,13 +9,13 @@ use kimberlite_wire::{Error, Operation, Response, SettleErasureRequest, SettleEr
 use serde_json::json;
 
 use super::attempt::new_note;
-use super::request::RequestState;
+use super::records;
 use crate::caller::Caller;
 use crate::queue::Deadline;
 use crate::removal::removal_path::RemovalPath;
 use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{Command, ErasureNote, Filing};
+use crate::state::{Command, ErasureNote, Transition};
 
 pub(crate) async fn settle_erasure(
     path: Arc<RemovalPath>,
@@ -43,29 +43,29 @@ async fn attempt(
     // This waits for a call that is still running.
     task.begin().await?;
     let (tenant_id, name) = (task.tenant_id, reference.clone());
-    let state = task.run(move |reads| RequestState::find(reads, tenant_id, &name)).await?;
-    let (calls, counted) = (state.unsettled_calls() as u64, state.counted_events());
-    let kept = state.kept_events().events - counted;
-    let mut records = Vec::new();
+    let request = task.run(move |reads| records::find(reads, tenant_id, &name)).await?;
+    let (calls, counted) = (request.unsettled_calls() as u64, request.counted_events());
+    let kept = request.kept_events() - counted;
+    let mut closings = Vec::new();
     if calls > 0 {
         let note = ErasureNote {
-            replaced: state.unfinished.iter().map(|call| call.id).collect(),
-            settled: state.counted.iter().map(|closing| closing.position).collect(),
-            ..new_note(reference, state.started_ns)?
+            replaced: request.unfinished.iter().map(|call| call.id).collect(),
+            settled: request.counted().map(|closing| closing.position).collect(),
+            ..new_note(reference, request.started_ns)?
         };
         task.later_notes.push(Command::NoteErasure { tenant_id, note });
-        for lost in state.filings.into_iter().filter(|filing| filing.is_lost) {
-            let settled = Filing { is_lost: false, ..lost };
-            task.later_notes.push(task.filing_note(reference_hash(reference), settled));
+        for mut lost in request.filings.iter().filter(|filing| filing.is_lost).cloned() {
+            lost.apply(Transition::Settled);
+            task.later_notes.push(task.filing_note(reference_hash(reference), lost));
         }
         // The request then waits for the compaction of whatever has removed the events.
         let closing = Erase { reference: reference_hash(reference), ..Erase::default() };
-        records.push(LedgerEntry::Erase(closing));
+        closings.push(LedgerEntry::Erase(closing));
     }
     let audit = json!({
         "event": "erasure_settled", "reference": reference, "reason": reason,
         "calls": calls, "events": counted, "kept": kept,
     });
-    let recorded = task.record(records, Vec::new(), audit).await?;
+    let recorded = task.record(closings, Vec::new(), audit).await?;
     Ok(recorded.map(|_| SettleErasureResponse { calls, kept }))
 }

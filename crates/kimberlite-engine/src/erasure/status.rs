@@ -1,12 +1,16 @@
-//! The operation `removal_status`, for this node. A cluster adds the other members.
+//! The operations `pending_readers` and `removal_status`, to which a cluster adds its other members.
 
 use std::sync::Arc;
 
 use kimberlite_wire::attributes::check_name;
-use kimberlite_wire::{Error, Operation, RemovalStatusRequest, RemovalStatusResponse, Response};
+use kimberlite_wire::{
+    Error, Operation, PendingReadersRequest, PendingReadersResponse, RemovalStatusRequest,
+    RemovalStatusResponse, Response,
+};
 
 use super::advance::{Effort, advance, may_advance};
-use super::request::{RequestState, filings};
+use super::records::{self, filings};
+use super::waits::{Recipients, WaitReason};
 use crate::backup_report::known_backups;
 use crate::caller::Caller;
 use crate::queue::Deadline;
@@ -34,21 +38,22 @@ pub(crate) async fn removal_status(
         check_name("reference", &reference)?;
         catch_up(&task, &reference).await;
         let name = reference.clone();
-        let state = task.run(move |reads| RequestState::find(reads, tenant_id, &name)).await?;
-        if state.needs_repeat() {
+        let request = task.run(move |reads| records::find(reads, tenant_id, &name)).await?;
+        if request.interrupted_calls() > 0 {
             return Err(Error::invalid(format!(
                 "a call of the erasure {reference:?} has not finished; repeat it with the same \
                  options, and if this error remains, call settle_erasure or run `kimberlite \
                  removals settle`"
             )));
-        } else if state.is_erasing() {
+        } else if request.has_stage(Stage::Erasing) {
             return Err(Error::invalid(format!(
                 "the erasure {reference:?} has not finished; the database continues it while \
                  removal is enabled, so ask again later"
             )));
         }
-        (position, erased, kept) =
-            (state.position, state.erased.events, state.kept_events().events);
+        position = request.position;
+        erased = request.erased;
+        kept = request.kept_events();
     }
     let members = vec![path.compaction_status(position, compact)];
     let is_expiry_suspended = path.suspension(tenant_id).is_some();
@@ -75,7 +80,7 @@ async fn catch_up(call: &Task, reference: &str) {
     let mut task = call.as_database();
     let all = filings(&task.path.reads, task.tenant_id, reference);
     let work = async {
-        if all.iter().any(|filing| filing.stage == Stage::Erasing) {
+        if all.iter().any(|filing| filing.stage() == Stage::Erasing) {
             task.take_turn(task.tenant_id).await?;
         }
         if may_advance(&task)
@@ -89,4 +94,24 @@ async fn catch_up(call: &Task, reference: &str) {
     if let Err(error) = work.await {
         tracing::debug!(%error, "an erasure request was not advanced");
     }
+}
+
+pub(crate) async fn pending_readers(
+    path: Arc<RemovalPath>,
+    caller: Arc<Caller>,
+    PendingReadersRequest { reference }: PendingReadersRequest,
+    deadline: Deadline,
+) -> OperationResult {
+    path.reads.check(&caller, Operation::PendingReaders)?;
+    check_name("reference", &reference)?;
+    let tenant_id = caller.tenant_id();
+    let now_ns = path.read_clock().wall_ns;
+    let mut task = Task::new(path, caller, deadline);
+    let waits = task.run(move |reads| {
+        let request = records::find(reads, tenant_id, &reference)?;
+        Recipients::load(reads, tenant_id, now_ns).waits(&request)
+    });
+    let pending = waits.await?.into_iter().filter(|wait| wait.reason == WaitReason::Notices);
+    let body = PendingReadersResponse { readers: pending.map(|wait| wait.name).collect() };
+    Ok(TaggedResponse::new(Response::PendingReaders(body)))
 }

@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kimberlite_wire::Error;
 
-use super::request::RequestState;
-use crate::read::audit_record;
 use crate::read::{ReadPath, StreamFinder};
+use crate::state::ErasureRequest;
 
 /// The field that lists them in the audit records that close, preview or attest a request.
 pub(super) const UNNOTIFIED: &str = "unnotified";
@@ -19,18 +18,13 @@ pub(super) const UNNOTIFIED: &str = "unnotified";
 pub(super) fn unnotified_readers(
     reads: &ReadPath,
     tenant_id: u64,
-    request: &RequestState,
+    request: &ErasureRequest,
 ) -> Result<Vec<String>, Error> {
-    let mut names = BTreeSet::new();
+    let mut names = request.unnotified.clone();
     let mut unrecorded = BTreeMap::new();
-    for closing in &request.closings {
-        let mut record = audit_record(reads, tenant_id, closing.position)?;
-        let listed = record.get_mut(UNNOTIFIED).map(serde_json::Value::take);
-        match listed.and_then(|listed| serde_json::from_value::<Vec<String>>(listed).ok()) {
-            Some(listed) => names.extend(listed),
-            // The record has expired, or a restore or an earlier release wrote it.
-            None => unrecorded.extend(request.removed.iter().map(|(id, (first, _))| (*id, *first))),
-        }
+    // A restore or an earlier release has closed a call without recording the names.
+    if request.closings.iter().any(|closing| !closing.has_names) {
+        unrecorded.extend(request.removed.iter().map(|(id, removed)| (*id, removed.lowest_offset)));
     }
     for (stream_id, first) in &request.unclosed {
         let lowest = unrecorded.entry(*stream_id).or_insert(*first);

@@ -361,13 +361,19 @@ impl SystemRows for TenantSnapshot {
         Ok(RetentionRows { holds, policies, indexes: indexes.collect(), append_rules })
     }
 
-    fn erasures(&self, check: &dyn Fn() -> Result<(), Error>) -> Result<Vec<ErasureRow>, Error> {
+    fn erasures(
+        &self,
+        only: Option<[u8; 32]>,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<Vec<ErasureRow>, Error> {
         permissions::check_retention_tables(self.role, self.grants.as_ref())?;
         if self.as_of != AsOf::Now {
             let detail = "_erasures shows only the current state; _audit has the history";
             return Err(Error::invalid(detail));
         }
-        self.erasures.clone().map_or(Ok(Vec::new()), |source| source.rows(self.tenant_id, check))
+        self.erasures
+            .clone()
+            .map_or(Ok(Vec::new()), |source| source.rows(self.tenant_id, only, check))
     }
 
     fn attest(

@@ -19,7 +19,7 @@ impl RemovalPath {
             return Vec::new();
         }
         let catalogue = self.reads.applied.catalogue();
-        let requests = catalogue.removals.notes.open_requests(None);
+        let requests = catalogue.removals.requests().open(None);
         let erasing = BTreeSet::from_iter(requests.into_iter().map(|(tenant_id, _)| tenant_id));
         let expires = |policy: &Policy| policy.expire_after_ms > 0;
         let mut tenant_ids = catalogue.tenant_ids();

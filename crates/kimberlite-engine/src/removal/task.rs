@@ -249,8 +249,8 @@ impl Task {
         let batch = FilingBatch { reference, notes, filings, subjects, audit, bytes };
         self.commit(RemovalChange::File(Box::new(batch))).await?;
         let catalogue = self.path.reads.applied.catalogue();
-        let request = catalogue.removals.notes.requests.get(&(self.tenant_id, reference));
-        Ok(request.and_then(|it| it.filings.iter().rfind(|filing| Some(filing.id) == id)).cloned())
+        let request = catalogue.removals.requests().get(self.tenant_id, &reference);
+        Ok(request.and_then(|it| it.filings.iter().rfind(|filing| Some(filing.id) == id).cloned()))
     }
 
     /// Adds the usage that records free, if the tenant has a quota.

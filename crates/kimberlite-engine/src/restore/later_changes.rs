@@ -11,7 +11,8 @@ use crate::audit::LaterAccesses;
 use crate::state::chains::{ChainCheck, LedgerPrefixes, each_block, note_ancestor};
 use crate::state::stream_names::REQUESTS_STREAM;
 use crate::state::{
-    Command, Hold, PolicyScope, Stage, copy_location, decode_record, parse_block, source_copy_name,
+    Command, Hold, PolicyScope, Stage, Transition, copy_location, decode_record, parse_block,
+    source_copy_name,
 };
 
 /// The removals, holds, policies, restores and accesses in the entries that a restore leaves out.
@@ -124,10 +125,13 @@ impl LaterChanges {
     fn mark_if_broken(&mut self, command: &mut Command) {
         if let (Command::SetFiling { filing, .. }, Some(ids)) = (command, &mut self.filed_since_gap)
         {
-            if filing.stage == Stage::Erasing && filing.searched == 0 && filing.matched.is_empty() {
+            if filing.stage() == Stage::Erasing && filing.searched == 0 && filing.matched.is_empty()
+            {
                 ids.insert(filing.id);
             }
-            filing.is_lost |= !ids.contains(&filing.id);
+            if !ids.contains(&filing.id) {
+                filing.apply(Transition::Broken);
+            }
         }
     }
 

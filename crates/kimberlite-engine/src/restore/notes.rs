@@ -3,20 +3,20 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_log::{EntryKind, LogEntry};
 use kimberlite_proof::reference_hash;
 use kimberlite_wire::Error;
 use serde_json::json;
 
-use crate::erasure::request::filings;
+use crate::erasure::records::filings;
 use crate::erasure::stored_subjects::{decode, encode};
 use crate::removal::removal_path::RemovalPath;
 use crate::removal::survivors::mark_newest;
 use crate::removal::task::Task;
 use crate::state::chains::each_block;
 use crate::state::{
-    CallProgress, Catalogue, Command, ErasureCall, ErasureNote, Filing, Stage, parse_block,
+    CallProgress, Catalogue, Command, ErasureCall, ErasureNote, Filing, Stage, Transition,
+    parse_block,
 };
 
 pub(super) fn is_erasure_note(entry: &LogEntry) -> bool {
@@ -94,13 +94,13 @@ pub(crate) async fn restore_subjects(
             Ok(true)
         })?;
     }
-    let open = path.reads.applied.catalogue().removals.notes.open_requests(None);
+    let open = path.reads.applied.catalogue().removals.requests().open(None);
     for (tenant_id, reference) in open {
         let hash = reference_hash(&reference);
         for filing in filings(&path.reads, tenant_id, &reference) {
             if let Some(subjects) = events.get(&(tenant_id, hash, filing.id))
                 && filing.stored_in == 0
-                && filing.stage < Stage::Searched
+                && filing.stage() < Stage::Searched
             {
                 let audit = json!({ "event": "erasure_carried_over", "reference": reference });
                 let event = Some(encode(filing.id, subjects)?);
@@ -115,25 +115,16 @@ pub(crate) async fn restore_subjects(
 
 /// Limits a filing to the restored positions, streams and stored subjects.
 fn restrict_filing(filing: &mut Filing, catalogue: &Catalogue, tenant_id: u64, restored: u64) {
-    if filing.stage == Stage::Found && filing.searched > restored {
-        (filing.stage, filing.new_events) = (Stage::Waiting, 0);
-    }
-    filing.position = filing.position.min(restored);
-    filing.searched = filing.searched.min(restored);
     let stored = catalogue.tenant(tenant_id).and_then(|tenant| tenant.requests.as_ref());
-    if !stored
-        .is_some_and(|s| s.identity.stream_id == filing.stored_in && filing.stored_at < s.head().0)
-    {
-        filing.is_carried_over |= std::mem::take(&mut filing.stored_in) != 0;
-    }
-    let selection = &mut filing.selection;
-    match catalogue.client_stream(tenant_id, selection.stream_id) {
-        Ok(stream) if selection.is_by_offset() => {
-            selection.offsets.remove(stream.head().0..u64::MAX)
-        }
-        Err(_) if selection.stream_id != 0 => selection.offsets = OffsetSet::default(),
-        _ => {}
-    }
+    let has_subjects = stored
+        .is_some_and(|s| s.identity.stream_id == filing.stored_in && filing.stored_at < s.head().0);
+    let selection = &filing.selection;
+    let end_offset = match catalogue.client_stream(tenant_id, selection.stream_id) {
+        Ok(stream) if selection.is_by_offset() => stream.head().0,
+        Err(_) if selection.stream_id != 0 => 0,
+        _ => u64::MAX,
+    };
+    filing.apply(Transition::Restored { position: restored, has_subjects, end_offset });
 }
 
 /// Limits a note to the restored events, because later offsets and stream ids will be used again.

@@ -10,7 +10,7 @@ use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, Removal
 use serde_json::json;
 
 use crate::caller::Caller;
-use crate::erasure::request::RequestState;
+use crate::erasure::records;
 use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
 use crate::removal::erase_search::EraseSearch;
@@ -19,7 +19,7 @@ use crate::removal::removal_path::{RemovalPath, ledgers_after};
 use crate::removal::rules::Rules;
 use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{Filing, Stage, Stream};
+use crate::state::{Stage, Stream, Transition};
 
 /// The size limit of a page, unless its first position has more.
 const PAGE_BYTES: usize = 512 << 10;
@@ -131,8 +131,8 @@ struct KeptEvents {
 impl KeptEvents {
     fn load(reads: &ReadPath, tenant_id: u64) -> Result<KeptEvents, Error> {
         let mut kept = KeptEvents::default();
-        for request in RequestState::load_all(reads, tenant_id)?.values() {
-            kept.has_unlisted |= request.unsettled_calls() > 0 || request.is_erasing();
+        for (_, request) in records::load_all(reads, tenant_id)? {
+            kept.has_unlisted |= request.unsettled_calls() > 0 || request.has_stage(Stage::Erasing);
             for (stream_id, offsets) in &request.kept {
                 let all = kept.by_stream.entry(*stream_id).or_default();
                 offsets.ranges().for_each(|range| all.insert(range));
@@ -171,9 +171,10 @@ impl Reapplied {
         let stream = self.stream(erase.stream_id, &erase.genesis)?;
         if erase.is_closing() {
             let is_live = reads.applied.catalogue().tenant(tenant_id).is_some();
-            let receipt = RequestState::load(reads, tenant_id, erase.reference)?;
+            let request = records::load(reads, tenant_id, erase.reference)?;
+            let last = reads.applied.catalogue().removals.last_of(tenant_id);
             if (stream.is_some() || (erase.stream_id == 0 && is_live))
-                && (erase.survivors > 0 || receipt.needs_closing(&self.task, &erase))
+                && (erase.survivors > 0 || request.needs_closing(&erase, last.any, last.expiry))
             {
                 self.records.push(LedgerEntry::Erase(erase));
             }
@@ -193,17 +194,18 @@ impl Reapplied {
         let mut search = EraseSearch::new(erase.reference, (vec![stream], &[], offsets), rules);
         search.restored_hashes = Some(hashes.clone());
         search.survivors = Some(Default::default());
-        let mut receipt = RequestState::default();
+        let mut events = 0;
         while !search.is_done() {
             for mut record in search.step(&reads.loader)? {
                 // A redacted block no longer shows that it had a salt.
                 record.unsalted = record.unsalted.min(erase.unsalted);
-                receipt.add(&record);
+                events +=
+                    record.ranges.iter().map(|it| it.end_offset - it.first_offset).sum::<u64>();
                 self.records.push(LedgerEntry::Erase(record));
             }
         }
         self.task.notes.extend(search.take_marks(tenant_id));
-        Ok(if erase.is_of_requests(tenant_id) { 0 } else { receipt.erased.events })
+        Ok(if erase.is_of_requests(tenant_id) { 0 } else { events })
     }
 
     /// Whether an expiry covers events that an erasure kept, or blocks that are already compacted.
@@ -275,13 +277,14 @@ pub(crate) async fn record_skipped(
         json!({ "event": "erasures_skipped", "position": after_position, "records": count });
     let mut task = Task::local(path, tenant_id);
     // Otherwise, the database would finish the erasure that the operator has chosen to undo.
-    let open = path.reads.applied.catalogue().removals.notes.open_requests(Some(tenant_id));
+    let open = path.reads.applied.catalogue().removals.requests().open(Some(tenant_id));
     for (_, reference) in open {
-        let request = RequestState::find(&path.reads, tenant_id, &reference)?;
+        let request = records::find(&path.reads, tenant_id, &reference)?;
         // A request that has done nothing else is withdrawn.
         let is_lost = request.filings.len() > 1 || request.has_kept() || request.has_records();
-        for filing in request.filings.iter().filter(|filing| filing.stage == Stage::Erasing) {
-            let filing = Filing { is_lost, ..filing.abandoned() };
+        for mut filing in request.filings.iter().filter(|it| it.stage() == Stage::Erasing).cloned()
+        {
+            filing.apply(Transition::Withdrawn { is_lost });
             task.notes.push(task.filing_note(reference_hash(&reference), filing));
         }
     }

@@ -7,10 +7,12 @@ use kimberlite_wire::Error;
 use crate::caller::Caller;
 
 pub(crate) trait ErasureSource: Send + Sync {
-    /// It may block. `check` fails once the query must stop.
+    /// The rows of all requests, or of the one with this hash. It may block. `check` fails once
+    /// the query must stop.
     fn rows(
         self: Arc<Self>,
         tenant_id: u64,
+        only: Option<[u8; 32]>,
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<Vec<ErasureRow>, Error>;
 
@@ -40,6 +42,7 @@ pub struct ErasureRow {
 pub(crate) struct ErasureSummary {
     pub(crate) reference: String,
     pub(crate) reference_hash: [u8; 32],
+    pub(crate) stage: &'static str,
     pub(crate) requested_ns: u64,
     pub(crate) erased: u64,
     pub(crate) kept: u64,

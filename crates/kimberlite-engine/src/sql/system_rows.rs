@@ -42,8 +42,13 @@ pub(crate) trait SystemRows: Send + Sync {
         Ok(RetentionRows::default())
     }
 
-    /// The rows of `_erasures`, or PERMISSION_DENIED. `check` fails once the query must stop.
-    fn erasures(&self, _check: &dyn Fn() -> Result<(), Error>) -> Result<Vec<ErasureRow>, Error> {
+    /// The rows of `_erasures`, for all requests or the one with this hash; or PERMISSION_DENIED.
+    /// `check` fails once the query must stop.
+    fn erasures(
+        &self,
+        _only: Option<[u8; 32]>,
+        _check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<Vec<ErasureRow>, Error> {
         Ok(Vec::new())
     }
 

@@ -4,6 +4,7 @@ use kimberlite_proof::{Expire, LedgerEntry};
 use kimberlite_wire::Error;
 use kimberlite_wire::stored_block::StoredBlock;
 
+use super::erasure_requests::LedgerRemoval;
 use super::ledger::{AppliedRecord, Change};
 use super::machine::EngineStateMachine;
 use super::retention::{Policy, PolicyScope};
@@ -48,6 +49,8 @@ impl EngineStateMachine {
                 }
                 has_removal = true;
                 catalogue.removals.note_record(tenant_id, position, is_expiry);
+                let removal = LedgerRemoval { position, timestamp_ns, record: &record };
+                catalogue.removals.requests().add_removal(tenant_id, &removal);
             }
             let delete_empty = matches!(record, LedgerEntry::DeletingPolicy(_));
             catalogue.uses_deletion |= delete_empty;

@@ -5,6 +5,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 
 use super::catalogue::Catalogue;
 use super::deletions;
+use super::erasure_checkpoint;
 use super::tenant_quotas;
 use super::time_doubts;
 use super::worker_group::WorkerGroup;
@@ -21,7 +22,8 @@ const SECTIONS: &[Section] = &[
     Section { tag: 2, encode: encode_ledgers, decode: decode_ledgers },
     Section { tag: 3, encode: encode_expiry, decode: decode_expiry },
     Section { tag: 4, encode: encode_removals, decode: decode_removals },
-    Section { tag: 5, encode: encode_notes, decode: decode_notes },
+    // Only earlier releases write the sections 5 and 41, which 48 replaces.
+    Section { tag: 5, encode: |_, _| {}, decode: erasure_checkpoint::decode_notes },
     Section { tag: 6, encode: encode_backups, decode: decode_backups },
     Section { tag: 9, encode: time_doubts::encode, decode: time_doubts::decode },
     Section { tag: 10, encode: encode_groups, decode: decode_groups },
@@ -39,14 +41,11 @@ const SECTIONS: &[Section] = &[
         decode: |catalogue, reader| catalogue.moves.decode(reader),
     },
     Section { tag: 40, encode: encode_format_5, decode: decode_format_5 },
-    Section {
-        tag: 41,
-        encode: |catalogue, out| catalogue.removals.notes.put_filings(out),
-        decode: |catalogue, reader| catalogue.removals.notes.take_filings(reader),
-    },
+    Section { tag: 41, encode: |_, _| {}, decode: erasure_checkpoint::decode_filings },
     Section { tag: 45, encode: encode_writers, decode: decode_writers },
     Section { tag: 46, encode: encode_gaps, decode: decode_gaps },
     Section { tag: 47, encode: encode_format_1, decode: decode_format_1 },
+    Section { tag: 48, encode: erasure_checkpoint::encode, decode: erasure_checkpoint::decode },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -309,16 +308,6 @@ fn decode_gaps(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(),
         lock(removed).gaps = Field::take(reader)?;
     }
     Ok(())
-}
-
-fn encode_notes(catalogue: &Catalogue, out: &mut Vec<u8>) {
-    if !catalogue.removals.notes.requests.is_empty() {
-        catalogue.removals.notes.put(out);
-    }
-}
-
-fn decode_notes(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
-    Field::take(reader).map(|notes| catalogue.removals.notes = notes)
 }
 
 fn encode_backups(catalogue: &Catalogue, out: &mut Vec<u8>) {

@@ -192,12 +192,16 @@ impl Command {
                 NOTE_ERASURE.put(out_ref);
                 tenant_id.put(out_ref);
                 note.put(out_ref);
+                note.put_extension(out_ref);
             }
             Command::SetFiling { tenant_id, reference, filing } => {
                 SET_FILING.put(out_ref);
                 tenant_id.put(out_ref);
                 reference.put(out_ref);
                 filing.put(out_ref);
+                if filing.similar.is_some() {
+                    filing.put_extension(out_ref);
+                }
             }
             Command::MarkGaps { tenant_id, marks } => {
                 MARK_GAPS.put(out_ref);
@@ -316,13 +320,22 @@ impl Command {
                 hold: (number == 11).then(|| Hold::take(reader)).transpose()?,
             },
             NOTE_ERASURE => {
-                Command::NoteErasure { tenant_id: u64::take(reader)?, note: Field::take(reader)? }
+                let tenant_id = u64::take(reader)?;
+                let mut note = ErasureNote::take(reader)?;
+                if !reader.is_empty() {
+                    note.take_extension(reader)?;
+                }
+                Command::NoteErasure { tenant_id, note }
             }
-            SET_FILING => Command::SetFiling {
-                tenant_id: u64::take(reader)?,
-                reference: Field::take(reader)?,
-                filing: Field::take(reader)?,
-            },
+            SET_FILING => {
+                let tenant_id = u64::take(reader)?;
+                let reference = Hash::take(reader)?;
+                let mut filing = Filing::take(reader)?;
+                if !reader.is_empty() {
+                    filing.take_extension(reader)?;
+                }
+                Command::SetFiling { tenant_id, reference, filing }
+            }
             MARK_GAPS => {
                 Command::MarkGaps { tenant_id: u64::take(reader)?, marks: Field::take(reader)? }
             }

@@ -6,7 +6,7 @@
 use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
-use super::fields::fields;
+use super::fields::{fields, put_list, take_optional};
 
 /// What one call selects, apart from the subject's value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +39,8 @@ pub(crate) enum Stage {
     /// Its events must be erased, or listed as kept.
     #[default]
     Erasing,
+    /// Another spelling of a subject has events, which a person must erase or accept.
+    Similar,
     /// The last search waits for kept events, readers and workers.
     Waiting,
     /// The last search has found new events, which a person must erase or keep.
@@ -48,11 +50,61 @@ pub(crate) enum Stage {
     Done,
 }
 
+/// The spellings that differ from a filing's subjects in case or spaces, and have events.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Similar {
+    /// The number of subjects that have such spellings.
+    pub(crate) subjects: u64,
+    pub(crate) spellings: u64,
+    pub(crate) events: u64,
+}
+
+/// Something that happens to a filing. [`Filing::apply`] says in which stages it can happen.
+#[derive(Debug)]
+pub(crate) enum Transition {
+    /// Its subjects are stored in this event of the stream `_requests`.
+    Stored { stream_id: u64, offset: u64 },
+    /// The subjects with these indexes have matched an event, or another filing counts them.
+    Matched(OffsetSet),
+    /// Every selected event is erased or listed as kept.
+    Closed(Similar),
+    /// The similar spellings were counted again.
+    SimilarCounted(Similar),
+    /// A person states that the similar spellings belong to other people, in the call with this id.
+    AcceptSimilar { call: u64 },
+    /// Nobody has to be waited for, and it has no subjects to search for.
+    Passed,
+    /// Nobody has to be waited for, and the last search ran at this position.
+    Searched { position: u64, new_events: u64, similar: Similar },
+    /// This many of the new events are still readable.
+    NewCounted(u64),
+    /// A person erases the new events, in the call with this id.
+    EraseNew { call: u64 },
+    /// A person keeps the new events.
+    KeepNew,
+    /// Its stored subjects and the keys of findings are erased.
+    Forgotten,
+    /// A person states that the subjects without events need no erasure.
+    AcceptUnmatched,
+    /// The log lacks the event with its subjects.
+    SubjectsLost,
+    /// A restore has undone it on purpose. Unless `is_lost`, nothing is left to settle.
+    Withdrawn { is_lost: bool },
+    /// A restore could not read some of the entries that were written while it was open.
+    Broken,
+    /// An operator has repeated the lost call.
+    Settled,
+    /// A restore has carried it over to a log that ends at `position`. That log may lack its
+    /// subjects, and has only the selected offsets below `end_offset`.
+    Restored { position: u64, has_subjects: bool, end_offset: u64 },
+}
+
+/// Only [`Filing::apply`] changes a filing that is in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filing {
     /// A resent call has the same id.
     pub(crate) id: u64,
-    pub(crate) stage: Stage,
+    stage: Stage,
     /// It has no offsets if the filing is lost, or a restore has left it without a stream.
     pub(crate) selection: Selection,
     /// Whether it selects the request's kept events instead.
@@ -71,17 +123,149 @@ pub(crate) struct Filing {
     pub(crate) is_carried_over: bool,
     /// The indexes of the subjects that have matched an event, or that another filing counts.
     pub(crate) matched: OffsetSet,
-    /// Whether the other subjects block the statement.
+    /// Whether the other subjects still block the statement.
     pub(crate) must_match: bool,
     /// The number of events that the last search found. After `Found`, a person has kept them.
     pub(crate) new_events: u64,
-    /// The id of the call that last decided to erase new events.
+    /// The id of the call that last erased new events or accepted similar spellings.
     pub(crate) decision: u64,
     /// Whether the database cannot finish it. Only an operator can settle it.
     pub(crate) is_lost: bool,
+    /// `None` until a search has looked for similar spellings, which release 0.1.1 did not record.
+    pub(crate) similar: Option<Similar>,
+    /// The number of similar spellings that a person has accepted. One more needs a new decision.
+    accepted_spellings: u64,
 }
 
 impl Filing {
+    /// The filing of a new call. The call sets the position when its search begins.
+    pub(crate) fn new(id: u64, selection: Selection, subjects: u64) -> Filing {
+        Filing { id, selection, subjects, must_match: true, ..Filing::default() }
+    }
+
+    /// The filing of a decision to erase the request's kept events.
+    pub(crate) fn of_kept(id: u64, position: u64) -> Filing {
+        Filing { id, is_of_kept: true, position, ..Filing::default() }
+    }
+
+    /// The table of stages and events. docs/internals/removal.md shows the same table.
+    pub(crate) fn apply(&mut self, transition: Transition) {
+        use Stage::{Done, Erasing, Found, Searched, Similar, Waiting};
+        self.stage = match (self.stage, transition) {
+            (Erasing | Similar | Waiting | Found, Transition::Stored { stream_id, offset }) => {
+                self.stored_in = stream_id;
+                self.stored_at = offset;
+                self.stage
+            }
+            (Erasing, Transition::Matched(indexes)) => {
+                indexes.ranges().for_each(|range| self.matched.insert(range));
+                Erasing
+            }
+            (Erasing, Transition::Closed(similar))
+            | (Similar, Transition::SimilarCounted(similar)) => {
+                self.similar = Some(similar);
+                if self.has_undecided_spellings() { Similar } else { Waiting }
+            }
+            (Similar, Transition::AcceptSimilar { call }) => {
+                self.decision = call;
+                self.accepted_spellings = self.similar.unwrap_or_default().spellings;
+                Waiting
+            }
+            (Waiting, Transition::Passed) => Searched,
+            (Waiting, Transition::Searched { position, new_events, similar }) => {
+                self.similar = Some(similar);
+                if self.has_undecided_spellings() {
+                    Similar
+                } else {
+                    self.searched = position;
+                    self.new_events = new_events;
+                    if new_events > 0 { Found } else { Searched }
+                }
+            }
+            (Found, Transition::NewCounted(new_events)) => {
+                self.new_events = new_events;
+                if new_events > 0 { Found } else { Waiting }
+            }
+            (Found, Transition::EraseNew { call }) => {
+                self.position = self.searched;
+                self.new_events = 0;
+                self.decision = call;
+                Erasing
+            }
+            (Found, Transition::KeepNew) => Searched,
+            (Searched, Transition::Forgotten) => Done,
+            (Similar | Waiting | Found | Searched | Done, Transition::AcceptUnmatched) => {
+                self.must_match = false;
+                self.stage
+            }
+            (Erasing | Similar | Waiting | Found, Transition::SubjectsLost) => {
+                self.stored_in = 0;
+                self.abandon(true)
+            }
+            (Erasing, Transition::Withdrawn { is_lost }) => self.abandon(is_lost),
+            (stage, Transition::Broken) => {
+                self.is_lost = true;
+                stage
+            }
+            (stage, Transition::Settled) => {
+                self.is_lost = false;
+                stage
+            }
+            (_, Transition::Restored { position, has_subjects, end_offset }) => {
+                self.restrict(position, has_subjects, end_offset)
+            }
+            (stage, transition) => {
+                debug_assert!(false, "{transition:?} cannot happen in the stage {stage:?}");
+                stage
+            }
+        };
+        self.check_invariants();
+    }
+
+    fn check_invariants(&self) {
+        debug_assert!(self.matched.count() <= self.subjects, "{self:?}");
+        debug_assert!(self.stage != Stage::Similar || self.has_undecided_spellings(), "{self:?}");
+        debug_assert!(self.stage >= Stage::Found || self.new_events == 0, "{self:?}");
+        if self.stage == Stage::Found {
+            debug_assert!(self.new_events > 0 && self.searched >= self.position, "{self:?}");
+        }
+    }
+
+    /// Gives up the filing, so that only its stored subjects are still erased.
+    fn abandon(&mut self, is_lost: bool) -> Stage {
+        let selection = Selection { offsets: OffsetSet::default(), ..self.selection.clone() };
+        let Filing { id, stored_in, stored_at, .. } = *self;
+        *self = Filing { id, selection, stored_in, stored_at, is_lost, ..Filing::default() };
+        Stage::Searched
+    }
+
+    fn restrict(&mut self, position: u64, has_subjects: bool, end_offset: u64) -> Stage {
+        // The restored log may lack the events that the last search has found.
+        let must_search_again = self.stage == Stage::Found && self.searched > position;
+        self.position = self.position.min(position);
+        self.searched = self.searched.min(position);
+        if !has_subjects && self.stored_in != 0 {
+            self.stored_in = 0;
+            self.is_carried_over = true;
+        }
+        if end_offset < u64::MAX {
+            self.selection.offsets.remove(end_offset..u64::MAX);
+        }
+        if must_search_again {
+            self.new_events = 0;
+            return Stage::Waiting;
+        }
+        self.stage
+    }
+
+    fn has_undecided_spellings(&self) -> bool {
+        self.similar.is_some_and(|similar| similar.spellings > self.accepted_spellings)
+    }
+
+    pub(crate) fn stage(&self) -> Stage {
+        self.stage
+    }
+
     /// The number of subjects that have matched no event.
     pub(crate) fn unmatched(&self) -> u64 {
         if self.stage == Stage::Erasing { 0 } else { self.subjects - self.matched.count() }
@@ -90,6 +274,11 @@ impl Filing {
     /// The number of unmatched subjects that await a confirmation.
     pub(crate) fn unconfirmed(&self) -> u64 {
         if self.must_match { self.unmatched() } else { 0 }
+    }
+
+    /// The similar spellings that await a decision.
+    pub(crate) fn undecided_similar(&self) -> Similar {
+        self.similar.filter(|_| self.stage == Stage::Similar).unwrap_or_default()
     }
 
     /// The number of new events that await a decision.
@@ -101,27 +290,46 @@ impl Filing {
         self.position == 0
     }
 
-    /// Gives up the filing. Only its stored subjects are still erased.
-    pub(crate) fn abandoned(&self) -> Filing {
-        let (id, stored_in, stored_at) = (self.id, self.stored_in, self.stored_at);
-        let selection = Selection { offsets: OffsetSet::default(), ..self.selection.clone() };
-        let stage = Stage::Searched;
-        Filing { id, stage, selection, stored_in, stored_at, is_lost: true, ..Filing::default() }
+    /// Encodes the fields that follow those of release 0.1.1, whose members ignore them. A filing
+    /// that has lost them is searched for similar spellings again.
+    pub(super) fn put_extension(&self, out: &mut Vec<u8>) {
+        put_list(self.similar.iter(), out);
+        self.accepted_spellings.put(out);
+    }
+
+    pub(super) fn take_extension(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        self.similar = take_optional(reader)?;
+        self.accepted_spellings = u64::take(reader)?;
+        if self.stage == Stage::Waiting && self.has_undecided_spellings() {
+            self.stage = Stage::Similar;
+        }
+        Ok(())
     }
 }
 
 fields!(Selection: stream_id, prefix, has_subject, offsets);
+fields!(Similar: subjects, spellings, events);
 fields!(Filing: id, stage, selection, is_of_kept, position, searched, subjects, stored_in,
-    stored_at, is_carried_over, matched, must_match, new_events, decision, is_lost);
+    stored_at, is_carried_over, matched, must_match, new_events, decision, is_lost, ..);
+
+/// The stored stages by number. `Similar` is stored as `Waiting`, and the extension tells them apart.
+const STORED_STAGES: [Stage; 5] =
+    [Stage::Erasing, Stage::Waiting, Stage::Found, Stage::Searched, Stage::Done];
 
 impl Field for Stage {
     fn put(&self, out: &mut Vec<u8>) {
-        (*self as u8).put(out);
+        let number: u8 = match self {
+            Stage::Erasing => 0,
+            Stage::Similar | Stage::Waiting => 1,
+            Stage::Found => 2,
+            Stage::Searched => 3,
+            Stage::Done => 4,
+        };
+        number.put(out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Stage, DecodeError> {
-        let all = [Stage::Erasing, Stage::Waiting, Stage::Found, Stage::Searched, Stage::Done];
-        let stage = all.get(usize::from(u8::take(reader)?));
+        let stage = STORED_STAGES.get(usize::from(u8::take(reader)?));
         stage.copied().ok_or(DecodeError::new("has an unknown stage of an erasure"))
     }
 }

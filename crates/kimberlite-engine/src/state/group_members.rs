@@ -4,9 +4,22 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use kimberlite_wire::constant::READER_LEASE_MS;
-use kimberlite_wire::{EventAttempts, EventFilter, Place};
+use kimberlite_wire::{ClientOptions, EventAttempts, EventFilter, Place};
 
 pub(super) const LEASE: Duration = Duration::from_millis(READER_LEASE_MS);
+
+/// A worker's call can arrive this long after it was sent, which is the clients' default timeout.
+pub(crate) fn request_timeout() -> Duration {
+    Duration::from_millis(ClientOptions::default().timeout_ms)
+}
+
+/// A worker that has lost its lease without leaving, so that its calls may still arrive.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lapse {
+    pub(crate) until: Instant,
+    /// See [`Member::settled_removal`].
+    pub(crate) settled_removal: u64,
+}
 
 #[derive(Debug)]
 pub(crate) struct Member {
@@ -23,6 +36,11 @@ pub(crate) struct Member {
 #[derive(Debug, Default)]
 pub(crate) struct GroupMembers {
     workers: BTreeMap<u64, Member>,
+    /// By worker.
+    lapses: BTreeMap<u64, Lapse>,
+    /// The newest epoch that an earlier leader or process has assigned, and when this one took
+    /// over. That assignment may have replaced a worker whose lapse only the other one knew.
+    pub(crate) inherited: Option<(u64, Instant)>,
     /// By partition, an epoch and the place up to which it had nothing to handle. Logging this
     /// would multiply the log, and losing it repeats no event.
     passed: BTreeMap<u32, (u64, Place)>,
@@ -35,9 +53,34 @@ pub(crate) struct GroupMembers {
 impl GroupMembers {
     /// The selected workers with unexpired leases, in ascending order.
     pub(crate) fn live(&mut self, is_selected: impl Fn(&Member) -> bool) -> Vec<u64> {
-        let now = Instant::now();
-        self.workers.retain(|_, member| now < member.lease_end);
+        self.expire_leases();
         self.workers.iter().filter(|(_, member)| is_selected(member)).map(|(id, _)| *id).collect()
+    }
+
+    fn expire_leases(&mut self) {
+        let now = Instant::now();
+        let expired = self.workers.extract_if(.., |_, member| member.lease_end <= now);
+        for (worker, Member { lease_end, settled_removal, .. }) in expired {
+            let until = lease_end + request_timeout();
+            self.lapses.insert(worker, Lapse { until, settled_removal });
+        }
+        self.lapses.retain(|_, lapse| now < lapse.until);
+    }
+
+    /// The workers whose leases have expired less than one request timeout ago.
+    pub(crate) fn lapses(&mut self) -> Vec<Lapse> {
+        self.expire_leases();
+        self.lapses.values().copied().collect()
+    }
+
+    /// Lets time pass for the leases and lapses, which follow the real clock.
+    pub(crate) fn age(&mut self, elapsed: Duration) {
+        let elapsed = elapsed.min(LEASE + request_timeout());
+        let leases = self.workers.values_mut().map(|member| &mut member.lease_end);
+        let lapses = self.lapses.values_mut().map(|lapse| &mut lapse.until);
+        for time in leases.chain(lapses).chain(self.inherited.as_mut().map(|it| &mut it.1)) {
+            *time = time.checked_sub(elapsed).unwrap_or(*time);
+        }
     }
 
     /// The oldest [`Member::settled_removal`] of the workers with unexpired leases.
@@ -53,6 +96,8 @@ impl GroupMembers {
     }
 
     pub(crate) fn renew_lease(&mut self, worker: u64) -> &mut Member {
+        // A worker that returns reports its unfinished work itself.
+        self.lapses.remove(&worker);
         let lease_end = Instant::now() + LEASE;
         let new = Member {
             lease_end,
@@ -66,13 +111,23 @@ impl GroupMembers {
 
     pub(crate) fn end_lease(&mut self, worker: u64) {
         self.workers.remove(&worker);
+        self.lapses.remove(&worker);
     }
 
-    pub(super) fn reset(&mut self, owners: impl Iterator<Item = u64>, lease_end: Instant) {
+    /// Gives exactly the owners a new lease. Other workers rejoin by themselves.
+    pub(super) fn take_over(&mut self, owners: impl Iterator<Item = u64>, newest_epoch: u64) {
         self.workers.clear();
         for worker in owners.filter(|worker| *worker != 0) {
-            self.renew_lease(worker).lease_end = lease_end;
+            self.renew_lease(worker);
         }
+        self.inherited = Some((newest_epoch, Instant::now()));
+    }
+
+    /// Forgets workers that are known to have no call under way.
+    pub(super) fn forget_workers(&mut self) {
+        self.workers.clear();
+        self.lapses.clear();
+        self.inherited = None;
     }
 
     pub(crate) fn is_superseded(&self, worker: u64) -> bool {

@@ -268,10 +268,10 @@ impl EngineStateMachine {
                 catalogue.confirm_clock(tenant_id, clock_ns)?;
             }
             Command::NoteErasure { tenant_id, note } => {
-                catalogue.removals.notes.apply(tenant_id, index, note);
+                catalogue.removals.add_note(tenant_id, index, note);
             }
             Command::SetFiling { tenant_id, reference, filing } => {
-                catalogue.removals.notes.set_filing((tenant_id, reference), index, filing);
+                catalogue.removals.requests().set_filing(tenant_id, reference, index, filing);
             }
             Command::ChangeQuota { tenant_id, change } => {
                 catalogue.change_quota(tenant_id, change, index);

@@ -18,7 +18,10 @@ mod chunked_list;
 mod cluster_history;
 mod command;
 mod deletions;
+mod erasure_checkpoint;
 mod erasure_notes;
+mod erasure_request;
+mod erasure_requests;
 mod field_index;
 mod fields;
 mod filing;
@@ -74,11 +77,15 @@ pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
 pub(crate) use self::erasure_notes::{
-    CallProgress, ErasedId, ErasureCall, ErasureNote, IdKey, ListedCount, RequestNotes, StreamNote,
-    id_hash,
+    CallProgress, ErasedId, ErasureCall, ErasureNote, IdKey, StreamNote, id_hash,
 };
+pub(crate) use self::erasure_request::{
+    CallAudit, CallScope, ErasureRequest, OwnRecord, RequestEvent,
+};
+pub(crate) use self::erasure_requests::LedgerRemoval;
 pub(crate) use self::field_index::FieldIndex;
-pub(crate) use self::filing::{Filing, Selection, Stage};
+pub(crate) use self::filing::{Filing, Selection, Similar, Stage, Transition};
+pub(crate) use self::group_members::{Lapse, request_timeout};
 pub(crate) use self::history_gaps::GapMarks;
 pub(crate) use self::ledger::{DELETION_TYPE, Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};

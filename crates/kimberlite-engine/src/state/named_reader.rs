@@ -213,18 +213,17 @@ impl NamedReader {
 
     /// Grants a whole lease to the owner, or to the owner of each partition.
     pub(crate) fn renew_lease(&self) {
-        self.set_lease(Instant::now() + LEASE);
+        match &self.group {
+            Some(group) => group.take_over(),
+            None => *lock(&self.lease_ends) = Instant::now() + LEASE,
+        }
     }
 
     /// For owners that are known to be gone.
     pub(crate) fn end_lease(&self) {
-        self.set_lease(Instant::now());
-    }
-
-    fn set_lease(&self, end: Instant) {
         match &self.group {
-            Some(group) => group.reset_leases(end),
-            None => *lock(&self.lease_ends) = end,
+            Some(group) => group.members().forget_workers(),
+            None => *lock(&self.lease_ends) = Instant::now(),
         }
     }
 

@@ -10,9 +10,10 @@ use kimberlite_wire::block::Hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 use super::backups::Backups;
-use super::erasure_notes::ErasureNotes;
+use super::erasure_notes::{ErasureNote, ErasureNotes};
+use super::erasure_requests::ErasureRequests;
 use super::history_gaps::HistoryGaps;
-use crate::sync::{Mutex, lock};
+use crate::sync::{Mutex, MutexGuard, lock};
 
 /// The removed events of one stream.
 #[derive(Debug, Default)]
@@ -89,6 +90,8 @@ pub(crate) struct RemovalState {
     pub(crate) last_position: u64,
     /// The streams with compacted blocks that await their records.
     incomplete: BTreeSet<u64>,
+    /// The conversion changes these while it holds the catalogue only for reading.
+    requests: Mutex<ErasureRequests>,
     pub(crate) notes: ErasureNotes,
     pub(crate) backups: Backups,
 }
@@ -109,6 +112,25 @@ impl RemovalState {
     /// No event of the stream was erased after this position.
     pub(crate) fn last_erasure_of(&self, stream_id: u64) -> u64 {
         self.streams.get(&stream_id).map_or(0, |removed| lock(removed).erased_at)
+    }
+
+    pub(crate) fn requests(&self) -> MutexGuard<'_, ErasureRequests> {
+        lock(&self.requests)
+    }
+
+    pub(super) fn add_note(&mut self, tenant_id: u64, position: u64, mut note: ErasureNote) {
+        self.notes.apply(tenant_id, &mut note);
+        // A restore can repeat a note after the removal of its events, which must stay removed.
+        if self.requests().unconverted_from(tenant_id).is_none() {
+            for stream in &mut note.streams {
+                let Some(removed) = self.streams.get(&stream.stream_id) else { continue };
+                let removed = lock(removed);
+                stream.kept.remove(0..removed.first_offset);
+                let erased = stream.kept.ranges().flat_map(|kept| removed.erased.within(kept));
+                Vec::from_iter(erased).into_iter().for_each(|range| stream.kept.remove(range));
+            }
+        }
+        self.requests().add_note(tenant_id, position, note);
     }
 
     pub(super) fn note_record(&mut self, tenant_id: u64, position: u64, is_expiry: bool) {
@@ -167,7 +189,7 @@ impl Field for RemovedEvents {
     }
 }
 
-/// Notes, gaps and backups have their own checkpoint sections.
+/// Requests, notes, gaps and backups have their own checkpoint sections.
 impl Field for RemovalState {
     fn put(&self, out: &mut Vec<u8>) {
         (self.tenants.len() as u64).put(out);
@@ -187,6 +209,8 @@ impl Field for RemovalState {
             let (tenant_id, any) = (u64::take(reader)?, u64::take(reader)?);
             state.tenants.insert(tenant_id, LastRemovals { any, expiry: u64::take(reader)? });
             state.last_position = state.last_position.max(any);
+            // The section of the requests replaces this, unless an earlier release wrote them.
+            state.requests().0.entry(tenant_id).or_default().unconverted_from = Some(0);
         }
         for _ in 0..u64::take(reader)? {
             let (stream_id, saved) = (u64::take(reader)?, RemovedEvents::take(reader)?);

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use kimberlite_wire::{EventAttempts, Place};
 
@@ -81,9 +80,11 @@ impl WorkerGroup {
         self.members().live(|_| true)
     }
 
-    /// Gives exactly the owners a lease that ends then. Other workers rejoin by themselves.
-    pub(super) fn reset_leases(&self, end: Instant) {
-        self.members().reset(self.partitions.iter().map(|partition| partition.worker), end);
+    /// Starts the leases of a leader or process that does not know the last renewals.
+    pub(super) fn take_over(&self) {
+        let newest_epoch = self.partitions.iter().map(|partition| partition.epoch).max();
+        let owners = self.partitions.iter().map(|partition| partition.worker);
+        self.members().take_over(owners, newest_epoch.unwrap_or(0));
     }
 
     /// Whether this worker owns a partition in this epoch.

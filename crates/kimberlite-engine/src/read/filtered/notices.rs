@@ -155,8 +155,8 @@ impl Notice {
         let identity = &self.stream.identity;
         let reference = self.reference.and_then(|hash| {
             let catalogue = reads.applied.catalogue();
-            let notes = catalogue.removals.notes.requests.get(&(identity.tenant_id, hash));
-            notes.map(|notes| notes.reference.clone())
+            let request = catalogue.removals.requests().get(identity.tenant_id, &hash);
+            request.map(|request| request.reference.clone())
         });
         let data = json!({
             "kind": if self.reference.is_some() { "erased" } else { "expired" },

@@ -3,10 +3,13 @@
 use std::ffi::{CStr, c_int};
 use std::sync::Arc;
 
+use kimberlite_proof::{Hash, reference_hash};
 use kimberlite_sql::execution::running::QueryState;
 use kimberlite_sql::execution::tables::attribute_scan::check;
+use kimberlite_sql::execution::tables::bounds::Comparison;
 use kimberlite_sql::execution::tables::cell::Cell;
 use kimberlite_sql::execution::tables::operands::Operands;
+use kimberlite_sql::execution::tables::scan_plan::comparison_of;
 use kimberlite_sql::execution::tables::virtual_table::{
     ColumnOutput, PlanRequest, TableCursor, VirtualTable,
 };
@@ -17,6 +20,9 @@ use crate::sql::system_rows::system_rows;
 
 pub(crate) const ERASURES_TABLE: &str = "_erasures";
 
+const COLUMN_REFERENCE: c_int = 0;
+/// The number of the plan that looks up one request.
+const BY_REFERENCE: c_int = 1;
 const ESTIMATED_ROWS: u64 = 1_000;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
@@ -29,7 +35,7 @@ impl VirtualTable for ErasuresTable {
         c"CREATE TABLE x(reference TEXT, state TEXT, requested INTEGER, erased INTEGER, \
           kept INTEGER, blocker TEXT, name TEXT, stream TEXT, events INTEGER, until INTEGER, \
           detail TEXT, requested_ns INTEGER HIDDEN, until_ns INTEGER HIDDEN, \
-          reference_hash BLOB HIDDEN, unnotified TEXT HIDDEN)"
+          reference_hash BLOB HIDDEN, unnotified TEXT HIDDEN, request_stage TEXT HIDDEN)"
     }
 
     fn state(&self) -> &QueryState {
@@ -37,6 +43,18 @@ impl VirtualTable for ErasuresTable {
     }
 
     fn plan(&self, request: &mut PlanRequest<'_>) {
+        for (index, (column, operator, usable)) in request.conditions().into_iter().enumerate() {
+            let is_equal = usable && matches!(comparison_of(operator), Some(Comparison::Equal));
+            // SQLite still checks the condition, so the scan may return more rows.
+            if is_equal
+                && column == COLUMN_REFERENCE
+                && request.is_binary(index)
+                && !request.is_list(index)
+                && request.observe(index, 0)
+            {
+                return request.respond(BY_REFERENCE, 1, 1.0, false);
+            }
+        }
         request.respond(0, ESTIMATED_ROWS, ESTIMATED_ROWS as f64, false);
     }
 
@@ -44,6 +62,14 @@ impl VirtualTable for ErasuresTable {
         ErasuresCursor { state: self.0.clone(), rows: Arc::default(), at: 0 }
     }
 }
+
+/// The rows that a query has loaded first, for one request or for all.
+struct FirstScan {
+    only: Option<Hash>,
+    rows: Arc<Vec<ErasureRow>>,
+}
+
+struct AllRows(Arc<Vec<ErasureRow>>);
 
 pub(crate) struct ErasuresCursor {
     state: Arc<QueryState>,
@@ -58,14 +84,26 @@ impl TableCursor for ErasuresCursor {
 
     fn filter(
         &mut self,
-        _: i32,
-        _: &Operands<'_>,
+        plan: i32,
+        operands: &Operands<'_>,
         may_continue: &dyn Fn() -> bool,
     ) -> Result<(), Error> {
         // The rows come from the disk and from other members, so they need a query thread.
         check(!self.state.is_short())?;
-        let load = || system_rows(&self.state)?.erasures(&|| check(may_continue()));
-        (self.rows, self.at) = (self.state.load_once(load)?, 0);
+        let reference = operands.short_string(0).filter(|_| plan == BY_REFERENCE);
+        let wanted = reference.as_deref().map(reference_hash);
+        let load = |only| {
+            let rows = system_rows(&self.state)?.erasures(only, &|| check(may_continue()))?;
+            Ok(Arc::new(rows))
+        };
+        // Each load asks all members, so a query that needs a second request gets all of them.
+        let first = self.state.load_once(|| Ok(FirstScan { only: wanted, rows: load(wanted)? }))?;
+        self.rows = if first.only.is_none() || first.only == wanted {
+            first.rows.clone()
+        } else {
+            self.state.load_once(|| load(None).map(AllRows))?.0.clone()
+        };
+        self.at = 0;
         Ok(())
     }
 
@@ -102,6 +140,7 @@ impl TableCursor for ErasuresCursor {
             11 => Cell::unsigned(request.requested_ns),
             12 => unless_zero(blocker.until_ns),
             13 => Cell::Blob(&request.reference_hash),
+            15 => Cell::Text(request.stage.as_bytes()),
             _ => {
                 names = serde_json::json!(request.unnotified).to_string();
                 Cell::Text(names.as_bytes())

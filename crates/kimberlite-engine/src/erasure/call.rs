@@ -1,19 +1,16 @@
-//! The operation `erase`, which files a selection under a request or applies a decision to it.
+//! The operation `erase`, which files a selection under a request or passes a decision on.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
-use kimberlite_proof::reference_hash;
 use kimberlite_wire::attributes::check_name;
-use kimberlite_wire::{
-    EraseRequest, ErasureDecision, Error, Operation, Response, Tagged, Tags, limit, tag,
-};
-use serde_json::json;
+use kimberlite_wire::{EraseRequest, Error, Operation, Response, Tagged, Tags, limit, tag};
 
 use super::advance::{Effort, advance};
-use super::attempt::{Erasure, Outcome, new_note, opening_notes};
-use super::request::{RequestState, filings};
+use super::attempt::{Erasure, Outcome};
+use super::decision::{Decision, decide};
+use super::records::filings;
 use super::stored_subjects::load;
 use crate::caller::Caller;
 use crate::ledger::cover_audit;
@@ -36,20 +33,16 @@ pub(crate) async fn erase(
     task.authorize(Operation::Erase)?;
     check_name("reference", &request.reference)?;
     let erasure = Erasure::new(&request.reference, CallStart::of(&tags), request.dry_run);
-    let Outcome { mut response, mut findings } =
-        match (tags.get(tag::DECISION), tags.get(tag::SUBJECTS)) {
-            (Some(decision), subjects) => {
-                check_decision(&request, &decision, subjects.is_some())?;
-                decide(&mut task, erasure, decision).await?
-            }
-            (None, subjects) => file(&mut task, erasure, &request, subjects).await?,
-        };
+    let Outcome { mut response, mut findings } = match Decision::of(&request, &tags)? {
+        Some(decision) => decide(&mut task, erasure, decision).await?,
+        None => file(&mut task, erasure, &request, tags.get(tag::SUBJECTS)).await?,
+    };
     if !request.dry_run {
         advance(&mut task, &request.reference, Effort::Everything).await?;
     }
     for filing in filings(&task.path.reads, task.tenant_id, &request.reference) {
         findings.new_events += filing.undecided();
-        findings.unconfirmed += filing.unconfirmed();
+        findings.unconfirmed += filing.unconfirmed() + filing.undecided_similar().subjects;
     }
     if !request.dry_run {
         if cover_audit(&task.path.ledgers, &task.caller, &mut task.deadline).await? {
@@ -68,7 +61,6 @@ async fn file(
     request: &EraseRequest,
     listed: Option<Vec<String>>,
 ) -> Result<Outcome, Error> {
-    let must_match = listed.is_some();
     let given = check_selection(request, listed)?;
     let (mut indexes, mut subjects) = (HashMap::new(), Vec::new());
     for subject in &given {
@@ -83,8 +75,8 @@ async fn file(
     };
     let (stream_id, prefix) = (request.stream_id, stream_names::fold(&request.prefix));
     let selection = Selection { stream_id, prefix, has_subject: !given.is_empty(), offsets };
-    let (id, count) = (erasure.start.id()?, subjects.len() as u64);
-    let new = Filing { id, selection, subjects: count, must_match, ..Filing::default() };
+    let id = erasure.start.id()?;
+    let new = Filing::new(id, selection, subjects.len() as u64);
 
     task.take_turn(task.tenant_id).await?;
     let mut own = Part { filing: new, subjects, is_filed: false };
@@ -116,7 +108,7 @@ async fn earlier_attempt(
     };
     let subjects = own.subjects.clone();
     task.run(move |reads| {
-        let is_stored = filing.stage >= Stage::Searched
+        let is_stored = filing.stage() >= Stage::Searched
             || load(reads, tenant_id, &filing)?.is_some_and(|stored| stored == subjects);
         Ok(is_stored.then_some(filing))
     })
@@ -153,77 +145,4 @@ fn check_selection(
         }
         _ => return Ok(subjects),
     }))
-}
-
-fn check_decision(
-    request: &EraseRequest,
-    decision: &ErasureDecision,
-    has_subjects: bool,
-) -> Result<(), Error> {
-    let (reference, dry_run) = (request.reference.clone(), request.dry_run);
-    Err(Error::invalid(match decision {
-        _ if has_subjects
-            || *request != (EraseRequest { reference, dry_run, ..Default::default() }) =>
-        {
-            "a decision concerns the request's own events, so it cannot select any"
-        }
-        ErasureDecision { erase_new: true, keep_new: true, .. } => {
-            "the decision has both erase_new and keep_new; give only one"
-        }
-        _ if *decision == ErasureDecision::default() => {
-            "nothing is decided; give erase_kept, erase_new, keep_new or accept_unmatched"
-        }
-        _ => return Ok(()),
-    }))
-}
-
-/// Records a decision, so that the database carries it out even if this call is interrupted.
-///
-/// It makes no search first, because that could find events which the person has not seen.
-async fn decide(
-    task: &mut Task,
-    mut erasure: Erasure,
-    decision: ErasureDecision,
-) -> Result<Outcome, Error> {
-    let (tenant_id, reference) = (task.tenant_id, erasure.reference.clone());
-    let (id, position) = (erasure.start.id()?, task.begin().await?.position);
-    let state = task.run(move |reads| RequestState::find(reads, tenant_id, &reference)).await?;
-    let mut changed = Vec::new();
-    let (mut new_events, mut unmatched) = (0, 0);
-    for before in &state.filings {
-        let mut filing = before.clone();
-        if decision.accept_unmatched && filing.unconfirmed() > 0 {
-            (unmatched, filing.must_match) = (unmatched + filing.unconfirmed(), false);
-        }
-        // A resent call must not erase what the search after its first attempt has found.
-        if filing.stage == Stage::Found && filing.decision != id {
-            if decision.erase_new {
-                new_events += std::mem::take(&mut filing.new_events);
-                (filing.stage, filing.position) = (Stage::Erasing, filing.searched);
-                filing.decision = id;
-            } else if decision.keep_new {
-                (new_events, filing.stage) = (new_events + filing.new_events, Stage::Searched);
-            }
-        }
-        changed.extend((filing != *before).then_some(filing));
-    }
-    if decision.erase_kept && state.has_kept() {
-        changed.push(Filing { id, is_of_kept: true, position, ..Filing::default() });
-    }
-    if erasure.is_dry_run {
-        erasure.add(task, changed).await?;
-    } else {
-        let ErasureDecision { erase_kept, erase_new, keep_new, accept_unmatched } = decision;
-        let audit = json!({
-            "event": "erasure_resolved", "reference": erasure.reference,
-            "erase_kept": erase_kept, "erase_new": erase_new, "keep_new": keep_new,
-            "accept_unmatched": accept_unmatched, "new_events": new_events, "unmatched": unmatched,
-        });
-        let notes = opening_notes(task, &new_note(&erasure.reference, state.started_ns)?, &state)?;
-        task.file((reference_hash(&erasure.reference), notes), changed, None, audit).await?;
-        erasure.add_interrupted(task).await?;
-    }
-    let mut outcome = erasure.run(task).await?;
-    outcome.findings.subjects.clear();
-    Ok(outcome)
 }

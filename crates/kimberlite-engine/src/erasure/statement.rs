@@ -8,12 +8,14 @@ use kimberlite_proof::reference_hash;
 use kimberlite_wire::{Error, ErrorCode, EventBatch};
 use serde_json::{Value, json};
 
-use super::scope::scope;
+use super::blockers::{Examined, examine};
+use super::scope::{scope, searched_streams};
 use super::unnotified::{UNNOTIFIED, unnotified_readers};
 use crate::audit::records::encode_record;
 use crate::caller::{Caller, Requester};
 use crate::clock::format_seconds;
 use crate::queue::WriteOperation;
+use crate::removal::count_without_subject;
 use crate::removal::removal_path::RemovalPath;
 use crate::sql::Attestation;
 use crate::state::{Filing, parse_block};
@@ -80,8 +82,8 @@ fn erasure_record(
     reference: &str,
     check: &dyn Fn() -> Result<(), Error>,
 ) -> Result<Value, Error> {
-    let found = path.requests(tenant_id, Some(reference_hash(reference)), check)?.pop();
-    let Some((_, request, blockers)) = found else {
+    let found = examine(path, tenant_id, Some(reference_hash(reference)), check)?.pop();
+    let Some(Examined { request, blockers, .. }) = found else {
         return Err(Error::invalid(format!("the tenant has no erasure {reference:?}")));
     };
     if let Some(blocker) = blockers.first() {
@@ -94,22 +96,17 @@ fn erasure_record(
         let detail = format!("the erasure {reference:?} was settled without a repeat; repeat it");
         return Err(Error::new(ErrorCode::Retained, detail));
     }
-    let scopes = Vec::from_iter(request.filings.iter().map(|filing| {
-        let selection = &filing.selection;
-        (selection.stream_id, selection.prefix.clone(), filing.position.max(filing.searched))
-    }));
-    let without_subject =
-        crate::removal::count_without_subject(&path.reads, tenant_id, &scopes, check)?;
+    let searched = searched_streams(&request);
     let mut record = json!({
         "event": "erasure_attested",
         "reference": reference,
         "state": "complete",
         "requested": format_seconds(request.started_ns),
         "scope": scope,
-        "erased": request.erased.events,
+        "erased": request.erased,
         "kept": request.filings.iter().map(|filing| filing.new_events).sum::<u64>(),
         "unmatched": request.filings.iter().map(Filing::unmatched).sum::<u64>(),
-        "without_subject": without_subject,
+        "without_subject": count_without_subject(&path.reads, tenant_id, &searched, check)?,
         UNNOTIFIED: unnotified_readers(&path.reads, tenant_id, &request)?,
     });
     if is_truncated {
