@@ -390,9 +390,8 @@ impl<'a> Attempt<'a> {
         }
         let reads = &self.task.path.reads;
         let closing = Erase { survivors: self.kept, ..closing_record(reads, self.hash, &streams) };
-        let last = reads.applied.catalogue().removals.last_of(self.task.tenant_id);
-        let is_needed =
-            self.keeps_more || self.receipt.request.needs_closing(&closing, last.any, last.expiry);
+        let last = reads.applied.catalogue().removals.requests().last_removal(self.task.tenant_id);
+        let is_needed = self.keeps_more || self.receipt.request.needs_closing(&closing, last);
         let closes = is_needed && !self.erasure.is_dry_run && !self.erasure.parts.is_empty();
         if self.note.call.selection.stream_id != closing.stream_id {
             let (stream_id, offsets) = (closing.stream_id, OffsetSet::all());

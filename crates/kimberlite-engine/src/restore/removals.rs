@@ -172,9 +172,9 @@ impl Reapplied {
         if erase.is_closing() {
             let is_live = reads.applied.catalogue().tenant(tenant_id).is_some();
             let request = records::load(reads, tenant_id, erase.reference)?;
-            let last = reads.applied.catalogue().removals.last_of(tenant_id);
+            let last = reads.applied.catalogue().removals.requests().last_removal(tenant_id);
             if (stream.is_some() || (erase.stream_id == 0 && is_live))
-                && (erase.survivors > 0 || request.needs_closing(&erase, last.any, last.expiry))
+                && (erase.survivors > 0 || request.needs_closing(&erase, last))
             {
                 self.records.push(LedgerEntry::Erase(erase));
             }

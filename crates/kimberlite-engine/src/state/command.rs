@@ -371,7 +371,7 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::WorkerGroup;
+    use crate::state::{Similar, Stage, Transition, WorkerGroup};
 
     fn examples() -> Vec<Command> {
         let record = ReaderRecord::claimed(None, "ann", 5.into(), &Default::default(), true);
@@ -438,6 +438,26 @@ mod tests {
         assert_eq!(bytes, expected);
         let bytes = Command::ConfirmClock { tenant_id: 7, clock_ns: 9 }.encode();
         assert_eq!(bytes, [&[1, 15][..], &7u64.to_le_bytes(), &9u64.to_le_bytes()].concat());
+    }
+
+    /// Release 0.1.1 reads the fields that it knows, and sees a filing with undecided spellings as
+    /// one that waits.
+    #[test]
+    fn extensions_follow_the_released_fields() {
+        let mut filing = Filing::new(5, Default::default(), 1);
+        filing.apply(Transition::Closed(Similar { subjects: 1, spellings: 2, events: 3 }));
+        assert_eq!(filing.stage(), Stage::Similar);
+        let command = Command::SetFiling { tenant_id: 7, reference: [3; 32], filing };
+        let body = command.encode();
+        assert_eq!(Command::decode(&body).unwrap(), command);
+        let released = Filing::take(&mut Reader::new(&body[2 + 8 + 32..])).unwrap();
+        assert_eq!((released.stage(), released.similar), (Stage::Waiting, None));
+
+        let note = ErasureNote { unnotified: Some(vec!["index".into()]), ..Default::default() };
+        let command = Command::NoteErasure { tenant_id: 7, note };
+        let body = command.encode();
+        assert_eq!(Command::decode(&body).unwrap(), command);
+        assert_eq!(ErasureNote::take(&mut Reader::new(&body[2 + 8..])), Ok(Default::default()));
     }
 
     /// Commands of newer programs are refused with VERSION_MISMATCH.

@@ -377,21 +377,16 @@ impl ErasureRequest {
             && !self.filings.iter().any(explains)
     }
 
-    /// Whether a call needs this closing record, given the tenant's newest removals. The record
-    /// makes compaction, restores and workers cover those, whose events the call could not search.
-    pub(crate) fn needs_closing(
-        &self,
-        closing: &Erase,
-        last_removal: u64,
-        last_expiry: u64,
-    ) -> bool {
+    /// Whether a call needs this closing record, given the position of the tenant's newest removal
+    /// of events. The record makes compaction, restores and workers cover that removal too, because
+    /// the call could not search its events.
+    pub(crate) fn needs_closing(&self, closing: &Erase, last_removal: u64) -> bool {
         let is_same = |newest: &Closing| {
             newest.stream_id == closing.stream_id && newest.kept == closing.survivors
         };
         !self.unclosed.is_empty()
             || !self.closings.last().is_some_and(is_same)
-            || self.position < last_removal
-            || self.precedes(last_expiry.max(self.earlier_removal))
+            || self.precedes(last_removal)
     }
 
     /// Whether it has no closing record at or after a position.

@@ -123,6 +123,11 @@ impl ErasureRequests {
         open
     }
 
+    /// The position of a converted tenant's newest erasure or expiry of clients' events.
+    pub(crate) fn last_removal(&self, tenant_id: u64) -> u64 {
+        self.0.get(&tenant_id).map_or(0, |tenant| tenant.last_erasure.max(tenant.last_expiry))
+    }
+
     /// The position from which a tenant's ledger has yet to be converted.
     pub(crate) fn unconverted_from(&self, tenant_id: u64) -> Option<u64> {
         self.0.get(&tenant_id)?.unconverted_from

@@ -157,8 +157,13 @@ impl Node {
 
     /// Sends an officer's request that has tagged fields.
     pub fn execute(&self, request: Tagged<Request>) -> Result<(), Error> {
+        self.respond(request).map(drop)
+    }
+
+    pub fn respond(&self, request: Tagged<Request>) -> Result<Response, Error> {
         let caller = self.engine.caller("officer", 1, Role::Admin, true).allowing_removal(true);
-        block_on(self.engine.execute(&caller.into(), request, Bytes::new(), None, true)).map(drop)
+        block_on(self.engine.execute(&caller.into(), request, Bytes::new(), None, true))
+            .map(|response| response.body)
     }
 
     pub fn create(&self, stream: &mut Stream) -> Result<(), Error> {

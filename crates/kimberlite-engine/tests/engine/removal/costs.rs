@@ -60,6 +60,34 @@ fn notices_skip_unrelated_deletions() {
     assert!(20 * unrelated < related, "{unrelated} and {related} bytes");
 }
 
+/// The status and the row of one request come from its record, however many requests there are.
+#[test] // slow
+fn the_status_of_a_request_reads_no_other_request() {
+    let disk = Arc::new(GatedDisk::over(FaultyDisk::new(1)));
+    let officer = officer(open(EngineOptions { storage: Storage::Disk(disk.clone()), ..small() }));
+    let stream = officer.stream("visits");
+    let bytes_after = |numbers: std::ops::Range<u32>| {
+        for n in numbers {
+            officer.visit(stream, &format!("patient/{n}"));
+            let reference = format!("request-{n}");
+            officer
+                .erase(EraseRequest { reference, ..of_subject(&format!("patient/{n}")) })
+                .unwrap();
+        }
+        officer.compact();
+        disk.take_query_bytes();
+        let work = work_of(|| {
+            let request = RemovalStatusRequest { reference: "request-7".into(), compact: false };
+            assert_eq!(call!(officer, RemovalStatus, request).unwrap().erased, 1);
+            let sql = "SELECT state FROM _erasures WHERE reference = 'request-7'";
+            assert_eq!(officer.text(sql), "complete");
+        });
+        work.read_bytes + disk.take_query_bytes()
+    };
+    let (few, many) = (bytes_after(0..10), bytes_after(10..100));
+    assert!(many <= 2 * few, "{few} and {many} bytes");
+}
+
 /// A stream with fewer events than there are holds is read instead of searched for each subject.
 #[test]
 fn many_holds_keep_the_same_events_in_short_and_long_streams() {

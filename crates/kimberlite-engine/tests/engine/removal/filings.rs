@@ -16,47 +16,52 @@ const ERASE_KEPT: ErasureDecision = ErasureDecision {
     keep_new: false,
     accept_unmatched: false,
 };
-const ERASE_NEW: ErasureDecision =
+pub const ERASE_NEW: ErasureDecision =
     ErasureDecision { erase_kept: false, erase_new: true, ..ERASE_KEPT };
 const KEEP_NEW: ErasureDecision =
     ErasureDecision { erase_kept: false, keep_new: true, ..ERASE_KEPT };
-const ACCEPT: ErasureDecision =
+pub const ACCEPT: ErasureDecision =
     ErasureDecision { erase_kept: false, accept_unmatched: true, ..ERASE_KEPT };
 
 type Done = Result<(EraseResponse, ErasureFindings), Error>;
 
-fn r() -> EraseRequest {
+pub fn r() -> EraseRequest {
     EraseRequest { reference: "r".into(), ..Default::default() }
 }
 
-fn listing(request: EraseRequest, subjects: &[&str]) -> Tagged<Request> {
+pub fn listing(request: EraseRequest, subjects: &[&str]) -> Tagged<Request> {
     let mut tagged = Tagged::from(Request::Erase(request));
     tagged.tags.set(tag::SUBJECTS, Vec::from_iter(subjects.iter().map(ToString::to_string)));
     tagged
 }
 
-fn deciding(request: EraseRequest, decision: ErasureDecision) -> Tagged<Request> {
+pub fn deciding(request: EraseRequest, decision: ErasureDecision) -> Tagged<Request> {
     let mut tagged = Tagged::from(Request::Erase(request));
     tagged.tags.set(tag::DECISION, decision);
     tagged
 }
 
-fn send(site: &Client, request: Tagged<Request>) -> Done {
+pub fn send(site: &Client, request: Tagged<Request>) -> Done {
     let done = block_on(site.engine.execute(&site.caller, request, Bytes::new(), None, true))?;
     let Response::Erase(body) = done.body else { panic!("another response") };
     Ok((body, done.tags.or_default(tag::FINDINGS)))
 }
 
-fn file(site: &Client, subjects: &[&str]) -> (EraseResponse, ErasureFindings) {
+pub fn file(site: &Client, subjects: &[&str]) -> (EraseResponse, ErasureFindings) {
     send(site, listing(r(), subjects)).unwrap()
 }
 
-fn decide(site: &Client, decision: ErasureDecision) -> (EraseResponse, ErasureFindings) {
+pub fn decide(site: &Client, decision: ErasureDecision) -> (EraseResponse, ErasureFindings) {
     send(site, deciding(r(), decision)).unwrap()
 }
 
+fn accept_similar(site: &Client) -> ErasureFindings {
+    let request = deciding(r(), ErasureDecision::default()).with(tag::ACCEPT_SIMILAR, true);
+    send(site, request).unwrap().1
+}
+
 /// The statement after a compaction, without its time and signer.
-fn statement(site: &Client) -> Result<Json, ErrorCode> {
+pub fn statement(site: &Client) -> Result<Json, ErrorCode> {
     status_of(site);
     site.compact();
     let ids = site.query("SELECT id FROM _attestations WHERE erasure = 'r'").map_err(|e| e.code)?;
@@ -75,7 +80,7 @@ fn status_of(site: &Client) {
     drop(call!(site, RemovalStatus, request));
 }
 
-fn everywhere() -> Json {
+pub fn everywhere() -> Json {
     json!([{ "by": "subject", "streams": "*" }])
 }
 
@@ -166,6 +171,8 @@ fn new_events_wait_for_a_person() {
         assert_eq!(site.texts("letters"), "<person/a>");
         let call = deciding(r(), ERASE_NEW).with(tag::START_POSITION, 1).with(tag::CALL_TOKEN, 7);
         site.visit(site.stream("letters"), "person/a");
+        send(&site, call.clone()).unwrap();
+        site.pass_hours(1);
         worker(&site, true);
         for _ in 0..2 {
             assert_eq!(send(&site, call.clone()).unwrap().1.new_events, 1);
@@ -184,6 +191,7 @@ fn new_events_wait_for_a_person() {
 fn erased_findings_need_no_decision() {
     let site = with_new_letter();
     site.erase(at_offsets(site.id_of("letters").unwrap(), &[0])).unwrap();
+    worker(&site, true);
     assert_eq!(statement(&site), Ok(json!([everywhere(), 1, 0, 0])));
     assert!(!site.stores("person/a"));
 }
@@ -235,19 +243,62 @@ fn an_unmatched_subject_needs_a_confirmation() {
             [(1, ""), (0, "Lab/1047|lab/1047 "), (0, "mrn/5"), (0, "émile"), (0, ""), (1, "")];
         let expected = expected.map(|(events, similar)| (events, events == 0, similar.to_string()));
         assert_eq!(Vec::from_iter(findings.subjects.iter().map(shown)), expected);
-        assert_eq!(findings.unconfirmed, if dry_run { 0 } else { 4 });
+        assert_eq!(findings.unconfirmed, if dry_run { 0 } else { 4 + 3 });
     }
     for site in reopened(&site) {
-        assert_eq!((statement(&site), &*blockers(&site)), (Err(ErrorCode::Retained), "unmatched"));
-        assert_eq!(decide(&site, ACCEPT).1.unconfirmed, 0);
+        assert_eq!(statement(&site), Err(ErrorCode::Retained));
+        assert_eq!(blockers(&site), "similar 4, unmatched");
+        assert_eq!(decide(&site, ACCEPT).1.unconfirmed, 3);
+        assert_eq!(accept_similar(&site).unconfirmed, 0);
         assert_eq!(statement(&site), Ok(json!([everywhere(), 1, 0, 4])));
     }
 }
 
-/// A released call without a match blocks nothing, and does not reopen a complete request. It is
-/// counted unless the request still has its subject.
+/// A spelling with events blocks the statement, although the subject itself has matched. Erasing it
+/// under any reference ends that.
 #[test]
-fn a_released_call_can_be_repeated() {
+fn a_similar_spelling_must_be_erased() {
+    for reference in ["r", "other"] {
+        let site = Site::new(1);
+        site.visit(site.stream("visits"), "person/a Person/A Person/A");
+        assert_eq!(file(&site, &["person/a"]).1.subjects[0].similar, ["Person/A"]);
+        for site in reopened(&site) {
+            assert_eq!(statement(&site), Err(ErrorCode::Retained));
+            assert_eq!(blockers(&site), "similar 2");
+            send(
+                &site,
+                listing(EraseRequest { reference: reference.into(), ..r() }, &["Person/A"]),
+            )
+            .unwrap();
+            assert!(statement(&site).is_ok());
+            assert!(!site.stores("erson/"));
+        }
+    }
+}
+
+/// An accepted spelling may gain events, but one more spelling needs a new decision.
+#[test]
+fn a_similar_spelling_may_be_another_person() {
+    let site = Site::new(1);
+    let visits = site.stream("visits");
+    site.visit(visits, "person/a Person/A");
+    worker(&site, false);
+    file(&site, &["person/a"]);
+    accept_similar(&site);
+    site.visit(visits, "Person/A PERSON/A");
+    worker(&site, true);
+    assert_eq!(statement(&site), Err(ErrorCode::Retained));
+    assert_eq!(blockers(&site), "similar 3");
+    site.visit(visits, "Person/A");
+    accept_similar(&site);
+    assert_eq!(statement(&site), Ok(json!([everywhere(), 1, 0, 0])));
+    assert_eq!(site.texts("visits"), "-<Person/A><Person/A><PERSON/A><Person/A>");
+}
+
+/// A call with one subject has the rules of a call with a list. A repeat is recognized while the
+/// request stores its subject, and must be accepted afterwards.
+#[test]
+fn every_call_has_the_same_rules() {
     let site = Site::new(1);
     site.visit(site.stream("visits"), "a");
     worker(&site, false);
@@ -256,7 +307,9 @@ fn a_released_call_can_be_repeated() {
     worker(&site, true);
     assert_eq!(statement(&site), Ok(json!([everywhere(), 1, 0, 0])));
     repeat();
-    assert_eq!(blockers(&site), "complete");
+    worker(&site, true);
+    assert_eq!((statement(&site), &*blockers(&site)), (Err(ErrorCode::Retained), "unmatched"));
+    decide(&site, ACCEPT);
     assert_eq!(statement(&site), Ok(json!([everywhere(), 1, 0, 1])));
 }
 
@@ -275,14 +328,17 @@ fn a_repeat_waits_for_what_another_request_has_erased() {
         statement(&site).unwrap();
         site.erase(EraseRequest { reference: "other".into(), ..selecting(1) }).unwrap();
         site.erase(selecting(1)).unwrap();
+        decide(&site, ACCEPT);
         let attested = site.query("SELECT id FROM _attestations WHERE erasure = 'r'");
         assert!(attested.unwrap_err().detail.contains("blocker member"));
         statement(&site).unwrap();
-
-        // Repeats do not reopen each other.
-        site.erase(EraseRequest { reference: "other".into(), ..selecting(1) }).unwrap();
-        site.erase(selecting(1)).unwrap();
-        assert_eq!(site.text("SELECT group_concat(DISTINCT state) FROM _erasures"), "complete");
+        if !by_subject {
+            // Repeats do not reopen each other.
+            site.erase(EraseRequest { reference: "other".into(), ..selecting(1) }).unwrap();
+            site.compact();
+            site.erase(selecting(1)).unwrap();
+            assert_eq!(site.text("SELECT group_concat(DISTINCT state) FROM _erasures"), "complete");
+        }
     }
 }
 
@@ -332,6 +388,7 @@ fn a_restore_keeps_the_subjects() {
             assert!(statement(&site).is_ok());
             let records = site.engine.removal_records(restored.engine.position()).unwrap();
             restored.engine.reapply_erasures(&records).unwrap();
+            restored.pass_hours(1);
             worker(&restored, true);
             assert_eq!(blockers(&restored), "interrupted, member");
             assert!(status(&restored).is_err() && settle(&restored) == (1, 0));
@@ -339,6 +396,7 @@ fn a_restore_keeps_the_subjects() {
         }
         reapply(&site, &restored, true);
         restored.visit(visits, "person/a");
+        restored.pass_hours(1);
         worker(&restored, true);
         assert_eq!(blockers(&restored), "new_events 1");
         decide(&restored, ERASE_NEW);

@@ -3,6 +3,7 @@
 mod access_report;
 mod clocks;
 mod compression;
+mod conversion;
 mod costs;
 mod crashes;
 mod deletion;
@@ -27,4 +28,5 @@ mod stale_writes;
 mod stalled;
 mod stored;
 mod tampering;
+mod waits;
 mod young_streams;

@@ -59,7 +59,7 @@ fn a_second_request_waits_for_the_same_backup() {
     leave(&site, &[(1, 0)]);
     site.erase(of_subject("a")).unwrap();
     assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().erased, 0);
-    assert_eq!(blockers(&site), "member, backup generation 1 of b");
+    assert_eq!(blockers(&site), "unmatched, member, backup generation 1 of b");
 }
 
 /// A crash while a report is replaced or logged never loses it.

@@ -3,6 +3,7 @@
 use kimberlite_log::{CommittedEntries, ReadOnlyLog};
 use kimberlite_wire::*;
 
+use super::filings::{ACCEPT, decide};
 use super::site::*;
 use crate::state::segments_only;
 use crate::support::*;
@@ -83,6 +84,7 @@ fn kept_events_are_the_union_of_all_calls() {
         assert_eq!([preview.kept, done.kept, status(&site).unwrap().kept], [kept; 3]);
         assert_eq!(signed["kept"], kept);
     }
+    decide(&site, ACCEPT);
     for site in reopened(&site) {
         site.compact();
         assert_eq!(blockers(&site), "period bills 4, hold case visits 2");
@@ -118,13 +120,38 @@ fn a_suspension_is_named() {
     assert_eq!(blockers(&site), "suspension bills 2");
 }
 
+/// A condition on the reference selects the same rows as a scan, also in joins and with other
+/// types or collations. Each request shows the first stage that applies to it.
+#[test]
+fn the_table_looks_up_references() {
+    let (site, [_, _, notes]) = protected();
+    let erase = |reference: &str, request| {
+        site.erase(EraseRequest { reference: reference.into(), ..request }).unwrap();
+    };
+    erase("7", at_offsets(notes, &[3]));
+    site.compact();
+    erase("held", of_subject("a"));
+    erase("typo", of_subject("nobody"));
+    erase("recent", at_offsets(notes, &[1]));
+    let stages =
+        |from: &str| site.text(&format!("SELECT group_concat(DISTINCT request_stage) FROM {from}"));
+    assert_eq!(stages("_erasures"), "complete,kept,undecided,removing");
+    assert_eq!(stages("_erasures WHERE reference = 'held'"), "kept");
+    assert_eq!(stages("_erasures WHERE reference = 'HELD'"), "");
+    assert_eq!(stages("_erasures WHERE reference = 'HELD' COLLATE NOCASE"), "kept");
+    assert_eq!(stages("_erasures WHERE reference IN ('typo', '7')"), "complete,undecided");
+    let joined = "(SELECT 'typo' AS wanted UNION ALL SELECT 'none' UNION ALL SELECT 'recent') \
+                  CROSS JOIN _erasures ON reference = wanted";
+    assert_eq!(stages(joined), "undecided,removing");
+}
+
 /// Only admins and auditors of the tenant see its requests, also through a cached statement.
 #[test]
 fn the_table_is_restricted() {
     let (site, _) = protected();
     let done = site.erase(as_r(of_subject("nobody"))).unwrap();
     site.create_tenant(2).unwrap();
-    let sql = "SELECT count(*) FROM _erasures";
+    let sql = "SELECT count(DISTINCT reference) FROM _erasures";
     let other = |tenant_id, role| client(&site.engine, "other", tenant_id, role);
     for _ in 0..3 {
         assert_eq!((other(1, Role::Auditor).count(sql), other(2, Role::Admin).count(sql)), (1, 0));
@@ -142,6 +169,7 @@ fn an_interruption_without_notes_needs_a_settlement() {
     original.erase(as_r(of_subject("a"))).unwrap();
     site.engine.reapply_erasures(&original.engine.removal_records(0).unwrap()[..1]).unwrap();
     site.erase(as_r(of_subject("nobody"))).unwrap();
+    decide(&site, ACCEPT);
     assert_eq!(blockers(&site), "interrupted, member");
     assert_eq!((settle(&site), &*blockers(&site)), ((1, 0), "member"));
 }
@@ -176,6 +204,7 @@ fn counts_without_notes_are_conservative() {
     site.release();
     assert_eq!(site.erase(as_r(of_subject("a"))).unwrap().kept, 4 + 2);
     assert_eq!([settle(&site), settle(&site)], [(1, 2), (0, 2)]);
+    decide(&site, ACCEPT);
     assert_eq!(blockers(&site), "period bills 2, member");
 }
 

@@ -1,4 +1,4 @@
-//! What writers, the worker, the reader and analysts do.
+//! What writers, the reader and analysts do.
 
 use std::collections::BTreeSet;
 
@@ -7,11 +7,16 @@ use kimberlite_crypto::{KeyRing, decrypt_object};
 use kimberlite_wire::*;
 
 use super::super::node::{Node, call};
-use super::{PERSONS, Row, World};
+use super::{MAILS, PERSONS, Row, World};
 
 /// A person's subjects. Only the first is ever supplied to a hold, which keeps it permanently.
 pub fn subjects_of(person: u8) -> [String; 2] {
     [format!("patient/{person}"), format!("lab/{person}-of-the-model")]
+}
+
+/// The other spelling under which some of a person's events are stored.
+pub fn variant_of(subject: &str) -> String {
+    subject.replace("patient", "Patient")
 }
 
 pub fn marker(serial: u64) -> String {
@@ -33,14 +38,17 @@ pub fn readable(node: &Node) -> Vec<Row> {
 
 impl World {
     pub(super) fn append(&mut self) {
-        let stream_id = self.streams[[0, 0, 1, 2][self.random.usize(..4)]];
+        let stream_id = self.streams[[0, 0, 1, 2, 2][self.random.usize(..5)]];
         let count = self.random.usize(1..4);
         let subject = |_| subjects_of(self.random.u8(..PERSONS))[self.random.usize(..2)].clone();
-        let subjects = Vec::from_iter((0..count).map(subject));
+        let mut subjects = Vec::from_iter((0..count).map(subject));
+        if self.random.u8(..12) == 0 {
+            subjects[0] = variant_of(&subjects[0]);
+        }
         self.write(stream_id, &subjects);
     }
 
-    fn write(&mut self, stream_id: u64, subjects: &[String]) {
+    pub(super) fn write(&mut self, stream_id: u64, subjects: &[String]) {
         let mut events = Vec::new();
         for subject in subjects {
             self.serial += 1;
@@ -55,57 +63,14 @@ impl World {
         self.events.extend(readable(&self.node).into_iter().map(|row| (row.serial, row)));
     }
 
-    /// Renews the worker's lease, commits a place, and returns where its partition resumes.
-    pub(super) fn heartbeat(&mut self, commit: Option<Place>) -> Option<Place> {
-        let send = |commits| {
-            let request = GroupHeartbeatRequest {
-                name: "letters".into(),
-                worker: 1,
-                partition_count: 1,
-                filter: EventFilter::default().stream_prefix("charts"),
-                commits,
-                ..Default::default()
-            };
-            call!(self.node, GroupHeartbeat, request).unwrap().owned.remove(0)
-        };
-        let lease = self.has_worker.then(|| send(Vec::new()))?;
-        Some(
-            commit.map_or(lease.place, |place| send(vec![PartitionLease { place, ..lease }]).place),
-        )
-    }
-
-    pub(super) fn work(&mut self) {
-        for _ in 0..self.random.u8(1..4) {
-            self.work_once();
-        }
-    }
-
-    /// Turns the event in memory into a letter, and fetches the next. Returns whether there is one.
-    pub(super) fn work_once(&mut self) -> bool {
-        let mut done = None;
-        if let Some((visit, _)) = self.in_flight.take() {
-            self.write(self.streams[3], std::slice::from_ref(&visit.subject));
-            for call in self.calls.iter_mut().filter(|call| call.sources.contains(&visit.serial)) {
-                call.derived.insert(self.serial);
-            }
-            let Row { position, stream_id, offset, .. } = visit;
-            done = Some(Place { position, stream_id, offset: offset + 1 });
-        }
-        let Some(place) = self.heartbeat(done) else { return false };
-        let is_next = |&Row { position, stream_id, offset, .. }: &Row| {
-            stream_id == self.streams[0] && Place { position, stream_id, offset } >= place
-        };
-        let next = readable(&self.node).into_iter().filter(is_next).min_by_key(|row| row.offset);
-        if next.is_none() {
-            self.heartbeat(Some(Place::before(self.node.engine.position() + 1)));
-        }
-        self.in_flight = next.map(|row| (row, None));
-        self.in_flight.is_some()
-    }
-
-    /// The reader handles all events and notices so far.
+    /// The reader handles all events and notices so far. It may first write about an event that it
+    /// has copied.
     pub(super) fn update_read_model(&mut self) {
-        if self.read_model.is_some() {
+        if let Some(copies) = &self.read_model {
+            let copy = self.random.choice(copies).and_then(|serial| self.events.get(serial));
+            if let Some(row) = copy.cloned().filter(|_| self.is_writing && self.random.bool()) {
+                self.derive(&row, row.subject.clone(), MAILS);
+            }
             self.read_model = Some(readable(&self.node).iter().map(|row| row.serial).collect());
             let place = Place::before(self.node.engine.position() + 1);
             self.insist(|node| {

@@ -75,7 +75,11 @@ impl World {
         self.read_model.iter_mut().for_each(|all| all.retain(|it| self.events.contains_key(it)));
         self.past.retain(|earlier| *earlier <= position);
         self.calls.iter_mut().for_each(|call| call.position = call.position.min(position));
-        (self.in_flight, self.snapshot) = (None, None);
+        // A worker that handles an old event again derives a new one, after the last search.
+        self.calls.iter_mut().for_each(|call| call.sources.clear());
+        self.workers.iter_mut().for_each(|worker| worker.job = None);
+        self.late.clear();
+        self.snapshot = None;
         self.past.push(self.node.engine.position());
     }
 

@@ -8,17 +8,15 @@ use super::super::node::Node;
 use super::World;
 use super::applications::{marker, readable};
 use super::officer::Call;
+use super::workers::derived_subject;
 use crate::common::contains;
-
-/// A worker starts no handler on a prefetched event later than this after its erasure.
-const PREFETCH_NS: u64 = 4_000_000_000;
 
 /// The kinds of a request's blockers, as `BLOCKERS` names them.
 pub fn blockers(node: &Node, reference: &str) -> BTreeSet<String> {
     let hash = kimberlite_proof::reference_hash(reference).map(|byte| format!("{byte:02x}"));
     let sql = format!(
         "SELECT CASE WHEN name = 'unlisted-backups' THEN 'unlisted' \
-         WHEN blocker = 'reader' AND name = 'letters' THEN 'busy' ELSE blocker END \
+         WHEN blocker = 'reader' AND name IN ('letters', 'mails') THEN 'busy' ELSE blocker END \
          FROM _erasures WHERE reference_hash = x'{}' AND blocker IS NOT NULL",
         hash.concat()
     );
@@ -27,7 +25,7 @@ pub fn blockers(node: &Node, reference: &str) -> BTreeSet<String> {
 
 impl World {
     pub(super) fn check(&mut self) {
-        self.heartbeat(None);
+        self.heartbeats();
         if self.random.u8(..8) == 0 && !self.needed.contains("search") {
             // Like a follower, a database without removal cannot make the last search itself.
             let copy = self.node.without_removal(self.node.disk.duplicate());
@@ -39,11 +37,6 @@ impl World {
     fn check_requests(&mut self, copy: Option<&Node>) {
         let node = copy.unwrap_or(&self.node);
         let references = BTreeSet::from_iter(self.calls.iter().map(|call| &call.request.reference));
-        if let Some((row, erased_ns @ None)) = &mut self.in_flight
-            && readable(node).iter().all(|other| other.serial != row.serial)
-        {
-            *erased_ns = Some(self.now_ns);
-        }
         for reference in references {
             let calls =
                 Vec::from_iter(self.calls.iter().filter(|c| c.request.reference == *reference));
@@ -83,17 +76,24 @@ impl World {
                 return Some(format!("the reader has event {serial}"));
             }
         }
-        if let Some((row, erased_ns)) = &self.in_flight {
-            let is_source = calls.iter().any(|call| call.sources.contains(&row.serial));
-            let is_prefetched = erased_ns.is_some_and(|at| self.now_ns < at + PREFETCH_NS);
-            if is_source || (is_prefetched && covered.contains(&row.serial)) {
-                return Some(format!("the worker has event {}", row.serial));
+        for row in self.events_in_flight() {
+            let subject = derived_subject(row);
+            let is_source =
+                |call: &&Call| call.sources.contains(&row.serial) && call.names(&subject);
+            if covered.contains(&row.serial) || calls.iter().any(is_source) {
+                return Some(format!("a worker has event {}", row.serial));
             }
         }
         let subjects = calls.iter().flat_map(|call| &call.subjects).map(|subject| subject.trim());
         let is_gone = |subject: &&str| {
             self.subjects.iter().all(|(serial, other)| other != subject || covered.contains(serial))
         };
+        // Another request for the same person may still store the subject.
+        let is_shared = |subject: &str| {
+            let reference = &calls[0].request.reference;
+            self.calls.iter().any(|it| it.request.reference != *reference && it.names(subject))
+        };
+        let subjects = subjects.filter(|subject| !is_shared(subject));
         let mut private = subjects.filter(|subject| subject.starts_with("lab/")).filter(is_gone);
         let is_named = |subject: &&str| {
             has(subject) || self.findings.iter().any(|(key, it)| it.contains(subject) && has(key))

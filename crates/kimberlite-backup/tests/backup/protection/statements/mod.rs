@@ -1,6 +1,6 @@
-//! A seeded model of signed erasure statements. It mixes requests with several subjects, a worker
-//! that derives events, a reader with notices, holds, periods, crashes, backups, restores, and
-//! stale or foreign index files.
+//! A seeded model of signed erasure statements. It mixes overlapping requests with several subjects
+//! and spellings, chains of workers that derive events and lose their leases, a reader with notices,
+//! holds, periods, expiry, crashes, backups, restores, and stale or foreign index files.
 //!
 //! Its one invariant: whenever a statement is issued, no known copy has an event in its scope, and
 //! neither the request nor the record of a query's findings still identifies the subject.
@@ -9,8 +9,10 @@ mod applications;
 mod copies;
 mod invariant;
 mod officer;
+mod workers;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use fastrand::Rng;
 use kimberlite_log::{DiskFault, FaultyDisk, UnsyncedWrites};
@@ -18,15 +20,23 @@ use kimberlite_wire::*;
 
 use self::copies::{Backup, Snapshot};
 use self::officer::Call;
+use self::workers::{LateAppend, Worker};
 use super::model::{DAY_NS, Model, Stream};
 use super::node::{Node, call};
 
 const STEPS: usize = 24;
 const PERSONS: u8 = 3;
 
+/// `trades` has a locked period, and `orders` expire.
+const STREAM_NAMES: [&str; 5] = ["charts", "trades", "orders", "letters", "mails"];
+const CHARTS: usize = 0;
+const ORDERS: usize = 2;
+const LETTERS: usize = 3;
+const MAILS: usize = 4;
+
 /// Every reason why a request can be open. `busy` is the blocker `reader` for a running worker, and
 /// `unlisted` is the blocker `backup` after a restore.
-const BLOCKERS: [&str; 16] = [
+const BLOCKERS: [&str; 17] = [
     "backup",
     "busy",
     "erasing",
@@ -38,6 +48,7 @@ const BLOCKERS: [&str; 16] = [
     "reader",
     "repeat",
     "search",
+    "similar",
     "suspension",
     "unknown",
     "unlisted",
@@ -59,8 +70,8 @@ struct World {
     random: Rng,
     node: Node,
     now_ns: u64,
-    /// `charts`, `trades` with a locked period, `orders` with an expiry, and `letters`.
-    streams: [u64; 4],
+    /// The ids of `STREAM_NAMES`.
+    streams: [u64; 5],
     /// The events of the current history, including removed ones.
     events: BTreeMap<u64, Row>,
     /// Numbers events and calls. A restore does not reset it.
@@ -73,9 +84,10 @@ struct World {
     calls: Vec<Call>,
     /// The events that the reader with notices has copied; `None` without that reader.
     read_model: Option<BTreeSet<u64>>,
-    has_worker: bool,
-    /// The event in the worker's memory, and when it was first seen to be erased.
-    in_flight: Option<(Row, Option<u64>)>,
+    workers: Vec<Worker>,
+    late: Vec<LateAppend>,
+    /// False once the applications only catch up.
+    is_writing: bool,
     backups: Vec<Backup>,
     snapshot: Option<Snapshot>,
     /// The position after each step that a restore can return to.
@@ -90,8 +102,9 @@ impl World {
         let keys = if random.u8(..4) == 0 { "1" } else { "" };
         let node = Node::open(FaultyDisk::new(seed).with_torn_sectors(), now_ns, keys).unwrap();
         let [charts, trades, orders] = streams;
-        let letters = Stream { name: "letters", ..Stream::default() };
-        let streams = [charts, trades, orders, letters].map(|mut stream| {
+        let [letters, mails] =
+            ["letters", "mails"].map(|name| Stream { name, ..Stream::default() });
+        let streams = [charts, trades, orders, letters, mails].map(|mut stream| {
             node.create(&mut stream).unwrap();
             stream.id
         });
@@ -99,7 +112,7 @@ impl World {
         call!(node, SetIndex, SetIndexRequest { streams: name, path, is_dropped: false }).unwrap();
         let mut world = World {
             read_model: (random.u8(..3) == 0).then(BTreeSet::new),
-            has_worker: random.bool(),
+            workers: Worker::chain([0, 1, 2, 2][random.usize(..4)], random.u8(..3) == 0),
             random,
             node,
             now_ns,
@@ -109,7 +122,8 @@ impl World {
             subjects: BTreeMap::new(),
             findings: BTreeMap::new(),
             calls: Vec::new(),
-            in_flight: None,
+            late: Vec::new(),
+            is_writing: true,
             backups: Vec::new(),
             snapshot: None,
             past: Vec::new(),
@@ -123,14 +137,19 @@ impl World {
     }
 
     fn pass(&mut self, elapsed_ns: u64) {
+        self.deliver_late_appends(elapsed_ns);
+        self.node.engine.age_worker_leases(Duration::from_nanos(elapsed_ns));
         self.now_ns += elapsed_ns;
         self.node.pass(elapsed_ns);
     }
 
     fn step(&mut self) {
-        let elapsed_ns = [1_000_000, 60_000_000_000, 2 * DAY_NS][self.random.usize(..3)];
+        let mut elapsed_ns = [1_000_000, 60_000_000_000, 2 * DAY_NS][self.random.usize(..3)];
+        if !self.late.is_empty() && self.random.u8(..4) > 0 {
+            elapsed_ns = 1_000_000;
+        }
         self.pass(elapsed_ns);
-        let (name, action): (_, fn(&mut World)) = match self.random.u8(..39) {
+        let (name, action): (_, fn(&mut World)) = match self.random.u8(..46) {
             0..5 => ("append", World::append),
             5..10 => ("erase subjects", World::erase_subjects),
             10..12 => ("erase offsets", World::erase_offsets),
@@ -147,6 +166,10 @@ impl World {
             33 => ("restore without notes", World::restore_without_notes),
             34 => ("replace the index", World::replace_index),
             35..38 => ("join", World::join),
+            38..40 => ("cut a worker's network", World::cut_network),
+            40..43 => ("work", World::work),
+            43 => ("erase offsets", World::erase_offsets),
+            44 => ("expire", World::expire),
             _ => ("delete a backup", World::delete_backup),
         };
         self.run(name, action);
@@ -154,7 +177,7 @@ impl World {
 
     fn run(&mut self, name: &str, action: fn(&mut World)) {
         println!("{name} at position {}", self.node.engine.position());
-        self.heartbeat(None);
+        self.heartbeats();
         action(self);
         self.check();
         self.past.push(self.node.engine.position());
@@ -162,7 +185,8 @@ impl World {
 
     /// Every request completes once people do what its blockers ask for.
     fn finish(&mut self) {
-        for round in 0..12 {
+        self.is_writing = false;
+        for round in 0..16 {
             if self.node.column("SELECT 1 FROM _erasures WHERE state = 'open'").unwrap().is_empty()
             {
                 return;
@@ -172,7 +196,7 @@ impl World {
             self.run("compact", World::compact);
             self.run("catch up", |world| {
                 world.update_read_model();
-                while world.work_once() {}
+                world.drain_workers();
                 world.release_holds();
             });
             // The first rounds leave a suspension in place until the periods have ended.

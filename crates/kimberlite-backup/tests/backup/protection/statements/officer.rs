@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kimberlite_wire::*;
 
 use super::super::node::{Node, call};
-use super::applications::{readable, subjects_of};
+use super::applications::{readable, subjects_of, variant_of};
 use super::invariant::blockers;
 use super::{PERSONS, World};
 
@@ -19,7 +19,7 @@ pub struct Call {
     pub position: u64,
     /// The events that it was meant to select, including removed ones.
     pub selected: BTreeSet<u64>,
-    /// Those from which a worker must not derive an event unnoticed.
+    /// The events from which nobody must derive one of the subjects' events unnoticed.
     pub sources: BTreeSet<u64>,
     /// The events that were derived from those, unless the officer has kept them.
     pub derived: BTreeSet<u64>,
@@ -28,6 +28,11 @@ pub struct Call {
 impl Call {
     pub fn has_typo(&self) -> bool {
         self.subjects.iter().any(|subject| subject.ends_with(' '))
+    }
+
+    /// Whether it is meant to erase this spelling.
+    pub fn names(&self, subject: &str) -> bool {
+        self.corrected().iter().any(|own| own.eq_ignore_ascii_case(subject))
     }
 
     fn corrected(&self) -> Vec<String> {
@@ -44,11 +49,11 @@ fn send(node: &Node, request: &EraseRequest, subjects: &[String]) -> Result<(), 
 }
 
 impl World {
-    /// Each person has one reference, under which any number of calls are made.
+    /// A person may ask twice, and any number of calls are made under each reference.
     pub(super) fn erase_subjects(&mut self) {
         let person = self.random.u8(..PERSONS);
         let mut subjects = subjects_of(person).to_vec();
-        let reference = format!("request-{person}");
+        let reference = format!("request-{person}{}", ["", "", "-again"][self.random.usize(..3)]);
         let mut request = EraseRequest { reference, ..Default::default() };
         match self.random.u8(..8) {
             0 | 1 => {
@@ -63,7 +68,8 @@ impl World {
     }
 
     pub(super) fn erase_offsets(&mut self) {
-        let in_flight = self.in_flight.clone().filter(|_| self.random.bool()).map(|(row, _)| row);
+        let held = Vec::from_iter(self.events_in_flight().into_iter().cloned());
+        let in_flight = self.random.choice(held).filter(|_| self.random.u8(..3) > 0);
         let Some(row) = in_flight.or(self.random.choice(readable(&self.node))) else { return };
         let (reference, offsets) = (format!("incident-{}", self.random.u8(..2)), vec![row.offset]);
         let request =
@@ -77,17 +83,18 @@ impl World {
         let position = self.node.engine.position();
         let (selected, sources, derived) = Default::default();
         let mut call = Call { request, subjects, position, selected, sources, derived };
-        let (intended, request) = (call.corrected(), &call.request);
         let selected = self.events.values().filter(|row| {
-            [0, row.stream_id].contains(&request.stream_id)
-                && (intended.contains(&row.subject) || request.offsets.contains(&row.offset))
+            [0, row.stream_id].contains(&call.request.stream_id)
+                && (call.names(&row.subject) || call.request.offsets.contains(&row.offset))
         });
         call.selected = selected.map(|row| row.serial).collect();
-        if request.stream_id == 0 {
-            let sent =
-                readable(&self.node).into_iter().filter(|it| call.subjects.contains(&it.subject));
-            call.sources = sent.map(|row| row.serial).collect();
+        if call.request.stream_id == 0 && !call.subjects.is_empty() {
+            let mut pending = self.backlog();
+            pending.extend(self.events_in_flight().into_iter().cloned());
+            call.sources = pending.iter().map(|row| row.serial).collect();
+            call.sources.extend(&call.selected);
         }
+        let request = &call.request;
         let run = |node: &Node| send(node, request, &call.subjects);
         let filed =
             |node: &Node| node.column("SELECT id FROM _audit WHERE event = 'erasure_filed'");
@@ -131,20 +138,35 @@ impl World {
         let references =
             BTreeSet::from_iter(self.calls.iter().map(|it| it.request.reference.clone()));
         for reference in references {
-            let blockers = blockers(&self.node, &reference);
-            let has = |kind: &str| blockers.contains(kind);
-            let needs_settling = has("interrupted") || has("unknown");
-            let own = self.calls.iter().filter(|call| call.request.reference == reference);
-            let repeats =
-                own.filter(|call| needs_settling || (has("unmatched") && call.has_typo()));
-            for call in Vec::from_iter(repeats.filter(|call| self.has_offsets(call)).cloned()) {
-                self.file(call.request.clone(), call.corrected(), true);
+            let before = blockers(&self.node, &reference);
+            let needs_settling = before.contains("interrupted") || before.contains("unknown");
+            let has_similar = before.contains("similar");
+            let mut repeats = Vec::new();
+            for call in self.calls.iter().filter(|call| call.request.reference == reference) {
+                let is_misspelled = before.contains("unmatched") && call.has_typo();
+                if !(needs_settling || is_misspelled || has_similar) || !self.has_offsets(call) {
+                    continue;
+                }
+                let mut subjects = BTreeSet::new();
+                for subject in call.corrected() {
+                    subjects.extend([variant_of(&subject), subject.to_lowercase()]);
+                }
+                let request = EraseRequest { subject: String::new(), ..call.request.clone() };
+                let repeat = (request, Vec::from_iter(subjects));
+                if !repeats.contains(&repeat) {
+                    repeats.push(repeat);
+                }
+            }
+            for (request, subjects) in repeats {
+                self.file(request, subjects, true);
             }
             if needs_settling {
                 let (reference, reason) = (reference.clone(), "repeated".into());
                 let request = SettleErasureRequest { reference, reason };
                 self.insist(|node| call!(node, SettleErasure, request.clone()));
             }
+            let blockers = blockers(&self.node, &reference);
+            let has = |kind: &str| blockers.contains(kind);
             let keep_new = has("new_events") && self.random.u8(..3) == 0;
             let decision = ErasureDecision {
                 erase_kept: has("repeat"),
@@ -178,7 +200,10 @@ impl World {
         self.attempt(|node| node.execute(tagged.clone()));
         if decision.keep_new {
             let own = self.calls.iter_mut().filter(|call| call.request.reference == reference);
-            own.for_each(|call| call.derived.clear());
+            for call in own {
+                call.sources.retain(|serial| !call.derived.contains(serial));
+                call.derived.clear();
+            }
         }
     }
 }
