@@ -450,6 +450,28 @@ fn the_format_of_filings_does_not_change() {
     }
 }
 
+/// A request's record is read from a stored checkpoint, and from the extended commands in the log.
+#[test]
+fn the_format_of_records_does_not_change() {
+    let fixture = fixture("erasure-records");
+    if std::env::var_os("KIMBERLITE_WRITE_FIXTURE").is_some() && !fixture.exists() {
+        let site = Site::new(1);
+        site.visit(site.stream("visits"), "person/a Person/A");
+        worker(&site, true);
+        file(&site, &["person/a"]);
+        save(&site, &fixture);
+    }
+    for only_segments in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        unpack(&fixture.join("database"), directory.path());
+        let admin = open_directory(directory.path(), only_segments);
+        let sql = "SELECT concat_ws(' ', erased, events, unnotified) FROM _erasures \
+                   WHERE blocker = 'similar'";
+        assert_eq!(admin.text(sql), r#"1 1 ["letters"]"#);
+        assert_eq!(admin.engine.rejected_checkpoints(), 0);
+    }
+}
+
 /// The events that an earlier release has kept can be erased by the reference alone.
 #[test]
 fn a_request_from_before_the_upgrade_completes() {

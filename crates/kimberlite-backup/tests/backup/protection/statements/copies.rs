@@ -9,6 +9,7 @@ use kimberlite_wire::*;
 
 use super::super::node::call;
 use super::World;
+use super::workers::LEASE_NS;
 use crate::common::{Place, block_on, renewing};
 
 pub struct Backup {
@@ -79,6 +80,8 @@ impl World {
         self.calls.iter_mut().for_each(|call| call.sources.clear());
         self.workers.iter_mut().for_each(|worker| worker.job = None);
         self.late.clear();
+        // The restored partitions may belong to workers that have been replaced since.
+        self.pass(LEASE_NS);
         self.snapshot = None;
         self.past.push(self.node.engine.position());
     }

@@ -6,6 +6,7 @@ use super::applications::{readable, subjects_of};
 use super::{CHARTS, LETTERS, MAILS, ORDERS, PERSONS, Row, World};
 
 const SECOND_NS: u64 = 1_000_000_000;
+pub const LEASE_NS: u64 = 4 * SECOND_NS;
 
 /// The one running worker of a group.
 pub struct Worker {
