@@ -1,9 +1,11 @@
-//! The audit trail: records of reads, refusals and administrative acts in each tenant's `_audit`.
+//! The audit trail: records of reads, refusals and administrative acts in each tenant's `_audit`,
+//! and the access report that is computed from them.
 //!
 //! Operations get a ticket from [`AuditRecorder`] before they send anything; the committer collects what
 //! else there is to write. Invariant: no health data is sent before the record of the access is
 //! durable.
 
+mod access;
 mod acts;
 mod deliveries;
 mod denial;
@@ -15,6 +17,7 @@ mod refusals;
 mod statement_records;
 mod windows;
 
+pub(crate) use self::access::{AccessTable, AuditedStreams, PresentTenant};
 pub use self::acts::{AdminAct, AuditedToken};
 pub(crate) use self::deliveries::Delivery;
 pub(crate) use self::later_accesses::LaterAccesses;

@@ -12,16 +12,20 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use kimberlite_crypto::{KeyRing, encrypt_object};
+use kimberlite_sql::TableRead;
+use kimberlite_sql::execution::running::ScannedEvents;
+use kimberlite_sql::execution::snapshot::SavedView;
+use kimberlite_sql::execution::{ACCESS_TABLE, ALL_EVENTS};
 use kimberlite_sql::has_found_mark;
 use kimberlite_wire::block::{Hash as Sha256, content_hash};
 use kimberlite_wire::codec::{Field, put_bytes};
 use kimberlite_wire::{DataClass, Error, ErrorCode, EventBatch};
 use serde_json::{Value, json};
 
+use super::access::FINDINGS_NAME;
 use super::records::{AccessTotals, MAX_SQL_BYTES, StartTerms, add_list, encode_record, recorded};
 use crate::caller::Requester;
 use crate::grants::Grants;
-use crate::sql::{ACCESS_TABLE, ALL_EVENTS, FINDINGS_NAME, SavedView, ScannedEvents, TableRead};
 
 /// Findings are padded to a multiple of this size before encryption, to hide a subject's length.
 const FINDINGS_BYTES: usize = 384;

@@ -18,6 +18,7 @@ use super::findings_keys;
 use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use super::stream_finder::StreamFinder;
+use crate::audit::{AuditedStreams, PresentTenant};
 use crate::blocks::{BlockLoader, BlockSearch};
 use crate::caller::Caller;
 use crate::clock::format_utc;
@@ -25,11 +26,11 @@ use crate::grants::{Action, Grants};
 use crate::options::DEFAULT_AUDIT_WINDOW_MS;
 use crate::permissions;
 use crate::sql::{
-    Attestation, AuditedStreams, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS,
-    HoldRow, IndexRow, IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RemovalRow,
-    RetentionRows, SavedView, Snapshot, StreamDirectory, SystemRows, TableRead,
+    Attestation, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS, HoldRow,
+    IndexRow, IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RetentionRows,
+    SavedView, Snapshot, StreamDirectory, SystemRows, TableRead,
 };
-use crate::state::{AppliedState, CachedPage, FieldIndex, Stream, View, Views};
+use crate::state::{AppliedState, CachedPage, FieldIndex, RemovalRow, Stream, View, Views};
 use crate::sync::{Mutex, lock};
 
 /// About how many rows of `_removals` are loaded at a time.
@@ -423,6 +424,12 @@ impl SystemRows for TenantSnapshot {
             true
         })?;
         failure.map_or(Ok(rows), Err)
+    }
+}
+
+impl PresentTenant for TenantSnapshot {
+    fn removals_from(&self, position: u64) -> Result<Vec<RemovalRow>, Error> {
+        self.removals(position..u64::MAX)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! [`prepare`] compiles a statement and says which streams it reads, so that the caller can decide
 //! whether to audit it. `kimberlite-sql` plans and runs the statement. This module adds the tables
-//! that show the engine's state, and the access report.
+//! that show the engine's state, and registers the access report of `audit`.
 
 mod erasure_rows;
 mod indexed_path;
@@ -28,8 +28,8 @@ use kimberlite_wire::{Error, Value};
 
 pub(crate) use erasure_rows::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 pub(crate) use indexed_path::{DeclaredIndexes, IndexedPath};
-pub use system_rows::{AuditedStreams, RetentionRows};
-pub(crate) use system_rows::{FINDINGS_NAME, HoldRow, IndexRow, PolicyRow, RemovalRow, SystemRows};
+pub use system_rows::RetentionRows;
+pub(crate) use system_rows::{HoldRow, IndexRow, PolicyRow, SystemRows};
 pub(crate) use system_tables::system_table;
 
 /// Compiles the one statement in `sql`, which may only read, and binds its parameters.

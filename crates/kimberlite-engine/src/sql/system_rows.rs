@@ -4,11 +4,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_sql::execution::running::QueryState;
-use kimberlite_sql::execution::snapshot::StreamDirectory;
 use kimberlite_wire::Error;
 
 use super::erasure_rows::{Attestation, ErasureRow};
-use crate::state::{AppendRule, AppliedState, FieldIndex, Hold, Policy, Stream, View};
+use crate::audit::AuditedStreams;
+use crate::state::{AppendRule, FieldIndex, Hold, Policy, RemovalRow, View};
 
 /// The rows of a query's snapshot. A table asks for each scan, because a cached statement may run
 /// for another caller.
@@ -58,18 +58,6 @@ pub(crate) trait SystemRows: Send + Sync {
     }
 }
 
-/// A range of removed events.
-pub struct RemovalRow {
-    pub(crate) id: u64,
-    pub(crate) position: u64,
-    pub(crate) timestamp_ns: u64,
-    pub(crate) stream: Option<Arc<Stream>>,
-    pub(crate) stream_id: u64,
-    pub(crate) offsets: Range<u64>,
-    /// `None` for an expiry.
-    pub(crate) reference: Option<[u8; 32]>,
-}
-
 /// A tenant's holds, policies, indexes and append rules, with the names of their streams.
 #[derive(Default)]
 pub struct RetentionRows {
@@ -95,28 +83,3 @@ pub(crate) struct PolicyRow {
     pub(crate) prefix: String,
     pub(crate) policy: Policy,
 }
-
-/// The streams of a tenant whose reads are audited.
-pub struct AuditedStreams {
-    pub(crate) tenant_id: u64,
-    pub(crate) stream_ids: Vec<u64>,
-    /// These and the other streams that the caller's grants allow.
-    pub(crate) listed_ids: Vec<u64>,
-    /// The assumed window of records that do not state theirs.
-    pub(crate) window_ms: u64,
-    /// Those with erased or expired events, and the time of the tenant's newest expiry. Removals
-    /// also apply to a snapshot of the past.
-    pub(crate) with_removals: Vec<Arc<Stream>>,
-    pub(crate) last_expiry_ns: u64,
-    /// The tenant as it is now, whatever the caller's grants.
-    pub(crate) present: Arc<dyn SystemRows>,
-    /// When the last one that had events was deleted; 0 if none was.
-    pub(crate) last_deletion_ns: u64,
-    /// The keys of findings that are not erased.
-    pub(crate) findings_keys: Option<kimberlite_crypto::KeyRing>,
-    pub(crate) applied: Arc<AppliedState>,
-    pub(crate) directory: Arc<dyn StreamDirectory>,
-}
-
-/// The name under which the findings in audit records are encrypted.
-pub(crate) const FINDINGS_NAME: &str = "the field findings";

@@ -1,6 +1,5 @@
 //! The tables that show the engine's state, and the access report.
 
-mod access;
 mod attestations;
 mod erasures;
 mod removals;
@@ -12,13 +11,13 @@ use std::sync::Arc;
 use kimberlite_sql::execution::running::QueryState;
 use kimberlite_wire::Error;
 
-use self::access::AccessTable;
 use self::attestations::{ATTESTATIONS_TABLE, AttestationsTable};
 use self::erasures::{ERASURES_TABLE, ErasuresTable};
 use self::removals::{REMOVALS_TABLE, RemovalsTable};
 use self::retention::{RetentionRow, RetentionTable, retention_rows};
 use self::views::{VIEWS_TABLE, ViewsTable};
-use super::system_rows::{HoldRow, IndexRow, PolicyRow};
+use super::system_rows::{HoldRow, IndexRow, PolicyRow, system_rows};
+use crate::audit::AccessTable;
 use crate::sql::{ACCESS_TABLE, NewTable};
 use crate::state::AppendRule;
 
@@ -37,7 +36,9 @@ pub(crate) fn system_table(name: &str, state: Arc<QueryState>) -> Result<Option<
             NewTable::of(ErasuresTable(state))
         }
         ATTESTATIONS_TABLE => NewTable::of(AttestationsTable(state)),
-        ACCESS_TABLE => NewTable::of(AccessTable::new(state)?),
+        ACCESS_TABLE => {
+            NewTable::of(AccessTable::new(state, |state| system_rows(state)?.audited_streams())?)
+        }
         _ => return Ok(None),
     }))
 }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
+use kimberlite_sql::execution::snapshot::StreamDirectory;
 use kimberlite_wire::Error;
 
 use super::coverage::{Certainty, Disclosure};
@@ -12,7 +13,6 @@ use super::memory::ChargedMemory;
 use super::record::allows;
 use super::row::{AccessRow, Tally};
 use super::subject_events::{ENTRY_BYTES, visit_range};
-use crate::sql::StreamDirectory;
 
 /// The offsets of one stream that a record covers.
 pub(super) struct Span {

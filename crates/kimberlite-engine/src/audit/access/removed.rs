@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use kimberlite_sql::execution::ALL_EVENTS;
 use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::Error;
 
@@ -10,7 +11,7 @@ use super::coverage::Coverage;
 use super::erasures::{ErasedRange, erased_ranges};
 use super::memory::ChargedMemory;
 use super::record::AccessPart;
-use crate::sql::{ALL_EVENTS, AuditedStreams};
+use super::sources::AuditedStreams;
 use crate::state::{AppliedState, Stream};
 
 /// An access may load its events before a removal, and be recorded after it.

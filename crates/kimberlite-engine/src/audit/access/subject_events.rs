@@ -5,12 +5,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::{AttributeFilter, BlockLocation};
+use kimberlite_sql::EventTable;
 use kimberlite_sql::execution::running::QueryState;
+use kimberlite_sql::execution::snapshot::{FEW_STREAMS, PositionedTable, StreamDirectory};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
 use super::memory::ChargedMemory;
-use crate::sql::{EventTable, FEW_STREAMS, PositionedTable, StreamDirectory};
 
 /// The approximate overhead of an entry in a tree, in bytes.
 pub(super) const ENTRY_BYTES: usize = 128;

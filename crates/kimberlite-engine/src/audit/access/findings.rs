@@ -6,7 +6,7 @@ use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::Error;
 
 use super::record::{AuditRecord, RecordKind};
-use crate::sql::{AuditedStreams, FINDINGS_NAME};
+use super::sources::{AuditedStreams, FINDINGS_NAME};
 
 pub(super) struct Findings {
     keys: Option<KeyRing>,

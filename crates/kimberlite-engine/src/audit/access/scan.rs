@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
+use kimberlite_sql::execution::ALL_EVENTS;
 use kimberlite_sql::execution::running::QueryState;
 use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_wire::{Error, ErrorCode};
@@ -18,10 +19,10 @@ use super::prefilter::Prefilter;
 use super::record::{AccessPart, AuditRecord, DeliveredRange, RecordKind};
 use super::removed::RemovedStreams;
 use super::row::{AccessRow, RecordColumns, Tally};
+use super::sources::AuditedStreams;
 use super::subject_events::SubjectEvents;
 use super::trail_index::TrailIndex;
 use super::writes::{token_names, written_events};
-use crate::sql::{ALL_EVENTS, AuditedStreams};
 use crate::state::stream_names::AUDIT_STREAM;
 
 /// The approximate size of an entry in [`AccessScan::closed`] without its ranges, in bytes.

@@ -20,9 +20,11 @@ mod record;
 mod removed;
 mod row;
 mod scan;
+mod sources;
 mod subject_events;
 mod table;
 mod trail_index;
 mod writes;
 
+pub(crate) use self::sources::{AuditedStreams, FINDINGS_NAME, PresentTenant};
 pub(crate) use self::table::AccessTable;

@@ -4,6 +4,8 @@ use std::cell::Cell;
 use std::ffi::{CStr, c_int};
 use std::sync::Arc;
 
+use kimberlite_sql::EventTable;
+use kimberlite_sql::execution::ACCESS_TABLE;
 use kimberlite_sql::execution::running::{ALL_OFFSETS, QueryState, ScanKey};
 use kimberlite_sql::execution::tables::block_reader::BlockReader;
 use kimberlite_sql::execution::tables::bounds::{Comparison, KeyOperand};
@@ -24,10 +26,9 @@ use super::merged::MergedRanges;
 use super::removed::RemovedStreams;
 use super::row::AccessRow;
 use super::scan::{AccessScan, ReportSources};
+use super::sources::StreamSource;
 use super::subject_events::SubjectEvents;
 use super::trail_index::{TrailIndex, hash};
-use crate::sql::system_rows::system_rows;
-use crate::sql::{ACCESS_TABLE, EventTable};
 
 // `column` knows each by its number, so new ones come last.
 const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER, subject TEXT, seen TEXT, \
@@ -84,13 +85,14 @@ const STEPS_BETWEEN_CHECKS: u32 = 32;
 /// The virtual table `_access`.
 pub(crate) struct AccessTable {
     state: Arc<QueryState>,
+    streams: StreamSource,
 }
 
 impl AccessTable {
     /// PERMISSION_DENIED unless the caller may read the audit trail.
-    pub(crate) fn new(state: Arc<QueryState>) -> Result<AccessTable, Error> {
+    pub(crate) fn new(state: Arc<QueryState>, streams: StreamSource) -> Result<AccessTable, Error> {
         audit_trail(&state)?;
-        Ok(AccessTable { state })
+        Ok(AccessTable { state, streams })
     }
 }
 
@@ -173,6 +175,7 @@ impl VirtualTable for AccessTable {
         let state = Arc::clone(&self.state);
         AccessCursor {
             state,
+            streams: self.streams,
             sources: None,
             is_merged: false,
             has_scanned: false,
@@ -184,6 +187,7 @@ impl VirtualTable for AccessTable {
 
 pub(crate) struct AccessCursor {
     state: Arc<QueryState>,
+    streams: StreamSource,
     /// The trail and the streams. Every run requests them, which checks its caller's role.
     sources: Option<(BlockReader, Arc<ReportSources>)>,
     /// Whether the scan has the condition `merged = 1`.
@@ -217,7 +221,7 @@ impl TableCursor for AccessCursor {
             Some(sources) => sources,
             none => {
                 let mut trail = BlockReader::new(audit_trail(state)?, Arc::clone(state));
-                let audited = system_rows(state)?.audited_streams()?.ok_or_else(denied)?;
+                let audited = (self.streams)(state)?.ok_or_else(denied)?;
                 let removed =
                     RemovedStreams::of(&audited, &mut trail, ChargedMemory::new(state), &check)?;
                 let findings = Findings::new(&audited, &mut trail)?;

@@ -13,7 +13,7 @@ use memchr::memmem::Finder;
 use serde_json::Value;
 
 use super::memory::ChargedMemory;
-use crate::sql::AuditedStreams;
+use super::sources::AuditedStreams;
 
 pub(super) struct ErasedRange {
     pub(super) stream_id: u64,
@@ -34,7 +34,7 @@ pub(super) fn erased_ranges(
 ) -> Result<Vec<ErasedRange>, Error> {
     let (mut ranges, mut next) = (Vec::new(), 0);
     loop {
-        let rows = audited.present.removals(next..u64::MAX)?;
+        let rows = audited.present.removals_from(next)?;
         let Some(last) = rows.last() else { break };
         next = last.position + 1;
         for row in rows {

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use kimberlite_sql::execution::ALL_EVENTS;
 use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Operation};
 use serde::Deserialize;
 
 use crate::grants::{Action, Grants};
-use crate::sql::ALL_EVENTS;
 
 #[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]

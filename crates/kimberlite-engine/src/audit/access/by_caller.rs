@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use kimberlite_log::AttributeFilter;
 use kimberlite_log::offset_set::OffsetSet;
+use kimberlite_sql::execution::ACCESS_TABLE;
+use kimberlite_sql::execution::snapshot::PositionedTable;
 use kimberlite_wire::Error;
 use memchr::memmem::Finder;
 
@@ -16,10 +18,10 @@ use super::memory::ChargedMemory;
 use super::merged::{MergedRanges, Span};
 use super::record::{AccessPart, AuditRecord, RecordKind};
 use super::row::{AccessRow, Tally};
+use super::sources::AuditedStreams;
 use super::subject_events::{
     ENTRY_BYTES, EventPlace, EventVisitor, streams_with, visit_events, visit_range,
 };
-use crate::sql::{ACCESS_TABLE, AuditedStreams, PositionedTable};
 
 /// The fields by which a caller can be selected.
 pub(super) const CALLER_FIELDS: [&str; 3] = ["principal", "acting_for", "fingerprint"];

@@ -16,8 +16,8 @@ use super::coverage::{Certainty, Disclosure};
 use super::memory::ChargedMemory;
 use super::record::AuditRecord;
 use super::row::{AccessRow, Tally};
+use super::sources::AuditedStreams;
 use super::subject_events::ENTRY_BYTES;
-use crate::sql::AuditedStreams;
 
 /// The names that the records with a caller's fingerprint give to its token.
 pub(super) fn token_names(
