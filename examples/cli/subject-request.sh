@@ -17,6 +17,10 @@ kimberlite subject-request --subject patient/7 --subject lab/1042 --reference re
   --acting-for privacy-officer --purpose 'access request'
 # cut-end
 
+# cut-begin unmatched
+kimberlite subject-request --subject Patient/7 --reference request-80 --output request-80 || echo "exit code $?"
+# cut-end
+
 # cut-begin review
 head -n 16 request-79/events.json
 cat request-79/accesses.csv

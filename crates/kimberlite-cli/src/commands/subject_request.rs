@@ -1,6 +1,6 @@
 //! The command `kimberlite subject-request`: collects what a person may ask for about their data.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
@@ -15,7 +15,8 @@ use super::audit::{report_rows, warn_of_gaps, warn_of_unaudited};
 use super::streams::hex;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::{Output, already_exists};
+use crate::output::confirm::ask;
+use crate::output::{Output, already_exists, note};
 use crate::reports::{ACCESSES_SQL, EVENTS_SQL, bind_subjects, distinct};
 use crate::rows::RowFormat;
 use crate::signals::Signals;
@@ -23,6 +24,15 @@ use crate::statements::QueryStyle;
 
 const EVENTS_FILE: &str = "events.json";
 const ACCESSES_FILE: &str = "accesses.csv";
+
+const STORED_SQL: &str =
+    "SELECT DISTINCT subject FROM _access WHERE subject IN ({subjects}) AND inventory = 1";
+/// An `incomplete` row is no access, and appears for any spelling.
+const ACCESSED_SQL: &str =
+    "SELECT DISTINCT subject FROM _access WHERE subject IN ({subjects}) AND seen <> 'incomplete'";
+/// Each part is a lookup in the index, so only the subjects that it finds count as accessed.
+const SIMILAR_SQL: &str = "SELECT subject FROM _events WHERE subject = ?1 COLLATE NOCASE \
+                           UNION SELECT subject FROM _events WHERE subject = ?1 COLLATE RTRIM";
 
 /// Exports a person's events and access report, with a signed manifest
 ///
@@ -49,6 +59,10 @@ pub(crate) struct Args {
     /// Omits the signature, for a database without a signing key
     #[arg(long)]
     unsigned: bool,
+
+    /// Confirms that a subject without any event or access is spelled correctly
+    #[arg(long)]
+    accept_unmatched: bool,
 
     #[command(flatten)]
     connection: ConnectionOptions,
@@ -78,9 +92,13 @@ async fn write_files(args: &Args, client: &Client, directory: &Path) -> CliResul
     let subjects = distinct(&args.subject);
     let create = |name: &str| Output::create(&directory.join(name), true);
     let position = client.query("SELECT 1", ()).await?.position();
+    let at = At::Position(position);
+    if !args.accept_unmatched {
+        confirm_unmatched(client, &subjects, at).await?;
+    }
 
     let (sql, params) = bind_subjects(ACCESSES_SQL, &subjects);
-    let (at, format) = (At::Position(position), RowFormat::Csv);
+    let format = RowFormat::Csv;
     let style = QueryStyle { at, format, raw: false, params, named_params: Vec::new() };
     let report = report_rows(client, &sql, &style, create(ACCESSES_FILE)?).await?;
     let counts = write_events(client, &subjects, at, create(EVENTS_FILE)?).await?;
@@ -130,6 +148,43 @@ async fn check_permissions(client: &Client, is_unsigned: bool) -> CliResult<()> 
         let failure = Failure::from(error);
         if lacks_key { failure.hint("add a signing key, or pass --unsigned") } else { failure }
     })
+}
+
+/// Asks before it is stated that a subject has neither events nor accesses, because a misspelled
+/// subject has the same result.
+async fn confirm_unmatched(client: &Client, subjects: &[&str], at: At) -> CliResult<()> {
+    let mut unmatched = subjects.to_vec();
+    for statement in [STORED_SQL, ACCESSED_SQL] {
+        let (sql, params) = bind_subjects(statement, &unmatched);
+        let found = client.as_core().query(&sql, &params, at, &CallOptions::default()).await?;
+        for row in found.rows() {
+            let subject = row.str(0)?;
+            unmatched.retain(|other| *other != subject);
+        }
+        if unmatched.is_empty() {
+            return Ok(());
+        }
+    }
+    for subject in unmatched {
+        note(&format!("the subject {subject:?} has no event and no access"));
+        for other in similar_subjects(client, subject).await? {
+            note(&format!("  did you mean {other:?}?"));
+        }
+    }
+    let question = "Answer the request, although a subject matches nothing?";
+    ask(question, "--accept-unmatched").await
+}
+
+/// The stored subjects that differ from one in ASCII case or in spaces.
+async fn similar_subjects(client: &Client, subject: &str) -> CliResult<BTreeSet<String>> {
+    let spellings =
+        BTreeSet::from([subject.trim().into(), subject.replace(char::is_whitespace, "")]);
+    let mut similar = BTreeSet::new();
+    for spelling in spellings {
+        let found: Vec<(String,)> = client.query_as(SIMILAR_SQL, (spelling,)).await?;
+        similar.extend(found.into_iter().map(|row| row.0));
+    }
+    Ok(similar)
 }
 
 /// Writes a JSON array, and returns the number of events of each subject.

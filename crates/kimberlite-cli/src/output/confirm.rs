@@ -11,9 +11,15 @@ pub(crate) async fn confirm(question: &str, yes: bool) -> CliResult<()> {
     if yes {
         return Ok(());
     }
+    ask(question, "--yes").await
+}
+
+/// Fails unless the user agrees. Without a terminal, the error names the flag that a script passes.
+pub(crate) async fn ask(question: &str, flag: &str) -> CliResult<()> {
     if !io::stdin().is_terminal() {
         let message = format!("nothing was changed, because this needs confirmation: {question}");
-        return Err(Failure::new(exit::USAGE, message).hint("add --yes to confirm in a script"));
+        let hint = format!("add {flag} to confirm in a script");
+        return Err(Failure::new(exit::USAGE, message).hint(hint));
     }
     let _ = write!(io::stderr(), "{question} [y/N] ");
     let (sender, response) = oneshot::channel();

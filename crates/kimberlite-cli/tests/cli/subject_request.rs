@@ -79,9 +79,47 @@ fn a_request_covers_several_subjects() {
     assert!(verified.code == 0 && verified.out.contains("acting_for  officer"), "{verified:?}");
 
     failed(&home.run(&words(&format!("{REQUEST} out"))), 6, &["already exists"]);
-    let typo = home.run(&["subject-request", "--subject", "p7 ", "--reference", "r", "-o", "typo"]);
-    failed(&typo, 0, &["no event has the subject \"p7 \""]);
-    assert_eq!(text(&home, "typo/events.json"), "[\n]\n");
+}
+
+/// Nothing is written or signed for a subject without events and accesses, unless that is accepted.
+#[test]
+fn an_unmatched_subject_needs_a_confirmation() {
+    let home = clinic();
+    let request = |subject: &str, options: &[&str]| {
+        let line = words("subject-request --reference r -o out --subject lab7 --subject");
+        home.run(&[&line[..], &[subject], options].concat())
+    };
+    let count = |rows: &str| {
+        let sql = format!("SELECT count(*) AS n FROM {rows}");
+        json_lines(&home.ok(&["query", &sql, "-f", "ndjson"]))[0]["n"].clone()
+    };
+    let files = || home.folder.path().read_dir().unwrap().count();
+    let before = files();
+    for typo in ["P7", " p7 ", "p 7"] {
+        let unmatched = format!("{typo:?} has no event");
+        failed(&request(typo, &[]), 2, &[&unmatched, "did you mean \"p7\"?", "--accept-unmatched"]);
+    }
+    assert_eq!(files(), before);
+    assert_eq!(count("_audit WHERE event = 'manifest_attested'"), 0);
+    // The search for similar spellings has read no other subject's events.
+    assert_eq!(count("_access WHERE subject IN ('p9', 'lab7')"), 0);
+
+    failed(&request("P7", &["--accept-unmatched"]), 0, &["no event has the subject \"P7\""]);
+    assert!(exists(home.path("out/manifest.tlog-proof")));
+}
+
+/// An erased subject needs no confirmation if an access named it. A mere gap in the report is none.
+#[test]
+fn an_access_alone_needs_no_confirmation() {
+    let home = clinic();
+    home.ok(&words("read visits --subject p7"));
+    home.ok(&words("read visits"));
+    home.ok(&words("erase --subject p7 --subject p9 --reference erasure --yes"));
+    let request = |subject: &str| {
+        home.run(&words(&format!("subject-request --reference r -o {subject} --subject {subject}")))
+    };
+    assert!(request("p7").out.starts_with("events: 0, accesses: 1;"));
+    failed(&request("p9"), 2, &["--accept-unmatched"]);
 }
 
 /// Numbers, text that only resembles JSON, bytes, times before 1970 and the largest event survive.
