@@ -17,7 +17,7 @@ mod refusals;
 mod statement_records;
 mod windows;
 
-pub(crate) use self::access::{AccessTable, AuditedStreams, PresentTenant};
+pub(crate) use self::access::{AccessTable, AuditedStreams, ErasureCache, PresentTenant};
 pub use self::acts::{AdminAct, AuditedToken};
 pub(crate) use self::deliveries::Delivery;
 pub(crate) use self::later_accesses::LaterAccesses;

@@ -6,8 +6,11 @@ use kimberlite_log::AttributeFilter;
 use kimberlite_proof::{Hash, LedgerEntry};
 use kimberlite_wire::{Error, Place};
 
-use crate::blocks::{BlockLoader, BlockSearch, removed_ranges};
+use crate::blocks::{BlockBatch, BlockLoader, BlockSearch, removed_ranges};
 use crate::state::{Ledger, REMOVAL_TYPE, RecordKey, decode_record};
+
+/// Neighbors are read together, because a read in a compacted segment fetches a whole chunk.
+const BLOCKS_PER_READ: usize = 16;
 
 pub(crate) struct LoggedRemoval {
     /// Its offset in the ledger.
@@ -36,21 +39,36 @@ pub(crate) fn visit_removals(
     let subjects = Vec::from_iter(reference.map(|hash| RecordKey::Erasures(hash).subject()));
     let filter = AttributeFilter::new(&[REMOVAL_TYPE], &subjects);
     let offset_at = |position| ledger.stream.offset_at(loader.index(), Place::before(position));
-    let search = BlockSearch::new(&filter, offset_at(positions.start)?..offset_at(positions.end)?);
-    search.find(loader, &ledger.stream, |block, view| {
-        let (position, timestamp_ns) = (block.index, block.timestamp_ns);
-        for (index, encoded) in (block.first_offset..).zip(view.events()) {
-            let Some(record) = decode_record(index, encoded)? else { continue };
-            let is_wanted = match &record {
-                LedgerEntry::Erase(erase) => reference.is_none_or(|r| r == erase.reference),
-                LedgerEntry::Expire(_) => reference.is_none(),
-                _ => false,
-            };
-            if is_wanted && !visit(LoggedRemoval { index, position, timestamp_ns, record }) {
-                return Ok(Some(()));
+    let offsets = offset_at(positions.start)?..offset_at(positions.end)?;
+    let mut search = BlockSearch::new(&filter, offsets);
+    let mut tombstone = Vec::new();
+    while !search.rest.is_empty() {
+        let mut found = Vec::new();
+        search.step(loader, &ledger.stream, |block| {
+            found.push(*block);
+            Ok(None::<()>)
+        })?;
+        for blocks in found.chunks(BLOCKS_PER_READ) {
+            let batch = BlockBatch::read(loader, blocks)?;
+            let mut at = 0;
+            for block in blocks {
+                let view = batch.visible(loader, &ledger.stream, (at, block), &mut tombstone)?;
+                at += block.len();
+                for (index, encoded) in (block.first_offset..).zip(view.events()) {
+                    let Some(record) = decode_record(index, encoded)? else { continue };
+                    let is_wanted = match &record {
+                        LedgerEntry::Erase(erase) => reference.is_none_or(|r| r == erase.reference),
+                        LedgerEntry::Expire(_) => reference.is_none(),
+                        _ => false,
+                    };
+                    let (position, timestamp_ns) = (block.index, block.timestamp_ns);
+                    if is_wanted && !visit(LoggedRemoval { index, position, timestamp_ns, record })
+                    {
+                        return Ok(());
+                    }
+                }
             }
         }
-        Ok(None)
-    })?;
+    }
     Ok(())
 }

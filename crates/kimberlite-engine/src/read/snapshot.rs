@@ -18,7 +18,7 @@ use super::findings_keys;
 use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use super::stream_finder::StreamFinder;
-use crate::audit::{AuditedStreams, PresentTenant};
+use crate::audit::{AuditedStreams, ErasureCache, PresentTenant};
 use crate::blocks::{BlockLoader, BlockSearch};
 use crate::caller::Caller;
 use crate::clock::format_utc;
@@ -59,6 +59,7 @@ pub(crate) struct TenantSnapshot {
     role: Role,
     grants: Option<Grants>,
     audit_window_ms: u64,
+    erasure_cache: Arc<ErasureCache>,
     /// Only queries set these, and read-only ones have no attester. Views have their current
     /// definitions, whatever the position.
     pub(crate) erasures: Option<Arc<dyn ErasureSource>>,
@@ -84,6 +85,7 @@ impl TenantSnapshot {
             role: caller.role(),
             grants: caller.grants().cloned(),
             audit_window_ms: reads.audit.window_ms(),
+            erasure_cache: reads.audit.erasure_cache.clone(),
             erasures: None,
             attester: None,
             views: None,
@@ -322,6 +324,7 @@ impl SystemRows for TenantSnapshot {
             with_removals,
             last_expiry_ns,
             present: Arc::new(TenantSnapshot { grants: None, position, ..self.clone() }),
+            erasure_cache: self.erasure_cache.clone(),
             last_deletion_ns,
             findings_keys: requests.and_then(|it| findings_keys::load(&self.loader, &it, 0)),
             applied: self.applied.clone(),
@@ -428,6 +431,15 @@ impl SystemRows for TenantSnapshot {
 }
 
 impl PresentTenant for TenantSnapshot {
+    fn position(&self) -> u64 {
+        self.position
+    }
+
+    fn trail(&self) -> Result<(u64, Arc<dyn EventTable>), Error> {
+        let audit = self.applied.catalogue().audit(self.tenant_id)?.clone();
+        Ok((audit.identity.stream_id, self.events_of(&audit)?))
+    }
+
     fn removals_from(&self, position: u64) -> Result<Vec<RemovalRow>, Error> {
         self.removals(position..u64::MAX)
     }

@@ -152,6 +152,19 @@ impl AttributeFilter {
         }
     }
 
+    /// A filter that a block of audit records passes if a string value has the words of any of
+    /// these texts in sequence. If one of them has no word, every block passes.
+    #[doc(hidden)]
+    pub fn for_any_text(texts: &[&str]) -> AttributeFilter {
+        let hashes = texts.iter().map(|text| required_hashes(text).first().copied());
+        let hashes: Vec<u32> = hashes.collect::<Option<_>>().unwrap_or_default();
+        AttributeFilter {
+            subjects: sorted(hashes.into_iter()),
+            searched: Searched::Words,
+            ..AttributeFilter::default()
+        }
+    }
+
     /// Also requires the attribute `time` to be in a range of nanoseconds.
     #[must_use]
     pub fn with_times(self, times: RangeInclusive<i64>) -> AttributeFilter {

@@ -24,7 +24,9 @@ mod sources;
 mod subject_events;
 mod table;
 mod trail_index;
+mod walk;
 mod writes;
 
-pub(crate) use self::sources::{AuditedStreams, FINDINGS_NAME, PresentTenant};
+pub(crate) use self::erasures::{ErasureCache, PresentTenant};
+pub(crate) use self::sources::{AuditedStreams, FINDINGS_NAME};
 pub(crate) use self::table::AccessTable;

@@ -30,6 +30,17 @@ pub(super) enum RecordKind {
 }
 
 impl RecordKind {
+    /// The names of the records that start an access to events, or list its deliveries.
+    pub(super) const ACCESSES: [&str; 6] = [
+        "access_started",
+        "access_ended",
+        "query_started",
+        "query_found",
+        "log_read",
+        "log_read_ended",
+    ];
+    /// The name of [`RecordKind::TrailRead`].
+    pub(super) const TRAIL_READ: &str = "trail_read";
     /// The names of [`RecordKind::DatabaseRestored`].
     pub(super) const GAPS: [&str; 3] = ["database_restored", "log_truncated", "loss_accepted"];
 }

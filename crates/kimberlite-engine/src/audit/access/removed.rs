@@ -1,15 +1,14 @@
 //! Finds the accesses that covered events which were removed later. Their subjects are unknown.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use kimberlite_sql::execution::ALL_EVENTS;
-use kimberlite_sql::execution::tables::block_reader::BlockReader;
+use kimberlite_sql::execution::running::QueryState;
 use kimberlite_wire::Error;
 
 use super::coverage::Coverage;
-use super::erasures::{ErasedRange, erased_ranges};
-use super::memory::ChargedMemory;
+use super::erasures::{ErasedRange, ErasureCache, Erasures, PresentTenant};
 use super::record::AccessPart;
 use super::sources::AuditedStreams;
 use crate::state::{AppliedState, Stream};
@@ -21,42 +20,40 @@ const RECORDING_DELAY_NS: u64 = 60_000_000_000;
 pub(super) struct RemovedStreams {
     /// Sorted by name.
     streams: Vec<Arc<Stream>>,
-    erased: Vec<ErasedRange>,
-    _memory: ChargedMemory,
     last_expiry_ns: u64,
-    last_removal_ns: u64,
     last_deletion_ns: u64,
     tenant_id: u64,
     applied: Arc<AppliedState>,
+    /// Loaded from the following fields when an access first depends on them.
+    erasures: OnceLock<Arc<Erasures>>,
+    cache: Arc<ErasureCache>,
+    present: Arc<dyn PresentTenant>,
+    state: Arc<QueryState>,
+}
+
+/// A part of an access whose offsets include removed events.
+pub(super) struct Losses<'a> {
+    removed: &'a RemovedStreams,
+    erasures: &'a Erasures,
+    coverage: &'a Coverage<'a>,
+    part: &'a AccessPart<'a>,
 }
 
 impl RemovedStreams {
-    pub(super) fn of(
-        audited: &AuditedStreams,
-        trail: &mut BlockReader,
-        mut memory: ChargedMemory,
-        check: &dyn Fn() -> Result<(), Error>,
-    ) -> Result<RemovedStreams, Error> {
+    pub(super) fn of(audited: &AuditedStreams, state: &Arc<QueryState>) -> RemovedStreams {
         let mut streams = audited.with_removals.clone();
         streams.sort_by(|a, b| a.identity.name.cmp(&b.identity.name));
-        let AuditedStreams { last_expiry_ns, last_deletion_ns, tenant_id, .. } = *audited;
-        let applied = audited.applied.clone();
-        let erased = match streams.is_empty() && last_deletion_ns == 0 {
-            true => Vec::new(),
-            false => erased_ranges(audited, trail, &mut memory, check)?,
-        };
-        let last_removal_ns =
-            erased.iter().map(|it| it.timestamp_ns).fold(last_expiry_ns, u64::max);
-        Ok(RemovedStreams {
+        RemovedStreams {
             streams,
-            erased,
-            _memory: memory,
-            last_expiry_ns,
-            last_removal_ns,
-            last_deletion_ns,
-            tenant_id,
-            applied,
-        })
+            last_expiry_ns: audited.last_expiry_ns,
+            last_deletion_ns: audited.last_deletion_ns,
+            tenant_id: audited.tenant_id,
+            applied: Arc::clone(&audited.applied),
+            erasures: OnceLock::new(),
+            cache: Arc::clone(&audited.erasure_cache),
+            present: Arc::clone(&audited.present),
+            state: Arc::clone(state),
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -82,39 +79,42 @@ impl RemovedStreams {
             && current.is_none_or(|stream| stream.identity.created_ns >= coverage.timestamp_ns)
     }
 
-    /// The first table whose removed events a part of an access may have received, and that may
-    /// have belonged to a subject whose oldest event is at this position.
-    pub(super) fn covered_by<'a>(
+    /// Returns `None` if a part of an access cannot have received removed events.
+    pub(super) fn losses<'a>(
+        &'a self,
+        coverage: &'a Coverage<'a>,
+        part: &'a AccessPart<'a>,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<Option<Losses<'a>>, Error> {
+        if let Some(erasures) = self.erasures.get() {
+            return Ok(Some(Losses { removed: self, erasures, coverage, part }));
+        }
+        if self.first_table(coverage, part, &|_, _| true).is_none() {
+            return Ok(None);
+        }
+        let loaded = self.cache.load(&*self.present, &self.state, check)?;
+        let erasures = self.erasures.get_or_init(|| loaded);
+        Ok(Some(Losses { removed: self, erasures, coverage, part }))
+    }
+
+    /// The first table of a part that was deleted later, or in which it covers offsets that have
+    /// removed events and pass `was_received`.
+    fn first_table<'a>(
         &self,
         coverage: &Coverage<'_>,
         part: &AccessPart<'a>,
-        oldest: u64,
+        was_received: &dyn Fn(&Stream, &Range<u64>) -> bool,
     ) -> Option<&'a str> {
-        let &Coverage { record, timestamp_ns, .. } = coverage;
-        let precedes =
-            |removed_ns: u64| timestamp_ns <= removed_ns.saturating_add(RECORDING_DELAY_NS);
-        if !precedes(self.last_removal_ns) {
-            return None;
-        }
         let sent = || part.offsets.iter().filter(|offsets| !offsets.is_empty());
         let is_covered = |stream: &Stream| {
-            let id = stream.identity.stream_id;
-            let own = &self.erased[self.erased.partition_point(|it| it.stream_id < id)..];
-            let own =
-                &own[..own.partition_point(|it| it.stream_id == id && it.spares_until < oldest)];
-            let was_received = |ids: &Range<u64>| {
-                let overlaps =
-                    |it: &ErasedRange| it.offsets.start < ids.end && ids.start < it.offsets.end;
-                (ids.start < stream.first_offset() && precedes(self.last_expiry_ns))
-                    || own.iter().rev().any(|it| precedes(it.timestamp_ns) && overlaps(it))
-            };
             stream.identity.created_ns <= coverage.until_ns()
-                && sent().any(|ids| stream.has_removed(ids.clone()) && was_received(ids))
+                && sent().any(|ids| stream.has_removed(ids.clone()) && was_received(stream, ids))
         };
-        let precedes_deletion =
-            self.last_deletion_ns > 0 && precedes(self.last_deletion_ns) && sent().next().is_some();
+        let precedes_deletion = self.last_deletion_ns > 0
+            && precedes(coverage, self.last_deletion_ns)
+            && sent().next().is_some();
         let Some(names) = &part.streams else {
-            let was_readable = record.readable_streams();
+            let was_readable = coverage.record.readable_streams();
             let mut readable = self.streams.iter().filter(|s| was_readable(&s.identity.name));
             return (precedes_deletion || readable.any(|s| is_covered(s))).then_some(ALL_EVENTS);
         };
@@ -123,4 +123,28 @@ impl RemovedStreams {
                 || (precedes_deletion && self.was_deleted(name, coverage))
         })
     }
+}
+
+impl<'a> Losses<'a> {
+    /// The first table whose removed events the part may have received, and that may have belonged
+    /// to a subject whose oldest event is at this position.
+    pub(super) fn table_for(&self, oldest: u64) -> Option<&'a str> {
+        let &Losses { removed, erasures, coverage, part } = self;
+        if !precedes(coverage, erasures.last_ns.max(removed.last_expiry_ns)) {
+            return None;
+        }
+        let was_received = |stream: &Stream, ids: &Range<u64>| {
+            let overlaps =
+                |it: &ErasedRange| it.offsets.start < ids.end && ids.start < it.offsets.end;
+            let mut erased = erasures.of_subject(stream.identity.stream_id, oldest);
+            (ids.start < stream.first_offset() && precedes(coverage, removed.last_expiry_ns))
+                || erased.any(|it| precedes(coverage, it.timestamp_ns) && overlaps(it))
+        };
+        removed.first_table(coverage, part, &was_received)
+    }
+}
+
+/// Whether an access may have loaded its events before a removal at this time.
+fn precedes(coverage: &Coverage<'_>, removed_ns: u64) -> bool {
+    coverage.timestamp_ns <= removed_ns.saturating_add(RECORDING_DELAY_NS)
 }

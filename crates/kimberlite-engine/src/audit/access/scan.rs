@@ -22,6 +22,7 @@ use super::row::{AccessRow, RecordColumns, Tally};
 use super::sources::AuditedStreams;
 use super::subject_events::SubjectEvents;
 use super::trail_index::TrailIndex;
+use super::walk::TrailWalk;
 use super::writes::{token_names, written_events};
 use crate::state::stream_names::AUDIT_STREAM;
 
@@ -46,7 +47,9 @@ pub(super) struct AccessScan {
     prefilter: Prefilter,
     /// The records to visit: those that an index lists, then the older ones.
     listed: Vec<u64>,
-    unlisted: Range<u64>,
+    unlisted: TrailWalk,
+    /// The scan visits no record before this id.
+    first_id: u64,
     /// The subjects for which no row says yet that events were removed; see
     /// [`SubjectEvents::by_age`].
     unmarked: Vec<(u64, Arc<str>)>,
@@ -77,6 +80,8 @@ impl AccessScan {
     ) -> AccessScan {
         let mut listed = index.map_or_else(Vec::new, |index| index.candidates(&events));
         listed.retain(|id| ids.contains(id));
+        let unlisted = ids.start..index.map_or(ids.end, |index| index.first_id);
+        let more = caller.as_ref().map(|_| RecordKind::TRAIL_READ);
         AccessScan {
             sources: Arc::clone(sources),
             unmarked: events.by_age(),
@@ -91,7 +96,8 @@ impl AccessScan {
             rows: Vec::new(),
             prefilter: Prefilter::new(),
             listed,
-            unlisted: ids.start..index.map_or(ids.end, |index| index.first_id),
+            unlisted: TrailWalk::new(unlisted, more.as_slice()),
+            first_id: ids.start,
             closed: HashMap::new(),
             memory: ChargedMemory::new(state),
             row_memory: ChargedMemory::new(state),
@@ -146,11 +152,10 @@ impl AccessScan {
             check()?;
             self.visit(trail, id, check)?;
         }
-        trail.start(u64::MAX, true);
+        self.unlisted.resume(trail);
         while self.rows.is_empty()
-            && let Some(id) = self.unlisted.next_back()
+            && let Some(id) = self.unlisted.next(trail, check)?
         {
-            check()?;
             self.visit(trail, id, check)?;
         }
         if self.rows.is_empty() && std::mem::take(&mut self.reaches_expired) {
@@ -172,7 +177,7 @@ impl AccessScan {
     /// Merges the two lists of the index.
     fn next_listed(&mut self) -> Option<u64> {
         let (about_removed, done) = &mut self.about_removed;
-        let is_wanted = |id: &&u64| !self.unmarked.is_empty() && **id >= self.unlisted.start;
+        let is_wanted = |id: &&u64| !self.unmarked.is_empty() && **id >= self.first_id;
         let extra = about_removed.get(*done).filter(is_wanted);
         let id = *self.listed.last().max(extra)?;
         *done += usize::from(extra == Some(&id));
@@ -206,7 +211,11 @@ impl AccessScan {
 
     /// Accounts for an access to events that are gone, unless it is already listed for a subject.
     /// It is attributed only to subjects that it named. For the others, the newest one marks the gap.
-    fn add_removed(&mut self, coverage: &Coverage<'_>) -> Result<(), Error> {
+    fn add_removed(
+        &mut self,
+        coverage: &Coverage<'_>,
+        check: &dyn Fn() -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let (sources, is_carried) = (self.sources.clone(), coverage.record.accessed_ns.is_some());
         if sources.removed.is_empty() && !is_carried {
             return Ok(());
@@ -216,7 +225,11 @@ impl AccessScan {
         let mut parts = coverage.record.parts(coverage.closed);
         parts.sort_by_key(|part| part.subjects.is_empty());
         for part in parts {
-            let covered_by = |oldest: u64| sources.removed.covered_by(coverage, &part, oldest);
+            if !self.may_add_row(&part, &listed) {
+                continue;
+            }
+            let losses = sources.removed.losses(coverage, &part, check)?;
+            let covered_by = |oldest: u64| losses.as_ref()?.table_for(oldest);
             let youngest = self.unmarked.last().map(|(oldest, _)| *oldest);
             if !part.subjects.is_empty() {
                 // The restore may have left out the subject's events.
@@ -239,6 +252,19 @@ impl AccessScan {
             }
         }
         Ok(())
+    }
+
+    /// Whether removed events could add a row for a part. If not, the erasures need not be loaded.
+    fn may_add_row(&self, part: &AccessPart<'_>, listed: &HashSet<Arc<str>>) -> bool {
+        if self.caller.is_some() {
+            return true;
+        }
+        if part.subjects.is_empty() {
+            return self.unmarked.iter().any(|(_, subject)| !listed.contains(subject));
+        }
+        part.subjects.iter().any(|subject| {
+            self.events.subject_number(subject.as_bytes()).is_some() && !listed.contains(&**subject)
+        })
     }
 
     fn add_named(
@@ -292,7 +318,7 @@ impl AccessScan {
                     Some(_) => self.add_caller_rows(id, &coverage, check)?,
                     None => self.add_subject_rows(&coverage)?,
                 }
-                self.add_removed(&coverage)?;
+                self.add_removed(&coverage, check)?;
             }
             for row in self.caller.iter().flat_map(|_| trail_reads(&record)) {
                 self.memory.push(&mut self.rows, row)?;

@@ -6,16 +6,11 @@ use kimberlite_sql::execution::running::QueryState;
 use kimberlite_sql::execution::snapshot::StreamDirectory;
 use kimberlite_wire::Error;
 
-use crate::state::{AppliedState, RemovalRow, Stream};
+use super::erasures::{ErasureCache, PresentTenant};
+use crate::state::{AppliedState, Stream};
 
 /// Returns the streams of a query's snapshot, or `None` if its caller may not read the trail.
 pub(crate) type StreamSource = fn(&QueryState) -> Result<Option<AuditedStreams>, Error>;
-
-/// A tenant as it is now, whatever the query's position and the caller's grants.
-pub(crate) trait PresentTenant: Send + Sync {
-    /// The next removed ranges from a position on. The result is empty only if there are no more.
-    fn removals_from(&self, position: u64) -> Result<Vec<RemovalRow>, Error>;
-}
 
 /// The streams of a tenant whose reads are audited.
 pub(crate) struct AuditedStreams {
@@ -30,6 +25,7 @@ pub(crate) struct AuditedStreams {
     pub(crate) with_removals: Vec<Arc<Stream>>,
     pub(crate) last_expiry_ns: u64,
     pub(crate) present: Arc<dyn PresentTenant>,
+    pub(crate) erasure_cache: Arc<ErasureCache>,
     /// When the last one that had events was deleted; 0 if none was.
     pub(crate) last_deletion_ns: u64,
     /// The keys of findings that are not erased.

@@ -21,7 +21,6 @@ use super::access_time::first_candidate;
 use super::by_caller::CallerFilter;
 use super::coverage::Certainty;
 use super::findings::Findings;
-use super::memory::ChargedMemory;
 use super::merged::MergedRanges;
 use super::removed::RemovedStreams;
 use super::row::AccessRow;
@@ -222,8 +221,7 @@ impl TableCursor for AccessCursor {
             none => {
                 let mut trail = BlockReader::new(audit_trail(state)?, Arc::clone(state));
                 let audited = (self.streams)(state)?.ok_or_else(denied)?;
-                let removed =
-                    RemovedStreams::of(&audited, &mut trail, ChargedMemory::new(state), &check)?;
+                let removed = RemovedStreams::of(&audited, state);
                 let findings = Findings::new(&audited, &mut trail)?;
                 none.insert((trail, Arc::new(ReportSources { audited, removed, findings })))
             }

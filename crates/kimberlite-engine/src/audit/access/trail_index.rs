@@ -11,9 +11,10 @@ use kimberlite_wire::Error;
 use super::coverage::Coverage;
 use super::findings::Findings;
 use super::memory::ChargedMemory;
-use super::record::{AccessPart, RecordKind};
+use super::record::RecordKind;
 use super::removed::RemovedStreams;
 use super::subject_events::SubjectEvents;
+use super::walk::TrailWalk;
 
 /// A record is listed under its subjects or, if it names none, its streams.
 #[derive(Hash)]
@@ -53,12 +54,17 @@ impl TrailIndex {
         let free_bytes = state.account.limit_bytes().saturating_sub(state.account.used_bytes());
         // The list's capacity may exceed its length by half.
         let max_entries = free_bytes / 3 / size_of::<IndexEntry>() as u64;
-        let (mut entries, mut memory, mut id) = (Vec::new(), ChargedMemory::new(state), ids.end);
+        let mut entries = Vec::new();
+        let mut memory = ChargedMemory::new(state);
         let mut about_removed = Vec::new();
-        trail.start(ids.end - ids.start, true);
-        while id > ids.start && (entries.len() as u64) < max_entries {
-            id -= 1;
-            check()?;
+        let mut first_id = ids.start;
+        let mut walk = TrailWalk::new(ids, &[]);
+        walk.resume(trail);
+        while let Some(id) = walk.next(trail, check)? {
+            if entries.len() as u64 >= max_entries {
+                first_id = id + 1;
+                break;
+            }
             let timestamp_ns = trail.timestamp_ns(id)?;
             let record = findings.parse(id, trail.data(id)?)?;
             // A scan holds a closing record until it reaches the start record, so it must visit both.
@@ -74,13 +80,14 @@ impl TrailIndex {
             let coverage =
                 Coverage { record: &record, timestamp_ns, closed: None, last_position: u64::MAX };
             let parts = record.parts(None);
-            let covers_removed = |part: &AccessPart<'_>| {
-                part.subjects.is_empty()
-                    && (!record.deliveries.is_empty()
-                        || removed.covered_by(&coverage, part, u64::MAX).is_some())
-            };
-            if !removed.is_empty() && parts.iter().any(covers_removed) {
-                memory.push(&mut about_removed, id)?;
+            for part in parts.iter().filter(|it| it.subjects.is_empty() && !removed.is_empty()) {
+                let losses = removed.losses(&coverage, part, check)?;
+                if !record.deliveries.is_empty()
+                    || losses.is_some_and(|losses| losses.table_for(u64::MAX).is_some())
+                {
+                    memory.push(&mut about_removed, id)?;
+                    break;
+                }
             }
             let mut add = |key: IndexKey<'_>| {
                 memory.push(
@@ -103,7 +110,7 @@ impl TrailIndex {
         Ok(TrailIndex {
             entries,
             about_removed: Arc::new(about_removed),
-            first_id: id,
+            first_id,
             _memory: memory,
         })
     }

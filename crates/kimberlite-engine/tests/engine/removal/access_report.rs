@@ -1,8 +1,13 @@
 //! What `_access` reports after erasure and expiry.
 
+use std::sync::Arc;
+
+use kimberlite_engine::{EngineOptions, Storage};
+use kimberlite_log::FaultyDisk;
 use kimberlite_wire::*;
 
 use super::site::*;
+use crate::gated_disk::{GatedDisk, work_of};
 use crate::support::*;
 
 /// A subject's rows, which a scan and an indexed join must both find.
@@ -174,4 +179,98 @@ fn removals_in_other_streams_cause_no_marks() {
         site.erase(at_offsets(other, &[0])).unwrap();
         assert_eq!(report(&site, "a"), "");
     }
+}
+
+/// Reports after further erasures and after a restart agree, although the former reuse what earlier
+/// reports have loaded.
+#[test]
+fn earlier_reports_do_not_change_later_ones() {
+    let (site, visits) = clinic();
+    site.visit(visits, "c d e");
+    site.query("SELECT text FROM visits WHERE id >= 2").unwrap();
+    let mark = "incomplete visits 0";
+    for (request, of_b, of_c) in [
+        (of_subject("c"), "", mark),
+        (of_subject("d"), "", mark),
+        (at_offsets(visits, &[4]), mark, mark),
+    ] {
+        site.erase(request).unwrap();
+        for site in [&site, &site.on(site.disk.duplicate())] {
+            assert_eq!([report(site, "b"), report(site, "c")], [of_b, of_c]);
+        }
+    }
+}
+
+/// Every kind of access is found between long runs of other records, wherever the index has them.
+#[test]
+fn accesses_among_other_records_are_all_reported() {
+    let (site, visits) = clinic();
+    let erase_nobody = |site: &Site, times: usize| {
+        let preview = EraseRequest { dry_run: true, ..of_subject("nobody") };
+        (0..times).for_each(|_| drop(site.erase(preview.clone()).unwrap()));
+    };
+    let mut expected = Vec::new();
+    for round in 0..12 {
+        let name = format!("user-{round}");
+        let user = client(&site.engine, &name, 1, Role::Admin);
+        match round % 4 {
+            0 => drop(user.data(visits)),
+            1 => drop(take(&mut *user.subscribe(visits, 0).unwrap(), 2)),
+            2 => drop(user.query("SELECT text FROM visits").unwrap()),
+            _ => drop(user.query("SELECT text FROM visits WHERE subject = 'b'/*found*/").unwrap()),
+        }
+        let seen = ["certain", "{subscription}", "possible", "possible"][round % 4];
+        expected.push(format!("{seen} {name} visits 1"));
+        user.query("SELECT count(*) FROM _audit").unwrap();
+        erase_nobody(&site, [0, 63, 64, 200, 7][round % 5]);
+    }
+    let check = |site: &Site, of_subscriptions: &str| {
+        erase_nobody(site, 200);
+        let expected = expected.join(", ").replace("{subscription}", of_subscriptions);
+        assert_eq!(report(site, "b"), expected);
+        let of_trail = "_access WHERE principal = 'user-0' AND stream = '_audit'";
+        assert_eq!(site.count(&format!("SELECT count(*) FROM {of_trail}")), 1);
+    };
+    check(&site, "possible");
+    site.erase(of_subject("a")).unwrap();
+    // Closing writes the records that list the deliveries of the subscriptions.
+    for site in super::requests::reopened(&site) {
+        check(&site, "certain");
+    }
+}
+
+/// The bytes that the first and the second report of an old patient read after some erasures. A
+/// query of `stream` precedes them; that patient has no event in `labs`.
+fn report_bytes(erasures: usize, stream: &str) -> [usize; 2] {
+    let disk = Arc::new(GatedDisk::over(FaultyDisk::new(1)));
+    let officer = officer(open(EngineOptions { storage: Storage::Disk(disk.clone()), ..small() }));
+    let [visits, labs] = ["visits", "labs"]
+        .map(|name| officer.create_stream(name, DataClass::Phi).unwrap().stream_id);
+    let patients = Vec::from_iter((0..erasures).map(|number| format!("p/{number}")));
+    officer.visit(visits, "old");
+    officer.visit(visits, &patients.join(" "));
+    officer.visit(labs, &patients.join(" "));
+    officer.query(&format!("SELECT count(text) FROM {stream}")).unwrap();
+    for patient in &patients {
+        officer.erase(of_subject(patient)).unwrap();
+    }
+    officer.engine.compact_now().unwrap();
+    [(); 2].map(|()| {
+        disk.take_query_bytes();
+        let work = work_of(|| {
+            let rows = officer.count("SELECT count(*) FROM _access WHERE subject = 'old'");
+            assert_eq!(rows, i64::from(stream == "visits"));
+        });
+        work.read_bytes + disk.take_query_bytes()
+    })
+}
+
+/// A report does not read the records of other patients' erasures. If it depends on them, only the
+/// first report does.
+#[test]
+fn a_report_does_not_grow_with_other_erasures() {
+    let [few, many] = [40, 400].map(|erasures| report_bytes(erasures, "visits"));
+    assert!(many[0] <= 2 * few[0] && many[1] <= 2 * few[1], "{few:?} and {many:?} bytes");
+    let [few, many] = [40, 400].map(|erasures| report_bytes(erasures, "labs"));
+    assert!(many[1] <= 2 * few[1], "{few:?} and {many:?} bytes");
 }
