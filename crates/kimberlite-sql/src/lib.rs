@@ -42,4 +42,4 @@ pub use kimberlite_value::{
     TimeScale, TimeZone, is_time_pattern, parse_offset,
 };
 pub use rewrite::{StringForm, function_names, plan};
-pub use syntax::quote;
+pub use syntax::{is_keyword, quote};

@@ -31,6 +31,8 @@ pub mod run_batch;
 pub mod runs;
 pub mod session;
 pub mod sha256;
+#[doc(hidden)]
+pub mod sql_text;
 pub mod stored_block;
 mod tagged;
 mod tags;

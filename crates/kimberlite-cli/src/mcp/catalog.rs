@@ -88,7 +88,7 @@ fn query_tool() -> Tool {
         {\"int64\": \"digits\"}, and bytes are {\"base64\": \"text\"}.";
     let types = ["string", "number", "boolean", "null", "object"].map(|it| json!({"type": it}));
     let arguments = json!({
-        "sql": {"type": "string", "description": "It is logged, so pass personal data in params."},
+        "sql": {"type": "string", "description": "One SELECT statement."},
         "params": {"type": "array", "items": {"anyOf": types}, "description": params},
         "at_time": {"type": "string", "description": "Queries the data as of this RFC 3339 time."},
         "at_position": {"type": "integer", "description": "Queries as of a result's position."},

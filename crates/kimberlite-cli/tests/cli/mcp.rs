@@ -212,7 +212,7 @@ fn reads_are_audited_and_erasure_applies() {
     rejected(assistant.call("query", json!({"sql": sql, "at_time": "2001-01-01"})), "not exist");
 }
 
-/// Each call without PHI is in the trail before its result arrives, without its parameters. Such
+/// Each call without PHI is in the trail before its result arrives, without its values. Such
 /// records are no accesses in the report, and other callers' queries of the same data have none.
 #[test]
 fn every_call_is_audited() {
@@ -237,12 +237,18 @@ fn every_call_is_audited() {
     let columns = "principal, acting_for, purpose, operation, stream, sql, rows";
     let expected = json!({
         "principal": "own", "acting_for": "dr-lee", "purpose": "AI assistant",
-        "operation": "query", "stream": "prices", "sql": sql, "rows": 1,
+        "operation": "query", "stream": "prices", "rows": 1,
+        "sql": "SELECT cost FROM costs WHERE ? <> ?",
     });
     assert_eq!(rows(&home, &format!("SELECT {columns} {logged} LIMIT 1")), [expected]);
-    for sql in ["DELETE FROM prices", "SELEC 1", "SELECT * FROM visits"] {
+    for (sql, recorded) in [
+        ("DELETE FROM prices", "DELETE FROM prices"),
+        ("SELEC private", "? ?"),
+        ("SELECT 'private' FROM visits", "SELECT ? FROM visits"),
+    ] {
         assert!(assistant.query(sql).is_err());
-        let failed = format!("SELECT id {logged} AND sql = '{sql}' AND data ->> 'error' NOTNULL");
+        let failed =
+            format!("SELECT id {logged} AND sql = '{recorded}' AND data ->> 'error' NOTNULL");
         assert_eq!(rows(&home, &failed).len(), 1, "{sql}");
     }
     assert!(rows(&home, &format!("SELECT id {logged} AND instr(text, 'private')")).is_empty());

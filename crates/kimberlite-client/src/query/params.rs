@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
+use kimberlite_wire::sql_text::{in_name, tokens};
 use kimberlite_wire::{Error, Value, limit};
 
 const PREFIXES: [char; 4] = [':', '@', '$', '#'];
@@ -96,52 +97,8 @@ fn quoted(name: &str) -> String {
 }
 
 /// The placeholders in order: `?` for each positional one, and named ones with their prefix.
-fn placeholders(mut sql: &str) -> impl Iterator<Item = &str> {
-    let tokens = std::iter::from_fn(move || {
-        let (token, rest) = sql.split_at_checked(token_length(sql)?)?;
-        sql = rest;
-        Some(token)
-    });
-    tokens.filter(|token| {
+fn placeholders(sql: &str) -> impl Iterator<Item = &str> {
+    tokens(sql).filter(|token| {
         *token == "?" || token.strip_prefix(PREFIXES).is_some_and(|name| name.bytes().any(in_name))
     })
-}
-
-/// The length of the first token, as far as it matters for finding placeholders. An escaped quote
-/// reads as two adjacent strings.
-pub(super) fn token_length(sql: &str) -> Option<usize> {
-    let through = |start: usize, end: &str| {
-        let mut windows = sql.as_bytes()[start..].windows(end.len());
-        windows
-            .position(|bytes| bytes == end.as_bytes())
-            .map_or(sql.len(), |at| start + at + end.len())
-    };
-    Some(match sql.as_bytes() {
-        [] => return None,
-        [b'\'' | b'"' | b'`', ..] => through(1, &sql[..1]),
-        [b'[', ..] => through(1, "]"),
-        [b'-', b'-', ..] => through(2, "\n"),
-        [b'/', b'*', ..] => through(2, "*/"),
-        // A byte order mark between tokens is white space.
-        [0xef, 0xbb, 0xbf, ..] => 3,
-        // PostgreSQL's cast is left to the database, which reports the syntax error.
-        [b':', b':', next, ..] if *next != b':' => 2,
-        [b':' | b'@' | b'$' | b'#', ..] => {
-            let mut end = 1;
-            loop {
-                match &sql.as_bytes()[end..] {
-                    [byte, ..] if in_name(*byte) => end += 1,
-                    // SQLite accepts Tcl's variables, such as `$a::b(c)`.
-                    [b':', b':', ..] => end += 2,
-                    [b'(', ..] => break through(end, ")"),
-                    _ => break end,
-                }
-            }
-        }
-        bytes => bytes.iter().take_while(|byte| in_name(**byte)).count().max(1),
-    })
-}
-
-fn in_name(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
 }

@@ -15,6 +15,7 @@ mod recorder;
 pub(crate) mod records;
 mod refusals;
 mod statement_records;
+mod statement_text;
 mod windows;
 
 pub(crate) use self::access::{AccessTable, AuditedStreams, ErasureCache, PresentTenant};
@@ -27,3 +28,4 @@ pub(crate) use self::recorder::{AuditRecorder, AuditTicket, InlineCommitter};
 pub(crate) use self::records::{RecordedFilter, StreamAccess, TypeSearch};
 pub(crate) use self::refusals::Attempt;
 pub(crate) use self::statement_records::StatementAccess;
+pub(crate) use self::statement_text::{mask_compiled, mask_failed};

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use data_encoding::HEXLOWER;
 use kimberlite_crypto::{KeyRing, encrypt_object};
 use kimberlite_sql::TableRead;
-use kimberlite_sql::execution::running::ScannedEvents;
+use kimberlite_sql::execution::running::{ALL_OFFSETS, ScannedEvents};
 use kimberlite_sql::execution::snapshot::SavedView;
 use kimberlite_sql::execution::{ACCESS_TABLE, ALL_EVENTS};
 use kimberlite_sql::has_found_mark;
@@ -33,7 +33,10 @@ const FINDINGS_BYTES: usize = 384;
 /// A statement whose rows or error are about to be sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct StatementAccess<'a> {
+    /// The statement as the caller wrote it, which only identifies repeats.
     pub(crate) sql: &'a str,
+    /// The statement without its values, which is recorded.
+    pub(crate) masked_sql: &'a str,
     pub(crate) params: &'a [kimberlite_wire::Value],
     pub(crate) streams: &'a [TableRead],
     pub(crate) views: &'a [Arc<dyn SavedView>],
@@ -51,7 +54,7 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) findings_key: Option<&'a KeyRing>,
     /// Whether `scans` are those findings.
     pub(crate) is_found: bool,
-    /// The number of its rows, if it has ended and sends them all under this record.
+    /// The number of its rows, if they may be counted, and it sends them all under this record.
     pub(crate) rows: Option<u64>,
     pub(crate) position: u64,
     /// Whether the query asked for that position.
@@ -62,6 +65,16 @@ pub(crate) struct StatementAccess<'a> {
     pub(crate) is_count: bool,
     /// The error of a statement that is recorded only because it failed.
     pub(crate) error: Option<ErrorCode>,
+}
+
+impl StatementAccess<'_> {
+    /// Whether the number of its rows may be recorded. If a record singles out subjects or events,
+    /// that number would show whether they matched, even after their erasure.
+    pub(crate) fn may_count_rows(&self) -> bool {
+        let is_whole =
+            |scan: &ScannedEvents| scan.subjects.is_empty() && scan.offsets.covers(ALL_OFFSETS);
+        self.findings_key.is_none() && self.scans.iter().all(is_whole)
+    }
 }
 
 /// Why a statement is audited.
@@ -88,19 +101,21 @@ impl StatementKind {
 /// A statement with its parameters and what it has read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct AuditedStatement {
-    /// The hash of the stored part of its text.
+    /// The hash of its recorded text.
     sql_sha256: Sha256,
-    /// Identifies repeats. It is never recorded, because it would confirm guessed parameters.
+    /// Identifies repeats. It is never recorded, because it would confirm guessed values.
     input_hash: Sha256,
     /// The position that a query of the past asked for.
     past: Option<u64>,
     kind: StatementKind,
+    /// See [`StatementAccess::may_count_rows`].
+    counts_rows: bool,
 }
 
 impl AuditedStatement {
     pub(super) fn of(access: &StatementAccess<'_>) -> AuditedStatement {
-        let (stored, mut input) = (truncated_sql(access.sql), Vec::new());
-        put_bytes(&mut input, &access.sql.as_bytes()[stored.len()..]);
+        let mut input = Vec::new();
+        put_bytes(&mut input, access.sql.as_bytes());
         put_bytes(&mut input, access.error.map_or("", ErrorCode::name).as_bytes());
         // A replaced view may read other streams, so it needs a new record.
         (access.views.len() as u64).put(&mut input);
@@ -117,7 +132,7 @@ impl AuditedStatement {
             scan.offsets.put(&mut input);
         }
         AuditedStatement {
-            sql_sha256: content_hash(stored.as_bytes()),
+            sql_sha256: content_hash(truncated_sql(access.masked_sql).as_bytes()),
             input_hash: content_hash(&input),
             // A record of a query of the past covers no other position, least of all the present.
             past: access.is_past.then_some(access.position),
@@ -127,11 +142,12 @@ impl AuditedStatement {
                 [] => StatementKind::Requested,
                 _ => StatementKind::Trail,
             },
+            counts_rows: access.may_count_rows(),
         }
     }
 
     /// Whether the statement's window gets a closing record. A window of findings has none,
-    /// because the row count of one lookup could identify its subject.
+    /// because that of its start record counts the calls.
     pub(super) fn has_totals(&self) -> bool {
         self.kind != StatementKind::Found
     }
@@ -160,10 +176,10 @@ pub(super) fn query_started(
     statement: &AuditedStatement,
     terms: &StartTerms<'_>,
 ) -> Result<EventBatch, Error> {
-    let StatementAccess { sql, position, reads_phi, .. } = *access;
+    let StatementAccess { masked_sql, position, reads_phi, .. } = *access;
     let mut fields = json!({
         "event": statement.kind.events()[0],
-        "sql": truncated_sql(sql),
+        "sql": truncated_sql(masked_sql),
         "sql_sha256": HEXLOWER.encode(&statement.sql_sha256),
         "params_sha256": window_digest(by, terms.window_name),
         "position": position,
@@ -205,13 +221,14 @@ pub(super) fn query_started(
         }
     }
     if let Some(rows) = access.rows {
+        debug_assert!(statement.counts_rows);
         fields["rows"] = json!(rows);
     }
     if let Some(code) = access.error {
         fields["error"] = json!(code.name());
     }
-    if sql.len() > MAX_SQL_BYTES {
-        fields["sql_bytes"] = json!(sql.len());
+    if masked_sql.len() > MAX_SQL_BYTES {
+        fields["sql_bytes"] = json!(masked_sql.len());
     }
     encode_record(by, fields)
 }
@@ -303,9 +320,11 @@ pub(super) fn query_ended(
         "params_sha256": window_digest(by, window_name),
         "past": statement.past.is_some(),
         "calls": totals.calls,
-        "rows": totals.events,
         "window_ms": window_ms,
     });
+    if statement.counts_rows {
+        fields["rows"] = json!(totals.events);
+    }
     if let Some(position) = statement.past {
         fields["position"] = json!(position);
     }

@@ -10,7 +10,7 @@ use kimberlite_sql::has_found_mark;
 use kimberlite_wire::{DataClass, Error, ErrorCode, QueryRequest};
 
 use super::findings;
-use crate::audit::{AuditTicket, StatementAccess};
+use crate::audit::{AuditTicket, StatementAccess, mask_compiled, mask_failed};
 use crate::caller::Caller;
 use crate::read::{AsOf, ReadPath, TenantSnapshot};
 use crate::sql::{ACCESS_TABLE, Footprint, PreparedStatement, SavedView, TableRead};
@@ -21,6 +21,7 @@ pub(super) struct QueryAudit<'a> {
     reads: &'a ReadPath,
     caller: &'a Caller,
     request: &'a QueryRequest,
+    masked_sql: String,
     snapshot: &'a TenantSnapshot,
     tables: Vec<TableRead>,
     views: Vec<Arc<dyn SavedView>>,
@@ -32,8 +33,17 @@ pub(super) struct QueryAudit<'a> {
     /// Whether its findings should be recorded, and their key once there is a first record.
     has_findings: bool,
     findings_key: Option<KeyRing>,
-    /// The ticket of the first record, and whether that has the number of rows.
-    first: Option<(AuditTicket, bool)>,
+    /// The ticket of the first record, and where the number of rows goes.
+    first: Option<(AuditTicket, RowCount)>,
+}
+
+/// Which record has the number of a statement's rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RowCount {
+    InStartRecord,
+    InClosingRecord,
+    /// The rows are not even added to the window, because they would cause a closing record.
+    Withheld,
 }
 
 impl<'a> QueryAudit<'a> {
@@ -64,6 +74,7 @@ impl<'a> QueryAudit<'a> {
             reads,
             caller,
             request,
+            masked_sql: mask_compiled(&request.sql, tables, prepared.views()),
             snapshot,
             tables: tables.to_vec(),
             views: prepared.views().to_vec(),
@@ -92,9 +103,9 @@ impl<'a> QueryAudit<'a> {
         if is_covered && found.is_empty() {
             return Ok(());
         }
-        let rows = (self.first.is_none() && (has_ended || is_finished)).then_some(rows);
         let access = StatementAccess {
             sql: &self.request.sql,
+            masked_sql: &self.masked_sql,
             params: &self.request.params,
             streams: &self.tables,
             views: &self.views,
@@ -106,7 +117,7 @@ impl<'a> QueryAudit<'a> {
             is_continued: self.first.is_some(),
             findings_key: self.findings_key.as_ref(),
             is_found: false,
-            rows,
+            rows: None,
             position: self.snapshot.position,
             is_past: self.snapshot.as_of != AsOf::Now,
             newest_ns: match (self.reads_phi, self.all_streams) {
@@ -119,11 +130,20 @@ impl<'a> QueryAudit<'a> {
             error: None,
         };
         if !is_covered {
+            let count = if !access.may_count_rows() {
+                RowCount::Withheld
+            } else if self.first.is_none() && (has_ended || is_finished) {
+                RowCount::InStartRecord
+            } else {
+                RowCount::InClosingRecord
+            };
+            let rows = (count == RowCount::InStartRecord).then_some(rows);
+            let access = StatementAccess { rows, ..access };
             let ticket = self.reads.audit.statement(self.caller, &access).await?;
-            self.first.get_or_insert((ticket, rows.is_some()));
+            self.first.get_or_insert((ticket, count));
         }
         if !found.is_empty() {
-            let access = StatementAccess { scans: &found, is_found: true, rows: None, ..access };
+            let access = StatementAccess { scans: &found, is_found: true, ..access };
             self.reads.audit.statement(self.caller, &access).await?;
         }
         Ok(())
@@ -133,8 +153,10 @@ impl<'a> QueryAudit<'a> {
     pub(super) async fn finish(mut self) -> Result<(), Error> {
         self.record(true).await?;
         let (rows, _) = self.footprint.progress();
-        if let Some((ticket, has_rows)) = self.first {
-            ticket.add_rows(rows, has_rows);
+        if let Some((ticket, count)) = self.first
+            && count != RowCount::Withheld
+        {
+            ticket.add_rows(rows, count == RowCount::InStartRecord);
         }
         Ok(())
     }
@@ -147,7 +169,18 @@ pub(super) async fn record_failure(
     QueryRequest { sql, params, .. }: &QueryRequest,
     code: ErrorCode,
 ) -> Result<(), Error> {
-    let (position, error) = (reads.applied.position(), Some(code));
-    let access = StatementAccess { sql, params, position, error, ..StatementAccess::default() };
+    let is_table = |name: &str| {
+        let catalogue = reads.applied.catalogue();
+        let tenant = catalogue.tenant(caller.tenant_id());
+        tenant.is_some_and(|it| it.by_name(name).is_some() || it.views.get(name).is_some())
+    };
+    let access = StatementAccess {
+        sql,
+        masked_sql: &mask_failed(sql, is_table),
+        params,
+        position: reads.applied.position(),
+        error: Some(code),
+        ..StatementAccess::default()
+    };
     reads.audit.statement(caller, &access).await.map(drop)
 }

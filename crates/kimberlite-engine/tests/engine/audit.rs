@@ -185,8 +185,7 @@ fn hashes_confirm_no_guess() {
     }
 }
 
-/// A query of the past is recorded for its position alone. A long statement is recorded in part,
-/// with its full length.
+/// A query of the past is recorded for its position alone.
 #[test]
 fn statements_about_the_past_are_recorded_separately() {
     let engine = memory();
@@ -195,7 +194,7 @@ fn statements_about_the_past_are_recorded_separately() {
     let stream = phi(&writer, "vitals");
     let position = writer.append(stream, &[b"four"]).unwrap().position;
     writer.append(stream, &[b"five"]).unwrap();
-    let sql = format!("SELECT text FROM vitals -- {}", "ä".repeat(9_000));
+    let sql = "SELECT text FROM vitals".to_string();
     let ask = |at_kind: AtKind, at| {
         let request =
             QueryRequest { sql: sql.clone(), at_kind: at_kind.number(), at, ..Default::default() };
@@ -213,9 +212,6 @@ fn statements_about_the_past_are_recorded_separately() {
     for ((past, at), (is_past, position)) in recorded.into_iter().zip(expected) {
         assert_eq!((past, at.as_u64() >= Some(position)), (&is_past.into(), true));
     }
-    assert_eq!(records[0]["sql_bytes"], sql.len());
-    let kept = records[0]["sql"].as_str().unwrap();
-    assert!(sql.starts_with(kept) && (4_090..=4_096).contains(&kept.len()));
 }
 
 /// The end of a window records its totals, unless the first record already covers them.

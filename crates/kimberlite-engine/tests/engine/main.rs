@@ -8,6 +8,7 @@ mod audit;
 mod audit_findings;
 mod audit_refusals;
 mod audit_subjects;
+mod audit_text;
 mod auditor;
 mod block_sharing;
 mod caller_commits;

@@ -166,7 +166,9 @@ fn records_identify_the_token_and_count_rows() {
     let nurse = client(&engine, "nurse", 1, Role::Reader);
     for (fingerprint, peer) in [("f1", "::1"), ("f1", "::1"), ("f2", "::1"), ("f2", "10.0.0.1")] {
         let caller = Arc::new(nurse.caller.connected_with(fingerprint, peer));
-        Client { caller, ..nurse.clone() }.query("SELECT 1 FROM visits WHERE id < 2").unwrap();
+        Client { caller, ..nurse.clone() }
+            .query("SELECT 1 FROM visits WHERE data ->> 'mrn' < 2")
+            .unwrap();
     }
     engine.close();
     drop((engine, nurse));
@@ -175,7 +177,8 @@ fn records_identify_the_token_and_count_rows() {
     let started =
         ["f1 ::1 2", "f2 ::1 2", "f2 10.0.0.1 2"].map(|rest| format!("query_started {rest}"));
     assert_eq!(run(&admin, sql, &[]), [&started[..], &["query_ended f1 ::1 4".into()]].concat());
-    let sql = "SELECT subject, peer, until_ns - timestamp_ns FROM _access WHERE fingerprint = 'f1'";
+    let sql = "SELECT subject, peer, until_ns - timestamp_ns FROM _access \
+               WHERE fingerprint = 'f1' AND first_offset < 2";
     assert_eq!(run(&admin, sql, &[]), ["ANN ::1 60000000000", "ann ::1 60000000000"]);
 }
 

@@ -6,5 +6,5 @@ mod tokens;
 
 pub(crate) use declarations::{Declaration, parse_declarations};
 pub(crate) use parser::{LIMIT_COMMA, MAX_DEPTH, Statement, too_deep};
-pub use tokens::quote;
+pub use tokens::{is_keyword, quote};
 pub(crate) use tokens::{string_literal, unquote};

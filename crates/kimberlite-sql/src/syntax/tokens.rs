@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use kimberlite_value::{is_one_of, parse_offset};
 use kimberlite_wire::{Error, Value, limit};
+use sqlite3_parser::dialect::keyword_token;
 use sqlite3_parser::lexer::Splitter;
 use sqlite3_parser::lexer::sql::TokenType::{self, *};
 use sqlite3_parser::lexer::sql::{self, Tokenizer};
@@ -161,6 +162,12 @@ pub(crate) fn unquote(text: &str) -> String {
 
 pub(crate) fn string_literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
+}
+
+/// Whether a word is a keyword, in any case.
+pub fn is_keyword(word: &str) -> bool {
+    // The library's lookup panics for a shorter word.
+    word.len() >= 2 && (keyword_token(word.as_bytes()).is_some() || is_one_of(word, "describe"))
 }
 
 /// Quotes an identifier.

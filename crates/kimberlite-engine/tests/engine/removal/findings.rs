@@ -139,7 +139,7 @@ fn records_of_findings_look_alike() {
     site.engine.close();
     let sql = "SELECT event, count(*), count(rows), count(DISTINCT length(data ->> 'findings')) \
                FROM _audit WHERE principal = 'ann' GROUP BY 1";
-    let expected = ["query_ended 1 1 0", "query_found 2 0 1", "query_started 1 1 0"];
+    let expected = ["query_ended 1 0 0", "query_found 2 0 1", "query_started 1 0 0"];
     assert_eq!(run(&site.on(site.disk.duplicate()), sql, &[]), expected);
 }
 

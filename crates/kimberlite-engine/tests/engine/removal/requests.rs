@@ -261,9 +261,13 @@ fn receipts_count_every_mention() {
         ("'O''Né/7'", 2),
         (r#"'{"id":"o\u0027n\u00e9\/7"}'"#, 3),
         ("X'6F276EC3A92F37'", 4),
-        ("'' /* about\no'né/7 */", 5),
+        ("'' /* about o'né/7 */", 5),
         (r"'\u12é\'", 5),
     ] {
+        // Earlier releases recorded such literals in statements. A purpose still has any text.
+        let actor = Actor { user: "ann".into(), purpose: literal.into() };
+        let caller = site.caller.acting_for(actor.into()).unwrap();
+        Client { caller, ..root(&site.engine) }.query("SELECT data FROM s").unwrap();
         site.query(&format!("SELECT data FROM s WHERE text = {literal}")).unwrap();
         assert_eq!(site.erase(preview.clone()).unwrap().audit_records, expected, "{literal}");
     }

@@ -61,14 +61,14 @@ fn receipts_accumulate() {
     let first = site.erase(of_subject("p7")).unwrap();
     assert_eq!(
         (first.erased, first.kept, first.kept_ranges.len(), first.audit_records),
-        (1, 2, 2, 3)
+        (1, 2, 2, 2)
     );
     site.release();
     site.pass_hours(1);
     let second = site.erase(of_subject("p7")).unwrap();
     assert_eq!(
         (second.erased, second.erased_earlier, second.kept, second.audit_records),
-        (3, 1, 0, 3)
+        (3, 1, 0, 2)
     );
     assert_eq!((accesses("p7"), accesses("p70") > 0), (0, true));
     assert_eq!(site.texts("_events"), "-<P7><p70>".repeat(3));

@@ -169,14 +169,14 @@ class SparkTest {
             quoteCharacter = '`',
             textBlock =
                     """
-                    cost > 899.5 AND paid                   | 50  | "cost" > (899.5)
+                    cost > 899.5 AND paid                   | 50  | "cost" > (?)
                     subject IN ('patient/1', 'patient/2')   | 200 | "subject" IN (
                     NOT (ward = 'north') OR id < 1          | 801 | NOT ("ward" = (
-                    ward = "o'neil"                         | 200 | 'o''neil'
+                    ward = "o'neil"                         | 200 | "ward" = (?)
                     ward = '2026-01-10 10:00'               | 200 | CAST("ward" AS BLOB)
-                    born <= DATE '1951-03-01'               | 40  | '1951-03-01'
-                    time >= TIMESTAMP '2026-01-10 10:00:00Z'    | 400 | '2026-01-10T10:00:00Z'
-                    time_ns < TIMESTAMP '2026-01-10 10:00:00Z'  | 600 | '2026-01-10T10:00:00Z'
+                    born <= DATE '1951-03-01'               | 40  | "born" <= (
+                    time >= TIMESTAMP '2026-01-10 10:00:00Z'    | 400 | "time" >= (
+                    time_ns < TIMESTAMP '2026-01-10 10:00:00Z'  | 600 | "time_ns" < (
                     time_ns > TIMESTAMP '2026-01-10 10:00:00Z'  | 400 | "time_ns" IS NOT NULL
                     ward LIKE 'n%'                          | 200 | "ward" IS NOT NULL
                     """)
@@ -185,7 +185,10 @@ class SparkTest {
         assertEquals(count, expected.size());
         var audited = reader().option("acting_for", "analyst").option("purpose", filter);
         assertEquals(expected, ids(audited.load().where(filter)));
-        String sql = "SELECT DISTINCT sql FROM _audit WHERE purpose = ? AND instr(sql, ?)";
+        // The partitions' statements differ only in literals, but each has its own window.
+        String sql =
+                "SELECT DISTINCT data ->> 'params_sha256' FROM _audit"
+                        + " WHERE purpose = ? AND instr(sql, ?)";
         assertEquals(4, client.query(sql, List.of(filter, pushed)).size());
     }
 
