@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_engine::{EngineOptions, Storage};
+use kimberlite_engine::{AdminAct, EngineOptions, Storage};
 use kimberlite_log::FaultyDisk;
 use kimberlite_wire::*;
 
@@ -201,7 +201,7 @@ fn earlier_reports_do_not_change_later_ones() {
     }
 }
 
-/// Every kind of access is found between long runs of other records, wherever the index has them.
+/// Every kind of access, and a gap, is found between long runs of other records.
 #[test]
 fn accesses_among_other_records_are_all_reported() {
     let (site, visits) = clinic();
@@ -224,11 +224,17 @@ fn accesses_among_other_records_are_all_reported() {
         user.query("SELECT count(*) FROM _audit").unwrap();
         erase_nobody(&site, [0, 63, 64, 200, 7][round % 5]);
     }
+    let backup = Request::ReadLog(ReadLogRequest { from_index: 1, max_bytes: 1 << 16, wait_ms: 0 });
+    drain(site.call(backup).unwrap().payload.unwrap(), 1 << 18).unwrap();
+    erase_nobody(&site, 200);
+    block_on(site.engine.record_act(1, None, "", &AdminAct::LossAccepted)).unwrap();
+    expected.push(format!("certain {} visits 1, incomplete _audit 0", site.caller.principal()));
     let check = |site: &Site, of_subscriptions: &str| {
         erase_nobody(site, 200);
         let expected = expected.join(", ").replace("{subscription}", of_subscriptions);
         assert_eq!(report(site, "b"), expected);
-        let of_trail = "_access WHERE principal = 'user-0' AND stream = '_audit'";
+        let of_trail =
+            "_access WHERE principal = 'user-0' AND stream = '_audit' AND seen = 'possible'";
         assert_eq!(site.count(&format!("SELECT count(*) FROM {of_trail}")), 1);
     };
     check(&site, "possible");
