@@ -20,9 +20,13 @@ mod record;
 mod removed;
 mod row;
 mod scan;
+mod sources;
 mod subject_events;
 mod table;
 mod trail_index;
+mod walk;
 mod writes;
 
+pub(crate) use self::erasures::{ErasureCache, PresentTenant};
+pub(crate) use self::sources::{AuditedStreams, FINDINGS_NAME};
 pub(crate) use self::table::AccessTable;

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use kimberlite_sql::execution::ALL_EVENTS;
 use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::{DataClass, Error, ErrorCode, Operation};
 use serde::Deserialize;
 
 use crate::grants::{Action, Grants};
-use crate::sql::ALL_EVENTS;
 
 #[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
@@ -30,6 +30,17 @@ pub(super) enum RecordKind {
 }
 
 impl RecordKind {
+    /// The names of the records that start an access to events, or list its deliveries.
+    pub(super) const ACCESSES: [&str; 6] = [
+        "access_started",
+        "access_ended",
+        "query_started",
+        "query_found",
+        "log_read",
+        "log_read_ended",
+    ];
+    /// The name of [`RecordKind::TrailRead`].
+    pub(super) const TRAIL_READ: &str = "trail_read";
     /// The names of [`RecordKind::DatabaseRestored`].
     pub(super) const GAPS: [&str; 3] = ["database_restored", "log_truncated", "loss_accepted"];
 }
