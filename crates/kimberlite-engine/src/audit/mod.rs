@@ -18,7 +18,7 @@ mod statement_records;
 mod statement_text;
 mod windows;
 
-pub(crate) use self::access::{AccessTable, AuditedStreams, ErasureCache, PresentTenant};
+pub(crate) use self::access::{AccessTable, AuditedStreams, ErasedRange, PresentTenant};
 pub use self::acts::{AdminAct, AuditedToken};
 pub(crate) use self::deliveries::Delivery;
 pub(crate) use self::later_accesses::LaterAccesses;

@@ -21,7 +21,6 @@ use std::time::{Duration, Instant};
 use kimberlite_wire::{Error, ErrorCode, EventBatch};
 use tokio::sync::watch;
 
-use super::access::ErasureCache;
 use super::deliveries::{Deliveries, Delivery};
 use super::denial::Denial;
 use super::records::{self, AccessTotals, StartTerms, StreamAccess, TypeSearch};
@@ -63,8 +62,6 @@ pub(crate) struct AuditRecorder {
     refusals: Mutex<RefusalWindows>,
     /// The last recorded value of each option, once they are loaded.
     pub(crate) options: Mutex<Option<BTreeMap<String, serde_json::Value>>>,
-    /// What access reports have learned from the trail about erasures.
-    pub(crate) erasure_cache: Arc<ErasureCache>,
 }
 
 /// Ends once a record is durable, or cannot be.
@@ -189,7 +186,6 @@ impl AuditRecorder {
             windows: Mutex::default(),
             refusals: Mutex::default(),
             options: Mutex::default(),
-            erasure_cache: Arc::default(),
         }
     }
 

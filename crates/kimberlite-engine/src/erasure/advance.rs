@@ -19,7 +19,7 @@ use crate::queue::Deadline;
 use crate::removal::removal_path::RemovalPath;
 use crate::removal::resent::CallStart;
 use crate::removal::task::Task;
-use crate::state::{Command, ErasureNote, Filing, Stage, Transition};
+use crate::state::{ClosingNote, Command, ErasureNote, Filing, Stage, Transition};
 
 /// The longest wait for a commit on behalf of a query, which cannot be cancelled meanwhile.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -97,8 +97,10 @@ async fn commit_stages(
     let mut closing = None;
     if !streams.is_empty() && request.precedes(last_expiry) {
         closing = Some(closing_record(&task.path.reads, hash, &streams));
-        let unnotified = Some(Vec::new());
-        let note = ErasureNote { unnotified, ..new_note(reference, request.started_ns)? };
+        let note = ErasureNote {
+            closing: Some(ClosingNote::default()),
+            ..new_note(reference, request.started_ns)?
+        };
         task.notes.push(Command::NoteErasure { tenant_id, note });
     }
     let erased = task.run(move |reads| stored_subjects::erase(reads, (tenant_id, hash), &searched));

@@ -25,8 +25,8 @@ use crate::removal::resent::CallStart;
 use crate::removal::rules::Rules;
 use crate::removal::task::{Tally, Task};
 use crate::state::{
-    CallProgress, Command, ErasureCall, ErasureNote, ErasureRequest, Filing, Selection, Stage,
-    Stream, StreamNote, Transition,
+    CallProgress, ClosingNote, Command, ErasureCall, ErasureNote, ErasureRequest, Filing,
+    Selection, Stage, Stream, StreamNote, Transition,
 };
 
 pub(super) struct Outcome {
@@ -351,7 +351,19 @@ impl<'a> Attempt<'a> {
         self.receipt = receipt;
         self.note.audit_records = self.count_audit_records(&mentions).await?;
         let scope = self.note.call.selection.clone();
-        let records = self.note_closing(&unnotified);
+        let is_by_subject =
+            scope.has_subject && parts.iter().all(|it| it.filing.selection == scope);
+        let request = &self.receipt.request;
+        let is_whole = is_by_subject
+            && scope.stream_id == 0
+            && scope.prefix.is_empty()
+            && request.kept_events() == 0
+            && request.unfinished.is_empty()
+            && !request.filings.iter().any(|filing| filing.is_lost);
+        let searched = parts.iter().map(|part| part.filing.position).min();
+        let spares_until = searched.filter(|_| is_whole).unwrap_or(0);
+        let records =
+            self.note_closing(ClosingNote { spares_until, unnotified: unnotified.clone() });
         let is_new = self.receipt.is_new;
         let is_interrupted = self.receipt.request.interrupted_calls() > 0;
         let response = EraseResponse {
@@ -361,8 +373,6 @@ impl<'a> Attempt<'a> {
         };
         let call = (&self.erasure.reference[..], self.erasure.is_dry_run);
         let mut audit = closing_audit(call, &scope, &response, is_new);
-        let is_by_subject =
-            scope.has_subject && parts.iter().all(|it| it.filing.selection == scope);
         audit["other_mentions"] = if is_by_subject { names } else { Value::Null };
         audit["has_unfinished_calls"] = json!(is_interrupted);
         audit[UNNOTIFIED] = json!(unnotified);
@@ -379,7 +389,7 @@ impl<'a> Attempt<'a> {
 
     /// Prepares the note before the closing record and the filings after it. Returns that record,
     /// unless the attempt has changed nothing.
-    fn note_closing(&mut self, unnotified: &[String]) -> Vec<LedgerEntry> {
+    fn note_closing(&mut self, facts: ClosingNote) -> Vec<LedgerEntry> {
         let mut streams = Vec::new();
         for Part { filing, .. } in &self.erasure.parts {
             if filing.is_of_kept {
@@ -398,11 +408,11 @@ impl<'a> Attempt<'a> {
             self.note.call.selection = Selection { stream_id, offsets, ..Selection::default() };
         }
         self.note.closing_kept = closing.survivors;
-        self.note.unnotified = Some(unnotified.to_vec());
+        self.note.closing = Some(facts);
         // A dry run's receipt shows the request as it would be after the closing record.
         if !closes && !self.erasure.is_dry_run {
             self.note.closing_kept = 0;
-            self.note.unnotified = None;
+            self.note.closing = None;
         }
         self.add_note(Vec::new());
         if closes || self.erasure.is_dry_run {

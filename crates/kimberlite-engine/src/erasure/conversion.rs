@@ -129,7 +129,14 @@ fn call_audit(record: &Value) -> CallAudit {
         position: record["position"].as_u64(),
         is_by_subject: record["other_mentions"].is_object(),
     };
+    let is_whole = record["event"] == "erasure_completed"
+        && record["scope"]["stream_id"] == 0
+        && record["scope"]["prefix"] == ""
+        && scope.is_by_subject
+        && record["kept"] == 0
+        && record["has_unfinished_calls"] != true;
     CallAudit {
+        spares_until: scope.position.filter(|_| is_whole).unwrap_or(0),
         reference: record["reference"].as_str().unwrap_or("").to_string(),
         audit_records: record["audit_records"].as_u64().unwrap_or(0),
         kept: kept_events(record),

@@ -6,11 +6,13 @@ use kimberlite_proof::Hash;
 use kimberlite_wire::Error;
 
 use super::blockers::{Examined, examine};
+use super::records;
 use super::statement::attest;
 use super::unnotified::unnotified_readers;
 use crate::caller::Caller;
 use crate::removal::removal_path::RemovalPath;
 use crate::sql::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
+use crate::state::ErasureRequest;
 
 /// The values of `request_stage`, each with its blockers. A request has the first that applies.
 const STAGES: [(&str, &[&str]); 5] = [
@@ -54,6 +56,10 @@ impl ErasureSource for RemovalPath {
             rows.extend(blockers.into_iter().map(row));
         }
         Ok(rows)
+    }
+
+    fn requests(&self, tenant_id: u64) -> Result<Vec<(Hash, Arc<ErasureRequest>)>, Error> {
+        records::load_all(&self.reads, tenant_id)
     }
 
     fn attest(

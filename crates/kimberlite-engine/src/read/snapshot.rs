@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, IndexedField};
-use kimberlite_proof::LedgerEntry;
+use kimberlite_proof::{Hash, LedgerEntry};
 use kimberlite_sql::ViewDefinition;
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::block::BlockView;
@@ -18,7 +18,7 @@ use super::findings_keys;
 use super::read_path::ReadPath;
 use super::removal_records::visit_removals;
 use super::stream_finder::StreamFinder;
-use crate::audit::{AuditedStreams, ErasureCache, PresentTenant};
+use crate::audit::{AuditedStreams, ErasedRange, PresentTenant};
 use crate::blocks::{BlockLoader, BlockSearch};
 use crate::caller::Caller;
 use crate::clock::format_utc;
@@ -27,10 +27,10 @@ use crate::options::DEFAULT_AUDIT_WINDOW_MS;
 use crate::permissions;
 use crate::sql::{
     Attestation, BlockVisitor, ErasureRow, ErasureSource, EventTable, FEW_STREAMS, HoldRow,
-    IndexRow, IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RetentionRows,
-    SavedView, Snapshot, StreamDirectory, SystemRows, TableRead,
+    IndexRow, IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RemovalRow,
+    RetentionRows, SavedView, Snapshot, StreamDirectory, SystemRows, TableRead,
 };
-use crate::state::{AppliedState, CachedPage, FieldIndex, RemovalRow, Stream, View, Views};
+use crate::state::{AppliedState, CachedPage, ErasureRequest, FieldIndex, Stream, View, Views};
 use crate::sync::{Mutex, lock};
 
 /// About how many rows of `_removals` are loaded at a time.
@@ -59,7 +59,6 @@ pub(crate) struct TenantSnapshot {
     role: Role,
     grants: Option<Grants>,
     audit_window_ms: u64,
-    erasure_cache: Arc<ErasureCache>,
     /// Only queries set these, and read-only ones have no attester. Views have their current
     /// definitions, whatever the position.
     pub(crate) erasures: Option<Arc<dyn ErasureSource>>,
@@ -85,7 +84,6 @@ impl TenantSnapshot {
             role: caller.role(),
             grants: caller.grants().cloned(),
             audit_window_ms: reads.audit.window_ms(),
-            erasure_cache: reads.audit.erasure_cache.clone(),
             erasures: None,
             attester: None,
             views: None,
@@ -324,7 +322,6 @@ impl SystemRows for TenantSnapshot {
             with_removals,
             last_expiry_ns,
             present: Arc::new(TenantSnapshot { grants: None, position, ..self.clone() }),
-            erasure_cache: self.erasure_cache.clone(),
             last_deletion_ns,
             findings_keys: requests.and_then(|it| findings_keys::load(&self.loader, &it, 0)),
             applied: self.applied.clone(),
@@ -437,17 +434,23 @@ impl SystemRows for TenantSnapshot {
 }
 
 impl PresentTenant for TenantSnapshot {
-    fn position(&self) -> u64 {
-        self.position
+    fn erasure_requests(&self) -> Result<Vec<(Hash, Arc<ErasureRequest>)>, Error> {
+        let missing = || Error::new(ErrorCode::Internal, "the snapshot has no erasure requests");
+        self.erasures.as_ref().ok_or_else(missing)?.requests(self.tenant_id)
     }
 
-    fn trail(&self) -> Result<(u64, Arc<dyn EventTable>), Error> {
-        let audit = self.applied.catalogue().audit(self.tenant_id)?.clone();
-        Ok((audit.identity.stream_id, self.events_of(&audit)?))
-    }
-
-    fn removals_from(&self, position: u64) -> Result<Vec<RemovalRow>, Error> {
-        self.removals(position..u64::MAX)
+    fn erased_ranges(&self, hash: Hash, positions: Range<u64>) -> Result<Vec<ErasedRange>, Error> {
+        let mut ranges = Vec::new();
+        let ledger = self.applied.catalogue().ledger(self.tenant_id).cloned();
+        let Some(ledger) = ledger else { return Ok(ranges) };
+        visit_removals(&self.loader, &ledger, positions, Some(hash), |removal| {
+            let (position, timestamp_ns) = (removal.position, removal.timestamp_ns);
+            for (stream_id, offsets) in removal.ranges() {
+                ranges.push(ErasedRange { stream_id, offsets, position, timestamp_ns });
+            }
+            true
+        })?;
+        Ok(ranges)
     }
 }
 

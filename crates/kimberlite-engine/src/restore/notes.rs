@@ -137,6 +137,8 @@ fn restrict(note: &mut ErasureNote, catalogue: &Catalogue, tenant_id: u64) {
         stream.ids.iter_mut().for_each(|id| id.offset = id.offset.min(end));
         true
     });
+    // The restored log numbers its entries anew, and its closing records may come from other calls.
+    note.closing.iter_mut().for_each(|closing| closing.spares_until = 0);
     let ErasureCall { selection, progress, .. } = &mut note.call;
     if let CallProgress::At { stream_id, offset } = *progress
         && end_of(stream_id).is_none_or(|end| offset >= end)

@@ -29,7 +29,7 @@ use kimberlite_wire::{Error, Value};
 pub(crate) use erasure_rows::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
 pub(crate) use indexed_path::{DeclaredIndexes, IndexedPath};
 pub use system_rows::RetentionRows;
-pub(crate) use system_rows::{HoldRow, IndexRow, PolicyRow, SystemRows};
+pub(crate) use system_rows::{HoldRow, IndexRow, PolicyRow, RemovalRow, SystemRows};
 pub(crate) use system_tables::system_table;
 
 /// Compiles the one statement in `sql`, which may only read, and binds its parameters.

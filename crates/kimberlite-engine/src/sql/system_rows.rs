@@ -8,7 +8,7 @@ use kimberlite_wire::Error;
 
 use super::erasure_rows::{Attestation, ErasureRow};
 use crate::audit::AuditedStreams;
-use crate::state::{AppendRule, FieldIndex, Hold, Policy, RemovalRow, View};
+use crate::state::{AppendRule, FieldIndex, Hold, Policy, Stream, View};
 
 /// The rows of a query's snapshot. A table asks for each scan, because a cached statement may run
 /// for another caller.
@@ -61,6 +61,18 @@ pub(crate) trait SystemRows: Send + Sync {
     fn removals(&self, _positions: Range<u64>) -> Result<Vec<RemovalRow>, Error> {
         Ok(Vec::new())
     }
+}
+
+/// A range of removed events.
+pub(crate) struct RemovalRow {
+    pub(crate) id: u64,
+    pub(crate) position: u64,
+    pub(crate) timestamp_ns: u64,
+    pub(crate) stream: Option<Arc<Stream>>,
+    pub(crate) stream_id: u64,
+    pub(crate) offsets: Range<u64>,
+    /// `None` for an expiry.
+    pub(crate) reference: Option<[u8; 32]>,
 }
 
 /// A tenant's holds, policies, indexes and append rules, with the names of their streams.

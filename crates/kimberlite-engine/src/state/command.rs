@@ -371,7 +371,7 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::{Similar, Stage, Transition, WorkerGroup};
+    use crate::state::{ClosingNote, Similar, Stage, Transition, WorkerGroup};
 
     fn examples() -> Vec<Command> {
         let record = ReaderRecord::claimed(None, "ann", 5.into(), &Default::default(), true);
@@ -453,7 +453,8 @@ mod tests {
         let released = Filing::take(&mut Reader::new(&body[2 + 8 + 32..])).unwrap();
         assert_eq!((released.stage(), released.similar), (Stage::Waiting, None));
 
-        let note = ErasureNote { unnotified: Some(vec!["index".into()]), ..Default::default() };
+        let closing = ClosingNote { spares_until: 9, unnotified: vec!["index".into()] };
+        let note = ErasureNote { closing: Some(closing), ..Default::default() };
         let command = Command::NoteErasure { tenant_id: 7, note };
         let body = command.encode();
         assert_eq!(Command::decode(&body).unwrap(), command);

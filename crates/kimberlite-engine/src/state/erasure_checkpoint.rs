@@ -113,6 +113,7 @@ impl Field for ErasureRequest {
             self.first_noted_at,
             self.first_filed_at,
             self.named_closings,
+            self.next_spares_until,
         ];
         numbers.iter().for_each(|number| number.put(out));
         put_pairs(self.kept.iter(), out);
@@ -143,6 +144,7 @@ impl Field for ErasureRequest {
             first_noted_at: Field::take(reader)?,
             first_filed_at: Field::take(reader)?,
             named_closings: Field::take(reader)?,
+            next_spares_until: Field::take(reader)?,
             kept: take_pairs(reader)?,
             removed: take_pairs(reader)?,
             removed_subjects: take_optional(reader)?,
@@ -164,17 +166,21 @@ fields!(Removed: lowest_offset, position);
 
 impl Field for Closing {
     fn put(&self, out: &mut Vec<u8>) {
-        [self.position, self.stream_id, self.kept].iter().for_each(|number| number.put(out));
-        self.is_counted.put(out);
-        self.has_names.put(out);
+        let numbers =
+            [self.position, self.timestamp_ns, self.stream_id, self.kept, self.spares_until];
+        numbers.iter().for_each(|number| number.put(out));
+        [self.has_erased, self.is_counted, self.has_names].iter().for_each(|flag| flag.put(out));
         put_list(self.scope.iter(), out);
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<Closing, DecodeError> {
         Ok(Closing {
             position: Field::take(reader)?,
+            timestamp_ns: Field::take(reader)?,
             stream_id: Field::take(reader)?,
             kept: Field::take(reader)?,
+            spares_until: Field::take(reader)?,
+            has_erased: Field::take(reader)?,
             is_counted: Field::take(reader)?,
             has_names: Field::take(reader)?,
             scope: take_optional(reader)?,

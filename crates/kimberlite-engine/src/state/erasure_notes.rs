@@ -88,20 +88,28 @@ pub(crate) struct ErasureNote {
     pub(crate) audit_records: u64,
     /// The positions of earlier closing records whose counts it settles.
     pub(crate) settled: Vec<u64>,
-    /// If a closing record follows, the readers without notices that may have copies. This follows
-    /// the fields of release 0.1.1, which has the names only in the closing audit record.
-    pub(crate) unnotified: Option<Vec<String>>,
+    /// `None` unless a closing record follows. It extends the fields of release 0.1.1, which has
+    /// these facts only in the closing audit record.
+    pub(crate) closing: Option<ClosingNote>,
+}
+
+/// What a closing record does not say about its call.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ClosingNote {
+    /// The position up to which the call has erased every event of its subjects, in all streams;
+    /// 0 if it has not.
+    pub(crate) spares_until: u64,
+    /// The readers without notices that may have copies.
+    pub(crate) unnotified: Vec<String>,
 }
 
 impl ErasureNote {
     pub(super) fn put_extension(&self, out: &mut Vec<u8>) {
-        if let Some(names) = &self.unnotified {
-            put_list(names.iter(), out);
-        }
+        self.closing.iter().for_each(|closing| closing.put(out));
     }
 
     pub(super) fn take_extension(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
-        self.unnotified = Some(take_list(reader)?);
+        self.closing = Some(ClosingNote::take(reader)?);
         Ok(())
     }
 }
@@ -162,6 +170,7 @@ impl ErasureNotes {
 }
 
 fields!(ErasureCall: id, selection, progress);
+fields!(ClosingNote: spares_until; unnotified);
 fields!(ListedCount: stream_id, kept);
 fields!(ErasedId: hash, offset);
 fields!(StreamNote: stream_id, kept; ids);

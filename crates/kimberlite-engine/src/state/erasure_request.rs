@@ -45,6 +45,8 @@ pub(crate) struct CallAudit {
     /// By stream, the events that it kept; `None` unless it lists all of them.
     pub(crate) kept: Option<BTreeMap<u64, OffsetSet>>,
     pub(crate) unnotified: Option<Vec<String>>,
+    /// See [`Closing::spares_until`].
+    pub(crate) spares_until: u64,
     /// `None` if it searched nothing.
     pub(crate) scope: Option<CallScope>,
 }
@@ -61,8 +63,13 @@ pub(crate) struct CallScope {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Closing {
     pub(crate) position: u64,
+    pub(crate) timestamp_ns: u64,
     pub(crate) stream_id: u64,
     pub(crate) kept: u64,
+    /// Whether any erased events were waiting for it.
+    pub(crate) has_erased: bool,
+    /// No subject that has an event up to this position has lost those events; 0 if any may have.
+    pub(crate) spares_until: u64,
     /// Whether nothing lists the kept events, so that only an operator can settle the call.
     pub(crate) is_counted: bool,
     /// Whether `unnotified` has the readers that had copies when the call closed.
@@ -118,6 +125,8 @@ pub(crate) struct ErasureRequest {
     /// Records are matched with notes by value, because a restore changes their positions.
     pub(super) listed: Vec<ListedCount>,
     pub(super) named_closings: u64,
+    /// What the newest note says of [`Closing::spares_until`], until a record follows it.
+    pub(super) next_spares_until: u64,
     /// The positions of the closing records that an operator has settled.
     pub(super) settled: Vec<u64>,
 }
@@ -164,9 +173,10 @@ impl ErasureRequest {
             let stream_id = call.selection.stream_id;
             self.listed.push(ListedCount { stream_id, kept: note.closing_kept });
         }
-        if let Some(names) = note.unnotified {
+        self.next_spares_until = note.closing.as_ref().map_or(0, |closing| closing.spares_until);
+        if let Some(closing) = note.closing {
             self.named_closings += 1;
-            self.unnotified.extend(names);
+            self.unnotified.extend(closing.unnotified);
         }
         self.settled.extend(note.settled);
         self.audit_records = self.audit_records.max(note.audit_records);
@@ -205,7 +215,17 @@ impl ErasureRequest {
         }
         self.earlier_removal = self.earlier_removal.max(own.last_expiry);
         self.position = self.position.max(position);
-        let Some(first) = record.ranges.first() else { return self.close(position, record) };
+        let spares_until = std::mem::take(&mut self.next_spares_until);
+        let Some(first) = record.ranges.first() else {
+            return self.close(Closing {
+                position,
+                timestamp_ns: own.timestamp_ns,
+                stream_id: record.stream_id,
+                kept: record.survivors,
+                spares_until,
+                ..Closing::default()
+            });
+        };
         if own.is_of_subjects {
             let earlier = self.removed_subjects.map_or(u64::MAX, |it| it.lowest_offset);
             let lowest_offset = earlier.min(first.first_offset);
@@ -223,11 +243,10 @@ impl ErasureRequest {
         self.note_removal(record.stream_id, first.first_offset, position);
     }
 
-    fn close(&mut self, position: u64, record: &Erase) {
-        let stream_id = record.stream_id;
-        let kept = record.survivors;
+    fn close(&mut self, mut closing: Closing) {
+        let Closing { position, stream_id, kept, .. } = closing;
+        closing.has_erased = !self.unclosed.is_empty();
         self.unclosed.retain(|other, _| stream_id != 0 && *other != stream_id);
-        let mut closing = Closing { position, stream_id, kept, ..Closing::default() };
         closing.is_counted = kept > 0;
         if self.is_noted_at(position) {
             let count = ListedCount { stream_id, kept };
@@ -256,6 +275,7 @@ impl ErasureRequest {
                 closing.is_counted = false;
                 is_listed_now = true;
             }
+            closing.spares_until = audit.spares_until;
             closing.has_names |= audit.unnotified.is_some();
             closing.scope = audit.scope.clone().filter(|_| !is_filed);
             self.unnotified.extend(audit.unnotified.iter().flatten().cloned());
@@ -387,6 +407,12 @@ impl ErasureRequest {
         !self.unclosed.is_empty()
             || !self.closings.last().is_some_and(is_same)
             || self.precedes(last_removal)
+    }
+
+    /// See [`Closing::spares_until`], for the events that it erased at a position.
+    pub(crate) fn spares_until(&self, position: u64) -> u64 {
+        let next = self.closings.partition_point(|closing| closing.position < position);
+        self.closings.get(next).map_or(0, |closing| closing.spares_until)
     }
 
     /// Whether it has no closing record at or after a position.

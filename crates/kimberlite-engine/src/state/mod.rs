@@ -45,7 +45,6 @@ mod read_blocks;
 mod reader_scope;
 mod recent_blocks;
 mod recent_times;
-mod removal_row;
 mod removals;
 mod retention;
 mod retention_time;
@@ -78,7 +77,7 @@ pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
 pub(crate) use self::erasure_notes::{
-    CallProgress, ErasedId, ErasureCall, ErasureNote, IdKey, StreamNote, id_hash,
+    CallProgress, ClosingNote, ErasedId, ErasureCall, ErasureNote, IdKey, StreamNote, id_hash,
 };
 pub(crate) use self::erasure_request::{
     CallAudit, CallScope, ErasureRequest, OwnRecord, RequestEvent,
@@ -101,7 +100,6 @@ pub(crate) use self::producers::{AppendOutcome, Producers};
 pub(crate) use self::producers::{IDLE_EXPIRY, SETTLING_TIME};
 pub(crate) use self::quota::{Quota, QuotaChange, block_usage};
 pub(crate) use self::reader_scope::{ReaderScope, ReceivedScope};
-pub(crate) use self::removal_row::RemovalRow;
 pub(crate) use self::retention::{DAY_NS, Hold, NANOS_PER_MILLI, Policy, PolicyScope, Retention};
 pub(crate) use self::retention_time::{RetentionTime, Suspension};
 pub(crate) use self::stream::{Stream, StreamIdentity};

@@ -1,207 +1,116 @@
-//! Finds the erased events of PHI streams, and the subjects to which they cannot have belonged.
+//! Finds the erased events that may have belonged to a subject.
 //!
 //! A call that erases whole subjects from all streams and keeps nothing leaves them no event from
-//! before its search. A subject that still has such an event was therefore not among them.
-//!
-//! The ledger has the ranges, and the trail has the records that close the calls. Neither changes
-//! once it is written, so the result stays in memory, and a later report reads only what was added.
+//! before its search. A subject that still has such an event was therefore not among them. The
+//! records of the requests say which calls these were, so the ledger is read only for the others.
 
 use std::collections::HashMap;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use kimberlite_proof::{Hash, reference_hash};
-use kimberlite_sql::EventTable;
-use kimberlite_sql::execution::running::QueryState;
-use kimberlite_sql::execution::tables::block_reader::BlockReader;
-use kimberlite_wire::{DataClass, Error};
-use memchr::memmem::Finder;
-use serde_json::Value;
+use kimberlite_proof::Hash;
+use kimberlite_wire::Error;
 
-use crate::state::RemovalRow;
-use crate::sync::{Mutex, lock};
+use crate::state::ErasureRequest;
 
 /// A tenant at the applied position, whatever the query's position and the caller's grants.
 pub(crate) trait PresentTenant: Send + Sync {
-    fn position(&self) -> u64;
+    fn erasure_requests(&self) -> Result<Vec<(Hash, Arc<ErasureRequest>)>, Error>;
 
-    /// The id and the records of its audit stream.
-    fn trail(&self) -> Result<(u64, Arc<dyn EventTable>), Error>;
-
-    /// The next removed ranges from a position on. The result is empty only if there are no more.
-    fn removals_from(&self, position: u64) -> Result<Vec<RemovalRow>, Error>;
+    /// The ranges that one request has erased at some positions.
+    fn erased_ranges(&self, hash: Hash, positions: Range<u64>) -> Result<Vec<ErasedRange>, Error>;
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct ErasedRange {
-    stream_id: u64,
-    /// No subject with an event up to this position has lost these events; 0 if any may have.
+pub(crate) struct ErasedRange {
+    pub(crate) stream_id: u64,
+    pub(crate) offsets: Range<u64>,
+    pub(crate) position: u64,
+    pub(crate) timestamp_ns: u64,
+}
+
+struct Request {
+    hash: Hash,
+    record: Arc<ErasureRequest>,
+    /// No subject with an event up to this position has lost events to any of its calls.
     spares_until: u64,
-    pub(super) timestamp_ns: u64,
-    pub(super) offsets: Range<u64>,
+    /// It has erased nothing after this time.
+    last_ns: u64,
+    /// Loaded when an access first depends on them, and ordered by stream. `None` if that failed.
+    ranges: OnceLock<Option<Vec<ErasedRange>>>,
 }
 
-/// A range whose call has no closing record yet.
-#[derive(Clone, Debug)]
-struct OpenRange {
-    range: ErasedRange,
-    position: u64,
-    reference: Hash,
-}
-
-/// A tenant's erased ranges up to a position.
-#[derive(Clone, Debug, Default)]
+/// A tenant's erasures, for one report.
 pub(super) struct Erasures {
-    /// In the order of their streams, and then of [`ErasedRange::spares_until`].
-    closed: Arc<Vec<ErasedRange>>,
-    /// In the order of time.
-    open: Vec<OpenRange>,
-    /// The time of the newest range; 0 if there is none.
+    tenant: Arc<dyn PresentTenant>,
+    /// By stream, in the order of [`Request::spares_until`].
+    by_stream: HashMap<u64, Vec<Arc<Request>>>,
+    /// No event was erased after this time.
     pub(super) last_ns: u64,
-    /// The first position and the first audit record that are not accounted for.
-    next_position: u64,
-    next_id: u64,
-}
-
-/// The erasures that reports have loaded, by the id of their tenant's audit stream.
-#[derive(Debug, Default)]
-pub(crate) struct ErasureCache(Mutex<HashMap<u64, Arc<Erasures>>>);
-
-impl ErasureCache {
-    /// Returns at least the erasures that a tenant has at its position.
-    pub(super) fn load(
-        &self,
-        tenant: &dyn PresentTenant,
-        state: &Arc<QueryState>,
-        check: &dyn Fn() -> Result<(), Error>,
-    ) -> Result<Arc<Erasures>, Error> {
-        let (trail_id, trail) = tenant.trail()?;
-        let known = lock(&self.0).get(&trail_id).cloned().unwrap_or_default();
-        if known.next_position > tenant.position() {
-            return Ok(known);
-        }
-        // The lock is not held meanwhile, because a waiting report could not be cancelled.
-        let mut erasures = Arc::unwrap_or_clone(known);
-        erasures.add_removals(tenant, check)?;
-        erasures.close_ranges(&mut BlockReader::new(trail, Arc::clone(state)), check)?;
-        let mut cached = lock(&self.0);
-        let newest = cached.entry(trail_id).or_default();
-        if newest.next_position < erasures.next_position {
-            *newest = Arc::new(erasures);
-        }
-        Ok(Arc::clone(newest))
-    }
 }
 
 impl Erasures {
-    /// The ranges of a stream that may have belonged to a subject whose oldest event is at this
-    /// position.
-    pub(super) fn of_subject(
+    pub(super) fn load(tenant: &Arc<dyn PresentTenant>) -> Result<Erasures, Error> {
+        let erasing = tenant.erasure_requests()?.into_iter().filter(|(_, it)| it.erased > 0);
+        let mut requests = Vec::from_iter(erasing.map(|(hash, record)| Request::new(hash, record)));
+        requests.sort_by_key(|request| request.spares_until);
+        let last_ns = requests.iter().map(|request| request.last_ns).max().unwrap_or(0);
+        let mut by_stream = HashMap::<_, Vec<_>>::new();
+        for request in requests.into_iter().map(Arc::new) {
+            for stream_id in request.record.removed.keys() {
+                by_stream.entry(*stream_id).or_default().push(Arc::clone(&request));
+            }
+        }
+        Ok(Erasures { tenant: Arc::clone(tenant), by_stream, last_ns })
+    }
+
+    /// Whether any of these events was erased at a time that passes `is_late_enough`, and may have
+    /// belonged to a subject whose oldest event is at the position `oldest`.
+    pub(super) fn may_have_taken(
         &self,
-        stream_id: u64,
+        (stream_id, offsets): (u64, &Range<u64>),
         oldest: u64,
-    ) -> impl Iterator<Item = &ErasedRange> {
-        let own = &self.closed[self.closed.partition_point(|it| it.stream_id < stream_id)..];
-        let end = own.partition_point(|it| it.stream_id == stream_id && it.spares_until < oldest);
-        let open = self.open.iter().map(|open| &open.range);
-        own[..end].iter().rev().chain(open.filter(move |range| range.stream_id == stream_id))
-    }
-
-    fn add_removals(
-        &mut self,
-        tenant: &dyn PresentTenant,
-        check: &dyn Fn() -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        loop {
-            let rows = tenant.removals_from(self.next_position)?;
-            let Some(last) = rows.last() else { break };
-            self.next_position = last.position + 1;
-            for row in rows {
-                check()?;
-                let RemovalRow { stream_id, timestamp_ns, offsets, position, .. } = row;
-                let is_phi = row.stream.is_none_or(|it| it.identity.data_class == DataClass::Phi);
-                let Some(reference) = row.reference.filter(|_| is_phi) else { continue };
-                let range = ErasedRange { stream_id, spares_until: 0, timestamp_ns, offsets };
-                self.open.push(OpenRange { range, position, reference });
-                self.last_ns = self.last_ns.max(timestamp_ns);
+        is_late_enough: &dyn Fn(u64) -> bool,
+    ) -> bool {
+        let requests = self.by_stream.get(&stream_id).map_or(&[][..], Vec::as_slice);
+        let end = requests.partition_point(|request| request.spares_until < oldest);
+        requests[..end].iter().rev().any(|request| {
+            if !is_late_enough(request.last_ns)
+                || request.record.removed[&stream_id].lowest_offset >= offsets.end
+            {
+                return false;
             }
-        }
-        self.next_position = tenant.position() + 1;
-        Ok(())
-    }
-
-    /// Judges each open range by the next closing record of its reference. It reads only the new
-    /// parts of the trail in which a range awaits that record.
-    fn close_ranges(
-        &mut self,
-        trail: &mut BlockReader,
-        check: &dyn Fn() -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        let first_id = trail.table().first_id();
-        let count = trail.table().count();
-        let mut id = std::mem::replace(&mut self.next_id, count);
-        let mut later = std::mem::take(&mut self.open).into_iter().peekable();
-        let mut waiting = HashMap::<Hash, Vec<OpenRange>>::new();
-        let mut closed = Vec::new();
-        // In a compacted segment, a read of one record costs as much as one of many.
-        trail.start(u64::MAX, false);
-        if id < first_id {
-            // The closing record of an earlier range may have expired.
-            let first_ns = if first_id < count { trail.timestamp_ns(first_id)? } else { u64::MAX };
-            while let Some(open) = later.next_if(|it| it.range.timestamp_ns <= first_ns) {
-                closed.push(open.range);
-            }
-            id = first_id;
-        }
-        let finder = Finder::new(br#""event":"erasure_"#);
-        loop {
-            check()?;
-            if waiting.is_empty() {
-                let Some(next) = later.peek() else { break };
-                id = id.max(trail.table().first_id_at_or_after(next.range.timestamp_ns)?);
-            }
-            if id >= count {
-                break;
-            }
-            let timestamp_ns = trail.timestamp_ns(id)?;
-            while let Some(open) = later.next_if(|it| it.range.timestamp_ns <= timestamp_ns) {
-                waiting.entry(open.reference).or_default().push(open);
-            }
-            let json = trail.data(id)?;
-            if let Some((reference, searched)) = finder.find(json).and_then(|_| closing(json)) {
-                for open in waiting.remove(&reference).unwrap_or_default() {
-                    let spares_until = searched.min(open.position);
-                    closed.push(ErasedRange { spares_until, ..open.range });
-                }
-            }
-            id += 1;
-        }
-        self.open = waiting.into_values().flatten().chain(later).collect();
-        self.open.sort_by_key(|open| open.position);
-        if !closed.is_empty() {
-            let all = Arc::make_mut(&mut self.closed);
-            all.append(&mut closed);
-            all.sort_by_key(|range| (range.stream_id, range.spares_until));
-        }
-        Ok(())
+            // An unreadable ledger can only widen the report.
+            let Some(ranges) = request.ranges(&*self.tenant) else { return true };
+            let own = &ranges[ranges.partition_point(|range| range.stream_id < stream_id)..];
+            own.iter().take_while(|range| range.stream_id == stream_id).any(|range| {
+                range.offsets.start < offsets.end
+                    && offsets.start < range.offsets.end
+                    && is_late_enough(range.timestamp_ns)
+                    && request.record.spares_until(range.position) < oldest
+            })
+        })
     }
 }
 
-/// The reference and the [`searched_position`] of a record that closes a call.
-fn closing(json: &[u8]) -> Option<(Hash, u64)> {
-    let record: Value = serde_json::from_slice(json).ok()?;
-    if !matches!(record["event"].as_str()?, "erasure_completed" | "erasure_settled") {
-        return None;
+impl Request {
+    fn new(hash: Hash, record: Arc<ErasureRequest>) -> Request {
+        let closings = record.closings.iter().filter(|closing| closing.has_erased);
+        let mut spares_until = closings.clone().map(|it| it.spares_until).min().unwrap_or(0);
+        let mut last_ns = closings.map(|closing| closing.timestamp_ns).max().unwrap_or(0);
+        if !record.unclosed.is_empty() {
+            spares_until = 0;
+            last_ns = u64::MAX;
+        }
+        Request { hash, record, spares_until, last_ns, ranges: OnceLock::new() }
     }
-    Some((reference_hash(record["reference"].as_str()?), searched_position(&record)))
-}
 
-/// The position up to which a call has erased every event of its subjects; 0 if that is in doubt.
-fn searched_position(record: &Value) -> u64 {
-    let is_whole = record["scope"]["stream_id"] == 0
-        && record["scope"]["prefix"] == ""
-        && !record["other_mentions"].is_null()
-        && record["kept"] == 0
-        && record["has_unfinished_calls"] != true;
-    record["position"].as_u64().filter(|_| is_whole).unwrap_or(0)
+    fn ranges(&self, tenant: &dyn PresentTenant) -> Option<&[ErasedRange]> {
+        let load = || {
+            let positions = self.record.first_position..self.record.position + 1;
+            let mut ranges = tenant.erased_ranges(self.hash, positions).ok()?;
+            ranges.sort_by_key(|range| range.stream_id);
+            Some(ranges)
+        };
+        self.ranges.get_or_init(load).as_deref()
+    }
 }

@@ -27,6 +27,6 @@ mod trail_index;
 mod walk;
 mod writes;
 
-pub(crate) use self::erasures::{ErasureCache, PresentTenant};
+pub(crate) use self::erasures::{ErasedRange, PresentTenant};
 pub(crate) use self::sources::{AuditedStreams, FINDINGS_NAME};
 pub(crate) use self::table::AccessTable;

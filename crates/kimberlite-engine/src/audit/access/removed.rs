@@ -4,11 +4,10 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use kimberlite_sql::execution::ALL_EVENTS;
-use kimberlite_sql::execution::running::QueryState;
 use kimberlite_wire::Error;
 
 use super::coverage::Coverage;
-use super::erasures::{ErasedRange, ErasureCache, Erasures, PresentTenant};
+use super::erasures::{Erasures, PresentTenant};
 use super::record::AccessPart;
 use super::sources::AuditedStreams;
 use crate::state::{AppliedState, Stream};
@@ -24,11 +23,9 @@ pub(super) struct RemovedStreams {
     last_deletion_ns: u64,
     tenant_id: u64,
     applied: Arc<AppliedState>,
-    /// Loaded from the following fields when an access first depends on them.
-    erasures: OnceLock<Arc<Erasures>>,
-    cache: Arc<ErasureCache>,
+    /// Loaded from `present` when an access first depends on them.
+    erasures: OnceLock<Erasures>,
     present: Arc<dyn PresentTenant>,
-    state: Arc<QueryState>,
 }
 
 /// A part of an access whose offsets include removed events.
@@ -40,7 +37,7 @@ pub(super) struct Losses<'a> {
 }
 
 impl RemovedStreams {
-    pub(super) fn of(audited: &AuditedStreams, state: &Arc<QueryState>) -> RemovedStreams {
+    pub(super) fn of(audited: &AuditedStreams) -> RemovedStreams {
         let mut streams = audited.with_removals.clone();
         streams.sort_by(|a, b| a.identity.name.cmp(&b.identity.name));
         RemovedStreams {
@@ -50,9 +47,7 @@ impl RemovedStreams {
             tenant_id: audited.tenant_id,
             applied: Arc::clone(&audited.applied),
             erasures: OnceLock::new(),
-            cache: Arc::clone(&audited.erasure_cache),
             present: Arc::clone(&audited.present),
-            state: Arc::clone(state),
         }
     }
 
@@ -92,7 +87,8 @@ impl RemovedStreams {
         if self.first_table(coverage, part, &|_, _| true).is_none() {
             return Ok(None);
         }
-        let loaded = self.cache.load(&*self.present, &self.state, check)?;
+        check()?;
+        let loaded = Erasures::load(&self.present)?;
         let erasures = self.erasures.get_or_init(|| loaded);
         Ok(Some(Losses { removed: self, erasures, coverage, part }))
     }
@@ -134,11 +130,13 @@ impl<'a> Losses<'a> {
             return None;
         }
         let was_received = |stream: &Stream, ids: &Range<u64>| {
-            let overlaps =
-                |it: &ErasedRange| it.offsets.start < ids.end && ids.start < it.offsets.end;
-            let mut erased = erasures.of_subject(stream.identity.stream_id, oldest);
-            (ids.start < stream.first_offset() && precedes(coverage, removed.last_expiry_ns))
-                || erased.any(|it| precedes(coverage, it.timestamp_ns) && overlaps(it))
+            let is_late_enough = |removed_ns| precedes(coverage, removed_ns);
+            (ids.start < stream.first_offset() && is_late_enough(removed.last_expiry_ns))
+                || erasures.may_have_taken(
+                    (stream.identity.stream_id, ids),
+                    oldest,
+                    &is_late_enough,
+                )
         };
         removed.first_table(coverage, part, &was_received)
     }

@@ -6,7 +6,7 @@ use kimberlite_sql::execution::running::QueryState;
 use kimberlite_sql::execution::snapshot::StreamDirectory;
 use kimberlite_wire::Error;
 
-use super::erasures::{ErasureCache, PresentTenant};
+use super::erasures::PresentTenant;
 use crate::state::{AppliedState, Stream};
 
 /// Returns the streams of a query's snapshot, or `None` if its caller may not read the trail.
@@ -25,7 +25,6 @@ pub(crate) struct AuditedStreams {
     pub(crate) with_removals: Vec<Arc<Stream>>,
     pub(crate) last_expiry_ns: u64,
     pub(crate) present: Arc<dyn PresentTenant>,
-    pub(crate) erasure_cache: Arc<ErasureCache>,
     /// When the last one that had events was deleted; 0 if none was.
     pub(crate) last_deletion_ns: u64,
     /// The keys of findings that are not erased.

@@ -221,7 +221,7 @@ impl TableCursor for AccessCursor {
             none => {
                 let mut trail = BlockReader::new(audit_trail(state)?, Arc::clone(state));
                 let audited = (self.streams)(state)?.ok_or_else(denied)?;
-                let removed = RemovedStreams::of(&audited, state);
+                let removed = RemovedStreams::of(&audited);
                 let findings = Findings::new(&audited, &mut trail)?;
                 none.insert((trail, Arc::new(ReportSources { audited, removed, findings })))
             }

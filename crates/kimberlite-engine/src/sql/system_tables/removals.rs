@@ -16,8 +16,8 @@ use kimberlite_sql::execution::tables::virtual_table::{
 };
 use kimberlite_wire::Error;
 
+use crate::sql::RemovalRow;
 use crate::sql::system_rows::system_rows;
-use crate::state::RemovalRow;
 
 pub(crate) const REMOVALS_TABLE: &str = "_removals";
 

@@ -181,8 +181,7 @@ fn removals_in_other_streams_cause_no_marks() {
     }
 }
 
-/// Reports after further erasures and after a restart agree, although the former reuse what earlier
-/// reports have loaded.
+/// Reports agree before and after a restart, whichever kinds of erasure came before.
 #[test]
 fn earlier_reports_do_not_change_later_ones() {
     let (site, visits) = clinic();
@@ -271,12 +270,12 @@ fn report_bytes(erasures: usize, stream: &str) -> [usize; 2] {
     })
 }
 
-/// A report does not read the records of other patients' erasures. If it depends on them, only the
-/// first report does.
-#[test]
+/// A report does not read the records of other patients' erasures, even if an access covered their
+/// events.
+#[test] // slow
 fn a_report_does_not_grow_with_other_erasures() {
-    let [few, many] = [40, 400].map(|erasures| report_bytes(erasures, "visits"));
-    assert!(many[0] <= 2 * few[0] && many[1] <= 2 * few[1], "{few:?} and {many:?} bytes");
-    let [few, many] = [40, 400].map(|erasures| report_bytes(erasures, "labs"));
-    assert!(many[1] <= 2 * few[1], "{few:?} and {many:?} bytes");
+    for stream in ["visits", "labs"] {
+        let [few, many] = [40, 400].map(|erasures| report_bytes(erasures, stream));
+        assert!(many[0] <= 2 * few[0] && many[1] <= 2 * few[1], "{few:?} and {many:?} bytes");
+    }
 }
