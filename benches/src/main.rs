@@ -126,6 +126,7 @@ fn run() -> Result<(), Failure> {
     if matches!(
         experiment,
         Experiment::Compression
+            | Experiment::ErasureScaling
             | Experiment::Join
             | Experiment::Logs
             | Experiment::Removal

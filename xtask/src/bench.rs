@@ -49,6 +49,8 @@ pub enum Experiment {
     Encryption,
     /// The cost of erasable blocks and of compaction, and the space that expiry frees.
     Removal,
+    /// An erasure and its reports after ten times the erasures, or among ten times the streams.
+    ErasureScaling,
     /// The space that compression saves, and what reading compressed segments costs.
     Compression,
     /// Finding events by type, subject and JSON field among 10 million.

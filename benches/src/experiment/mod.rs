@@ -9,6 +9,8 @@ mod compare;
 mod compression;
 mod encryption;
 #[cfg(target_os = "linux")]
+mod erasure_scaling;
+#[cfg(target_os = "linux")]
 pub mod everyday;
 mod follow;
 mod grants;
@@ -63,6 +65,8 @@ pub enum Experiment {
     Encryption,
     /// The cost of erasable blocks and of compaction, and the space that expiry frees.
     Removal,
+    /// An erasure and its reports after ten times the erasures, or among ten times the streams.
+    ErasureScaling,
     /// The space that compression saves, and what reading compressed segments costs.
     Compression,
     /// Finding events by type and subject among 10 million.
@@ -106,6 +110,7 @@ impl Experiment {
             | Experiment::Aged
             | Experiment::SqlJoins
             | Experiment::Compression
+            | Experiment::ErasureScaling
             | Experiment::Http
             | Experiment::Years => Err("measuring CPU time requires Linux".into()),
             Experiment::Base => base::run(context),
@@ -119,6 +124,8 @@ impl Experiment {
             Experiment::Attributes => attributes::run(context),
             Experiment::Encryption => encryption::run(context),
             Experiment::Removal => removal::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::ErasureScaling => erasure_scaling::run(context),
             #[cfg(target_os = "linux")]
             Experiment::Compression => compression::run(context),
             Experiment::Index => index::run(context),

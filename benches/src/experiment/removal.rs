@@ -19,7 +19,7 @@ use crate::stats::Latencies;
 use crate::table::Table;
 use crate::{Failure, work};
 
-const CALL: &CallOptions =
+pub(super) const CALL: &CallOptions =
     &CallOptions { timeout_ms: Some(600_000), min_position: 0, stale: false };
 const CLOSE_TIMEOUT_MS: u64 = 60_000;
 /// Compared cases alternate this many times, so that both see the same disk.
@@ -87,22 +87,27 @@ fn first_batch_bytes(client: &Client, stream: StreamId) -> Result<f64, Failure> 
     Ok(client.read_blocks(stream, 0, BATCH_EVENTS as u64, 0, CALL)?.bytes().len() as f64)
 }
 
-/// A server with removal enabled, and a client that may use it.
-fn start_server(context: &BenchContext, directory: &Path) -> Result<(Server, Client), Failure> {
+/// A server with removal enabled, and a client that may use it. `sections` adds to its
+/// configuration.
+pub(super) fn start_server(
+    context: &BenchContext,
+    directory: &Path,
+    sections: &str,
+) -> Result<(Server, Client), Failure> {
     let (built, file) = (&context.arguments.built, directory.join("server.toml"));
     let arguments = "token --name remover --role admin --tenants 1 --allow-removal".split(' ');
     let output = Command::new(built.join("kimberlite-server")).args(arguments).output()?;
     let text = String::from_utf8(output.stdout)?;
     let token = text.lines().find(|line| line.starts_with("kmb_")).ok_or("no token was printed")?;
     let entry = &text[text.find("[[token]]").ok_or("no token entry was printed")?..];
-    std::fs::write(&file, format!("[removal]\nenabled = true\n{entry}"))?;
+    std::fs::write(&file, format!("[removal]\nenabled = true\n{sections}{entry}"))?;
     let server = Server::start(built, directory, &["--config", &file.to_string_lossy()])?;
     let client = Client::connect(config(&server).token(token))?;
     Ok((server, client))
 }
 
 fn compaction(context: &BenchContext, directory: &Path, table: &mut Table) -> Result<(), Failure> {
-    let (server, client) = start_server(context, directory)?;
+    let (server, client) = start_server(context, directory, "")?;
     let (stream, single) = (work::stream(&client, "visits")?, work::batch(1)?);
     // Every subject has events in every segment.
     for _ in 0..context.amount(20, 1) {

@@ -1,15 +1,17 @@
 //! What an erasure's exact subjects miss: similar spellings, and events without a subject.
 
+use std::fs;
 use std::sync::Arc;
 
-use kimberlite_engine::{Engine, EngineOptions, Storage};
+use kimberlite_engine::{Clock, Engine, EngineOptions, Storage, SystemClock};
+use kimberlite_log::{Disk, FaultyDisk};
 use kimberlite_wire::*;
 use serde_json::Value as Json;
 
 use super::mentions::wait_for_footers;
 use super::residue::{SPELLING_KEYS, run_keys};
 use super::site::*;
-use super::stored::{fixture, open_directory};
+use super::stored::fixture;
 use crate::damage::flip;
 use crate::gated_disk::GatedDisk;
 use crate::state::{names, on, segments_only};
@@ -159,25 +161,41 @@ fn a_statement_reads_no_indexed_events() {
     assert!((1..200_000).contains(&bytes), "{bytes} bytes");
 }
 
-/// The runs of a released database lack both kinds of keys, so its blocks are read instead.
+/// The runs of a released database lack these keys, so its blocks are read until the runs have them.
 #[test]
-fn runs_of_released_databases_hide_nothing() {
+fn runs_of_released_databases_get_the_keys() {
     let directory = tempfile::tempdir().unwrap();
-    unpack(&fixture("data/0.1.1-0767c815/database"), directory.path());
-    let options = EngineOptions { read_only: true, ..EngineOptions::folder(directory.path()) };
-    let reader = root(&Engine::open(options).unwrap());
-    let sql = "SELECT count(*) FROM _events WHERE subject IS NULL AND data IS NOT NULL \
-               AND stream IN (SELECT name FROM _streams WHERE data_class = 'PHI')";
-    let expected = reader.count(sql) as u64;
-    reader.engine.close();
-    assert!(expected > 0);
+    unpack(&fixture("data/0.1.1-0767c815/running"), directory.path());
+    let copy_files = |disk: &FaultyDisk, prefix: &str| {
+        for file in fs::read_dir(directory.path()).unwrap().map(Result::unwrap) {
+            let name = file.file_name().into_string().unwrap();
+            if name.starts_with(prefix) {
+                disk.create(&name).unwrap().write_at(0, &fs::read(file.path()).unwrap()).unwrap();
+            }
+        }
+    };
+    let has_keys = |disk: &FaultyDisk| {
+        let runs = names(disk, "index-").into_iter();
+        runs.flat_map(|run| run_keys(disk, &run)).any(|(major, _)| major >> 40 == SPELLING_KEYS)
+    };
+    let disk = FaultyDisk::new(1);
+    copy_files(&disk, "");
+    let site = Site::open(disk, SystemClock.wall_ns(), None);
+    let visits = site.id_of("visits").unwrap();
+    // So many streams make the search ask the index for them.
+    (0..70).for_each(|number| _ = phi_stream(&site, &format!("empty-{number}")));
+    site.visit(phi_stream(&site, "new"), "a");
+    let reference = complete_erasure(&site, "a", "");
+    complete_segments(&site);
+    assert!(has_keys(&site.disk));
+    assert_eq!(without_subject(&site, &reference), 4);
+    site.engine.close();
 
-    let admin = open_directory(directory.path(), false);
-    admin.visit(phi_stream(&admin, "new-visits"), "new/1");
-    let reference = complete_erasure(&admin, "new/1", "");
-    assert_eq!(without_subject(&admin, &reference), expected);
-    assert_eq!(similar_spellings(&admin, &["Patient/ 7"]), ["patient/7"]);
-    assert!(admin.verify(admin.id_of("visits").unwrap()).unwrap().valid);
+    names(&site.disk, "index-").iter().for_each(|run| site.disk.remove(run).unwrap());
+    copy_files(&site.disk, "index-");
+    let site = site.on(site.disk.duplicate());
+    assert_eq!(without_subject(&site, &reference), 4);
+    assert!(site.verify(visits).unwrap().valid && !has_keys(&site.disk));
 }
 
 /// The receipt counts the names that mention the subject now, among streams that come and go.
