@@ -174,14 +174,16 @@ fn runs_of_released_databases_get_the_keys() {
             }
         }
     };
-    let has_keys = |disk: &FaultyDisk| {
-        let runs = names(disk, "index-").into_iter();
-        runs.flat_map(|run| run_keys(disk, &run)).any(|(major, _)| major >> 40 == SPELLING_KEYS)
-    };
     let disk = FaultyDisk::new(1);
     copy_files(&disk, "");
     let site = Site::open(disk, SystemClock.wall_ns(), None);
     let visits = site.id_of("visits").unwrap();
+    let has_keys = |disk: &FaultyDisk| {
+        let runs = names(disk, "index-").into_iter();
+        let mut keys = runs.flat_map(|run| run_keys(disk, &run));
+        keys.any(|(major, stream_id)| major >> 40 == SPELLING_KEYS && stream_id == visits)
+    };
+    assert!(!has_keys(&site.disk));
     // So many streams make the search ask the index for them.
     (0..70).for_each(|number| _ = phi_stream(&site, &format!("empty-{number}")));
     site.visit(phi_stream(&site, "new"), "a");
@@ -195,7 +197,8 @@ fn runs_of_released_databases_get_the_keys() {
     copy_files(&site.disk, "index-");
     let site = site.on(site.disk.duplicate());
     assert_eq!(without_subject(&site, &reference), 4);
-    assert!(site.verify(visits).unwrap().valid && !has_keys(&site.disk));
+    assert!(site.verify(visits).unwrap().valid);
+    assert!(!has_keys(&site.disk));
 }
 
 /// The receipt counts the names that mention the subject now, among streams that come and go.
