@@ -32,7 +32,7 @@ pub(super) fn read_contents(
             }
             LedgerEntry::Expire(expire) => {
                 let range = expire.first_offset..expire.end_offset;
-                (expire.stream_id, OffsetSet::from_iter([range]))
+                (expire.stream_id, OffsetSet::from_iter(std::iter::once(range)))
             }
             _ => continue,
         };

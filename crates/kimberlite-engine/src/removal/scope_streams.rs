@@ -11,8 +11,8 @@ use crate::state::{Stream, stream_names};
 /// Up to this many streams are searched one by one.
 const FEW_STREAMS: usize = 64;
 
-/// Returns a tenant's streams with a folded prefix, ordered by id. If there are many, it omits those
-/// in which no event up to a position passes the filter.
+/// Returns a tenant's streams with a folded prefix, ordered by id. If there are many, it omits
+/// those in which no event up to a position passes the filter.
 pub(super) fn candidate_streams(
     reads: &ReadPath,
     (tenant_id, prefix): (u64, &str),

@@ -15,8 +15,8 @@ pub(crate) struct SubjectMatches {
     folded: HashMap<String, Vec<usize>>,
     /// In the order of the subjects.
     pub(crate) findings: Vec<SubjectFinding>,
-    /// For each subject, the number of readable events whose subject differs from it only in case or
-    /// spaces, and is none of the other subjects.
+    /// For each subject, the number of readable events whose subject differs from it only in case
+    /// or spaces, and is none of the other subjects.
     pub(crate) similar_events: Vec<u64>,
 }
 

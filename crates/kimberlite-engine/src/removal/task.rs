@@ -28,8 +28,8 @@ const ACTIVITY: &str = "the removal, which continues where it stopped if you rep
 /// The most that a ledger event adds to its record.
 const EVENT_OVERHEAD_BYTES: usize = 48;
 
-/// An expiry selects its events from the index, so repeating its search is cheaper than reading more
-/// events than this. It does so only a few times, because rules may keep changing.
+/// An expiry selects its events from the index, so repeating its search is cheaper than reading
+/// more events than this. It does so only a few times, because rules may keep changing.
 const MAX_READ_EVENTS: u64 = 1 << 20;
 const MAX_CHEAP_SEARCHES: u32 = 3;
 

@@ -58,7 +58,7 @@ fn count_in_stream(
     if retained.is_empty() {
         return Ok(0);
     }
-    let mut readable = OffsetSet::from_iter([retained.clone()]);
+    let mut readable = OffsetSet::from_iter(std::iter::once(retained.clone()));
     for erased in stream.erased(retained.clone()) {
         readable.remove(erased);
     }

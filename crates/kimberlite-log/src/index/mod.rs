@@ -163,9 +163,9 @@ impl LogIndex {
         search_streams(&self.segments, None, filter, position, may_continue)
     }
 
-    /// Counts the events without a subject among these offsets of a stream, without reading a block.
-    /// Also returns the offsets that the count omits, because no run has their keys yet. The offsets
-    /// must exclude removed events.
+    /// Counts the events without a subject among these offsets of a stream, without reading a
+    /// block. Also returns the offsets that the count omits, because no run has their keys yet. The
+    /// offsets must exclude removed events.
     #[doc(hidden)]
     pub fn count_without_subject(
         &self,

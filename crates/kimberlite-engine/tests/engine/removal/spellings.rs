@@ -1,17 +1,18 @@
 //! What an erasure's exact subjects miss: similar spellings, and events without a subject.
 
-use std::fs;
 use std::sync::Arc;
 
-use kimberlite_engine::{Clock, Engine, EngineOptions, Storage, SystemClock};
-use kimberlite_log::{Disk, FaultyDisk};
+use kimberlite_engine::{Engine, EngineOptions, Storage};
+use kimberlite_log::offset_set::OffsetSet;
+use kimberlite_log::{AttributeFilter, FsDisk, ReadOnlyLog};
+use kimberlite_testbed::wait_until;
 use kimberlite_wire::*;
 use serde_json::Value as Json;
 
 use super::mentions::wait_for_footers;
 use super::residue::{SPELLING_KEYS, run_keys};
 use super::site::*;
-use super::stored::fixture;
+use super::stored::{fixture, open_directory};
 use crate::damage::flip;
 use crate::gated_disk::GatedDisk;
 use crate::state::{names, on, segments_only};
@@ -139,7 +140,7 @@ fn a_statement_counts_the_events_without_a_subject() {
     }
 }
 
-/// The index has the count, so the statement neither reads old events nor fails if they are damaged.
+/// The index has the count, so a statement neither reads old events nor fails if they are damaged.
 #[test]
 fn a_statement_reads_no_indexed_events() {
     let site = Site::new(1);
@@ -161,44 +162,39 @@ fn a_statement_reads_no_indexed_events() {
     assert!((1..200_000).contains(&bytes), "{bytes} bytes");
 }
 
-/// The runs of a released database lack these keys, so its blocks are read until the runs have them.
+/// The runs of a released database lack these keys, so they rule out nothing until they have them.
 #[test]
 fn runs_of_released_databases_get_the_keys() {
     let directory = tempfile::tempdir().unwrap();
     unpack(&fixture("data/0.1.1-0767c815/running"), directory.path());
-    let copy_files = |disk: &FaultyDisk, prefix: &str| {
-        for file in fs::read_dir(directory.path()).unwrap().map(Result::unwrap) {
-            let name = file.file_name().into_string().unwrap();
-            if name.starts_with(prefix) {
-                disk.create(&name).unwrap().write_at(0, &fs::read(file.path()).unwrap()).unwrap();
-            }
-        }
-    };
-    let disk = FaultyDisk::new(1);
-    copy_files(&disk, "");
-    let site = Site::open(disk, SystemClock.wall_ns(), None);
-    let visits = site.id_of("visits").unwrap();
-    let has_keys = |disk: &FaultyDisk| {
-        let runs = names(disk, "index-").into_iter();
-        let mut keys = runs.flat_map(|run| run_keys(disk, &run));
-        keys.any(|(major, stream_id)| major >> 40 == SPELLING_KEYS && stream_id == visits)
-    };
-    assert!(!has_keys(&site.disk));
-    // So many streams make the search ask the index for them.
-    (0..70).for_each(|number| _ = phi_stream(&site, &format!("empty-{number}")));
-    site.visit(phi_stream(&site, "new"), "a");
-    let reference = complete_erasure(&site, "a", "");
-    complete_segments(&site);
-    assert!(has_keys(&site.disk));
-    assert_eq!(without_subject(&site, &reference), 4);
-    site.engine.close();
+    let options = EngineOptions { read_only: true, ..EngineOptions::folder(directory.path()) };
+    let reader = root(&Engine::open(options).unwrap());
+    let visits = reader.id_of("visits").unwrap();
+    assert!(reader.verify(visits).unwrap().valid);
+    reader.engine.close();
 
-    names(&site.disk, "index-").iter().for_each(|run| site.disk.remove(run).unwrap());
-    copy_files(&site.disk, "index-");
-    let site = site.on(site.disk.duplicate());
-    assert_eq!(without_subject(&site, &reference), 4);
-    assert!(site.verify(visits).unwrap().valid);
-    assert!(!has_keys(&site.disk));
+    let log = ReadOnlyLog::open(Arc::new(FsDisk::new(directory.path()))).unwrap();
+    let (index, first) = (log.reader.index(), OffsetSet::from_iter(std::iter::once(0..1)));
+    assert_eq!(index.count_without_subject(visits, &first), Ok((0, first.clone())));
+    let unknown = ["nobody".to_string()];
+    let exact = AttributeFilter::new(&[""; 0], &unknown);
+    let similar = AttributeFilter::for_similar_subjects(&unknown);
+    for (filter, is_candidate) in [(exact, false), (similar, true)] {
+        let streams = index.streams_with(&filter, log.last_index, &|| true).unwrap();
+        let blocks = index.candidates(visits, &filter, 0..1, false).unwrap().unwrap().blocks;
+        assert_eq!([streams.contains(&visits), !blocks.is_empty()], [is_candidate; 2]);
+    }
+
+    let admin = open_directory(directory.path(), false);
+    admin.visit(phi_stream(&admin, "new"), "a");
+    let reference = complete_erasure(&admin, "a", "");
+    assert_eq!(without_subject(&admin, &reference), 4);
+    wait_until("the old segments have the keys", || {
+        let log = ReadOnlyLog::open(Arc::new(FsDisk::new(directory.path())));
+        let counted = log.and_then(|log| log.reader.index().count_without_subject(visits, &first));
+        counted == Ok((1, OffsetSet::default()))
+    });
+    assert_eq!(without_subject(&admin, &reference), 4);
 }
 
 /// The receipt counts the names that mention the subject now, among streams that come and go.
