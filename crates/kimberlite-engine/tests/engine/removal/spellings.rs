@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use kimberlite_engine::{Engine, EngineOptions, Storage};
+use kimberlite_log::offset_set::OffsetSet;
+use kimberlite_log::{AttributeFilter, FsDisk, ReadOnlyLog};
+use kimberlite_testbed::wait_until;
 use kimberlite_wire::*;
 use serde_json::Value as Json;
 
@@ -137,7 +140,7 @@ fn a_statement_counts_the_events_without_a_subject() {
     }
 }
 
-/// The index has the count, so the statement neither reads old events nor fails if they are damaged.
+/// The index has the count, so a statement neither reads old events nor fails if they are damaged.
 #[test]
 fn a_statement_reads_no_indexed_events() {
     let site = Site::new(1);
@@ -159,25 +162,39 @@ fn a_statement_reads_no_indexed_events() {
     assert!((1..200_000).contains(&bytes), "{bytes} bytes");
 }
 
-/// The runs of a released database lack both kinds of keys, so its blocks are read instead.
+/// The runs of a released database lack these keys, so they rule out nothing until they have them.
 #[test]
-fn runs_of_released_databases_hide_nothing() {
+fn runs_of_released_databases_get_the_keys() {
     let directory = tempfile::tempdir().unwrap();
-    unpack(&fixture("data/0.1.1-0767c815/database"), directory.path());
+    unpack(&fixture("data/0.1.1-0767c815/running"), directory.path());
     let options = EngineOptions { read_only: true, ..EngineOptions::folder(directory.path()) };
     let reader = root(&Engine::open(options).unwrap());
-    let sql = "SELECT count(*) FROM _events WHERE subject IS NULL AND data IS NOT NULL \
-               AND stream IN (SELECT name FROM _streams WHERE data_class = 'PHI')";
-    let expected = reader.count(sql) as u64;
+    let visits = reader.id_of("visits").unwrap();
+    assert!(reader.verify(visits).unwrap().valid);
     reader.engine.close();
-    assert!(expected > 0);
+
+    let log = ReadOnlyLog::open(Arc::new(FsDisk::new(directory.path()))).unwrap();
+    let (index, first) = (log.reader.index(), OffsetSet::from_iter(std::iter::once(0..1)));
+    assert_eq!(index.count_without_subject(visits, &first), Ok((0, first.clone())));
+    let unknown = ["nobody".to_string()];
+    let exact = AttributeFilter::new(&[""; 0], &unknown);
+    let similar = AttributeFilter::for_similar_subjects(&unknown);
+    for (filter, is_candidate) in [(exact, false), (similar, true)] {
+        let streams = index.streams_with(&filter, log.last_index, &|| true).unwrap();
+        let blocks = index.candidates(visits, &filter, 0..1, false).unwrap().unwrap().blocks;
+        assert_eq!([streams.contains(&visits), !blocks.is_empty()], [is_candidate; 2]);
+    }
 
     let admin = open_directory(directory.path(), false);
-    admin.visit(phi_stream(&admin, "new-visits"), "new/1");
-    let reference = complete_erasure(&admin, "new/1", "");
-    assert_eq!(without_subject(&admin, &reference), expected);
-    assert_eq!(similar_spellings(&admin, &["Patient/ 7"]), ["patient/7"]);
-    assert!(admin.verify(admin.id_of("visits").unwrap()).unwrap().valid);
+    admin.visit(phi_stream(&admin, "new"), "a");
+    let reference = complete_erasure(&admin, "a", "");
+    assert_eq!(without_subject(&admin, &reference), 4);
+    wait_until("the old segments have the keys", || {
+        let log = ReadOnlyLog::open(Arc::new(FsDisk::new(directory.path())));
+        let counted = log.and_then(|log| log.reader.index().count_without_subject(visits, &first));
+        counted == Ok((1, OffsetSet::default()))
+    });
+    assert_eq!(without_subject(&admin, &reference), 4);
 }
 
 /// The receipt counts the names that mention the subject now, among streams that come and go.
