@@ -21,6 +21,7 @@ const NAMES: &[&str] = &[
     "origin",
     "reference",
     "offsets",
+    "in_advance",
     "position",
     "",
 ];
@@ -39,7 +40,7 @@ impl World {
             _ => self.short_bytes(input),
         };
         self.look_up(data, len, input);
-        let (number, is_offline) = (input.below(12) as u32, input.flag());
+        let (number, is_offline) = (input.below(20) as u32, input.flag());
         let (client, call) = (self.handle(&self.clients, input), self.arena.call(input));
         let result = self.either(
             submit,

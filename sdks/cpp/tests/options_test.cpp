@@ -33,6 +33,7 @@ TEST_F(OptionsTest, AdministrativeCallsRunOnBothClients) {
   hold.subject = "";
   EXPECT_THROW(async.place_hold("case", hold).get(), kimberlite::InvalidArgumentError);
   hold.subject = "patient/9";
+  hold.in_advance = true;
   EXPECT_TRUE(async.place_hold("case", hold).get().created);
   EXPECT_FALSE(client.place_hold("case", hold).created);
   kimberlite::SetPolicyOptions policy;

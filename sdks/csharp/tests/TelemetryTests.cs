@@ -69,7 +69,7 @@ namespace Kimberlite.Client.Tests
             await client.CreateTenantAsync(8);
             await client.ListTenantsAsync();
             await client.DeleteTenantAsync(8);
-            await client.PlaceHoldAsync("secret", new PlaceHoldOptions { Subject = "secret" });
+            await client.PlaceHoldAsync("secret", new() { Subject = "secret", InAdvance = true });
         }
 
         /// <summary>A view's calls are children of the current activity, and record only the shared

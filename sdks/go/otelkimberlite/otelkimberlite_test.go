@@ -123,7 +123,8 @@ func tour(ctx context.Context, t *testing.T, client *kimberlite.Client) {
 	must(client.CreateTenant(ctx, 8))
 	must(client.Tenants(ctx))
 	check(client.DeleteTenant(ctx, 8))
-	must(client.PlaceHold(ctx, "secret", kimberlite.PlaceHoldOptions{Subject: kimberlite.Ptr("s")}))
+	hold := kimberlite.PlaceHoldOptions{Subject: kimberlite.Ptr("s"), InAdvance: true}
+	must(client.PlaceHold(ctx, "secret", hold))
 }
 
 // A view's calls are children of the context's span, and record only the shared attributes.

@@ -38,7 +38,7 @@ def commit_ns(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> int:
             b"a", type="seen", subject="é", event_id="1", time_ns=SEEN_NS, metadata="{}"
         )
         client.append(visits, [NewEvent(b"\xff", time_ns=-1), full, NewEvent(b"x", subject="gone")])
-        client.erase("ticket", subject="gone")
+        client.erase_subject("ticket", "gone")
         client.place_hold("case")
         return client.read(visits)[0].timestamp_ns
 
@@ -114,7 +114,7 @@ def test_files_record_their_source() -> None:
     assert files[-1].pop("kimberlite.stream") == "visits"
     with Client.connect(["embedded:db?allow_removal=true"], 1) as client:
         client.release_hold("case")
-        client.erase("later", subject="é")
+        client.erase_subject("later", "é")
         before, after = (row[0] for row in client.query("SELECT position FROM _removals"))
     log_id = files[0]["kimberlite.log_id"]
     assert len(bytes.fromhex(log_id)) == 16

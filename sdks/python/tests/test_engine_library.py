@@ -102,7 +102,7 @@ kimberlite.enable_logging(kimberlite.LogLevel.INFO)
 with kimberlite.Client.connect([f"embedded:{sys.argv[1]}?allow_removal=true"], 1) as client:
     stream = client.create_stream("visits", kimberlite.DataClass.PHI)
     client.append(stream, [kimberlite.NewEvent(b"a", subject="patient/7")])
-    client.erase("request-1", subject="patient/7")
+    client.erase_subject("request-1", "patient/7")
     logged.wait()
 """
     subprocess.run([sys.executable, "-c", program, tmp_path / "db"], check=True, timeout=300)

@@ -85,7 +85,7 @@ async def tour(client: Any) -> None:
     await done(client.create_tenant(8))
     await done(client.tenants())
     await done(client.delete_tenant(8))
-    await done(client.place_hold("secret", subject="secret"))
+    await done(client.place_hold("secret", subject="secret", in_advance=True))
 
 
 @pytest.mark.parametrize("kind", [Client, AsyncClient])

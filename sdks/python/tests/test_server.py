@@ -294,7 +294,7 @@ def test_a_token_with_grants_notices_erasures_after_a_snapshot(server: Server) -
     with admin, writer:
         stream = admin.create_stream("visits", DataClass.PHI)
         saved = visits.execute(writer, "visits", lambda _: [Visited(), Visited()])
-        admin.erase("request", stream=stream, offsets=[0])
+        admin.erase_offsets("request", stream, [0])
         assert (saved.state, visits.load(writer, "visits", snapshot=saved).state) == (2, 1)
 
         # A name outside the grants fails in the same way whether or not the stream exists.

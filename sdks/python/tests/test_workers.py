@@ -168,7 +168,7 @@ def test_asyncio_commits_only_callbacks_that_ran() -> None:
         async with await AsyncClient.connect(["memory:?allow_removal=true"], 1) as client:
             stream = await client.create_stream("s", DataClass.PHI)
             await client.append(stream, [b"a", b"b"])
-            await client.erase("request", stream=stream, offsets=[1])
+            await client.erase_offsets("request", stream, [1])
             for lazy in generator, async_generator:
                 with pytest.raises(TypeError, match="generator"):
                     await client.consume("g", lazy, max_attempts=1)

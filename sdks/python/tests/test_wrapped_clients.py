@@ -159,7 +159,7 @@ def test_changed_data_does_not_hide_an_erasure(client: Client) -> None:
     NOTES.execute(client, "notes", note("a", "b"), subject="plain")
     NOTES.execute(Delegate(client), "notes", note("a", "SECRET"), subject="masked")  # type: ignore[arg-type]
     assert NOTES.load(reader, "notes", subject="plain").state == ["redacted"] * 2
-    client.erase("request", stream=client.stream_info("notes").stream_id, offsets=[0, 2])
+    client.erase_offsets("request", client.stream_info("notes").stream_id, [0, 2])
     for loader, subject in (reader, "plain"), (client, "masked"):
         with pytest.raises(RemovedError, match="skip_removed"):
             NOTES.load(loader, "notes", subject=subject)
@@ -180,7 +180,7 @@ def test_a_wrapper_gets_the_results_of_a_plain_client(
     plain = NOTES.execute(client, "notes", note("again"), **request)
     assert (plain.repeated, plain.commit_position) == (True, done.commit_position)
     assert NOTES.execute(spy, "notes", note("again"), **request) == plain
-    client.erase("request", stream=client.stream_info("notes").stream_id)
+    client.erase_stream("request", client.stream_info("notes").stream_id)
     with pytest.raises(EventIdConflictError):
         LENIENT.execute(spy, "notes", note("again"), **request)
 

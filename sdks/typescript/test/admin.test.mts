@@ -2,7 +2,12 @@
 
 import assert from 'node:assert/strict';
 import './addon.mjs';
-import { CancelledError, DataClass, type EraseOptions, type StreamId } from '@kimberlite/client';
+import {
+  CancelledError,
+  DataClass,
+  type EraseSubjectOptions,
+  type StreamId,
+} from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
 import { test } from '../test/harness.mjs';
 
@@ -37,13 +42,13 @@ test('a mistaken option or an aborted signal changes nothing', async () => {
 test('options hold an id by default, and a name on request', async () => {
   const client = await testClient();
   const stream = await client.createStream('visits', DataClass.NonPHI);
-  const byId: EraseOptions = { stream, dryRun: true };
-  const byName: EraseOptions<string> = { stream: 'visits', dryRun: true };
+  const byId: EraseSubjectOptions = { stream, dryRun: true };
+  const byName: EraseSubjectOptions<string> = { stream: 'visits', dryRun: true };
   const readBack: StreamId | undefined = byId.stream;
   assert.equal(readBack, stream);
-  await client.transact([{ streamId: 'visits', events: ['a'] }]);
+  await client.transact([{ streamId: 'visits', events: [{ data: 'a', subject: 'p7' }] }]);
   for (const options of [byId, byName]) {
-    assert.equal((await client.erase('request-1', options)).erased, 1);
+    assert.equal((await client.eraseSubject('request-1', 'p7', options)).erased, 1);
   }
   await client.disconnect();
 });

@@ -63,7 +63,7 @@ async function tour(client: Client): Promise<void> {
   await client.createTenant(8);
   await client.tenants();
   await client.deleteTenant(8);
-  await client.placeHold('secret', { subject: 'secret' });
+  await client.placeHold('secret', { subject: 'secret', inAdvance: true });
 }
 
 test("a view's calls are children of the active span, with the shared attributes", async () => {

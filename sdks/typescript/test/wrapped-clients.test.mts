@@ -131,7 +131,7 @@ test('a wrapper sees reads and queries, and an erasure is still noticed', async 
   assert.deepEqual(calls, ['readPage', 'appendResult', 'read', 'readPage']);
   assert.deepEqual(loaded, await notes.load(client, 'notes', { subject, snapshot }));
   const { streamId } = await client.streamInfo('notes');
-  await client.erase('request', { stream: streamId, offsets: [0] });
+  await client.eraseOffsets('request', streamId, [0]);
   await assert.rejects(notes.load(spy, 'notes', { subject, snapshot }), RemovedError);
   await assert.rejects(notes.load(spy, 'notes', { subject: '' }), /subject must be non-empty/);
 });

@@ -10,7 +10,7 @@ use xtask::operations::Field;
 
 use super::c_abi::Abi;
 
-/// The value of an operation, call or function that was removed, whose number or name is never reused.
+/// The value of a removed operation, call or function, whose number or name is never reused.
 const RETIRED: &str = "retired";
 
 /// Facts that must never change: what each is about, and how it is.

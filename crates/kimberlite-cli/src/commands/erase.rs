@@ -23,7 +23,7 @@ use crate::rows::integer;
 use crate::signals::Signals;
 
 const AFTER_A_FAILURE: &str =
-    "`kimberlite removals open` shows whether the request is filed; repeating the command is safe";
+    "`kimberlite removals status` shows whether the request is filed; if not, repeat the command";
 
 /// The count that replaces the list of `held_mentions` for a selection without subjects.
 const HELD_MENTIONS_SQL: &str = "SELECT data ->> 'held_mentions' FROM _audit \

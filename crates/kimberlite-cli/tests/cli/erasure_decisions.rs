@@ -59,16 +59,46 @@ fn an_unmatched_subject_needs_a_confirmation() {
     assert_eq!(remaining(&home), "p9");
 }
 
-/// A repeated command leaves its request complete. A later subject with a similar one does not.
+/// A repeat is recognized while the request stores its subjects. A later one must be accepted.
 #[test]
-fn a_repeated_command_needs_no_confirmation() {
+fn a_late_repeat_needs_a_confirmation() {
     let home = clinic();
-    for _ in 0..2 {
-        assert_eq!(run(&home, "erase --subject p7 --subject lab7 --reference r1 --yes").code, 0);
-        assert_complete(&home, "r1");
-    }
-    assert_eq!(run(&home, "erase --subject P9 --reference r1 --yes").code, 0);
+    let erase = || run(&home, "erase --subject p7 --subject lab7 --reference r1 --yes");
+    home.ok(&words("holds place case --subject p7"));
+    failed(&erase(), 6, &["were not erased: 1"]);
+    home.ok(&words("holds release case"));
+    let recognized = erase();
+    assert!(recognized.code == 0 && !recognized.err.contains("no event has"), "{recognized:?}");
+    assert_complete(&home, "r1");
+
+    let late = erase();
+    assert!(late.code == 0 && late.err.contains("you need not repeat it"), "{late:?}");
     failed(&run(&home, "removals status r1"), 6, &["--accept-unmatched"]);
+    home.ok(&words("removals resolve r1 --accept-unmatched --yes"));
+    assert_complete(&home, "r1");
+}
+
+/// A similar spelling of a matched subject keeps the request open until it is erased or accepted.
+#[test]
+fn a_similar_spelling_needs_a_decision() {
+    for (decision, left) in [
+        ("removals resolve r1 --accept-similar --yes", "lab7 p9 P7"),
+        ("erase --subject P7 --reference r1 --yes", "lab7 p9"),
+    ] {
+        let home = clinic();
+        append(&home, "P7", "other");
+        let erased = run(&home, "erase --subject p7 --reference r1 --yes");
+        assert_eq!(erased.code, 0, "{erased:?}");
+        for words in ["the subject \"P7\", similar to \"p7\"", "--accept-similar"] {
+            assert!(erased.err.contains(words), "{erased:?}");
+        }
+        let status = run(&home, "removals status r1");
+        failed(&status, 6, &["--accept-similar"]);
+        assert!(status.out.contains("events with a similar spelling: 1; "), "{status:?}");
+        assert_eq!(run(&home, decision).code, 0);
+        assert_complete(&home, "r1");
+        assert_eq!(remaining(&home), left);
+    }
 }
 
 /// Kept and new events each need their own decision, for which the reference is enough.

@@ -93,7 +93,7 @@ fn append(home: &Home, stream: &str, number: u64) {
 
 /// Expires all events of the stream `s` before an offset.
 fn expire(home: &Home, end: u64) {
-    notes(home, &format!("holds place rest --subject p{end}"));
+    notes(home, &format!("holds place rest --subject p{end} --in-advance"));
     notes(home, "policies set --stream s --expire-after 1s --yes");
     wait_until("the expiry", || {
         home.run(&words("expire --yes"));

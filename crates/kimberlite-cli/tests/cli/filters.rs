@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 
 use kimberlite_server::{Server, ServerConfig};
 
-use crate::common::{Home, TOKEN, json_lines, server, words};
+use crate::common::{Home, TOKEN, failed, json_lines, server, words};
 
 /// Offsets 0 to 11 with the types even and odd and the subjects 0 to 2, then one without either.
 fn fill(home: &Home, stream: &str) {
@@ -87,18 +87,24 @@ fn a_subject_filter_is_audited_for_that_subject() {
     assert_eq!(run("audit --subject p7").len(), 0);
 }
 
-/// A hold on a subject without events in its scope is placed with a warning.
+/// A subject without events in the hold's scope needs `--in-advance`. The others get their holds.
 #[test]
-fn a_hold_that_matches_nothing_warns() {
+fn a_hold_that_matches_nothing_is_rejected() {
     let home = Home::new();
     home.ok(&words("append s x --create phi --subject p7"));
     home.ok(&words("append t x --create phi --subject p9"));
-    for (name, scope, warns) in
-        [("a", "p7", false), ("b", "P7", true), ("c", "p7 --stream t", true)]
-    {
-        let ran = home.run(&words(&format!("holds place {name} --subject {scope}")));
-        assert_eq!((ran.code, ran.err.contains("matches no events")), (0, warns), "{ran:?}");
-    }
+    let place = |line: &str| home.run(&words(&format!("holds place {line}")));
+    failed(&place("a --subject p7 --stream t"), 2, &["was not placed", "--in-advance"]);
+    let partly = place("b --subject P7 --subject p9");
+    failed(&partly, 2, &["\"P7\"", "\"b/1\" was not placed"]);
+    assert_eq!(partly.out, "placed hold b/2; events that it protects: 1\n");
+    failed(&place("c --in-advance"), 2, &["--subject"]);
+    let early = home.ok(&words("holds place c --subject p8 --in-advance"));
+    assert_eq!(early, "placed hold c; events that it protects: 0\n");
+    let repeated = place("c --subject p8");
+    assert!(repeated.code == 0 && repeated.err.contains("matches no events"), "{repeated:?}");
+    let names = home.ok(&["query", "SELECT name FROM _holds ORDER BY name", "-f", "csv"]);
+    assert_eq!(Vec::from_iter(names.lines()), ["name", "b/2", "c"]);
     assert_eq!(home.ok(&words("audit --subject p9 --format ndjson")), "");
 }
 
@@ -125,15 +131,15 @@ fn a_hold_counts_its_events() {
     assert_eq!(home.ok(&["query", reads, "-f", "ndjson"]), "");
 }
 
-/// A token that needs a person can place a hold without one, and is warned without a refusal.
+/// A token that needs a person can check and count a hold's events without one.
 #[test]
 fn a_hold_is_counted_without_a_query() {
     let mut config = ServerConfig::development(TOKEN);
     config.tokens[0].require_actor = true;
     let server = Server::start(config).expect("a server starts");
     let home = Home::of(&server);
-    let ran = home.run(&words("holds place a --subject p7"));
-    assert!(ran.code == 0 && ran.err.contains("matches no events"), "{ran:?}");
+    failed(&home.run(&words("holds place a --subject p7")), 2, &["was not placed"]);
+    assert!(home.ok(&words("holds place a --subject p7 --in-advance")).ends_with("protects: 0\n"));
     let sql = "SELECT detail FROM _audit WHERE event = 'access_refused'";
     assert_eq!(home.ok(&["query", sql, "-f", "ndjson", "--acting-for", "ann"]), "");
 }

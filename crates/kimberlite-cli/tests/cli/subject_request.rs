@@ -243,6 +243,19 @@ fn a_completed_erasure_gets_a_statement() {
     assert!(home.ok(&words("export visits")).contains("fracture"));
 }
 
+/// The statement and its verification show the events that no search can find.
+#[test]
+fn a_statement_shows_events_without_a_subject() {
+    let home = clinic();
+    home.ok(&words("append visits first second"));
+    home.ok(&words("erase --subject p7 --reference r1 --yes"));
+    let line = "that have no subject, so no search finds them: 2\n";
+    let stated = home.ok(&words("removals statement r1 --output statement"));
+    assert!(stated.starts_with("request: complete\n") && stated.ends_with(line), "{stated}");
+    let verified = verify_offline(&home, "--proof statement");
+    assert!(verified.out.ends_with(line), "{verified:?}");
+}
+
 /// Exactly the readers without notices that had passed an erased event are named, also later.
 #[test]
 fn readers_without_notices_are_named() {

@@ -8,16 +8,16 @@ use std::thread;
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    AppendKey, AppendOptions, At, Config, DataClass, Error, ErrorCode, ExpectedOffset, StreamId,
-    StreamInfo,
+    AppendKey, AppendOptions, At, Config, DataClass, Error, ErrorCode, ErrorReason, ExpectedOffset,
+    PlaceHoldOptions, StreamId, StreamInfo,
 };
 use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::block::{BlockDraft, content_hash, genesis, write_block};
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, encode_frame, flag};
 use kimberlite_wire::{
     AppendResponse, ErrorBody, EventBatch, FrameKind, HelloResponse, ListStreamsResponse,
-    OpenProducerResponse, Operation, ReadRequest, ReadResponse, Request, Response,
-    StreamInfoResponse, SubscribeResponse, VerifyResponse,
+    OpenProducerResponse, Operation, PlaceHoldResponse, ReadRequest, ReadResponse, Request,
+    Response, StreamInfoResponse, SubscribeResponse, Tags, VerifyResponse, tag,
 };
 
 use crate::common::{NONE, events};
@@ -330,4 +330,28 @@ fn malformed_attributes_are_refused() {
         let refused = client.read(STREAM, 0, 1, 0, &NONE).expect_err("malformed");
         assert!(refused.code == ErrorCode::Protocol && refused.detail.contains("column"));
     }
+}
+
+/// A server of the last release places a hold without checking it. Its count still reveals a
+/// subject without events, and the error's value says that the hold exists.
+#[test]
+fn an_unchecked_hold_without_events_is_reported() {
+    let place = |created, counted: Option<u64>, in_advance| {
+        let client = client_of(move |_| {
+            let response = Response::PlaceHold(PlaceHoldResponse { created, position: 9 });
+            let (flags, mut body, payload) = reply(&response);
+            let mut tags = Tags::default();
+            counted.into_iter().for_each(|events| tags.set(tag::HELD_EVENTS, events));
+            body.extend_from_slice(tags.as_bytes());
+            (flags, body, payload)
+        });
+        let options = PlaceHoldOptions::default().subject("p7").in_advance(in_advance);
+        client.place_hold("case", &options, &NONE).map(|hold| (hold.events, hold.is_counted))
+    };
+    let error = place(true, Some(0), false).unwrap_err();
+    assert_eq!((error.reason(), error.value), (ErrorReason::SubjectWithoutEvents, 1));
+    assert_eq!(place(true, Some(2), false), Ok((2, true)));
+    assert_eq!(place(true, Some(0), true), Ok((0, true)));
+    assert_eq!(place(false, Some(0), false), Ok((0, true)));
+    assert_eq!(place(true, None, false), Ok((0, false)));
 }

@@ -28,6 +28,7 @@ mod full_disk;
 mod gated_disk;
 mod grants;
 mod hashed_writers;
+mod held_events;
 mod history_checks;
 mod index_copies;
 mod index_size;

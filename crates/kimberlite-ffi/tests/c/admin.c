@@ -16,7 +16,7 @@ static KmbError hold(Way w, const KmbField *fields, size_t count, KmbField *crea
 
 static void holds(Way w) {
   const char *name = own_name(w, "case");
-  KmbField fields[2] = {{"name", name, strlen(name), 0}}, created = {0};
+  KmbField fields[3] = {{"name", name, strlen(name), 0}}, created = {0};
   const KmbField mistakes[] = {
       {"subject", "", 0, 0},           {"subject", NULL, 0, 0},   {"stream", NULL, 0, 0},
       {"stream", NULL, 0, UINT64_MAX}, {"stream", TEXT("2"), 0},  {"subjcet", TEXT("x"), 0},
@@ -30,9 +30,12 @@ static void holds(Way w) {
   fields[1] = (KmbField){"subject", TEXT(BAD_TEXT), 0};
   NOT_UTF8("subject", hold(w, fields, 2, &created));
 
+  fields[1] = (KmbField){"subject", TEXT("never-seen"), 0};
+  NAMES(KMB_ERR_INVALID_ARGUMENT, "in_advance", hold(w, fields, 2, &created));
+
   /* None of those placed the hold. */
-  fields[1] = (KmbField){"subject", TEXT("patient/9"), 0};
-  OK(hold(w, fields, 2, &created));
+  fields[2] = (KmbField){"in_advance", NULL, 0, 1};
+  OK(hold(w, fields, 3, &created));
   CHECK(created.data == NULL && created.number == 1);
   OK(hold(w, fields, 2, &created));
   CHECK(created.number == 0);

@@ -36,9 +36,9 @@ class AdminTest {
     void namesAndIdsReplaceEachOther(KimberliteClient client) {
         StreamId empty = client.createStream("empty", DataClass.PHI);
         client.append(client.createStream("visits", DataClass.PHI), new byte[] {1});
-        var byName = HoldEventsOptions.DEFAULT.withStream(empty).withStreamName("visits");
-        assertEquals(1, client.holdEvents("a", byName).events());
-        assertEquals(0, client.holdEvents("b", byName.withStream(empty)).events());
+        var byName = PlaceHoldOptions.DEFAULT.withStream(empty).withStreamName("visits");
+        assertEquals(1, client.placeHold("a", byName).events());
+        assertEquals(0, client.placeHold("b", byName.withStream(empty)).events());
         assertEquals(0, Optional.of(empty).map(client::verify).orElseThrow().count());
         assertEquals(1, Optional.of("visits").map(client::verify).orElseThrow().count());
     }
@@ -71,7 +71,7 @@ class AdminTest {
                         () -> client.deleteStream(any(), any()),
                         () -> async.verify(any()).join(),
                         () -> async.deleteStream(any(), any()).join(),
-                        () -> EraseOptions.DEFAULT.withStream(null),
+                        () -> EraseSubjectOptions.DEFAULT.withStream(null),
                         () -> StreamAppend.ofEvents(null, List.of()));
         calls.forEach(call -> assertThrows(NullPointerException.class, call));
     }
@@ -84,7 +84,7 @@ class AdminTest {
     @Test
     void optionsHaveExactMethodReferences(KimberliteClient client) {
         StreamId stream = client.createStream("visits", DataClass.PHI);
-        var options = decorated(HoldEventsOptions.DEFAULT::withStream).apply(stream);
-        assertEquals(0, client.holdEvents("case", options).events());
+        var options = decorated(PlaceHoldOptions.DEFAULT::withStream).apply(stream);
+        assertEquals(0, client.placeHold("case", options).events());
     }
 }

@@ -112,7 +112,8 @@ class TelemetryTest {
         view.createTenant(8);
         view.tenants();
         view.deleteTenant(8);
-        view.placeHold("secret", PlaceHoldOptions.DEFAULT.withSubject("secret"));
+        var hold = PlaceHoldOptions.DEFAULT.withSubject("secret").withInAdvance(true);
+        view.placeHold("secret", hold);
     }
 
     /** A view's calls are children of the current span, and record only the shared attributes. */
