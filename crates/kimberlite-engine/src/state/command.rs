@@ -192,12 +192,16 @@ impl Command {
                 NOTE_ERASURE.put(out_ref);
                 tenant_id.put(out_ref);
                 note.put(out_ref);
+                note.put_extension(out_ref);
             }
             Command::SetFiling { tenant_id, reference, filing } => {
                 SET_FILING.put(out_ref);
                 tenant_id.put(out_ref);
                 reference.put(out_ref);
                 filing.put(out_ref);
+                if filing.similar.is_some() {
+                    filing.put_extension(out_ref);
+                }
             }
             Command::MarkGaps { tenant_id, marks } => {
                 MARK_GAPS.put(out_ref);
@@ -316,13 +320,22 @@ impl Command {
                 hold: (number == 11).then(|| Hold::take(reader)).transpose()?,
             },
             NOTE_ERASURE => {
-                Command::NoteErasure { tenant_id: u64::take(reader)?, note: Field::take(reader)? }
+                let tenant_id = u64::take(reader)?;
+                let mut note = ErasureNote::take(reader)?;
+                if !reader.is_empty() {
+                    note.take_extension(reader)?;
+                }
+                Command::NoteErasure { tenant_id, note }
             }
-            SET_FILING => Command::SetFiling {
-                tenant_id: u64::take(reader)?,
-                reference: Field::take(reader)?,
-                filing: Field::take(reader)?,
-            },
+            SET_FILING => {
+                let tenant_id = u64::take(reader)?;
+                let reference = Hash::take(reader)?;
+                let mut filing = Filing::take(reader)?;
+                if !reader.is_empty() {
+                    filing.take_extension(reader)?;
+                }
+                Command::SetFiling { tenant_id, reference, filing }
+            }
             MARK_GAPS => {
                 Command::MarkGaps { tenant_id: u64::take(reader)?, marks: Field::take(reader)? }
             }
@@ -358,7 +371,7 @@ impl Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::WorkerGroup;
+    use crate::state::{Similar, Stage, Transition, WorkerGroup};
 
     fn examples() -> Vec<Command> {
         let record = ReaderRecord::claimed(None, "ann", 5.into(), &Default::default(), true);
@@ -425,6 +438,26 @@ mod tests {
         assert_eq!(bytes, expected);
         let bytes = Command::ConfirmClock { tenant_id: 7, clock_ns: 9 }.encode();
         assert_eq!(bytes, [&[1, 15][..], &7u64.to_le_bytes(), &9u64.to_le_bytes()].concat());
+    }
+
+    /// Release 0.1.1 reads the fields that it knows, and sees a filing with undecided spellings as
+    /// one that waits.
+    #[test]
+    fn extensions_follow_the_released_fields() {
+        let mut filing = Filing::new(5, Default::default(), 1);
+        filing.apply(Transition::Closed(Similar { subjects: 1, spellings: 2, events: 3 }));
+        assert_eq!(filing.stage(), Stage::Similar);
+        let command = Command::SetFiling { tenant_id: 7, reference: [3; 32], filing };
+        let body = command.encode();
+        assert_eq!(Command::decode(&body).unwrap(), command);
+        let released = Filing::take(&mut Reader::new(&body[2 + 8 + 32..])).unwrap();
+        assert_eq!((released.stage(), released.similar), (Stage::Waiting, None));
+
+        let note = ErasureNote { unnotified: Some(vec!["index".into()]), ..Default::default() };
+        let command = Command::NoteErasure { tenant_id: 7, note };
+        let body = command.encode();
+        assert_eq!(Command::decode(&body).unwrap(), command);
+        assert_eq!(ErasureNote::take(&mut Reader::new(&body[2 + 8..])), Ok(Default::default()));
     }
 
     /// Commands of newer programs are refused with VERSION_MISMATCH.
