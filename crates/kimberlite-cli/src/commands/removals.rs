@@ -40,7 +40,7 @@ fn open_sql(format: RowFormat) -> String {
     )
 }
 
-/// Workers discard what they have prefetched within seconds.
+/// A worker that has lost its lease blocks a request for one request timeout at most.
 const WORKERS_SQL: &str = "SELECT name FROM _erasures WHERE reference = ? AND blocker = 'worker'";
 
 const UNNOTIFIED_SQL: &str = "SELECT unnotified FROM _erasures WHERE reference = ? LIMIT 1";
@@ -77,8 +77,9 @@ enum Action {
     ///
     /// The exit code is 6 if a hold or retention period kept some of an erasure's events, or if the
     /// request waits for a decision. It is 5 while the database is still working on the request, or
-    /// a reader has not committed its removal notices. With a reference, the last line says whether
-    /// the request is open, complete or unknown; a backup keeps it open even with exit code 0.
+    /// the request waits for a reader or a worker group. With a reference, the last line says
+    /// whether the request is open, complete or unknown; a backup keeps it open even with exit code
+    /// 0.
     Status(StatusArgs),
     /// Makes the decisions that an erasure request waits for
     ///
@@ -329,6 +330,10 @@ async fn check_finished(
     compacted?;
     check_kept(status.kept)?;
     match client.pending_readers(reference).await?.readers.len() {
+        // A running group delays the last search even if it takes no notices.
+        0 if blockers.has_any(&["reader", "worker"]) => {
+            Err(pending("the request waits for a worker group"))
+        }
         0 => Ok(()),
         count => Err(pending(&format!("pending readers: {count}"))),
     }

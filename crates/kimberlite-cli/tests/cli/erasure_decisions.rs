@@ -1,8 +1,12 @@
 //! The findings of `erase`, and the decisions of `removals resolve`.
 
+use kimberlite::{CallOptions, SubscribeOptions};
 use kimberlite_server::{Server, ServerConfig};
+use kimberlite_testbed::TIMEOUT;
 
-use crate::common::{CommandResult, Home, TOKEN, exists, failed, has_residue, with_removal, words};
+use crate::common::{
+    CommandResult, Home, TOKEN, client, exists, failed, has_residue, with_removal, words,
+};
 
 fn clinic() -> Home {
     filled(Home { address: "embedded:db?allow_removal=true".into(), ..Home::new() })
@@ -177,6 +181,24 @@ fn now_waits_only_for_the_database() {
     let status = run(&home, "removals status r1 --now");
     assert!(status.code == 0 && status.out.ends_with("request: complete\n"), "{status:?}");
     assert!(!has_residue(&home.path("db"), "rare-subject"));
+}
+
+/// A worker without notices that still holds an event keeps the request open.
+#[test] // slow
+fn a_running_group_is_pending() {
+    let home = Home::new();
+    let config = ServerConfig::development(TOKEN).with_data_dir(home.path("db"));
+    let server = Server::start(with_removal(config)).unwrap();
+    let home = filled(Home { address: server.local_addr().to_string(), ..home });
+    let client = client(&server);
+    let worker = client.subscribe_with(SubscribeOptions::group("mailer").partitions(1)).unwrap();
+    assert!(worker.next(Some(TIMEOUT)).unwrap().is_some());
+    assert_eq!(run(&home, "erase --subject p7 --reference r1 --yes --now").code, 0);
+    failed(&run(&home, "removals status r1 --now"), 5, &["waits for a worker group"]);
+    worker.settle(None).unwrap();
+    worker.leave(&CallOptions::default()).unwrap();
+    let status = run(&home, "removals status r1 --now");
+    assert!(status.code == 0 && status.out.ends_with("request: complete\n"), "{status:?}");
 }
 
 /// While removal is disabled, the last search stays pending, and `--now` does not wait for it.
