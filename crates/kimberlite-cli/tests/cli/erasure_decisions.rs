@@ -1,8 +1,12 @@
 //! The findings of `erase`, and the decisions of `removals resolve`.
 
+use kimberlite::{CallOptions, SubscribeOptions};
 use kimberlite_server::{Server, ServerConfig};
+use kimberlite_testbed::TIMEOUT;
 
-use crate::common::{CommandResult, Home, TOKEN, exists, failed, has_residue, with_removal, words};
+use crate::common::{
+    CommandResult, Home, TOKEN, client, exists, failed, has_residue, with_removal, words,
+};
 
 fn clinic() -> Home {
     filled(Home { address: "embedded:db?allow_removal=true".into(), ..Home::new() })
@@ -59,16 +63,46 @@ fn an_unmatched_subject_needs_a_confirmation() {
     assert_eq!(remaining(&home), "p9");
 }
 
-/// A repeated command leaves its request complete. A later subject with a similar one does not.
+/// A repeat is recognized while the request stores its subjects. A later one must be accepted.
 #[test]
-fn a_repeated_command_needs_no_confirmation() {
+fn a_late_repeat_needs_a_confirmation() {
     let home = clinic();
-    for _ in 0..2 {
-        assert_eq!(run(&home, "erase --subject p7 --subject lab7 --reference r1 --yes").code, 0);
-        assert_complete(&home, "r1");
-    }
-    assert_eq!(run(&home, "erase --subject P9 --reference r1 --yes").code, 0);
+    let erase = || run(&home, "erase --subject p7 --subject lab7 --reference r1 --yes");
+    home.ok(&words("holds place case --subject p7"));
+    failed(&erase(), 6, &["were not erased: 1"]);
+    home.ok(&words("holds release case"));
+    let recognized = erase();
+    assert!(recognized.code == 0 && !recognized.err.contains("no event has"), "{recognized:?}");
+    assert_complete(&home, "r1");
+
+    let late = erase();
+    assert!(late.code == 0 && late.err.contains("you need not repeat it"), "{late:?}");
     failed(&run(&home, "removals status r1"), 6, &["--accept-unmatched"]);
+    home.ok(&words("removals resolve r1 --accept-unmatched --yes"));
+    assert_complete(&home, "r1");
+}
+
+/// A similar spelling of a matched subject keeps the request open until it is erased or accepted.
+#[test]
+fn a_similar_spelling_needs_a_decision() {
+    for (decision, left) in [
+        ("removals resolve r1 --accept-similar --yes", "lab7 p9 P7"),
+        ("erase --subject P7 --reference r1 --yes", "lab7 p9"),
+    ] {
+        let home = clinic();
+        append(&home, "P7", "other");
+        let erased = run(&home, "erase --subject p7 --reference r1 --yes");
+        assert_eq!(erased.code, 0, "{erased:?}");
+        for words in ["the subject \"P7\", similar to \"p7\"", "--accept-similar"] {
+            assert!(erased.err.contains(words), "{erased:?}");
+        }
+        let status = run(&home, "removals status r1");
+        failed(&status, 6, &["--accept-similar"]);
+        assert!(status.out.contains("events with a similar spelling: 1; "), "{status:?}");
+        assert_eq!(run(&home, decision).code, 0);
+        assert_complete(&home, "r1");
+        assert_eq!(remaining(&home), left);
+    }
 }
 
 /// Kept and new events each need their own decision, for which the reference is enough.
@@ -147,6 +181,24 @@ fn now_waits_only_for_the_database() {
     let status = run(&home, "removals status r1 --now");
     assert!(status.code == 0 && status.out.ends_with("request: complete\n"), "{status:?}");
     assert!(!has_residue(&home.path("db"), "rare-subject"));
+}
+
+/// A worker without notices that still holds an event keeps the request open.
+#[test] // slow
+fn a_running_group_is_pending() {
+    let home = Home::new();
+    let config = ServerConfig::development(TOKEN).with_data_dir(home.path("db"));
+    let server = Server::start(with_removal(config)).unwrap();
+    let home = filled(Home { address: server.local_addr().to_string(), ..home });
+    let client = client(&server);
+    let worker = client.subscribe_with(SubscribeOptions::group("mailer").partitions(1)).unwrap();
+    assert!(worker.next(Some(TIMEOUT)).unwrap().is_some());
+    assert_eq!(run(&home, "erase --subject p7 --reference r1 --yes --now").code, 0);
+    failed(&run(&home, "removals status r1 --now"), 5, &["waits for a worker group"]);
+    worker.settle(None).unwrap();
+    worker.leave(&CallOptions::default()).unwrap();
+    let status = run(&home, "removals status r1 --now");
+    assert!(status.code == 0 && status.out.ends_with("request: complete\n"), "{status:?}");
 }
 
 /// While removal is disabled, the last search stays pending, and `--now` does not wait for it.
