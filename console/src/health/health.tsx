@@ -6,7 +6,7 @@ import { type Member, type ServerHealth, fetchHealth } from '../server.js';
 import { useLoad } from '../ui/hooks.js';
 import { Badge, Loaded } from '../ui/parts.js';
 import { type Column, Table } from '../ui/table.js';
-import { Erasures } from './erasures.js';
+import { Erasures } from '../erasure/list.js';
 import { Readers } from './readers.js';
 import { RemovalProgress } from './removal.js';
 import { summarize } from './summary.js';
