@@ -11,6 +11,7 @@ import { SqlScreen } from './sql/screen.js';
 import { StreamList } from './streams/list.js';
 import { StreamViewer } from './streams/viewer.js';
 import { SubjectScreen, subjectViews } from './subject/screen.js';
+import { keepFocus } from './ui/focus.js';
 import { Brand } from './ui/parts.js';
 
 const SECTIONS = [
@@ -36,6 +37,7 @@ function Shell({ session }: { session: Session }): VNode {
   const sections = SECTIONS.filter(([section]) => section !== 'subjects' || hasSubjects);
   const main = useRef<HTMLElement>(null);
   useLayoutEffect(() => void supervise(session), [session]);
+  useLayoutEffect(() => (main.current ? keepFocus(main.current) : undefined), []);
   useLayoutEffect(() => {
     if (!main.current?.contains(document.activeElement)) main.current?.focus();
     scrollTo(0, 0);

@@ -51,6 +51,11 @@ export function visible(text: string): string {
   );
 }
 
+/** Whether a string has only spaces and invisible characters. */
+export function isBlank(text: string): boolean {
+  return /^[\s\p{Cc}\p{Cf}]*$/u.test(text);
+}
+
 /** Quotes a name, and makes its spaces visible. */
 export function quoted(name: string): string {
   return `“${visible(name).replace(/\s/g, '␣')}”`;

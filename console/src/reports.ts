@@ -13,17 +13,18 @@ export function forSubjects(sql: string, subjects: readonly string[]): string {
   return sql.replace('{subjects}', subjects.map(() => '?').join(', '));
 }
 
-/** Returns the proof of a new record of `_attestations`. */
+/** Returns the offset and the proof of a new record of `_attestations`. */
 export async function attest(
   client: Client,
   column: 'manifest' | 'erasure',
   value: string,
   signal: AbortSignal,
-): Promise<string> {
+): Promise<{ id: number; proof: string }> {
   const sql = `SELECT id FROM _attestations WHERE ${column} = ?`;
   const [row] = await client.query<{ id: number }>(sql, [value], { signal });
   if (row === undefined) throw new Error('Nothing was attested.');
   await client.signedCheckpoint({ signal });
   const { streamId } = await client.streamInfo('_audit', { signal });
-  return (await client.issueProof(streamId, row.id, { singleSubject: true, signal })).proof;
+  const { proof } = await client.issueProof(streamId, row.id, { singleSubject: true, signal });
+  return { id: row.id, proof };
 }

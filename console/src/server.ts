@@ -53,28 +53,47 @@ export interface ServerHealth {
 }
 
 const TIMEOUT_MS = 30_000;
+/** A server that is stalled needs 5 s to report that itself. */
+const HEALTH_TIMEOUT_MS = 6000;
 
-async function get<T>(path: string, headers: Record<string, string> = {}): Promise<T> {
-  const response = await fetch(path, { headers, signal: AbortSignal.timeout(TIMEOUT_MS) });
-  if (!response.ok) throw new Error(await response.text());
+async function get<T>(path: string, timeoutMs: number, headers: HeadersInit = {}): Promise<T> {
+  const signal = AbortSignal.timeout(timeoutMs);
+  const response = await fetch(path, { headers, signal }).catch((cause: unknown) => {
+    const what = signal.aborted
+      ? `did not respond within ${timeoutMs / 1000} seconds`
+      : 'did not respond';
+    throw new Error(`The server ${what}.`, { cause });
+  });
+  // The error page of a proxy is not a message.
+  const isMessage = response.headers.get('content-type')?.startsWith('text/plain');
+  if (!response.ok) {
+    throw new Error(isMessage ? await response.text() : `The HTTP status is ${response.status}.`);
+  }
   return (await response.json()) as T;
 }
 
 export function fetchConfig(): Promise<{ oidc: OidcConfig | null }> {
-  return get('config');
+  return get('config', TIMEOUT_MS);
+}
+
+export function isServerReachable(): Promise<boolean> {
+  return get('config', HEALTH_TIMEOUT_MS).then(
+    () => true,
+    () => false,
+  );
 }
 
 /** Returns null unless the user is an admin of all tenants. */
 export function fetchHealth(tenant: string, token: string): Promise<ServerHealth | null> {
-  return getAs('health', tenant, token);
+  return getAs('health', HEALTH_TIMEOUT_MS, tenant, token);
 }
 
 export function fetchRights(tenant: string, token: string): Promise<Rights> {
-  return getAs('session', tenant, token);
+  return getAs('session', TIMEOUT_MS, tenant, token);
 }
 
-function getAs<T>(path: string, tenant: string, token: string): Promise<T> {
+function getAs<T>(path: string, timeoutMs: number, tenant: string, token: string): Promise<T> {
   // A header is a string of bytes.
   const bytes = String.fromCharCode(...new TextEncoder().encode(token));
-  return get(`${path}?tenant=${tenant}`, { authorization: `Bearer ${bytes}` });
+  return get(`${path}?tenant=${tenant}`, timeoutMs, { authorization: `Bearer ${bytes}` });
 }

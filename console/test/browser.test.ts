@@ -9,6 +9,8 @@ import './browser/navigation.js';
 import './browser/reports.js';
 import './browser/requests.js';
 import './browser/erasures.js';
+import './browser/spellings.js';
+import './browser/health.js';
 import './browser/readers.js';
 import './browser/sessions.js';
 import './browser/scale.js';

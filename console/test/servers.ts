@@ -63,6 +63,20 @@ export class Server implements AsyncDisposable {
     this.address = `127.0.0.1:${port().trim()}`;
   }
 
+  /** Stops the server. If it is started again, it has the same address. */
+  async stop(): Promise<void> {
+    const child = this.#child ?? assert.fail('the server is not running');
+    child.kill();
+    await once(child, 'close');
+  }
+
+  /** Suspends the process, so that it accepts connections but does not respond. */
+  freeze(): Disposable {
+    const child = this.#child ?? assert.fail('the server is not running');
+    child.kill('SIGSTOP');
+    return { [Symbol.dispose]: () => child.kill('SIGCONT') };
+  }
+
   /** Changes the configuration of the running server. */
   async reload(edit: (toml: string) => string): Promise<void> {
     const [file, logged] = [join(this.directory, 'server.toml'), this.output.length];
@@ -85,7 +99,8 @@ export class Server implements AsyncDisposable {
   }
 
   async #spawn(program: string, args: string[], isReady: () => boolean): Promise<void> {
-    const child = spawn(join(TARGET, 'debug', program), [...args, '--listen=127.0.0.1:0'], {
+    const listen = `--listen=${this.address || '127.0.0.1:0'}`;
+    const child = spawn(join(TARGET, 'debug', program), [...args, listen], {
       cwd: this.directory,
     });
     this.#child = child;

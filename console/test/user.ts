@@ -117,6 +117,32 @@ export class User implements AsyncDisposable {
       });
   }
 
+  /** Waits until the request on the screen has a stage, and returns its steps. */
+  async steps(stage: string): Promise<string[]> {
+    const card = this.page.getByRole('region', { name: 'Request', exact: true });
+    await card.getByRole('status').getByText(stage, { exact: true }).waitFor();
+    return card
+      .getByRole('listitem')
+      .evaluateAll((steps) =>
+        steps.map((step) => [...step.children].map((part) => part.textContent).join(' | ')),
+      );
+  }
+
+  /** Confirms the open dialog's dry run, after checking its count. */
+  async confirm(erased: string, name: string, text: string): Promise<void> {
+    const dialog = this.page.getByRole('dialog');
+    await dialog.getByText(`Dry run: ${erased} would be erased`).waitFor();
+    assert(await dialog.locator('button.danger').isDisabled());
+    await this.screenshot('decision');
+    await this.enter(`Type the ${name} to confirm`, text);
+    await dialog.waitFor({ state: 'detached' });
+  }
+
+  /** Waits until the focus is in a region, or on the region itself. */
+  async hasFocusIn(region: string): Promise<void> {
+    await this.page.locator(`section[aria-label="${region}"]:focus-within`).waitFor();
+  }
+
   /** Returns the cells of a table once it has loaded. */
   async rows(label: string): Promise<string[][]> {
     const table = this.page.locator(`[aria-busy=false] > .table > table[aria-label="${label}"]`);

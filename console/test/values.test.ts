@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { test } from '../../sdks/typescript/test/harness.mjs';
 import { renewing } from '../src/auth/oidc.js';
 import { csv } from '../src/download.js';
+import { stepsOf } from '../src/erasure/steps.js';
 import { bytesText, exactTime, indented, jsonFields, time } from '../src/format.js';
 import { summarize } from '../src/health/summary.js';
 import { ticks } from '../src/sql/chart.js';
@@ -104,6 +105,31 @@ test('every health problem is flagged', () => {
   assert.deepEqual(
     ratings.map(([tone, headline]) => `${tone} ${headline}`),
     ['bad Unhealthy', 'bad Only 9 B free', 'warn 3 days ago', 'warn Converting', 'bad Damaged'],
+  );
+  const working = { ...health, problem: null, scrub: { ...health.scrub, damagedPlaces: 0 } };
+  assert.equal(summarize(working, 0)['Server']?.[2], 'Disk: Only 9 B free');
+  const warned = { ...working, disk: { ...health.disk, freeBytes: 50 }, warnings: ['clock'] };
+  assert.equal(summarize(warned, 0)['Server']?.[1], 'Needs attention');
+});
+
+test('blockers of one kind share a step, holds do not, and an unknown kind keeps its detail', () => {
+  const none = { name: null, stream: null, events: null, until: null, detail: 'from the server' };
+  const steps = stepsOf([
+    ...['x', 'y'].map((name) => ({ ...none, blocker: 'hold', name, stream: 'a', events: 2 })),
+    ...'abcdefg'.split('').map((stream) => ({ ...none, blocker: 'repeat', stream, events: 2 })),
+    { ...none, blocker: 'worker', name: 'mailer', until: 60 },
+    { ...none, blocker: 'future' },
+  ]);
+  assert.deepEqual(
+    steps.map((step) => step.sentence),
+    [
+      'The legal hold x protects 2 events in a until it is released.',
+      'The legal hold y protects 2 events in a until it is released.',
+      'Nothing protects the 14 events kept in a, b, c, d, e and 2 others now.',
+      'A worker of mailer has lost its lease, and its append may still arrive until ' +
+        '1970-01-01 00:01:00 UTC.',
+      'from the server',
+    ],
   );
 });
 

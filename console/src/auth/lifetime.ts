@@ -1,7 +1,7 @@
 /** Renews a session's token, and decides when the session ends. */
 
 import { KimberliteError } from '@kimberlite/wasm';
-import { fetchRights } from '../server.js';
+import { fetchRights, isServerReachable } from '../server.js';
 import type { Session } from './session.js';
 
 const ENDINGS = {
@@ -28,14 +28,29 @@ const isRejection = (error: unknown): boolean =>
   error instanceof KimberliteError && REJECTIONS.includes(error.code);
 
 /**
- * The only way in which a session ends. Reloading discards the tokens, the results, the routes and
- * the module's memory. It waits for the server, so the page is cleared first.
+ * The only way in which a session ends. Leaving the page discards the tokens, the results, the
+ * routes and the module's memory. That waits for the server, so the page is cleared first.
  */
 export function endSession({ connection }: Session, ending: Ending): void {
   document.body.replaceChildren(ENDINGS[ending]);
   void connection.disconnect();
   history.replaceState(ending, '', location.pathname);
-  location.reload();
+  void isServerReachable().then((isReachable) => {
+    if (isReachable) location.reload();
+    else location.replace(offlinePage(ending));
+  });
+}
+
+/** Returns the URL of a page that needs no server. A reload would show the browser's error page. */
+function offlinePage(ending: Ending): string {
+  const link = document.createElement('a');
+  link.href = location.href;
+  link.textContent = 'Sign in again';
+  const html = `<!doctype html><html lang="en"><title>Kimberlite console</title>
+    <meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">
+    <h1>The server is unreachable</h1><p>${ENDINGS[ending]}</p>
+    <p>${link.outerHTML} when it is back.</p></html>`;
+  return URL.createObjectURL(new Blob([html], { type: 'text/html;charset=utf-8' }));
 }
 
 /** Returns, once, why the session before the last reload ended. */

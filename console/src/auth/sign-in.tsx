@@ -1,5 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { isBlank } from '../format.js';
 import { type OidcConfig, fetchConfig } from '../server.js';
 import { useAction, useLoad } from '../ui/hooks.js';
 import { Brand, Failure, Field, Form } from '../ui/parts.js';
@@ -23,6 +24,8 @@ export function SignIn({ onSignIn }: { onSignIn: (session: Session) => void }): 
   }, []);
   const visit = (): Visit => {
     if (!/^[1-9]\d*$/.test(tenantText.trim())) throw new Error('The tenant is a number from 1.');
+    if (person && isBlank(person)) throw new Error('Your name cannot be blank.');
+    if (purpose && isBlank(purpose)) throw new Error('The purpose cannot be blank.');
     return { tenant: tenantText.trim(), person, purpose };
   };
   const withToken = async (): Promise<void> => {

@@ -1,93 +1,87 @@
-/** The decisions that an open erasure request can wait for. */
+/** The dialogs of the steps that an open erasure request can wait for. */
 
-import type { ResolveErasureOptions } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
-import { plural, visible } from '../format.js';
-import { useAction, useLoad } from '../ui/hooks.js';
-import { Dialog, Failure, Field, Form, Loaded } from '../ui/parts.js';
-import { Outcome, TIMEOUT_MS, erasedNow } from './outcome.js';
+import { visible } from '../format.js';
+import { Dialog, Field, Form } from '../ui/parts.js';
+import { Confirmation } from './confirmation.js';
+import { Filing } from './filing.js';
+import { Outcome, erasedNow } from './outcome.js';
+import { ACTIONS, type Action } from './steps.js';
 
-export interface Decision {
-  blocker: string;
-  title: string;
-  meaning: string;
-  options: ResolveErasureOptions;
-}
+/** The actions that have a dialog. */
+export type Decision = Exclude<Action, 'compact'>;
 
-export const DECISIONS: readonly Decision[] = [
-  {
-    blocker: 'repeat',
-    title: 'Erase kept events',
-    meaning:
-      'Erases the events that the request kept, in all streams, if nothing protects them now.',
-    options: { eraseKept: true },
-  },
-  {
-    blocker: 'new_events',
-    title: 'Erase new events',
-    meaning:
-      'Erases the events that were added after the request. ' +
-      'Check that the person has not returned.',
-    options: { eraseNew: true },
-  },
-  {
-    blocker: 'new_events',
-    title: 'Keep new events',
-    meaning: 'Keeps the events that were added after the request. The statement counts them.',
-    options: { keepNew: true },
-  },
-  {
-    blocker: 'unmatched',
-    title: 'Accept unmatched',
-    meaning:
-      'Confirms that the subjects without any event need no erasure. ' +
-      'If one was misspelled, first erase the correct subject under the same reference.',
-    options: { acceptUnmatched: true },
-  },
-];
+const MEANINGS: Readonly<Record<Decision, string>> = {
+  eraseKept:
+    'Erases the events that the request kept, in all streams, if nothing protects them now.',
+  eraseNew:
+    'Erases the events that were added after the request. Check that the person has not returned.',
+  keepNew: 'Keeps the events that were added after the request. The statement counts them.',
+  eraseCorrect: 'Adds a subject to this request, and erases its events in all streams.',
+  acceptUnmatched: 'Confirms that the subjects without any event need no erasure.',
+  eraseSimilar:
+    'Adds a spelling to this request, and erases its events in all streams. ' +
+    'To list the spellings, preview the person’s subject.',
+  acceptSimilar:
+    'States that the events with a similar spelling are another person’s. They are not erased.',
+};
 
-/** Previews a decision, and applies it after a typed confirmation. */
-export function DecisionDialog(props: {
+interface Props {
   reference: string;
   decision: Decision;
-  onClose: () => void;
-}): VNode {
+  /** A subject to offer. The database does not disclose those of a request. */
+  suggestion: string | undefined;
+  onDone: () => void;
+}
+
+export function DecisionDialog(props: Props & { onClose: () => void }): VNode {
   const { reference, decision, onClose } = props;
-  const { client } = useSession();
-  const [typed, setTyped] = useState('');
-  const options = { ...decision.options, timeoutMs: TIMEOUT_MS };
-  const preview = useLoad(
-    (signal) => client.resolveErasure(reference, { ...options, dryRun: true, signal }),
-    [reference, decision],
-  );
-  const applying = useAction();
-  // No signal is passed, because closing the dialog must not interrupt an erasure.
-  const apply = (): Promise<void> => client.resolveErasure(reference, options).then(onClose);
+  const needsSubject = decision === 'eraseCorrect' || decision === 'eraseSimilar';
   return (
-    <Dialog title={`${visible(reference)}: ${decision.title}`} onClose={onClose}>
-      <p>{decision.meaning}</p>
-      <Loaded from={preview}>
-        {(outcome) => (
-          <>
-            <h3>Dry run: {plural(erasedNow(outcome), 'event')} would be erased</h3>
-            {erasedNow(outcome) > 0 && <Outcome reference={reference} outcome={outcome} />}
-            <Form onSubmit={() => applying.run(apply)}>
-              <Field label="Type the reference to confirm" value={typed} onValue={setTyped} />
-              <button
-                class="danger"
-                disabled={typed !== visible(reference)}
-                aria-busy={applying.busy}
-              >
-                {decision.title}
-              </button>
-              <span class="muted hint">This cannot be undone.</span>
-            </Form>
-          </>
-        )}
-      </Loaded>
-      <Failure error={applying.error} />
+    <Dialog title={`${visible(reference)}: ${ACTIONS[decision]}`} onClose={onClose}>
+      <p>{MEANINGS[decision]}</p>
+      {needsSubject ? <FurtherSubject {...props} /> : <Resolution {...props} />}
     </Dialog>
+  );
+}
+
+/** The decision has the name of its option. */
+function Resolution({ reference, decision, onDone }: Props): VNode {
+  const { client } = useSession();
+  return (
+    <Confirmation
+      call={(options) => client.resolveErasure(reference, { ...options, [decision]: true })}
+      typed={['reference', reference]}
+      button={() => ACTIONS[decision]}
+      onDone={onDone}
+    >
+      {(preview) => erasedNow(preview) > 0 && <Outcome reference={reference} outcome={preview} />}
+    </Confirmation>
+  );
+}
+
+function FurtherSubject({ reference, suggestion, onDone }: Props): VNode {
+  const [text, setText] = useState(suggestion ?? '');
+  const [subjects, setSubjects] = useState<readonly string[]>(suggestion ? [suggestion] : []);
+  const edit = (value: string): void => {
+    setText(value);
+    setSubjects([]);
+  };
+  // The request already has the person's other subjects, so a suggestion replaces the text.
+  const choose = (subject: string): void => {
+    setText(subject);
+    setSubjects([subject]);
+  };
+  const list = { subjects, add: choose, replace: (_: string, by: string) => choose(by) };
+  return (
+    <>
+      <Form onSubmit={() => choose(text)}>
+        <Field label="Subject" value={text} onValue={edit} required />
+        <button>Preview erasure</button>
+      </Form>
+      {subjects.length > 0 && <Filing reference={reference} list={list} onDone={onDone} />}
+    </>
   );
 }

@@ -5,11 +5,10 @@ import type { VNode } from 'preact';
 import { useSession } from '../auth/session.js';
 import { count, plural, quoted, visible } from '../format.js';
 import { UNNOTIFIED } from '../reports.js';
+import type { SubjectList } from '../subject/list.js';
 import { type Load, useLoad } from '../ui/hooks.js';
 import { Facts, Failure } from '../ui/parts.js';
 import { type Column, ListTable } from '../ui/table.js';
-
-export const TIMEOUT_MS = 600_000;
 
 /** Counts the events that a call erases, without those of earlier calls. */
 export function erasedNow({ receipt }: ErasureOutcome): number {
@@ -63,22 +62,40 @@ const SUBJECT_COLUMNS: Column<SubjectMatch>[] = [
   ['Events found', (row) => count(row.events), 'number'],
 ];
 
-function Subjects({ subjects }: { subjects: readonly SubjectMatch[] }): VNode {
+/** Warns of a subject that may be misspelled. With a list, it offers each similar spelling. */
+function Spelling({
+  match,
+  list,
+}: {
+  match: SubjectMatch;
+  list: SubjectList | undefined;
+}): VNode | null {
+  const { subject, isUnmatched, similar } = match;
+  if (!isUnmatched && similar.length === 0) return null;
+  const spellings = similar.map(quoted).join(' or ');
+  const choose = (spelling: string): void =>
+    isUnmatched ? list?.replace(subject, spelling) : list?.add(spelling);
   return (
-    <>
-      {subjects
-        .filter((row) => row.isUnmatched)
-        .map(({ subject, similar }) => (
-          <p class="notice warn">
-            No event has the subject {quoted(subject)}.{' '}
-            {similar.length > 0 && `Did you mean ${similar.map(quoted).join(' or ')}? `}
-            It keeps a filed request open until someone confirms it in Health.
-          </p>
-        ))}
-      {subjects.length > 1 && (
-        <ListTable label="Events by subject" columns={SUBJECT_COLUMNS} rows={subjects} empty="" />
+    <div class="notice warn heading">
+      {isUnmatched ? (
+        <p>
+          No event has the subject {quoted(subject)}. {spellings && `Did you mean ${spellings}? `}
+          It keeps the request open until someone confirms it.
+        </p>
+      ) : (
+        <p>
+          Other events have the subject {spellings}, which differs from {quoted(subject)} only in
+          case or spaces. They keep the request open until someone erases them, or states that they
+          are another person’s.
+        </p>
       )}
-    </>
+      {list &&
+        similar.map((spelling) => (
+          <button onClick={() => choose(spelling)}>
+            {isUnmatched ? 'Use' : 'Add'} {quoted(spelling)}
+          </button>
+        ))}
+    </div>
   );
 }
 
@@ -102,7 +119,7 @@ function HeldMentions(props: {
   );
 }
 
-export function Outcome({ reference, outcome }: Call): VNode {
+export function Outcome({ reference, outcome, list }: Call & { list?: SubjectList }): VNode {
   const { receipt, subjects, heldMentions } = outcome;
   const { client } = useSession();
   const unnotified = useUnnotified({ reference, outcome });
@@ -124,12 +141,17 @@ export function Outcome({ reference, outcome }: Call): VNode {
   const unlessZero = (value: number): string | null => (value > 0 ? count(value) : null);
   return (
     <>
-      <Subjects subjects={subjects} />
+      {subjects.map((match) => (
+        <Spelling match={match} list={list} />
+      ))}
+      {subjects.length > 1 && (
+        <ListTable label="Events by subject" columns={SUBJECT_COLUMNS} rows={subjects} empty="" />
+      )}
       {heldMentions.length > 0 && <HeldMentions ranges={heldMentions} nameOf={nameOf} />}
       {receipt.kept > 0 && (
         <p class="notice warn">
-          A legal hold or retention period keeps {plural(receipt.kept, 'event')}. Once the request
-          is filed, Health lists it, and offers to erase kept events when their protection ends.
+          A legal hold or retention period keeps {plural(receipt.kept, 'event')}. The request stays
+          open until someone erases them after their protection has ended.
         </p>
       )}
       {unnotified.value?.map((name) => (

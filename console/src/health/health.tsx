@@ -1,78 +1,42 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
-import { count } from '../format.js';
-import { type Member, type ServerHealth, fetchHealth } from '../server.js';
-import { useLoad } from '../ui/hooks.js';
-import { Badge, Loaded } from '../ui/parts.js';
-import { type Column, Table } from '../ui/table.js';
 import { Erasures } from '../erasure/list.js';
 import { Readers } from './readers.js';
-import { RemovalProgress } from './removal.js';
-import { summarize } from './summary.js';
+import { Compaction } from './removal.js';
+import { Server, useServerStatus } from './server.js';
 import { Verification } from './verification.js';
 
-const MEMBERS: Column<Member>[] = [
-  ['Address', (member) => member.address],
-  ['Role', (member) => (member.isLeader ? 'Leader' : member.isVoter ? 'Voter' : 'Learner')],
-  [
-    'State',
-    ({ isReachable, problem }) =>
-      isReachable ? (
-        <Badge tone={problem ? 'warn' : 'good'}>{problem || 'Reachable'}</Badge>
-      ) : (
-        <Badge tone="bad">Unreachable</Badge>
-      ),
-  ],
-  ['Version', (member) => member.version],
-  ['Position', (member) => (member.position > 0 ? count(member.position) : 'Unknown'), 'number'],
-];
-
 export function Health(): VNode {
-  const session = useSession();
-  const { tenant, rights } = session;
+  const { rights } = useSession();
   const [round, setRound] = useState(0);
-  const status = useLoad(() => fetchHealth(tenant, session.acceptedToken), [round]);
+  const refresh = (): void => setRound((last) => last + 1);
+  const status = useServerStatus(round);
+  const isUnreachable = status.failure !== undefined;
+  const wasUnreachable = useRef(false);
+  useEffect(() => {
+    if (wasUnreachable.current && !isUnreachable) refresh();
+    wasUnreachable.current = isUnreachable;
+  }, [isUnreachable]);
   return (
     <>
       <div class="heading">
         <h1>Health</h1>
-        <button onClick={() => setRound(round + 1)}>Refresh</button>
+        <button onClick={refresh}>Refresh</button>
       </div>
-      {status.value !== null && (
-        <Loaded from={status}>{(health) => health && <Server health={health} />}</Loaded>
-      )}
-      {rights.may.audit && <Erasures round={round} />}
-      <Readers round={round} />
-      <Verification hasAudit={rights.may.audit} />
-      {rights.may.seeRemovals && <RemovalProgress key={round} />}
-    </>
-  );
-}
-
-function Server({ health }: { health: ServerHealth }): VNode {
-  return (
-    <>
-      {health.warnings?.map((warning) => (
-        <div class="notice warn">
-          <p>{warning}</p>
+      {status.failure && (
+        <div class="notice bad sticky" role="alert">
+          <strong>The server is unreachable, so the values below may be outdated.</strong>
+          <p>{status.failure.message}</p>
         </div>
-      ))}
-      <div class="tiles">
-        {Object.entries(summarize(health, Date.now())).map(([title, [tone, headline, detail]]) => (
-          <section class={`card ${tone}`} aria-label={title}>
-            <h2>{title}</h2>
-            <strong>{headline}</strong>
-            <small>{detail}</small>
-          </section>
-        ))}
-      </div>
-      {health.members.length > 0 && (
-        <>
-          <h2>Members</h2>
-          <Table label="Members" columns={MEMBERS} rows={health.members} empty="" />
-        </>
       )}
+      <div class={isUnreachable ? 'stack outdated' : 'stack'}>
+        <Server {...status} />
+        {rights.may.audit && <Erasures round={round} onChange={refresh} />}
+        <Readers round={round} onChange={refresh} />
+        <Verification hasAudit={rights.may.audit} />
+        {rights.may.seeRemovals && <Compaction round={round} onChange={refresh} />}
+      </div>
     </>
   );
 }

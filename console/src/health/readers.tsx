@@ -7,7 +7,7 @@ import { useSession } from '../auth/session.js';
 import { count, duration, visible } from '../format.js';
 import { useChoice } from '../routes.js';
 import { useAction, useLoad } from '../ui/hooks.js';
-import { Badge, Dialog, Facts, Failure, Field, Form, Loaded } from '../ui/parts.js';
+import { AsOf, Badge, Dialog, Facts, Failure, Field, Form, Loaded, Title } from '../ui/parts.js';
 import { type Column, ListTable } from '../ui/table.js';
 import { ParkedEvents } from './parked.js';
 
@@ -31,7 +31,8 @@ const PARTITIONS: Column<PartitionStatus>[] = [
   ['Time behind', (row) => duration(row.lagMs), 'number'],
 ];
 
-export function Readers({ round }: { round: number }): VNode {
+/** `onChange` must start a new round. */
+export function Readers({ round, onChange }: { round: number; onChange: () => void }): VNode {
   const { client } = useSession();
   const [selected, select] = useChoice<string | undefined>('reader', undefined);
   const readers = useLoad(
@@ -49,8 +50,8 @@ export function Readers({ round }: { round: number }): VNode {
   );
   const reader = readers.value?.find(({ name }) => name === selected);
   return (
-    <>
-      <h2>Named readers and worker groups</h2>
+    <section class="stack" aria-label="Readers">
+      <Title of={readers}>Named readers and worker groups</Title>
       <Loaded from={readers}>
         {(rows) => (
           <ListTable
@@ -61,8 +62,8 @@ export function Readers({ round }: { round: number }): VNode {
           />
         )}
       </Loaded>
-      {reader && <Details key={reader.name} reader={reader} onChange={readers.reload} />}
-    </>
+      {reader && <Details key={reader.name} reader={reader} onChange={onChange} />}
+    </section>
   );
 }
 
@@ -104,6 +105,7 @@ function Details({ reader, onChange }: { reader: ReaderInfo; onChange: () => voi
       <Loaded from={status}>
         {(group) => (
           <>
+            <AsOf ms={status.loadedMs} />
             <Facts
               of={{
                 Position: count(reader.place.position),

@@ -1,45 +1,43 @@
 import type { MemberRemoval } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
-import { useEffect } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { size } from '../format.js';
-import { useAction, useLoad } from '../ui/hooks.js';
-import { Facts, Failure, Loaded } from '../ui/parts.js';
-
-const POLL_INTERVAL_MS = 2000;
+import { useAction, useLoad, usePolling } from '../ui/hooks.js';
+import { Facts, Failure, Loaded, Title } from '../ui/parts.js';
 
 function progress({ isRemoved, obstacle, doneBytes, totalBytes }: MemberRemoval): string {
-  if (isRemoved) return 'Removed from the files';
+  if (isRemoved) return 'No compaction is pending';
   if (obstacle) return `Blocked: ${obstacle}`;
   if (totalBytes > 0) return `Compacting: ${size(doneBytes)} of ${size(totalBytes)}`;
-  return 'Unreadable, but still in the files until the next compaction';
+  return 'Erased or expired events may be in the files until the next compaction';
 }
 
-/** Shows whether one erasure, or every removal, has reached the disks and the backup. */
-export function RemovalProgress({ reference }: { reference?: string }): VNode {
+/**
+ * Shows whether every removal has reached the disks and the backup. That says nothing about the
+ * events which a request has kept. `onChange` must start a new round.
+ */
+export function Compaction({ round, onChange }: { round: number; onChange: () => void }): VNode {
   const { client, rights } = useSession();
-  const status = useLoad(
-    async (signal) => ({
-      ...(await client.removalStatus({ reference, signal })),
-      readers: reference ? (await client.pendingReaders(reference, { signal })).readers : [],
-    }),
-    [reference],
-  );
-  const compaction = useAction();
+  const status = useLoad((signal) => client.removalStatus({ signal }), [round]);
+  usePolling(status, status.value?.isRemoved === false);
+  // The end of a compaction can complete requests.
+  const wasPending = useRef(false);
   useEffect(() => {
-    if (status.value?.isRemoved !== false && !status.value?.readers.length) return undefined;
-    const timer = setTimeout(status.reload, POLL_INTERVAL_MS);
-    return () => clearTimeout(timer);
-  }, [status.value]);
+    const isRemoved = status.value?.isRemoved;
+    if (isRemoved && wasPending.current) onChange();
+    wasPending.current = isRemoved === false;
+  }, [status.value?.isRemoved]);
+  const compaction = useAction();
   const compact = async (): Promise<void> => {
-    await client.removalStatus({ reference, compact: true });
-    status.reload();
+    await client.removalStatus({ compact: true });
+    onChange();
   };
   return (
-    <section class="card stack">
-      <h2>Removed events</h2>
-      <Loaded from={{ ...status, busy: status.busy && !status.value }}>
-        {({ position, members, isRemoved, isBackedUp, isExpirySuspended, readers }) => (
+    <section class="card stack" aria-label="Compaction">
+      <Title of={status}>Compaction</Title>
+      <Loaded from={status} isPolled>
+        {({ position, members, isRemoved, isBackedUp, isExpirySuspended }) => (
           <>
             {isExpirySuspended && (
               <p class="notice warn">
@@ -53,17 +51,16 @@ export function RemovalProgress({ reference }: { reference?: string }): VNode {
               <Facts
                 of={{
                   ...Object.fromEntries(members.map((m) => [m.name || 'Server', progress(m)])),
-                  'Readers that have yet to delete their copies': readers.join(', '),
                   Backup: isBackedUp
-                    ? 'Has recorded the removal; older generations may still contain the events'
-                    : 'No backup has recorded the removal yet',
+                    ? 'Has recorded all removals; older generations may still contain the events'
+                    : 'No backup has recorded the newest removal yet',
                 }}
               />
             )}
             {!isRemoved && rights.may.compact && (
               <div class="toolbar">
                 <button aria-busy={compaction.busy} onClick={() => compaction.run(compact)}>
-                  Compact now
+                  Compact all removals
                 </button>
               </div>
             )}

@@ -4,15 +4,23 @@ import { count, duration, plural, size, time } from '../format.js';
 import type { ServerHealth } from '../server.js';
 import type { Tone } from '../ui/parts.js';
 
-type Rating = readonly [tone: Tone, headline: string, detail: string];
+export type Rating = readonly [tone: Tone, headline: string, detail: string];
 
 const LOW_DISK_FRACTION = 0.1;
 const OLD_BACKUP_MS = 86_400_000;
 
-function server({ problem, members, version }: ServerHealth): Rating {
+/** The verdict on the whole server, which no other aspect or warning may contradict. */
+function server(health: ServerHealth, aspects: Record<string, Rating>): Rating {
+  const { problem, members, version, warnings = [] } = health;
   if (problem !== null) return ['bad', 'Unhealthy', problem];
+  const failures = Object.entries(aspects).filter(([, [tone]]) => tone === 'bad');
+  if (failures.length > 0) {
+    const causes = failures.map(([title, [, headline]]) => `${title}: ${headline}`);
+    return ['bad', 'Unhealthy', causes.join('; ')];
+  }
   const affected = members.filter((member) => !member.isReachable || member.problem).length;
   if (affected > 0) return ['warn', 'Degraded', `${plural(affected, 'member')} affected`];
+  if (warnings.length > 0) return ['warn', 'Needs attention', plural(warnings.length, 'warning')];
   const kind = members.length > 0 ? plural(members.length, 'member') : 'Single node';
   return ['good', 'Healthy', `${kind}, version ${version}`];
 }
@@ -53,11 +61,11 @@ function scrub({ rate, bytes, passes, damagedPlaces }: ServerHealth['scrub']): R
 }
 
 export function summarize(health: ServerHealth, nowMs: number): Record<string, Rating> {
-  return {
-    Server: server(health),
+  const aspects = {
     Disk: disk(health.disk),
     'Last backup': backup(health.backup, nowMs),
     Encryption: encryption(health.encryption),
     'Storage check': scrub(health.scrub),
   };
+  return { Server: server(health, aspects), ...aspects };
 }

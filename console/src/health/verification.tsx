@@ -5,7 +5,7 @@ import { useSession } from '../auth/session.js';
 import { plural, visible } from '../format.js';
 import { IS_READABLE } from '../streams/reads.js';
 import { useAction } from '../ui/hooks.js';
-import { Failure } from '../ui/parts.js';
+import { AsOf, Failure } from '../ui/parts.js';
 
 interface Stream {
   id: StreamId;
@@ -70,6 +70,7 @@ export function Verification({ hasAudit }: { hasAudit: boolean }): VNode {
       {check.value ? (
         <p class="notice good" role="status">
           The hash chains are intact: {progress}.
+          <AsOf ms={check.loadedMs} />
         </p>
       ) : (
         <p class="muted">

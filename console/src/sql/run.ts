@@ -29,6 +29,8 @@ export interface Result {
   readonly rows: readonly Value[][];
   readonly isTruncated: boolean;
   readonly position: number;
+  /** The moment that the user asked for, unless that was now. */
+  readonly moment?: Moment | undefined;
 }
 
 export function isNumber(value: unknown): value is number | bigint {
@@ -73,7 +75,8 @@ export async function run(
   const columns = result.columns.map(({ name }, index) =>
     resultColumn(name, index, types?.[index]?.type ?? null, rows),
   );
-  return { columns, rows, isTruncated: result.length > MAX_ROWS, position: result.position };
+  const isTruncated = result.length > MAX_ROWS;
+  return { columns, rows, isTruncated, position: result.position, moment };
 }
 
 /** Returns a cell, with bytes as a string, and booleans and times as their type says. */

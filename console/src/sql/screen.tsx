@@ -4,7 +4,7 @@ import type { VNode } from 'preact';
 import { useMemo, useRef, useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { csv, download } from '../download.js';
-import { count, plural } from '../format.js';
+import { count, plural, time } from '../format.js';
 import { Choices, useChoice } from '../routes.js';
 import { useAction } from '../ui/hooks.js';
 import { Field, Form, Loaded, Select, Tabs } from '../ui/parts.js';
@@ -84,6 +84,11 @@ function Query({ editor }: { editor: { current: EditorView | null } }): VNode {
     query.reset();
     submit(sample.sql, moment);
   };
+  const runNow = (): void => {
+    const now: AsOf = { ...asOf, kind: 'Now' };
+    setAsOf(now);
+    submit(sql, now);
+  };
   const fix = (from: number, to: number, insert: string): void => {
     editor.current?.dispatch({ changes: { from, to, insert } });
     editor.current?.focus();
@@ -94,7 +99,7 @@ function Query({ editor }: { editor: { current: EditorView | null } }): VNode {
       ? errorSpan(sql, Number(query.error.value))
       : undefined;
   return (
-    <div class="stack">
+    <section class="stack" aria-label="Query">
       <Samples onChoose={runSample} />
       <Form class="stack" onSubmit={() => submit(sql, asOf)}>
         <Editor initial={sql} error={error} viewRef={editor} onChange={setSql} />
@@ -111,21 +116,18 @@ function Query({ editor }: { editor: { current: EditorView | null } }): VNode {
           )}
           <span class="muted hint shortcut">or Ctrl+Enter</span>
         </div>
-        <small>
-          The audit trail can record the statement, so pass personal data in parameters, such as{' '}
-          <code>:name</code>.
-        </small>
       </Form>
       <Loaded from={query}>
         {(result) => (
           <>
+            {result.moment && <Past result={result} onNow={runNow} />}
             <Tabs label="Views" options={VIEWS} value={view} onValue={setView} />
             <Output result={result} hasChart={view === 'Chart'} />
           </>
         )}
       </Loaded>
       {error && <FieldHint {...submitted} errorAt={error.from} onFix={fix} />}
-    </div>
+    </section>
   );
 }
 
@@ -161,7 +163,23 @@ function AsOfFields({ value, onValue }: { value: AsOf; onValue: (value: AsOf) =>
   );
 }
 
-function Summary({ columns, rows, position, isTruncated }: Result): VNode {
+function momentText({ moment, position }: Result): string {
+  const date = moment && 'timestamp' in moment ? moment.timestamp : undefined;
+  return date ? `${time(Math.floor(date.getTime() / 1000))} UTC` : `position ${position}`;
+}
+
+/** The choice of a moment outlasts the statement for which it was made, so it is easily missed. */
+function Past({ result, onNow }: { result: Result; onNow: () => void }): VNode {
+  return (
+    <div class="notice warn heading">
+      <p>This result shows the database at {momentText(result)}, without any later events.</p>
+      <button onClick={onNow}>Run as of now</button>
+    </div>
+  );
+}
+
+function Summary(result: Result): VNode {
+  const { columns, rows, isTruncated } = result;
   const save = (): void => {
     const cells = rows.map((row) => columns.map((column) => cell(row, column)));
     const file = isTruncated ? `query-first-${MAX_ROWS}-rows.csv` : 'query.csv';
@@ -171,7 +189,7 @@ function Summary({ columns, rows, position, isTruncated }: Result): VNode {
     <>
       <div class="heading">
         <p class="muted" role="status">
-          {plural(rows.length, 'row')} as of position {position}. Times are in UTC.
+          {plural(rows.length, 'row')} as of {momentText(result)}. Times are in UTC.
         </p>
         <button onClick={save}>Download CSV</button>
       </div>

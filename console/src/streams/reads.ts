@@ -1,6 +1,14 @@
 /** Reads a stream from its end, in bounded steps. */
 
-import type { Client, ReadOptions, StateOptions, StreamEvent, StreamId } from '@kimberlite/wasm';
+import {
+  type Client,
+  type ReadOptions,
+  type StateOptions,
+  type StreamEvent,
+  type StreamId,
+  SystemEventType,
+  parseRemovalNotice,
+} from '@kimberlite/wasm';
 import { PAGE_ROWS } from '../ui/table.js';
 
 /** A condition on `_streams`, which lists a stream without a read grant with a head of zeros. */
@@ -19,6 +27,25 @@ const RESTART_INTERVAL_MS = 1000;
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
+/** Adds a batch to the newest events, and drops those that are erased or have expired. */
+function updated(
+  newestFirst: readonly StreamEvent[],
+  batch: readonly StreamEvent[],
+): StreamEvent[] {
+  const isNotice = (event: StreamEvent): boolean => event.type === SystemEventType.Removal;
+  const removed = batch
+    .filter(isNotice)
+    .flatMap((notice) => parseRemovalNotice(notice.data.toString()).ranges);
+  const isRemoved = ({ type, offset }: StreamEvent): boolean =>
+    type === SystemEventType.Erased ||
+    removed.some((range) => offset >= range.firstOffset && offset < range.endOffset);
+  const added = batch
+    .filter((event) => !isNotice(event))
+    .slice(-PAGE_ROWS)
+    .reverse();
+  return [...added, ...newestFirst].filter((event) => !isRemoved(event)).slice(0, PAGE_ROWS);
+}
+
 /** Reports the newest events after every change, until the signal cancels it. */
 export async function tail(
   client: Client,
@@ -29,15 +56,20 @@ export async function tail(
   const { signal } = options;
   for (;;) {
     const page = await client.readPage(stream, { ...NEWEST_FIRST, signal });
-    let events = page.events;
+    let events = updated(page.events, []);
     report(events);
     const fromOffset = page.streamEndOffset;
-    const subscription = await client.subscribe(stream, { ...options, fromOffset });
+    // The subscription repeats the notices since its preceding event, so none is missed.
+    const subscription = await client.subscribe(stream, {
+      ...options,
+      fromOffset,
+      removalNotices: true,
+    });
     try {
       // If the stream grows faster than anybody can read, skip to its end instead of lagging.
       for (let isCurrent = true; isCurrent;) {
         const batch = await subscription.nextEvents({ signal });
-        events = [...batch.slice(-PAGE_ROWS).reverse(), ...events].slice(0, PAGE_ROWS);
+        events = updated(events, batch);
         report(events);
         await pause(UPDATE_INTERVAL_MS);
         const { nextOffset } = await client.streamInfo(stream, { signal });

@@ -1,93 +1,61 @@
-/** Erasure in three steps: a dry run, a typed confirmation and the receipt. */
+/** Files an erasure request, and then shows its receipt and follows it. */
 
-import type { EraseSubjectsOptions, ErasureOutcome } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { download } from '../download.js';
+import { RequestCard } from '../erasure/card.js';
+import { Filing } from '../erasure/filing.js';
+import { type Call, Outcome, erasedNow, useUnnotified } from '../erasure/outcome.js';
 import { plural, visible } from '../format.js';
-import { SaveStatement } from '../erasure/list.js';
-import { type Call, Outcome, TIMEOUT_MS, erasedNow, useUnnotified } from '../erasure/outcome.js';
-import { RemovalProgress } from '../health/removal.js';
-import { useAction } from '../ui/hooks.js';
-import { Failure, Field, Form, Loaded } from '../ui/parts.js';
-import { SaveAccessReport } from './access.js';
+import { Field, Form } from '../ui/parts.js';
+import type { SubjectList } from './list.js';
 
-type Options = Pick<EraseSubjectsOptions, 'dryRun' | 'signal'>;
-
-export function Erasure({ subjects }: { subjects: readonly string[] }): VNode {
-  const { client } = useSession();
+/** The reference outlives a correction of the subjects, after which the dry run is repeated. */
+export function Erasure({ list }: { list: SubjectList }): VNode {
   const [reference, setReference] = useState('');
-  const [typed, setTyped] = useState('');
-  const preview = useAction<ErasureOutcome>();
-  const erasure = useAction<ErasureOutcome>();
+  const [previews, setPreviews] = useState(0);
+  const [filed, setFiled] = useState<Call>();
+  useLayoutEffect(() => setFiled(undefined), [list.subjects]);
   const edit = (value: string): void => {
-    preview.reset();
-    setTyped('');
+    setPreviews(0);
     setReference(value);
   };
-  const erase = (options: Options) =>
-    client.eraseSubjects(reference, subjects, { timeoutMs: TIMEOUT_MS, ...options });
-  if (erasure.value) return <Receipt reference={reference} outcome={erasure.value} />;
+  if (filed) return <Filed {...filed} />;
   return (
     <>
-      <Form onSubmit={() => preview.run((signal) => erase({ dryRun: true, signal }))}>
+      <Form onSubmit={() => setPreviews(previews + 1)}>
         <Field
           label="Reference"
           value={reference}
           onValue={edit}
           placeholder="Ticket number"
           required
-          disabled={erasure.busy}
         />
-        <button class="primary" aria-busy={preview.busy}>
-          Preview erasure
-        </button>
+        <button class="primary">Preview erasure</button>
         <span class="muted hint">The reference is permanent, so it must not name a person.</span>
       </Form>
-      <Loaded from={preview}>
-        {(outcome) => (
-          <section class="card stack" aria-label="Dry run">
-            <h2 aria-live="polite">
-              Dry run: {plural(erasedNow(outcome), 'event')} would be erased
-            </h2>
-            <Outcome reference={reference} outcome={outcome} />
-            {outcome.receipt.erased > 0 && <ReportFirst subjects={subjects} />}
-            {/* No signal is passed, because leaving the screen must not interrupt an erasure. */}
-            <Form onSubmit={() => erasure.run(() => erase({}))}>
-              <Field
-                label={`Type the ${subjects.length > 1 ? 'subjects' : 'subject'} to confirm`}
-                value={typed}
-                onValue={setTyped}
-              />
-              <button
-                class="danger"
-                disabled={typed !== visible(subjects.join(', '))}
-                aria-busy={erasure.busy}
-              >
-                {erasedNow(outcome) > 0 ? 'Erase permanently' : 'File the request'}
-              </button>
-              <span class="muted hint">
-                This cannot be undone. It also erases unprotected events added since the dry run.
-              </span>
-            </Form>
-          </section>
-        )}
-      </Loaded>
-      <Failure error={erasure.error} />
-      {erasure.error && <p>Health shows whether the request is filed. It is safe to try again.</p>}
+      {previews > 0 && (
+        <section class="card stack" aria-label="Dry run">
+          <Filing
+            key={previews}
+            reference={reference}
+            list={list}
+            onDone={(outcome) => setFiled({ reference, outcome })}
+          />
+        </section>
+      )}
     </>
   );
 }
 
-function ReportFirst({ subjects }: { subjects: readonly string[] }): VNode {
+function Filed({ reference, outcome }: Call): VNode {
+  const { rights } = useSession();
+  const [suggestion] = outcome.subjects.flatMap(({ similar }) => similar);
   return (
     <>
-      <p class="notice warn">
-        Save the access report first if you need it. After the erasure, it can no longer list
-        everyone who saw these events.
-      </p>
-      <SaveAccessReport subjects={subjects} />
+      <Receipt reference={reference} outcome={outcome} />
+      {rights.may.audit && <RequestCard of={{ reference }} suggestion={suggestion} />}
     </>
   );
 }
@@ -95,34 +63,33 @@ function ReportFirst({ subjects }: { subjects: readonly string[] }): VNode {
 function Receipt({ reference, outcome }: Call): VNode {
   const { proof, ...counts } = outcome.receipt;
   const { busy, value: unnotified = null } = useUnnotified({ reference, outcome });
+  const card = useRef<HTMLElement>(null);
+  useLayoutEffect(() => card.current?.focus(), []);
   const save = (): void =>
     download('erasure-receipt.json', [
       JSON.stringify({ reference, ...counts, unnotified }, null, 2),
     ]);
   return (
-    <>
-      <section class="card stack" aria-label="Receipt">
-        <h2 aria-live="polite">
-          Receipt for {visible(reference)}: {plural(erasedNow(outcome), 'event')} erased
-        </h2>
-        <Outcome reference={reference} outcome={outcome} />
-        <div class="toolbar">
-          <button class="primary" disabled={busy} onClick={save}>
-            Download receipt
+    <section class="card stack" aria-label="Receipt" ref={card} tabIndex={-1}>
+      <h2>
+        Receipt for {visible(reference)}: {plural(erasedNow(outcome), 'event')} erased
+      </h2>
+      <small>The receipt describes the moment of filing, and does not change.</small>
+      <Outcome reference={reference} outcome={outcome} />
+      <div class="toolbar">
+        <button class="primary" disabled={busy} onClick={save}>
+          Download receipt
+        </button>
+        {proof ? (
+          <button onClick={() => download('erasure-receipt.tlog-proof', [proof])}>
+            Download signed proof
           </button>
-          {proof ? (
-            <button onClick={() => download('erasure-receipt.tlog-proof', [proof])}>
-              Download signed proof
-            </button>
-          ) : (
-            <span class="muted hint">
-              The receipt is unsigned, because the server has no signing key.
-            </span>
-          )}
-        </div>
-      </section>
-      <RemovalProgress reference={reference} />
-      {proof && <SaveStatement reference={reference} />}
-    </>
+        ) : (
+          <span class="muted hint">
+            The receipt is unsigned, because the server has no signing key.
+          </span>
+        )}
+      </div>
+    </section>
   );
 }

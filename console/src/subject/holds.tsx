@@ -1,11 +1,13 @@
+import { ErrorReason, KimberliteError } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
-import { quoted, time, visible } from '../format.js';
+import { count, quoted, time, visible } from '../format.js';
 import { forSubjects } from '../reports.js';
 import { useAction } from '../ui/hooks.js';
 import { Dialog, Failure, Field, Form } from '../ui/parts.js';
 import { type Column, PAGE_ROWS, PagedTable, pageOf } from '../ui/table.js';
+import type { SubjectList } from './list.js';
 
 interface HoldRow {
   name: string;
@@ -44,52 +46,75 @@ function releaseColumn(onRelease: (hold: HoldRow) => void): Column<HoldRow> {
   ];
 }
 
-interface Placed {
-  name: string;
-  subject: string;
-  /** Undefined if the server did not count. */
-  events: number | undefined;
+/** One subject's hold. It has no count if the database refused it for lack of events. */
+interface Attempt {
+  readonly name: string;
+  readonly subject: string;
+  readonly events?: number;
 }
 
-function Outcome({ name, subject, events }: Placed): VNode {
-  return events === 0 ? (
-    <p class="notice warn" role="alert">
-      The hold matches no events. It protects only future events with exactly the subject{' '}
-      <code>{quoted(subject)}</code>. Check its case and spaces.
-    </p>
-  ) : (
-    <p class="notice" role="status">
-      The hold {visible(name)} is in place. Events that it protects: {events ?? 'not counted'}.
-    </p>
+function Outcome(props: { attempt: Attempt; onAdvance: () => void }): VNode {
+  const { name, subject, events } = props.attempt;
+  if (events !== undefined) {
+    return (
+      <p class="notice good" role="status">
+        The hold {visible(name)} is in place. Events that it protects: {count(events)}.
+      </p>
+    );
+  }
+  return (
+    <div class="notice warn heading" role="alert">
+      <p>
+        The hold {visible(name)} was not placed, because no event has exactly the subject{' '}
+        {quoted(subject)}. Check its spelling. Is the hold placed in advance, for future events?
+      </p>
+      <button onClick={props.onAdvance}>Place {visible(name)} in advance</button>
+    </div>
   );
 }
 
-export function Holds({ subjects }: { subjects: readonly string[] }): VNode {
+export function Holds({ list: { subjects } }: { list: SubjectList }): VNode {
   const { client, rights } = useSession();
   const [name, setName] = useState('');
   const [releasing, setReleasing] = useState<HoldRow>();
   const [changes, setChanges] = useState(0);
-  const [placed, setPlaced] = useState<Placed[]>([]);
+  const [attempts, setAttempts] = useState<readonly Attempt[]>([]);
   const change = useAction();
+  const tryPlacing = async (attempt: Attempt, inAdvance: boolean): Promise<Attempt> => {
+    const { name, subject } = attempt;
+    try {
+      const { events } = await client.placeHold(name, { subject, inAdvance });
+      setChanges((last) => last + 1);
+      return { name, subject, events };
+    } catch (error) {
+      const reason = error instanceof KimberliteError && error.reason;
+      if (reason === ErrorReason.SubjectWithoutEvents) return attempt;
+      throw error;
+    }
+  };
   const place = async (): Promise<void> => {
-    setPlaced([]);
+    setAttempts([]);
+    let isComplete = true;
     for (const [index, subject] of subjects.entries()) {
       // A hold has one subject, so several are numbered as by `kimberlite holds place`.
       const own = subjects.length > 1 ? `${name}/${index + 1}` : name;
-      const hold = await client.holdEvents(own, { subject });
-      const events = hold.isCounted ? hold.events : undefined;
-      setChanges((last) => last + 1);
-      setPlaced((last) => [...last, { name: own, subject, events }]);
+      const attempt = await tryPlacing({ name: own, subject }, false);
+      isComplete &&= attempt.events !== undefined;
+      setAttempts((last) => [...last, attempt]);
     }
-    setName('');
+    if (isComplete) setName('');
+  };
+  const placeInAdvance = async (refused: Attempt): Promise<void> => {
+    const placed = await tryPlacing(refused, true);
+    setAttempts((last) => last.map((attempt) => (attempt === refused ? placed : attempt)));
   };
   const columns = columnsFor(subjects);
   const sql = forSubjects(HOLDS, subjects);
   const release = async (hold: HoldRow): Promise<void> => {
     setReleasing(undefined);
     await client.releaseHold(hold.name);
-    setPlaced([]);
-    setChanges(changes + 1);
+    setAttempts([]);
+    setChanges((last) => last + 1);
   };
   return (
     <>
@@ -108,12 +133,14 @@ export function Holds({ subjects }: { subjects: readonly string[] }): VNode {
           <span class="muted hint">Held events cannot be erased and do not expire.</span>
         </Form>
       )}
-      {placed.map((hold) => (
-        <Outcome {...hold} />
-      ))}
+      {attempts
+        .filter(({ subject }) => subjects.includes(subject))
+        .map((attempt) => (
+          <Outcome attempt={attempt} onAdvance={() => change.run(() => placeInAdvance(attempt))} />
+        ))}
       <Failure error={change.error} />
       <PagedTable
-        key={changes}
+        key={JSON.stringify([changes, subjects])}
         label="Legal holds"
         columns={rights.may.releaseHolds ? [...columns, releaseColumn(setReleasing)] : columns}
         empty="No legal hold applies to this subject."

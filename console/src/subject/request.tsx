@@ -2,16 +2,17 @@
 
 import { type Client, KeyUnavailableError } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { type CsvValue, csv, download } from '../download.js';
-import { plural, size, utf8 } from '../format.js';
+import { plural, quoted, size, utf8 } from '../format.js';
 import { ACCESSES, EVENTS, attest, forSubjects } from '../reports.js';
 import { useAction } from '../ui/hooks.js';
 import { Failure, Field, Form } from '../ui/parts.js';
 import { zip } from '../zip.js';
 import { unauditedWarnings } from './access.js';
 import { MAX_BYTES } from './export.js';
+import type { SubjectList } from './list.js';
 
 interface EventRow {
   subject: string;
@@ -24,6 +25,11 @@ interface Summary {
   events: number;
   accesses: number;
   warnings: string[];
+}
+
+/** Nothing was saved, because these subjects have neither events nor accesses. */
+interface Unmatched {
+  unmatched: string[];
 }
 
 const encode = (text: string): Uint8Array<ArrayBuffer> => new TextEncoder().encode(text);
@@ -63,13 +69,14 @@ async function saveRequest(
   client: Client,
   reference: string,
   names: readonly string[],
+  accepted: readonly string[],
   signal: AbortSignal,
-): Promise<Summary> {
+): Promise<Summary | Unmatched> {
   // Browsers offer hash functions only to such pages.
   if (!isSecureContext) throw new Error('This needs HTTPS. Use the kimberlite CLI instead.');
   const isSigned = await hasSigningKey(client, signal);
   const warnings = await unauditedWarnings(client, names, signal);
-  const report = await client.query<{ seen: string; events: number }>(
+  const report = await client.query<{ subject: string; seen: string; events: number }>(
     forSubjects(ACCESSES, names),
     names,
     { signal },
@@ -80,6 +87,10 @@ async function saveRequest(
   if (rows.reduce((bytes, row) => bytes + row.fields.length + row.data.length, 0) > MAX_BYTES) {
     throw new Error(`The export exceeds ${size(MAX_BYTES)}. Use the kimberlite CLI instead.`);
   }
+  const found = [...rows, ...report.filter(({ seen }) => seen !== 'incomplete')];
+  const known = new Set([...found.map(({ subject }) => subject), ...accepted]);
+  const unmatched = names.filter((name) => !known.has(name));
+  if (unmatched.length > 0) return { unmatched };
   const header = report.columns.map(({ name }) => name);
   const files = new Map([
     ['accesses.csv', encode(csv([header, ...(report.tuples as CsvValue[][])]))],
@@ -98,7 +109,7 @@ async function saveRequest(
   const manifest = encode(`${JSON.stringify(fields, null, 2)}\n`);
   files.set('manifest.json', manifest);
   if (isSigned) {
-    const proof = await attest(client, 'manifest', await sha256(manifest), signal);
+    const { proof } = await attest(client, 'manifest', await sha256(manifest), signal);
     files.set('manifest.tlog-proof', encode(proof));
   }
   download('subject-request.zip', zip(files, new Date()));
@@ -127,13 +138,17 @@ function Result({ events, accesses, warnings }: Summary): VNode {
   );
 }
 
-export function Request({ subjects }: { subjects: readonly string[] }): VNode {
+export function Request({ list: { subjects } }: { list: SubjectList }): VNode {
   const { client } = useSession();
   const [reference, setReference] = useState('');
-  const saving = useAction<Summary>();
+  const saving = useAction<Summary | Unmatched>();
+  useLayoutEffect(saving.reset, [subjects, reference]);
+  const save = (accepted: readonly string[]): void =>
+    saving.run((signal) => saveRequest(client, reference, subjects, accepted, signal));
+  const result = saving.value;
   return (
     <>
-      <Form onSubmit={() => saving.run((stop) => saveRequest(client, reference, subjects, stop))}>
+      <Form onSubmit={() => save([])}>
         <Field
           label="Reference"
           value={reference}
@@ -146,7 +161,17 @@ export function Request({ subjects }: { subjects: readonly string[] }): VNode {
         </button>
       </Form>
       <Failure error={saving.error} />
-      {saving.value && <Result {...saving.value} />}
+      {result && 'events' in result && <Result {...result} />}
+      {result && 'unmatched' in result && (
+        <div class="notice warn heading" role="alert">
+          <p>
+            Nothing was saved, because no event or access has exactly the subject{' '}
+            {result.unmatched.map(quoted).join(' or ')}. Check the spelling before you tell the
+            person that there is no data.
+          </p>
+          <button onClick={() => save(result.unmatched)}>The spelling is correct: download</button>
+        </div>
+      )}
       <p class="muted">
         The archive has the events, the access report and a signed manifest. Review it before you
         send it, because it names staff, and events can mention other people. After extracting it,

@@ -1,7 +1,7 @@
 /** Finds a subject, and shows everything about it. The server decides what the user may do. */
 
-import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { Fragment, type VNode } from 'preact';
+import { useLayoutEffect } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { plural, visible } from '../format.js';
 import { navigate, useChoice } from '../routes.js';
@@ -13,20 +13,21 @@ import { Erasure } from './erasure.js';
 import { exportSubjects } from './export.js';
 import { Holds } from './holds.js';
 import { Investigation } from './investigation.js';
+import { SubjectEditor, type SubjectList, useSubjectList } from './list.js';
 import { Request } from './request.js';
 import { Timeline } from './timeline.js';
 
-type View = (props: { subjects: readonly string[] }) => VNode;
+type View = (props: { list: SubjectList }) => VNode;
 
 /** Repeats a view of one subject for each of them. */
 function separately(Single: (props: { subject: string }) => VNode): View {
-  return ({ subjects }) => (
+  return ({ list: { subjects } }) => (
     <>
       {subjects.map((subject) => (
-        <>
+        <Fragment key={subject}>
           {subjects.length > 1 && <h2>{visible(subject)}</h2>}
           <Single subject={subject} />
-        </>
+        </Fragment>
       ))}
     </>
   );
@@ -77,19 +78,15 @@ function Subject({ subject }: { subject: string }): VNode {
   const { client, rights } = useSession();
   const views = subjectViews(rights);
   const [view, setView] = useChoice('view', views[0] ?? 'Timeline');
-  const [subjects, setSubjects] = useChoice<readonly string[]>('subjects', [subject]);
-  const [other, setOther] = useState('');
+  const list = useSubjectList(subject);
+  const { subjects } = list;
   const exported = useAction<number>();
   const [View] = VIEWS[view];
   const show = (name: ViewName): void => {
     if (!exported.busy) exported.reset();
     setView(name);
   };
-  const add = (): void => {
-    exported.reset();
-    setSubjects([...new Set([...subjects, other])]);
-    setOther('');
-  };
+  useLayoutEffect(exported.reset, [subjects]);
   return (
     <>
       <div class="heading">
@@ -106,10 +103,7 @@ function Subject({ subject }: { subject: string }): VNode {
           </button>
         )}
       </div>
-      <Form onSubmit={add}>
-        <Field label="Another subject of this person" value={other} onValue={setOther} required />
-        <button>Add subject</button>
-      </Form>
+      <SubjectEditor list={list} />
       <Failure error={exported.error} />
       {exported.value !== undefined && (
         <p class="notice good" role="status">
@@ -117,8 +111,9 @@ function Subject({ subject }: { subject: string }): VNode {
         </p>
       )}
       <Tabs label="Views" options={views} value={view} onValue={show} />
-      {/* A dry run must not outlive the subjects for which it was made. */}
-      <View key={subjects.length} subjects={subjects} />
+      <section class="stack" aria-label={view}>
+        <View list={list} />
+      </section>
     </>
   );
 }

@@ -1,9 +1,10 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
-import { bytesText, time, visible } from '../format.js';
+import { time, visible } from '../format.js';
 import { useChoice } from '../routes.js';
-import { type EventAddress, EventDialog, OpenEvent, PREVIEW_BYTES } from '../streams/event.js';
+import { DETAIL_BYTES, type EventAddress, EventDialog, OpenEvent } from '../streams/event.js';
+import { FieldList, fieldColumns } from '../streams/fields.js';
 import { Form, Link } from '../ui/parts.js';
 import { ALL_TIMES, PeriodFields, bounds } from '../ui/period.js';
 import { type Column, PAGE_ROWS, PagedTable, pageOf } from '../ui/table.js';
@@ -17,17 +18,25 @@ interface TimelineRow {
   type: string | null;
   written_by: string | null;
   acting_for: string | null;
-  preview: Uint8Array | null;
+  data: Uint8Array;
 }
 
 // With OR or a subquery, the audit trail would report this as an access to every subject.
 const TIMELINE = `SELECT position, stream, id, timestamp, time, type, written_by, acting_for,
-  substr(data, 1, ${PREVIEW_BYTES + 1}) AS preview
+  coalesce(substr(data, 1, ${DETAIL_BYTES + 1}), x'') AS data
   FROM _events WHERE subject = ?1 AND position <= ?2 AND (position, stream, id) < (?2, ?3, ?4)
   AND timestamp_ns >= ?5 AND timestamp_ns <= ?6
   ORDER BY position DESC, stream DESC, id DESC LIMIT ${PAGE_ROWS + 1}`;
 
 const START = [Number.MAX_SAFE_INTEGER, '', 0];
+
+/** Each stream has other fields, so columns for all of them would be mostly empty. */
+function dataColumns(rows: readonly TimelineRow[]): Column<TimelineRow>[] {
+  const hasOneStream = rows.every((row) => row.stream === rows[0]?.stream);
+  return hasOneStream
+    ? fieldColumns(rows)
+    : [['Data', (row) => <FieldList data={row.data} />, 'wrap']];
+}
 
 export function Timeline({ subject }: { subject: string }): VNode {
   const { client } = useSession();
@@ -35,7 +44,7 @@ export function Timeline({ subject }: { subject: string }): VNode {
   const [period, setPeriod] = useChoice(`period of ${subject}`, ALL_TIMES);
   const [form, setForm] = useState(period);
   const range = `${period.since}/${period.until}`;
-  const columns: Column<TimelineRow>[] = [
+  const columns = (rows: readonly TimelineRow[]): Column<TimelineRow>[] => [
     [
       'Recorded (UTC)',
       (row) => (
@@ -56,7 +65,7 @@ export function Timeline({ subject }: { subject: string }): VNode {
         </>
       ),
     ],
-    ['Data', (row) => row.preview && bytesText(row.preview, PREVIEW_BYTES), 'data'],
+    ...dataColumns(rows),
     [
       'Details',
       (row) => <OpenEvent stream={row.stream} offset={row.id} onOpen={setOpened} />,

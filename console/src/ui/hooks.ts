@@ -6,6 +6,8 @@ export interface Progress<T> {
   readonly busy: boolean;
   readonly value?: T | undefined;
   readonly error?: Error | undefined;
+  /** When the value arrived, by the browser's clock. */
+  readonly loadedMs?: number | undefined;
 }
 
 type Work<T> = (signal: AbortSignal) => Promise<T>;
@@ -20,7 +22,7 @@ export interface Action<T> extends Progress<T> {
 function settle<T>(work: Work<T>, signal: AbortSignal, report: (end: Progress<T>) => void): void {
   void new Promise<T>((resolve) => resolve(work(signal)))
     .then(
-      (value) => ({ value }),
+      (value) => ({ value, loadedMs: Date.now() }),
       (error: unknown) => ({ error: error instanceof Error ? error : new Error(String(error)) }),
     )
     .then((outcome) => {
@@ -62,11 +64,22 @@ export function useLoad<T>(work: Work<T>, inputs: readonly unknown[]): Load<T> {
   const [round, setRound] = useState(0);
   useLayoutEffect(() => {
     const controller = new AbortController();
-    setProgress(({ value }) => ({ busy: true, value }));
+    setProgress(({ value, loadedMs }) => ({ busy: true, value, loadedMs }));
     settle(work, controller.signal, setProgress);
     return () => controller.abort();
   }, [...inputs, round]);
   return { ...progress, reload: () => setRound((last) => last + 1) };
+}
+
+const POLL_INTERVAL_MS = 2000;
+
+/** Repeats a load after each result or failure. Show it with `isPolled`. */
+export function usePolling(load: Load<unknown>, isEnabled: boolean): void {
+  useEffect(() => {
+    if (!isEnabled || load.busy) return undefined;
+    const timer = setTimeout(load.reload, POLL_INTERVAL_MS);
+    return () => clearTimeout(timer);
+  }, [isEnabled, load.busy, load.loadedMs, load.error]);
 }
 
 const DEBOUNCE_MS = 200;

@@ -3,7 +3,7 @@
 import { KimberliteError } from '@kimberlite/wasm';
 import { type ComponentChildren, type VNode, h } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { visible } from '../format.js';
+import { isBlank, time, visible } from '../format.js';
 import { type Route, navigate } from '../routes.js';
 import type { Progress } from './hooks.js';
 
@@ -43,12 +43,14 @@ export function Failure({ error }: { error: Error | undefined }): VNode | null {
 
 export function Loaded<T>(props: {
   from: Progress<T>;
+  /** Prevents the value from being dimmed at every reload. */
+  isPolled?: boolean;
   children: (value: T) => ComponentChildren;
 }): VNode {
   const { busy, value, error } = props.from;
   if (value !== undefined)
     return (
-      <div class="stack" aria-busy={busy}>
+      <div class="stack" aria-busy={busy && !props.isPolled}>
         {props.children(value)}
       </div>
     );
@@ -58,6 +60,21 @@ export function Loaded<T>(props: {
     </p>
   ) : (
     <Failure error={error} />
+  );
+}
+
+export function AsOf({ ms }: { ms: number | undefined }): VNode | null {
+  if (ms === undefined) return null;
+  return <small class="as-of">As of {time(Math.floor(ms / 1000))} UTC</small>;
+}
+
+/** A section's title, with the time of its values. */
+export function Title({ of, children }: Parent & { of: Progress<unknown> }): VNode {
+  return (
+    <div class="heading">
+      <h2>{children}</h2>
+      <AsOf ms={of.loadedMs} />
+    </div>
   );
 }
 
@@ -85,13 +102,18 @@ interface FieldProps {
   disabled?: boolean;
 }
 
-/** A labeled input whose value the browser does not save. */
+/** A labeled input whose value the browser does not save. A required one rejects a blank value. */
 export function Field({ label, onValue, ...input }: FieldProps): VNode {
   const onInput = (event: Event): void => onValue((event.target as HTMLInputElement).value);
+  const ref = useRef<HTMLInputElement>(null);
+  const isRejected = input.required && isBlank(input.value);
+  useLayoutEffect(() => {
+    ref.current?.setCustomValidity(isRejected ? 'This field cannot be blank.' : '');
+  }, [isRejected]);
   return (
     <label>
       {label}
-      {h('input', { ...input, autocomplete: 'off', onInput })}
+      {h('input', { ...input, ref, autocomplete: 'off', onInput })}
     </label>
   );
 }

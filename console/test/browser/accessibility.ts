@@ -119,7 +119,7 @@ test('every screen fits a phone, and its controls are large enough to touch', as
   await user.enter('Reference', 'ticket-1');
   await check('erasure', 'keeps 7 events');
   await user.press('SQL', 'Columns of stays', 'Inpatients 60 days ago');
-  await check('sql', 'as of position');
+  await check('sql', 'rows as of');
   await user.press('Admissions by month');
   await page.locator('.chart').scrollIntoViewIfNeeded();
   await check('chart', 'Labels');

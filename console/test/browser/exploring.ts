@@ -194,3 +194,80 @@ test('an unknown column suggests a JSON field, and reads PHI only on request', a
   await user.sees('have no field wadr');
   assert.equal(await user.page.getByRole('button', { name: /^Use/ }).count(), 0);
 });
+
+test('a statement that is written after a sample of the past shows its date', async () => {
+  await using server = new Server();
+  await server.startDev('--demo');
+  await using user = await User.signIn(server);
+  await user.press('SQL', 'Inpatients 60 days ago');
+  await user.rows('Result');
+  const date = (await user.page.getByLabel('Time (UTC)').inputValue()).slice(0, 10);
+  assert(Date.parse(date) < Date.now() - 59 * DAY_MS);
+  await user.query('SELECT count(*) FROM visits');
+  await user.sees(`1 row as of ${date}`);
+  await user.sees(`This result shows the database at ${date}`);
+  assert(Number((await column(user, 'Result', 0))[0]) < 114);
+  await user.page.getByText('Download CSV').scrollIntoViewIfNeeded();
+  await user.screenshot('past');
+  await user.press('Run as of now');
+  await user.sees('1 row as of position');
+  assert.deepEqual(await user.rows('Result'), [['114']]);
+  assert.equal(await user.page.getByLabel('As of').inputValue(), '0');
+  await user.hasFocusIn('Query');
+});
+
+test('a timeline shows fields as a stream does', async () => {
+  await using server = new Server();
+  await server.startDev();
+  const client = await server.connect();
+  const append = async (name: string, data: string): Promise<void> => {
+    const stream = await client.createStream(name, DataClass.PHI);
+    await client.append(stream, [{ subject: 'patient/7', data }]);
+  };
+  const note = 'long '.repeat(60).trim();
+  await append('bills', `{"note": "${note}", "total": 0.10, "paid": null}`);
+  await using user = await User.signIn(server);
+  const fields = async (table: string): Promise<string[][]> => [
+    ...(await user.rows(table)).map((row) => row.slice(4, -1)),
+    await user.page.locator('th.field').allInnerTexts(),
+  ];
+  const expected = [
+    [note, '0.10', 'null'],
+    ['note', 'total', 'paid'],
+  ];
+  await user.press('bills');
+  assert.deepEqual(await fields('Events'), expected);
+  await user.press('patient/7');
+  assert.deepEqual(await fields('Timeline'), expected);
+
+  await append('visits', '{"reason": "say \\"hi\\""}');
+  await append('letters', 'not JSON');
+  await user.findSubject('patient/7');
+  await user.sees('not JSON');
+  assert.deepEqual(
+    (await column(user, 'Timeline', 4)).map((cell) => cell.replace(/\s+/g, ' ').trim()),
+    ['not JSON', 'reason say "hi"', `note ${note.slice(0, 100)}… total 0.10 paid null`],
+  );
+});
+
+test('a live tail drops the events that are erased while it runs', async () => {
+  await using server = new Server();
+  await server.startDev('--allow-removal');
+  const client = await server.connect();
+  const visits = await client.createStream('visits', DataClass.PHI);
+  const visit = (n: number) => client.append(visits, [{ subject: `p/${n}`, data: `reason ${n}` }]);
+  for (const n of [0, 1, 2]) await visit(n);
+  await client.eraseSubject('ticket-0', 'p/0');
+  await using user = await User.signIn(server);
+  const shows = (expected: string): Promise<unknown> =>
+    until(async () => (await user.page.locator('td.data').allInnerTexts()).join() === expected);
+  await user.press('visits', 'Live tail');
+  await user.sees(/^Live$/);
+  await visit(3);
+  await shows('reason 3,reason 2,reason 1');
+  await client.eraseSubjects('ticket-1', ['p/1', 'p/3']);
+  await shows('reason 2');
+  await visit(4);
+  await shows('reason 4,reason 2');
+  assert.doesNotMatch(await user.page.content(), /p\/[013]/);
+});

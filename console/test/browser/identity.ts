@@ -137,7 +137,7 @@ test('a privacy officer signs in, sees who read a record, proves it and erases i
   assert.match(receipt.data.toString(), /erasure_completed.*oidc:officer/);
   await user.screenshot('receipt');
   await user.press('Compact now');
-  await user.sees('Removed from the files');
+  await user.steps('Complete');
   await user.press('Timeline');
   await user.sees('no events with exactly this subject');
   await user.press('Streams', 'visits');

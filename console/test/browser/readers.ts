@@ -19,6 +19,7 @@ test('parked events are viewed, replayed and discarded, and their group is rewou
   await user.sees('patient/4');
   await user.press('Close', 'Replay event 4 of invoices');
   await user.sees('Awaiting replay');
+  await user.hasFocusIn('Readers');
   await user.screenshot('group');
   await user.press('Discard event 9 of invoices', 'Discard event');
   await user.page.getByLabel('Discard event 9 of invoices').waitFor({ state: 'detached' });
@@ -47,7 +48,8 @@ test('an auditor sees the reader that blocks an erasure, and cannot change it', 
   await client.eraseSubject('ticket-1', 'patient/7');
   await using user = await User.signIn({ url: server.url, token });
   await user.press('Health', 'archive');
-  assert.match((await user.rows('Open erasure requests')).join('|'), /,reader,archive,/);
+  await user.press('ticket-1');
+  assert.match((await user.steps('Waiting')).join(), /waits for archive to read past/);
   await user.sees('erasures wait for it');
   assert.equal(await user.page.getByText('Rewind').count(), 0);
 });

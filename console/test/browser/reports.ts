@@ -29,18 +29,18 @@ test('an erasure stays listed with its blockers, and makes the access report inc
   await user.sees('This report may be incomplete');
   assert.match(await user.download('Download access report'), /"incomplete"/);
   await user.screenshot('incomplete');
-  await user.press('Health');
-  const open = (await user.rows('Open erasure requests')).join('|');
-  assert.match(open, /ticket-1,[^,]+,hold,case-1,labs,1,/);
-  assert.match(open, /ticket-1,[^,]+,period\nuntil 2[^,]+,,bills,1,/);
+  await user.press('Health', 'ticket-1');
+  const steps = (await user.steps('Events kept')).join('\n');
+  assert.match(steps, /hold case-1 protects 1 event in labs/);
+  assert.match(steps, /period protects 1 event in bills until 2/);
   await user.screenshot('open-erasures');
 
   await client.releaseHold('case-1');
   await client.setPolicy({ stream: bills, replace: true });
   await client.eraseSubject('ticket-1', 'patient/7');
-  await user.press('Refresh', 'Compact now');
-  await user.sees('Removed from the files');
   await user.press('Refresh');
+  await user.steps('Removing');
+  await user.press('Compact all removals');
   await user.sees('No erasure request is open');
 });
 

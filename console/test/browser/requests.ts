@@ -40,6 +40,7 @@ test('two subjects are exported as by the CLI, held, erased and attested togethe
     ...values.map((data) => ({ subject: 'patient/7', data })),
     { subject: 'lab/7', data: new Uint8Array([0xff, 0]) },
     { subject: 'patient/9', data: 'migraine' },
+    { data: 'a letter without a subject' },
   ]);
   server.run('kimberlite', 'follow', '--reader=warehouse', '--limit=6');
   const [origin = ''] = (await client.signedCheckpoint()).split('\n');
@@ -74,15 +75,18 @@ test('two subjects are exported as by the CLI, held, erased and attested togethe
   await user.enter('Type the subjects to confirm', 'patient/7, lab/7');
   await user.sees('Receipt for ticket-2: 5 events erased');
   assert.match(await user.download('Download receipt'), /"unnotified": \[\s+"warehouse"/);
-  await user.press('Download signed statement');
-  await user.sees('is still open');
+  await user.steps('Removing');
+  assert.equal(await user.page.getByText('Download signed statement').count(), 0);
   await user.press('Compact now');
-  await user.sees('Removed from the files');
-  await user.press('Health');
+  await user.steps('Complete');
+  await user.press('Health', 'ticket-2');
   await user.sees('No erasure request is open');
   writeFileSync(
     join(server.directory, 'statement'),
     await user.download('Download signed statement'),
   );
+  await user.sees('The statement counts 1 event without a subject');
+  await user.page.getByRole('alert').scrollIntoViewIfNeeded();
+  await user.screenshot('statement');
   assert.match(verify('--proof=statement'), /"erased":5,"event":"erasure_attested".*"warehouse"/);
 });

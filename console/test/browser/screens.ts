@@ -142,7 +142,7 @@ test('a stream with expired and erased events can be viewed and verified', async
     { subject: 'a', data: 'erased' },
     { subject: 'b', data: 'kept' },
   ]);
-  await client.erase('ticket-1', { subject: 'a' });
+  await client.eraseSubject('ticket-1', 'a');
   await using user = await User.open(server.url);
   await user.page.getByText('Record your name').press('Enter');
   await user.page.getByLabel('Your name').fill('doctor-1');
@@ -173,9 +173,8 @@ test("a follower's console lists the members and writes through the leader", asy
   await user.findSubject('patient/1');
   await user.press('Legal holds');
   await user.enter('Hold name', 'case-1');
+  await user.press('Place case-1 in advance');
   await user.sees('this subject in all streams');
-  await user.sees('The hold matches no events');
-  await user.screenshot('unmatched-hold');
   await user.press('Health');
   assert.deepEqual((await user.rows('Members')).map((row) => row[1]).sort(), [
     'Leader',
