@@ -71,10 +71,10 @@ export class Server implements AsyncDisposable {
   }
 
   /** Suspends the process, so that it accepts connections but does not respond. */
-  freeze(): Disposable {
+  async whileFrozen(work: () => Promise<void>): Promise<void> {
     const child = this.#child ?? assert.fail('the server is not running');
     child.kill('SIGSTOP');
-    return { [Symbol.dispose]: () => child.kill('SIGCONT') };
+    await work().finally(() => child.kill('SIGCONT'));
   }
 
   /** Changes the configuration of the running server. */

@@ -112,7 +112,7 @@ test('every health problem is flagged', () => {
   assert.equal(summarize(warned, 0)['Server']?.[1], 'Needs attention');
 });
 
-test('blockers of one kind share a step, holds do not, and an unknown kind keeps its detail', () => {
+test('blockers of one kind share a step, except holds and unknown kinds', () => {
   const none = { name: null, stream: null, events: null, until: null, detail: 'from the server' };
   const steps = stepsOf([
     ...['x', 'y'].map((name) => ({ ...none, blocker: 'hold', name, stream: 'a', events: 2 })),

@@ -47,7 +47,8 @@ function offlinePage(ending: Ending): string {
   link.href = location.href;
   link.textContent = 'Sign in again';
   const html = `<!doctype html><html lang="en"><title>Kimberlite console</title>
-    <meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">
+    <meta name="viewport" content="width=device-width">
+    <meta name="color-scheme" content="light dark">
     <h1>The server is unreachable</h1><p>${ENDINGS[ending]}</p>
     <p>${link.outerHTML} when it is back.</p></html>`;
   return URL.createObjectURL(new Blob([html], { type: 'text/html;charset=utf-8' }));

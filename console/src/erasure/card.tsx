@@ -5,7 +5,7 @@ import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
 import { count, size, visible } from '../format.js';
-import { useAction, useLoad, usePolling } from '../ui/hooks.js';
+import { asError, useAction, useLoad, usePolling } from '../ui/hooks.js';
 import { Facts, Failure, Loaded, Title } from '../ui/parts.js';
 import { type Decision, DecisionDialog } from './decision.js';
 import { type ErasureRequest, type RequestKey, loadRequest } from './request.js';
@@ -16,16 +16,23 @@ import { ACTIONS, type Action, stepsOf } from './steps.js';
 /** The database rejects `removalStatus` for a request with one of these blockers. */
 const UNFINISHED = ['erasing', 'interrupted'];
 
-/** Returns the progress of the members for which the request waits. */
+interface Members {
+  members?: readonly MemberRemoval[];
+  error?: Error;
+}
+
+/** Loads the progress of compaction. A failure is returned, because it must not hide the stage. */
 async function loadMembers(
   client: Client,
   { reference, blockers }: ErasureRequest,
   signal: AbortSignal,
-): Promise<readonly MemberRemoval[]> {
+): Promise<Members> {
   const kinds = blockers.map(({ blocker }) => blocker);
   const isFinished = !kinds.some((kind) => UNFINISHED.includes(kind));
-  if (reference === null || !isFinished || !kinds.includes('member')) return [];
-  return (await client.removalStatus({ reference, signal })).members;
+  if (reference === null || !isFinished || !kinds.includes('member')) return {};
+  return client
+    .removalStatus({ reference, signal })
+    .catch((error: unknown) => ({ error: asError(error) }));
 }
 
 function Compaction({ name, obstacle, doneBytes, totalBytes }: MemberRemoval): VNode | null {
@@ -72,8 +79,8 @@ export function RequestCard(props: {
   const status = useLoad(
     async (signal) => {
       const request = await loadRequest(client, of, signal);
-      const members = rights.may.seeRemovals ? await loadMembers(client, request, signal) : [];
-      return { request, members };
+      const progress = rights.may.seeRemovals ? await loadMembers(client, request, signal) : {};
+      return { request, progress };
     },
     [round],
   );
@@ -102,7 +109,7 @@ export function RequestCard(props: {
     <section class="card stack" aria-label="Request" ref={card}>
       <Title of={status}>Request {visible(reference ?? 'without a reference')}</Title>
       <Loaded from={status} isPolled>
-        {({ request, members }) => (
+        {({ request, progress }) => (
           <>
             <Stage stage={request.stage} />
             <Facts
@@ -115,9 +122,10 @@ export function RequestCard(props: {
               }}
             />
             <Steps request={request} onAction={onAction} />
-            {members.map((member) => (
+            {progress.members?.map((member) => (
               <Compaction {...member} />
             ))}
+            <Failure error={progress.error} />
             {stage === 'complete' && reference && <SaveStatement reference={reference} />}
           </>
         )}

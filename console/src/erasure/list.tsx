@@ -54,7 +54,16 @@ export function Erasures({ round, onChange }: { round: number; onChange: () => v
       {complete.length > 0 && (
         <>
           <Title of={requests}>Complete erasure requests</Title>
-          <ListTable label="Complete erasure requests" columns={columns} rows={complete} empty="" />
+          <Loaded from={requests}>
+            {() => (
+              <ListTable
+                label="Complete erasure requests"
+                columns={columns}
+                rows={complete}
+                empty=""
+              />
+            )}
+          </Loaded>
         </>
       )}
     </section>

@@ -61,7 +61,7 @@ export function Server({ last, failure }: ServerStatus): VNode | null {
   if (last.value === null || (failure && last.value === undefined)) return null;
   const ratings = (health: ServerHealth): Record<string, Rating> => {
     const all = summarize(health, last.loadedMs ?? Date.now());
-    return failure ? { ...all, Server: ['plain', 'Unreachable', 'No current report'] } : all;
+    return failure ? { ...all, Server: ['bad', 'Unreachable', 'No current report'] } : all;
   };
   return (
     <Loaded from={last}>

@@ -7,7 +7,6 @@ import {
   type StreamEvent,
   type StreamId,
   SystemEventType,
-  parseRemovalNotice,
 } from '@kimberlite/wasm';
 import { PAGE_ROWS } from '../ui/table.js';
 
@@ -27,26 +26,10 @@ const RESTART_INTERVAL_MS = 1000;
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Adds a batch to the newest events, and drops those that are erased or have expired. */
-function updated(
-  newestFirst: readonly StreamEvent[],
-  batch: readonly StreamEvent[],
-): StreamEvent[] {
-  const isNotice = (event: StreamEvent): boolean => event.type === SystemEventType.Removal;
-  const removed = batch
-    .filter(isNotice)
-    .flatMap((notice) => parseRemovalNotice(notice.data.toString()).ranges);
-  const isRemoved = ({ type, offset }: StreamEvent): boolean =>
-    type === SystemEventType.Erased ||
-    removed.some((range) => offset >= range.firstOffset && offset < range.endOffset);
-  const added = batch
-    .filter((event) => !isNotice(event))
-    .slice(-PAGE_ROWS)
-    .reverse();
-  return [...added, ...newestFirst].filter((event) => !isRemoved(event)).slice(0, PAGE_ROWS);
-}
+const isNotice = ({ type }: StreamEvent): boolean => type === SystemEventType.Removal;
+const isErased = ({ type }: StreamEvent): boolean => type === SystemEventType.Erased;
 
-/** Reports the newest events after every change, until the signal cancels it. */
+/** Reports the newest readable events after every change, until the signal cancels it. */
 export async function tail(
   client: Client,
   stream: StreamId,
@@ -54,10 +37,12 @@ export async function tail(
   report: (newestFirst: readonly StreamEvent[]) => void,
 ): Promise<never> {
   const { signal } = options;
+  const show = (events: readonly StreamEvent[]): void =>
+    report(events.filter((event) => !isErased(event)));
   for (;;) {
     const page = await client.readPage(stream, { ...NEWEST_FIRST, signal });
-    let events = updated(page.events, []);
-    report(events);
+    let events = page.events;
+    show(events);
     const fromOffset = page.streamEndOffset;
     // The subscription repeats the notices since its preceding event, so none is missed.
     const subscription = await client.subscribe(stream, {
@@ -69,8 +54,13 @@ export async function tail(
       // If the stream grows faster than anybody can read, skip to its end instead of lagging.
       for (let isCurrent = true; isCurrent;) {
         const batch = await subscription.nextEvents({ signal });
-        events = updated(events, batch);
-        report(events);
+        if (batch.some(isNotice)) {
+          const beforeOffset = subscription.place.offset;
+          ({ events } = await client.readPage(stream, { ...NEWEST_FIRST, beforeOffset, signal }));
+        } else {
+          events = [...batch.slice(-PAGE_ROWS).reverse(), ...events].slice(0, PAGE_ROWS);
+        }
+        show(events);
         await pause(UPDATE_INTERVAL_MS);
         const { nextOffset } = await client.streamInfo(stream, { signal });
         isCurrent = nextOffset - subscription.place.offset <= PAGE_ROWS;

@@ -1,4 +1,4 @@
-import { ErrorReason, KimberliteError } from '@kimberlite/wasm';
+import { ErrorReason, KimberliteError, type PlaceHoldResult } from '@kimberlite/wasm';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../auth/session.js';
@@ -46,19 +46,28 @@ function releaseColumn(onRelease: (hold: HoldRow) => void): Column<HoldRow> {
   ];
 }
 
-/** One subject's hold. It has no count if the database refused it for lack of events. */
+/** One subject's hold. It has no result if the database rejected it for lack of events. */
 interface Attempt {
   readonly name: string;
   readonly subject: string;
-  readonly events?: number;
+  readonly result?: Pick<PlaceHoldResult, 'events' | 'isCounted'>;
 }
 
 function Outcome(props: { attempt: Attempt; onAdvance: () => void }): VNode {
-  const { name, subject, events } = props.attempt;
-  if (events !== undefined) {
+  const { name, subject, result } = props.attempt;
+  if (result?.isCounted && result.events === 0) {
+    return (
+      <p class="notice warn" role="status">
+        The hold {visible(name)} is in place, but protects only future events with exactly the
+        subject {quoted(subject)}.
+      </p>
+    );
+  }
+  if (result !== undefined) {
+    const events = result.isCounted ? count(result.events) : 'not counted';
     return (
       <p class="notice good" role="status">
-        The hold {visible(name)} is in place. Events that it protects: {count(events)}.
+        The hold {visible(name)} is in place. Events that it protects: {events}.
       </p>
     );
   }
@@ -83,13 +92,17 @@ export function Holds({ list: { subjects } }: { list: SubjectList }): VNode {
   const tryPlacing = async (attempt: Attempt, inAdvance: boolean): Promise<Attempt> => {
     const { name, subject } = attempt;
     try {
-      const { events } = await client.placeHold(name, { subject, inAdvance });
+      const result = await client.placeHold(name, { subject, inAdvance });
       setChanges((last) => last + 1);
-      return { name, subject, events };
+      return { name, subject, result };
     } catch (error) {
-      const reason = error instanceof KimberliteError && error.reason;
-      if (reason === ErrorReason.SubjectWithoutEvents) return attempt;
-      throw error;
+      const isUnmatched =
+        error instanceof KimberliteError && error.reason === ErrorReason.SubjectWithoutEvents;
+      if (!isUnmatched) throw error;
+      if (Number(error.value) === 0) return attempt;
+      // A server that could not check first has placed the hold.
+      setChanges((last) => last + 1);
+      return { name, subject, result: { events: 0, isCounted: true } };
     }
   };
   const place = async (): Promise<void> => {
@@ -99,7 +112,7 @@ export function Holds({ list: { subjects } }: { list: SubjectList }): VNode {
       // A hold has one subject, so several are numbered as by `kimberlite holds place`.
       const own = subjects.length > 1 ? `${name}/${index + 1}` : name;
       const attempt = await tryPlacing({ name: own, subject }, false);
-      isComplete &&= attempt.events !== undefined;
+      isComplete &&= attempt.result !== undefined;
       setAttempts((last) => [...last, attempt]);
     }
     if (isComplete) setName('');

@@ -19,11 +19,15 @@ export interface Action<T> extends Progress<T> {
   readonly reset: () => void;
 }
 
+export function asError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown));
+}
+
 function settle<T>(work: Work<T>, signal: AbortSignal, report: (end: Progress<T>) => void): void {
   void new Promise<T>((resolve) => resolve(work(signal)))
     .then(
       (value) => ({ value, loadedMs: Date.now() }),
-      (error: unknown) => ({ error: error instanceof Error ? error : new Error(String(error)) }),
+      (error: unknown) => ({ error: asError(error) }),
     )
     .then((outcome) => {
       if (!signal.aborted) report({ busy: false, ...outcome });

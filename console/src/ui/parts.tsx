@@ -3,7 +3,7 @@
 import { KimberliteError } from '@kimberlite/wasm';
 import { type ComponentChildren, type VNode, h } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { isBlank, time, visible } from '../format.js';
+import { isBlank, visible } from '../format.js';
 import { type Route, navigate } from '../routes.js';
 import type { Progress } from './hooks.js';
 
@@ -65,7 +65,12 @@ export function Loaded<T>(props: {
 
 export function AsOf({ ms }: { ms: number | undefined }): VNode | null {
   if (ms === undefined) return null;
-  return <small class="as-of">As of {time(Math.floor(ms / 1000))} UTC</small>;
+  const date = new Date(ms).toISOString();
+  return (
+    <small class="as-of">
+      As of <time dateTime={date}>{date.slice(11, 19)}</time> UTC
+    </small>
+  );
 }
 
 /** A section's title, with the time of its values. */

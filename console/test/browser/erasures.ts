@@ -30,7 +30,7 @@ async function preview(user: User): Promise<void> {
   await user.sees('Dry run: 0 events would be erased');
 }
 
-test('a request that a hold blocks shows its stage after each action, until it is complete', async () => {
+test('a request that a hold blocks shows its real stage after each action', async () => {
   await using server = new Server();
   const client = await startWithHold(server);
   await using user = await User.signIn(server);
@@ -122,7 +122,7 @@ test('a hold that is released after the preview causes a new preview', async () 
 test('a decision is previewed again if it would erase other events', async () => {
   await using server = new Server();
   const client = await startWithHold(server);
-  await client.placeHold('case-2', { streamName: 'a' });
+  await client.placeHold('case-2', { stream: 'a' });
   await client.eraseSubjects('ticket-1', ['patient/7']);
   await client.releaseHold('case-1');
   await using user = await User.signIn(server);

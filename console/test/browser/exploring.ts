@@ -3,7 +3,7 @@
 import { type Client, DataClass } from '@kimberlite/wasm';
 import assert from 'node:assert/strict';
 import { Server } from '../servers.js';
-import { test } from '../shared.js';
+import { test, until } from '../shared.js';
 import { User } from '../user.js';
 
 const DAY_MS = 86_400_000;

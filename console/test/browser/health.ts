@@ -8,7 +8,7 @@ import { Server } from '../servers.js';
 import { test, until } from '../shared.js';
 import { User } from '../user.js';
 
-const AS_OF = /As of 2\d{3}-\d\d-\d\d \d\d:\d\d:\d\d UTC/;
+const AS_OF = /As of \d\d:\d\d:\d\d UTC/;
 
 function section({ page }: User, name: string): Promise<string> {
   return page.getByRole('region', { name, exact: true }).innerText();
@@ -50,16 +50,14 @@ test('a server that stops or hangs is unreachable, and every value keeps its tim
   await server.start();
   await verdict(user, 'Healthy');
   assert.notEqual(await section(user, 'Disk'), disk);
-  {
-    using frozen = server.freeze();
-    void frozen;
+  await server.whileFrozen(async () => {
     await verdict(user, 'Unreachable');
     await user.sees('did not respond within 6 seconds');
-  }
+  });
   await verdict(user, 'Healthy');
 });
 
-test('a reader sees that the server is unreachable, and is signed out without an error page', async () => {
+test('a reader without a server is told so, and is signed out without an error page', async () => {
   await using server = new Server();
   server.configure('console.enabled = true');
   const token = server.addToken('clerk', 'reader', '1');

@@ -130,7 +130,7 @@ test('a hold on a subject without events is placed only in advance', async () =>
   await user.press('Place hold');
   await user.sees('The hold case-1/1 is in place. Events that it protects: 1.');
   await user.press('Place case-1/3 in advance');
-  await user.sees('The hold case-1/3 is in place. Events that it protects: 0.');
+  await user.sees('The hold case-1/3 is in place, but protects only future events');
   await user.hasFocusIn('Legal holds');
   assert.equal(await holds(), 'case-1/1,lab/7 case-1/2,patient/7 case-1/3,bill/7');
   await user.press('Release case-1/3', 'Release hold');
@@ -138,7 +138,7 @@ test('a hold on a subject without events is placed only in advance', async () =>
   await user.hasFocusIn('Legal holds');
 });
 
-test('an access request for a subject without any event or access needs a confirmation', async () => {
+test('an access request without any event or access needs a confirmation', async () => {
   await using server = new Server();
   await server.startDev();
   await append(server, 'patient/7');
