@@ -111,7 +111,7 @@ test('a similar spelling is erased, or stated to be another person', async () =>
 
 test('a hold on a subject without events is placed only in advance', async () => {
   await using server = new Server();
-  await server.startDev();
+  await server.startDev('--allow-removal');
   const client = await append(server, 'patient/7', 'patient/7', 'lab/7');
   const holds = async (): Promise<string> =>
     (await client.query('SELECT name, subject FROM _holds ORDER BY name')).tuples.join(' ');
