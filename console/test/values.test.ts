@@ -126,7 +126,7 @@ test('blockers of one kind share a step, except holds and unknown kinds', () => 
       'The legal hold x protects 2 events in a until it is released.',
       'The legal hold y protects 2 events in a until it is released.',
       'Nothing protects the 14 events kept in a, b, c, d, e and 2 others now.',
-      'A worker of mailer has lost its lease, and its append may still arrive until ' +
+      'A worker of mailer may have lost its lease, and its append may still arrive until ' +
         '1970-01-01 00:01:00 UTC.',
       'from the server',
     ],

@@ -93,7 +93,7 @@ const STEPS: Readonly<Record<string, (group: Group) => Step[]>> = {
   ],
   reader: ({ names }) => say(`The request waits for ${names} to read past the erasure.`),
   worker: ({ names, until }) =>
-    say(`A worker of ${names} has lost its lease, and its append may still arrive${until}.`),
+    say(`A worker of ${names} may have lost its lease, and its append may still arrive${until}.`),
   member: ({ names }) => [
     {
       sentence: `The files of ${names || 'the server'} have yet to be compacted.`,
