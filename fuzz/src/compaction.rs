@@ -107,8 +107,13 @@ fn packed_segment(input: &mut Input<'_>) {
         kimberlite_log::open(Arc::new(disk.clone()), LogOptions::DEFAULT, &mut |_, _| Ok(()));
     let (mut writer, reader) = opened.expect("an empty disk");
     let (position, is_expiry) = (1 + input.below(6) as u64, input.flag());
-    let removal =
-        Removal { position, stream_id: 1, offsets: 0..1 + input.below(24) as u64, is_expiry };
+    let removal = Removal {
+        position,
+        tenant_id: 1,
+        stream_id: 1,
+        offsets: 0..1 + input.below(24) as u64,
+        is_expiry,
+    };
     for ordinal in 1..=position {
         let mut nested = content(&disk, &segment_file(1));
         nested.truncate(512);

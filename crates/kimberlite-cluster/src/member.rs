@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout};
 use crate::environment::{Environment, lock, run_blocking};
 use crate::forming::{Founding, become_member};
 use crate::link::reply::Report;
-use crate::link::request::Request as MemberRequest;
+use crate::link::request::{CompactionQuery, Request as MemberRequest};
 use crate::members::{MemberInfo, is_voter};
 use crate::node::relay::WriteRelay;
 use crate::node::serve::{Answerer, accept};
@@ -275,10 +275,16 @@ impl Member {
                         request.body,
                         Request::RemovalStatus(RemovalStatusRequest { compact: true, .. })
                     );
+                    // Only the status of a request is limited to its tenant.
+                    let has_reference = matches!(
+                        &request.body,
+                        Request::RemovalStatus(status) if !status.reference.is_empty()
+                    );
+                    let tenant_id = has_reference.then(|| caller.tenant_id());
                     let own = node.engine.execute(&caller, request, payload, left(), false).await?;
                     return match own.body {
                         Response::RemovalStatus(_) => {
-                            with_all_members(node, &runtime, own, compact).await
+                            with_all_members(node, &runtime, own, tenant_id, compact).await
                         }
                         Response::ReadLog(_) => with_cluster_encryption(&node, own, protects_copy),
                         Response::Verify(_) => {
@@ -322,10 +328,12 @@ async fn with_all_members(
     node: Arc<Node>,
     runtime: &Handle,
     mut response: TaggedResponse,
+    tenant_id: Option<u64>,
     compact: bool,
 ) -> Result<TaggedResponse, Error> {
     if let Response::RemovalStatus(status) = &mut response.body {
-        let members = runtime.spawn(compaction::status(node, status.position, compact));
+        let query = CompactionQuery { tenant_id, position: status.position, start: compact };
+        let members = runtime.spawn(compaction::status(node, query));
         status.members = members.await.map_err(|_| stopped())?;
     }
     Ok(response)

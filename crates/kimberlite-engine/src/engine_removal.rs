@@ -73,9 +73,15 @@ impl Engine {
         &self.removals().compactor
     }
 
-    /// Whether the removals up to a position have left the files. `start` makes them due now.
-    pub fn compaction_status(&self, position: u64, start: bool) -> MemberCompaction {
-        self.removals().compaction_status(position, start)
+    /// Whether the removals of one tenant, or of all, up to a position have left the files. `start`
+    /// makes them due now.
+    pub fn compaction_status(
+        &self,
+        tenant_id: Option<u64>,
+        position: u64,
+        start: bool,
+    ) -> MemberCompaction {
+        self.removals().compaction_status(tenant_id, position, start)
     }
 
     /// Lets `_erasures` report on every member of a cluster. Only the first call has an effect.

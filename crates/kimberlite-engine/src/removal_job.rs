@@ -176,7 +176,7 @@ pub(crate) fn resume_maintenance(path: &Arc<RemovalPath>) -> Result<(), Error> {
     }
     let expired = guarded(|| block_on(expire_due(path.clone(), HOUR_NS)));
     if awaits_compaction(path) {
-        path.compaction_status(path.last_removal(), true);
+        path.compaction_status(None, path.last_removal(), true);
         // This process may not close it either, but a large compaction must not delay its start.
         let started = Instant::now();
         while awaits_compaction(path) && started.elapsed() < TICK {

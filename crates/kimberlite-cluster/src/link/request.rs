@@ -70,11 +70,8 @@ pub(crate) enum Request {
     AcceptLoss(Vec<u8>),
     /// Asks the leader to complete a segment. Returns a position in a later one.
     Roll(u64),
-    /// Returns a `MemberCompaction` for the removals up to a position; `start` makes them due.
-    Compaction {
-        position: u64,
-        start: bool,
-    },
+    /// Returns a `MemberCompaction`.
+    Compaction(CompactionQuery),
     /// Deletes these report files once the member has applied a position. Returns `ReportFiles`.
     BackupReports {
         position: u64,
@@ -155,9 +152,10 @@ impl Request {
             Request::DescribeLog => out.push(13),
             Request::AcceptLoss(operator) => put_bytes(kind(14, out), &operator),
             Request::Roll(segment) => segment.put(kind(15, out)),
-            Request::Compaction { position, start } => {
+            Request::Compaction(CompactionQuery { tenant_id, position, start }) => {
                 position.put(kind(16, out));
                 start.put(out);
+                tenant_id.unwrap_or(0).put(out);
             }
             Request::BackupReports { position, obsolete } => {
                 position.put(kind(17, out));
@@ -207,10 +205,11 @@ impl Request {
             (GROUP, 13) => Request::DescribeLog,
             (GROUP, 14) => Request::AcceptLoss(reader.take_bytes()?.to_vec()),
             (GROUP, 15) => Request::Roll(reader.required("segment")?),
-            (GROUP, 16) => Request::Compaction {
+            (GROUP, 16) => Request::Compaction(CompactionQuery {
                 position: reader.required("position")?,
                 start: reader.required("start")?,
-            },
+                tenant_id: Some(reader.field("tenant_id")?).filter(|tenant_id| *tenant_id != 0),
+            }),
             (GROUP, 17) => Request::BackupReports {
                 position: reader.required("position")?,
                 obsolete: reader.required("obsolete")?,
@@ -227,6 +226,17 @@ impl Request {
         };
         Ok((Addressee { cluster_id, member_id }, request))
     }
+}
+
+/// Asks whether the removals up to a position have left a member's files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct CompactionQuery {
+    /// `None` for all tenants. A member of 0.1.1 omits and ignores it, so it may confirm later than
+    /// necessary, but never earlier.
+    pub tenant_id: Option<u64>,
+    pub position: u64,
+    /// Makes the removals due.
+    pub start: bool,
 }
 
 fn kind(number: u8, out: &mut Vec<u8>) -> &mut Vec<u8> {

@@ -17,7 +17,7 @@ use super::frame::MAX_BODY_BYTES;
 use super::log_report::LogReport;
 use super::relay::{RelayReply, RelayedWrite};
 use super::reply::{self, AppendReply, Report, VoteReply};
-use super::request::{Addressee, Announcement, Request};
+use super::request::{Addressee, Announcement, CompactionQuery, Request};
 use crate::members::{self, MemberInfo, Membership};
 use crate::storage::trust::HistoryMark;
 use crate::types::{RaftVote, log_id, membership_draft, to_raft_vote};
@@ -67,7 +67,7 @@ fn requests() -> Vec<Request> {
         Request::AcceptLoss(vec![1]),
         Request::Roll(3),
         Request::BackupReports { position: 3, obsolete: vec![".backup-1".into()] },
-        Request::Compaction { position: 7, start: true },
+        Request::Compaction(CompactionQuery { tenant_id: Some(2), position: 7, start: true }),
         Request::Vote(VoteRequest::new(vote(), last)),
         Request::PreVote(VoteRequest::new(vote(), None)),
         Request::TakeOver(TransferLeaderRequest::new(vote(), 8, last)),

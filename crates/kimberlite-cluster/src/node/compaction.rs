@@ -20,7 +20,7 @@ use super::backup_reports;
 use super::commit::propose;
 use super::state::{Node, Role};
 use crate::environment::{lock, run_blocking, unavailable};
-use crate::link::request::Request;
+use crate::link::request::{CompactionQuery, Request};
 use crate::storage::writer::{LogCommand, stopped};
 
 /// The longest pause between attempts, in election timeouts.
@@ -158,9 +158,10 @@ pub(super) async fn roll(node: &Node, segment: u64) -> Result<u64, Error> {
     position.ok_or_else(|| node.refusal())
 }
 
-/// This member's progress with the removals up to a position. `start` makes them due.
-pub(super) fn local_status(node: &Node, position: u64, start: bool) -> MemberCompaction {
-    let mut status = node.engine.compaction_status(position, start);
+/// This member's progress with the removals up to a position.
+pub(super) fn local_status(node: &Node, query: CompactionQuery) -> MemberCompaction {
+    let CompactionQuery { tenant_id, position, start } = query;
+    let mut status = node.engine.compaction_status(tenant_id, position, start);
     let roll_failure = node.observed().roll_failure.clone().filter(|_| !status.is_removed);
     let is_current = node.lag().is_some_and(|lag| lag <= node.options.max_lag());
     if let Some(error) = roll_failure {
@@ -176,10 +177,10 @@ pub(super) fn local_status(node: &Node, position: u64, start: bool) -> MemberCom
 }
 
 /// The same for every member, ordered by address. One that does not respond is pending.
-pub(crate) async fn status(node: Arc<Node>, position: u64, start: bool) -> Vec<MemberCompaction> {
+pub(crate) async fn status(node: Arc<Node>, query: CompactionQuery) -> Vec<MemberCompaction> {
     let (members, mut calls) = (node.members(), Vec::new());
     for (id, info) in members.membership().nodes() {
-        calls.push(member_status(&node, *id, info.address.clone(), position, start));
+        calls.push(member_status(&node, *id, info.address.clone(), query));
     }
     let mut all = join_all(calls).await;
     all.sort_by(|a, b| a.name.cmp(&b.name));
@@ -190,21 +191,20 @@ async fn member_status(
     node: &Node,
     id: u64,
     name: String,
-    position: u64,
-    start: bool,
+    query: CompactionQuery,
 ) -> MemberCompaction {
-    match ask(node, id, position, start).await {
+    match ask(node, id, query).await {
         Ok(status) => MemberCompaction { name, ..status },
         Err(error) => MemberCompaction { name, obstacle: error.detail, ..Default::default() },
     }
 }
 
-async fn ask(node: &Node, id: u64, position: u64, start: bool) -> Result<MemberCompaction, Error> {
+async fn ask(node: &Node, id: u64, query: CompactionQuery) -> Result<MemberCompaction, Error> {
     // Before the first removal, there may be members of releases without this request.
-    if id == node.id || position == 0 {
-        return Ok(local_status(node, position, start));
+    if id == node.id || query.position == 0 {
+        return Ok(local_status(node, query));
     }
-    let reply = async { node.link(id)?.call(Request::Compaction { position, start }).await };
+    let reply = async { node.link(id)?.call(Request::Compaction(query)).await };
     let silent = |_| Err(unavailable("it does not respond"));
     timeout(node.options.election_timeout, reply).await.unwrap_or_else(silent)
 }
@@ -224,6 +224,7 @@ struct CompactionSurvey {
 impl MemberSurvey for CompactionSurvey {
     fn progress(
         &self,
+        tenant_id: u64,
         positions: Vec<u64>,
     ) -> BoxFuture<'static, Result<Vec<MemberProgress>, Error>> {
         let node = self.node.clone();
@@ -231,7 +232,13 @@ impl MemberSurvey for CompactionSurvey {
             let node = node.upgrade()?;
             let (members, mut calls) = (node.members(), Vec::new());
             for (id, info) in members.membership().nodes() {
-                calls.push(member_progress(&node, *id, info.address.clone(), &positions));
+                calls.push(member_progress(
+                    &node,
+                    *id,
+                    info.address.clone(),
+                    tenant_id,
+                    &positions,
+                ));
             }
             let mut all = join_all(calls).await;
             all.sort_by(|a, b| a.name.cmp(&b.name));
@@ -251,10 +258,18 @@ impl MemberSurvey for CompactionSurvey {
 }
 
 /// A binary search, because members report on one position at a time.
-async fn member_progress(node: &Node, id: u64, name: String, mut rest: &[u64]) -> MemberProgress {
+async fn member_progress(
+    node: &Node,
+    id: u64,
+    name: String,
+    tenant_id: u64,
+    mut rest: &[u64],
+) -> MemberProgress {
     let mut progress = MemberProgress { name, ..MemberProgress::default() };
     while let (lower, [position, higher @ ..]) = rest.split_at(rest.len() / 2) {
-        match ask(node, id, *position, false).await {
+        let query =
+            CompactionQuery { tenant_id: Some(tenant_id), position: *position, start: false };
+        match ask(node, id, query).await {
             Ok(status) if status.is_removed => {
                 (progress.compacted_through, rest) = (*position, higher)
             }

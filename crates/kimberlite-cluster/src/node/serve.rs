@@ -292,9 +292,7 @@ async fn answer(answerer: &Answerer, request: Result<Request, Error>) -> Vec<u8>
         Request::Repair(body) => repair::serve(node, body).await,
         Request::Files(request) => file_source::serve(node, request).await,
         Request::Roll(segment) => reply::encode(compaction::roll(node, segment).await),
-        Request::Compaction { position, start } => {
-            reply::encode(Ok(compaction::local_status(node, position, start)))
-        }
+        Request::Compaction(query) => reply::encode(Ok(compaction::local_status(node, query))),
         Request::BackupReports { position, obsolete } => {
             reply::encode(backup_reports::serve(node, position, obsolete).await)
         }

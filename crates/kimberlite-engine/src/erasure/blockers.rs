@@ -46,7 +46,8 @@ impl RemovalPath {
             return Ok(Vec::new());
         }
         requests.sort_by_key(|(_, state)| state.first_position);
-        let mut members = self.member_progress(requests.iter().map(|(_, state)| state.position))?;
+        let positions = requests.iter().map(|(_, state)| state.position);
+        let mut members = self.member_progress(tenant_id, positions)?;
         let reports = block_on(member_reports(self, Vec::new()))?;
         for silent in reports.silent {
             match members.iter_mut().find(|member| member.name == silent.name) {

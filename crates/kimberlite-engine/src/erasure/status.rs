@@ -50,7 +50,9 @@ pub(crate) async fn removal_status(
         (position, erased, kept) =
             (state.position, state.erased.events, state.kept_events().events);
     }
-    let members = vec![path.compaction_status(position, compact)];
+    // Without a reference, the status describes the removals of all tenants.
+    let scope = (!reference.is_empty()).then_some(tenant_id);
+    let members = vec![path.compaction_status(scope, position, compact)];
     let is_expiry_suspended = path.suspension(tenant_id).is_some();
     let logged = path.reads.applied.catalogue().removals.backups.last_removal();
     // A backup program without `report_backup` is known only to the member that it reads from.

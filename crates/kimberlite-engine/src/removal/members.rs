@@ -12,7 +12,7 @@ use crate::response::BoxFuture;
 pub struct MemberProgress {
     /// Its address; empty for a single node.
     pub name: String,
-    /// It has confirmed that the removals up to this position have left its files.
+    /// It has confirmed that the tenant's removals up to this position have left its files.
     pub compacted_through: u64,
     /// Why it has not come further; empty if nothing is known.
     pub obstacle: String,
@@ -29,10 +29,11 @@ pub struct MemberReports {
 
 /// The members of a cluster.
 pub trait MemberSurvey: Debug + Send + Sync {
-    /// Asks each member for the highest of these ascending positions that it has compacted. Any
-    /// thread may poll the future.
+    /// Asks each member for the highest of these ascending positions up to which it has compacted
+    /// a tenant's removals. Any thread may poll the future.
     fn progress(
         &self,
+        tenant_id: u64,
         positions: Vec<u64>,
     ) -> BoxFuture<'static, Result<Vec<MemberProgress>, Error>>;
 

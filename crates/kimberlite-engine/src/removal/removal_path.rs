@@ -6,7 +6,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use kimberlite_log::{
-    Compactor, Disk, EncryptedDisk, Job, LogReader, Removal, Removals, StreamRemovals,
+    CompactionStatus, Compactor, Disk, EncryptedDisk, Job, LogReader, Removal, Removals,
+    StreamRemovals,
 };
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{Error, MemberCompaction, Operation};
@@ -182,6 +183,14 @@ impl RemovalPath {
         self.compactor.run(&|position| self.writes.roll(position))
     }
 
+    /// Compacts now, and succeeds if all of one tenant's removals have left the files.
+    pub(crate) fn compact_tenant(&self, tenant_id: u64) -> Result<(), Error> {
+        let position = self.compactor.last_removal();
+        let Err(error) = self.compact_now() else { return Ok(()) };
+        let status = self.compactor.status_of(tenant_id);
+        if status.compacted_through >= position { Ok(()) } else { Err(error) }
+    }
+
     /// Starts converting files to the current key, each after its removed events are gone.
     pub(crate) fn start_conversion(self: &Arc<Self>, disk: &EncryptedDisk) {
         let path = Arc::downgrade(self);
@@ -201,12 +210,26 @@ impl RemovalPath {
         }
     }
 
-    pub(crate) fn compaction_status(&self, position: u64, start: bool) -> MemberCompaction {
+    /// The progress with the removals of one tenant, or of all.
+    fn compaction_of(&self, tenant_id: Option<u64>) -> CompactionStatus {
+        match tenant_id {
+            Some(tenant_id) => self.compactor.status_of(tenant_id),
+            None => self.compactor.status(),
+        }
+    }
+
+    /// See [`crate::Engine::compaction_status`].
+    pub(crate) fn compaction_status(
+        &self,
+        tenant_id: Option<u64>,
+        position: u64,
+        start: bool,
+    ) -> MemberCompaction {
         if start {
             self.compactor.request(position);
             self.start_compaction();
         }
-        let status = self.compactor.status();
+        let status = self.compaction_of(tenant_id);
         let is_removed = status.compacted_through >= position;
         let obstacle = status.obstacle.filter(|_| !is_removed).map(|error| error.detail);
         MemberCompaction {
@@ -218,15 +241,18 @@ impl RemovalPath {
         }
     }
 
-    /// Which of these positions each member has compacted. It blocks until all have responded.
+    /// Up to which of these positions each member has compacted a tenant's removals. It blocks
+    /// until all have responded.
     pub(crate) fn member_progress(
         &self,
+        tenant_id: u64,
         positions: impl Iterator<Item = u64>,
     ) -> Result<Vec<MemberProgress>, Error> {
         if let Some(survey) = self.survey.get() {
-            return block_on(survey.progress(Vec::from_iter(BTreeSet::from_iter(positions))));
+            let positions = Vec::from_iter(BTreeSet::from_iter(positions));
+            return block_on(survey.progress(tenant_id, positions));
         }
-        let status = self.compactor.status();
+        let status = self.compactor.status_of(tenant_id);
         Ok(vec![MemberProgress {
             name: String::new(),
             compacted_through: status.compacted_through,
@@ -283,10 +309,12 @@ impl Removals for AppliedRemovals {
     fn visit(&self, after: u64, visit: &mut dyn FnMut(Removal)) -> Result<(), Error> {
         let positions = after + 1..self.applied.position() + 1;
         for ledger in ledgers_after(&self.applied, after) {
+            let tenant_id = ledger.stream.identity.tenant_id;
             visit_removals(&self.loader, &ledger, positions.clone(), None, |removal| {
+                let position = removal.position;
                 let is_expiry = matches!(removal.record, LedgerEntry::Expire(_));
                 for (stream_id, offsets) in removal.ranges() {
-                    visit(Removal { position: removal.position, stream_id, offsets, is_expiry });
+                    visit(Removal { position, tenant_id, stream_id, offsets, is_expiry });
                 }
                 true
             })?;

@@ -248,11 +248,11 @@ impl Task {
     /// Compacts, if the settings ask for that before a call returns.
     pub(crate) async fn finish(mut self) -> Result<(), Error> {
         self.turn = None;
-        let path = self.path.clone();
+        let (path, tenant_id) = (self.path.clone(), self.tenant_id);
         if !path.owns_log() || !path.settings().is_some_and(|settings| settings.compacts_in_call) {
             return Ok(());
         }
-        self.run(move |_| path.compact_now()).await.map_err(|error| {
+        self.run(move |_| path.compact_tenant(tenant_id)).await.map_err(|error| {
             let detail =
                 format!("the events are unreadable, but still in the files: {}", error.detail);
             error.with_detail(detail)

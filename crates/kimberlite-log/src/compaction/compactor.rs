@@ -11,9 +11,9 @@ use kimberlite_wire::{Error, ErrorCode};
 
 use super::compression::Compression;
 use super::free_space;
-use super::pass::Pass;
+use super::pass::{Pass, PassOutcome, SkippedSegments};
 use super::plan::Plan;
-use super::progress::Progress;
+use super::progress::{PartialPass, Progress};
 use super::removals::Removals;
 use super::segment_copy::SegmentCopy;
 use crate::disk::reserve::ReserveLoan;
@@ -92,10 +92,25 @@ pub struct Compactor {
     checked_repairs: AtomicU64,
     is_stopped: AtomicBool,
     status: Mutex<CompactionStatus>,
+    /// Locked after `status`.
+    by_tenant: Mutex<TenantProgress>,
     /// Held during a step.
     pub(super) work: Mutex<Work>,
     compaction_job: Mutex<Option<Job>>,
     pub(super) compression_job: Mutex<Option<Job>>,
+}
+
+/// What tells the tenants' progress from that of the whole log.
+#[derive(Default)]
+struct TenantProgress {
+    /// Absent unless it describes the current files.
+    partial: Option<PartialPass>,
+    /// Those of the last partial pass. After a restart, the next pass finds their errors again.
+    skipped: SkippedSegments,
+    /// Whether the status's obstacle is a skipped segment, which only stuck tenants wait for.
+    is_obstacle_skipped: bool,
+    /// The position of the partial pass that the last step has ended, if it did.
+    paused_at: Option<u64>,
 }
 
 /// At most one copy exists at a time, because all have the same temporary name.
@@ -144,6 +159,7 @@ impl Compactor {
             checked_repairs: AtomicU64::new(0),
             is_stopped: AtomicBool::new(false),
             status: Mutex::default(),
+            by_tenant: Mutex::default(),
             work: Mutex::new(Work { progress, ..Work::default() }),
             compaction_job: Mutex::default(),
             compression_job: Mutex::default(),
@@ -169,11 +185,40 @@ impl Compactor {
     /// Makes the removals up to a position due, including any that are applied only later.
     pub fn request(&self, position: u64) {
         self.requested.fetch_max(position, Ordering::SeqCst);
+        // Other tenants' removals must not wait for the next attempt at a skipped segment.
+        let is_newer = lock(&self.by_tenant).paused_at.is_some_and(|paused| paused < position);
+        if is_newer {
+            self.index.files.scheduler.retry_now(JobKind::Compaction);
+        }
     }
 
     /// Its progress. It does not access the disk.
     pub fn status(&self) -> CompactionStatus {
         lock(&self.status).clone()
+    }
+
+    /// Its progress with one tenant's removals, which a segment that cannot be rewritten delays
+    /// only if it contains some of their events. It does not access the disk.
+    #[doc(hidden)]
+    pub fn status_of(&self, tenant_id: u64) -> CompactionStatus {
+        let whole = lock(&self.status);
+        let by_tenant = lock(&self.by_tenant);
+        let mut status = whole.clone();
+        if by_tenant.is_obstacle_skipped {
+            status.obstacle = None;
+        }
+        let Some(partial) = &by_tenant.partial else { return status };
+        status.compacted_through =
+            whole.compacted_through.max(partial.compacted_through(tenant_id));
+        if let Some(stuck) = partial.stuck.get(&tenant_id) {
+            let unknown = || {
+                let detail = format!("the last pass could not rewrite segment {}", stuck.segment);
+                Error::new(ErrorCode::Storage, detail)
+            };
+            let skipped = by_tenant.skipped.get(&stuck.segment).cloned();
+            status.obstacle = skipped.or(whole.obstacle.clone()).or_else(|| Some(unknown()));
+        }
+        status
     }
 
     /// Whether a step would do anything. It does not access the disk.
@@ -218,9 +263,12 @@ impl Compactor {
     /// Publishes the progress. Stale segments and interrupted passes are due at once.
     fn check_segments(&self, progress: &Progress) {
         let repairs = self.index.known_damage().changes();
-        let is_clean = progress.stale(&self.index).is_empty();
+        let stale = progress.stale(&self.index);
         self.request(progress.newest());
-        lock(&self.status).compacted_through = if is_clean { progress.through } else { 0 };
+        let mut status = lock(&self.status);
+        status.compacted_through = if stale.is_empty() { progress.through } else { 0 };
+        let partial = progress.partial.as_ref().filter(|partial| stale.is_subset(&partial.stale));
+        lock(&self.by_tenant).partial = partial.cloned();
         self.checked_repairs.store(repairs, Ordering::SeqCst);
     }
 
@@ -236,8 +284,10 @@ impl Compactor {
         let (mut status, pass) = (lock(&self.status), work.pass.as_ref());
         (status.done_bytes, status.total_bytes) =
             pass.map_or((0, 0), |pass| (pass.done_bytes(), pass.total_bytes));
-        if let Some(error) = result.as_ref().err().or(pass.and_then(|pass| pass.failure.as_ref())) {
+        if let Some(error) = result.as_ref().err().or(pass.and_then(Pass::failure)) {
             status.obstacle = Some(error.clone());
+            let mut by_tenant = lock(&self.by_tenant);
+            by_tenant.is_obstacle_skipped = result.is_ok() || by_tenant.paused_at.is_some();
         }
         result
     }
@@ -252,6 +302,7 @@ impl Compactor {
     }
 
     fn advance(&self, work: &mut Work) -> Result<CompactionStep, Error> {
+        lock(&self.by_tenant).paused_at = None;
         self.note_repairs(work);
         if work.pass.as_ref().is_none_or(Pass::is_between_segments) && self.pack_received(work) {
             // It has to keep up with replication, and writes little.
@@ -272,7 +323,11 @@ impl Compactor {
             return Ok(CompactionStep::Worked(Duration::from_secs_f64(seconds)));
         }
         work.restarts = 0;
-        pass.finish(&mut work.progress)?;
+        let position = pass.position();
+        match pass.finish(&mut work.progress, &*self.removals)? {
+            PassOutcome::Complete => lock(&self.by_tenant).skipped.clear(),
+            PassOutcome::Partial(skipped) => return self.end_partially(work, position, skipped),
+        }
         lock(&self.status).obstacle = None;
         self.check_segments(&work.progress);
         if self.encrypted_disk.get().is_some() && self.index.has_copies() {
@@ -281,6 +336,27 @@ impl Compactor {
         }
         tracing::info!(position = work.progress.through, "removed events are deleted from disk");
         Ok(CompactionStep::Worked(Duration::ZERO))
+    }
+
+    /// Publishes a partial pass. Fails with its first error, unless later removals are due.
+    fn end_partially(
+        &self,
+        work: &Work,
+        position: u64,
+        mut skipped: SkippedSegments,
+    ) -> Result<CompactionStep, Error> {
+        let failure = skipped.values().next().cloned();
+        for error in skipped.values_mut() {
+            *error = free_space::explain(&self.index, error.clone());
+        }
+        lock(&self.by_tenant).skipped = skipped;
+        self.check_segments(&work.progress);
+        lock(&self.by_tenant).paused_at = Some(position);
+        let due = self.requested.load(Ordering::SeqCst).min(self.removals.last_position());
+        match failure {
+            Some(failure) if due <= position => Err(failure),
+            _ => Ok(CompactionStep::Worked(Duration::ZERO)),
+        }
     }
 
     /// Whether a copy that has only the removals up to a position could write the events of a newer
@@ -386,6 +462,7 @@ impl Compactor {
             let error = free_space::explain(&self.index, error);
             lock(&self.work).loan = None;
             lock(&self.status).obstacle = Some(error.clone());
+            lock(&self.by_tenant).is_obstacle_skipped = false;
             return Err(error);
         }
         Ok(step)

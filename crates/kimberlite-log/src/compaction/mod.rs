@@ -10,6 +10,7 @@
 //! 3. The file `.compacted` records each segment, and finally the position.
 //!
 //! Every step can be repeated. A segment that fails stays unchanged and does not delay the others.
+//! The pass is then *partial*: it is complete for every tenant that has no removed event there.
 //! On a full disk, a pass borrows the reserve, and retries the segments that did not fit for as
 //! long as others free space.
 
@@ -19,8 +20,10 @@ mod compression_job;
 mod conversion_gate;
 pub(crate) mod edit;
 mod free_space;
+mod partial;
 mod pass;
 mod plan;
 mod progress;
 pub(crate) mod removals;
 mod segment_copy;
+mod void_entries;

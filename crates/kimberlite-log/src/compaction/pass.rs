@@ -1,17 +1,30 @@
 //! Works through the segments of a plan.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::free_space;
+use super::partial;
 use super::plan::{Plan, SegmentTask};
 use super::progress::Progress;
+use super::removals::Removals;
 use super::segment_copy::SegmentCopy;
 use crate::disk::replacement::remove_if_present;
 use crate::errors::storage;
 use crate::format::file_names;
 use crate::index::segment_index::SegmentIndex;
+
+/// The segments that a pass could not compact, with their errors.
+pub(super) type SkippedSegments = BTreeMap<u64, Error>;
+
+/// How a pass has ended, if its progress is recorded.
+pub(super) enum PassOutcome {
+    Complete,
+    /// There is at least one skipped segment.
+    Partial(SkippedSegments),
+}
 
 #[derive(Debug)]
 pub(super) struct Pass {
@@ -21,8 +34,7 @@ pub(super) struct Pass {
     copy: Option<SegmentCopy>,
     finished_bytes: u64,
     pub total_bytes: u64,
-    /// The error of the first segment that was skipped.
-    pub failure: Option<Error>,
+    skipped: SkippedSegments,
     /// The segments that did not fit on the disk, with their errors.
     deferred: Vec<(u64, Error)>,
     /// Whether a segment was replaced since the first of them failed.
@@ -39,7 +51,7 @@ impl Pass {
             copy: None,
             finished_bytes: 0,
             total_bytes,
-            failure: None,
+            skipped: BTreeMap::new(),
             deferred: Vec::new(),
             has_freed_space: false,
         }
@@ -47,6 +59,11 @@ impl Pass {
 
     pub(super) fn position(&self) -> u64 {
         self.plan.position
+    }
+
+    /// The error of the first segment that was skipped.
+    pub(super) fn failure(&self) -> Option<&Error> {
+        self.skipped.values().next()
     }
 
     pub(super) fn done_bytes(&self) -> u64 {
@@ -72,7 +89,7 @@ impl Pass {
                 0
             }
             Err(error) => {
-                self.failure.get_or_insert(error);
+                self.skipped.insert(segment, error);
                 0
             }
         };
@@ -114,10 +131,40 @@ impl Pass {
         Ok(bytes)
     }
 
-    /// Records the pass as complete, unless a file may still contain removed events.
-    pub(super) fn finish(self, progress: &mut Progress) -> Result<(), Error> {
-        let unfit = self.deferred.into_iter().next().map(|(_, error)| error);
-        self.failure.or(unfit).map_or(Ok(()), Err)?;
+    /// Records what the pass has achieved. Fails if a file may still contain the removed events of
+    /// any tenant.
+    pub(super) fn finish(
+        mut self,
+        progress: &mut Progress,
+        removals: &dyn Removals,
+    ) -> Result<PassOutcome, Error> {
+        // A full disk passes, and is not worth another record.
+        if let Some((_, unfit)) = self.deferred.first() {
+            return Err(self.failure().unwrap_or(unfit).clone());
+        }
+        let Some(failure) = self.failure().cloned() else {
+            self.remove_leftovers()?;
+            let segments = progress.segments.clone();
+            let complete = Progress { through: self.plan.position, segments, partial: None };
+            complete.save(&self.index)?;
+            *progress = complete;
+            return Ok(PassOutcome::Complete);
+        };
+        let numbers = self.skipped.keys().copied().collect();
+        let partial = partial::describe(&self.index, removals, progress, self.position(), &numbers);
+        // The segment's own error says more than one that it has caused.
+        let partial = partial.ok().flatten().ok_or(failure)?;
+        self.remove_leftovers()?;
+        if progress.partial.as_ref() != Some(&partial) {
+            let recorded = Progress { partial: Some(partial), ..progress.clone() };
+            recorded.save(&self.index)?;
+            *progress = recorded;
+        }
+        Ok(PassOutcome::Partial(std::mem::take(&mut self.skipped)))
+    }
+
+    /// Fails if a file other than a segment may still contain removed events.
+    fn remove_leftovers(&self) -> Result<(), Error> {
         let (disk, failed) = (self.index.files.disk(), |e| storage("remove outdated files", &e));
         let listed = disk.list().map_err(failed)?;
         for name in listed.iter().filter(|name| is_leftover(name, self.plan.position)) {
@@ -132,11 +179,7 @@ impl Pass {
             );
             return Err(Error::new(ErrorCode::Storage, detail));
         }
-        disk.sync_names().map_err(failed)?;
-        let complete = Progress { through: self.plan.position, ..progress.clone() };
-        complete.save(&self.index)?;
-        *progress = complete;
-        Ok(())
+        disk.sync_names().map_err(failed)
     }
 }
 

@@ -7,6 +7,7 @@ use kimberlite_wire::Error;
 
 use super::progress::Progress;
 use super::removals::{Removal, Removals, StreamRemovals};
+use super::void_entries;
 use crate::index::segment_index::SegmentIndex;
 
 /// A segment that was completed early is packed if more preallocated space than this, and than a
@@ -63,7 +64,7 @@ impl Plan {
             let is_new = segment >= first_new && !is_done(segment, 0);
             if stale.contains(&segment) || (is_new && wastes_space(index, segment)) {
                 plan.segments.insert(segment, SegmentTask::Rewrite);
-            } else if (is_new && may_have_void_entries(index, segment))
+            } else if (is_new && void_entries::are_possible(index, segment))
                 || !(is_located || is_done(segment, position))
             {
                 plan.segments.entry(segment).or_insert(SegmentTask::Inspect);
@@ -91,14 +92,4 @@ fn wastes_space(index: &SegmentIndex, segment: u64) -> bool {
     let len = index.files.segment(segment).and_then(|file| file.len()).unwrap_or(0);
     let end = index.summary(segment).map_or(len, |summary| summary.end);
     len.saturating_sub(end) > MAX_UNUSED_BYTES.max(end / 4)
-}
-
-/// Void entries are not indexed. There are none if every entry has advanced the same epoch.
-fn may_have_void_entries(index: &SegmentIndex, segment: u64) -> bool {
-    let before = index.sequencer_before(segment);
-    index.summary(segment).is_some_and(|summary| {
-        let entries = summary.last_index + 1 - summary.first_index;
-        let after = summary.sequencer;
-        after.epoch != before.epoch || after.ordinal.checked_sub(before.ordinal) != Some(entries)
-    })
 }

@@ -9,6 +9,8 @@ use kimberlite_wire::Error;
 pub struct Removal {
     /// The index of that entry.
     pub position: u64,
+    /// The stream's tenant.
+    pub tenant_id: u64,
     /// The stream.
     pub stream_id: u64,
     /// The events. An expiry starts where the stream's previous one ended.

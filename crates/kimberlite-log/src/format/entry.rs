@@ -178,11 +178,7 @@ impl<'a> EntryView<'a> {
 
     /// The byte within the entry at which its first block begins; its length if it has none.
     pub fn blocks_position(&self) -> usize {
-        if self.header.kind.has_body() {
-            self.bytes.len()
-        } else {
-            ENTRY_HEADER_BYTES + self.header.request_count as usize * REQUEST_ROW_BYTES
-        }
+        self.header.blocks_position()
     }
 
     /// The entry's bytes, without padding.
@@ -222,6 +218,15 @@ impl RequestRow {
 }
 
 impl EntryHeader {
+    /// See [`EntryView::blocks_position`].
+    pub(crate) fn blocks_position(&self) -> usize {
+        if self.kind.has_body() {
+            self.entry_len as usize
+        } else {
+            ENTRY_HEADER_BYTES + self.request_count as usize * REQUEST_ROW_BYTES
+        }
+    }
+
     pub(crate) fn decode(bytes: &[u8]) -> Result<EntryHeader, EntryError> {
         let bytes =
             bytes.get(..ENTRY_HEADER_BYTES).ok_or(EntryError::Damaged("an entry is truncated"))?;

@@ -101,9 +101,10 @@ impl Queue {
         self.slots.iter().any(|slot| slot.kind == kind)
     }
 
-    /// Ends the pauses of the jobs that have failed.
-    pub(super) fn retry_now(&mut self) {
-        let failed = self.slots.iter_mut().filter(|slot| !slot.retry.is_zero());
+    /// Ends the pauses of the jobs that have failed, of one kind or of all.
+    pub(super) fn retry_now(&mut self, kind: Option<JobKind>) {
+        let jobs = self.slots.iter_mut().filter(|slot| kind.is_none_or(|kind| kind == slot.kind));
+        let failed = jobs.filter(|slot| !slot.retry.is_zero());
         failed.for_each(|slot| slot.due = Due::Now);
     }
 

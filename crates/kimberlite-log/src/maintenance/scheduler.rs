@@ -77,6 +77,12 @@ impl Scheduler {
         JobDriver { scheduler: self.clone() }
     }
 
+    /// Ends the pause of the failed jobs of a kind.
+    pub(crate) fn retry_now(&self, kind: JobKind) {
+        self.lock().queue.retry_now(Some(kind));
+        self.shared.changed[kind.lane() as usize].notify_all();
+    }
+
     /// Makes the idle jobs of a kind due. Fails if their thread cannot be started.
     pub(crate) fn wake(&self, kind: JobKind) -> Result<(), Error> {
         let (mut state, lane) = (self.lock(), kind.lane());
@@ -198,7 +204,7 @@ impl JobDriver {
 
     /// Retries the jobs that have failed, because their obstacle may be gone.
     pub fn retry_now(&self) {
-        self.scheduler.lock().queue.retry_now();
+        self.scheduler.lock().queue.retry_now(None);
     }
 }
 

@@ -75,7 +75,7 @@ pub fn residue(machine: &Machine) -> Residue {
 /// Whether nothing is pending. A delayed request may remove more, which is then requested too.
 pub fn is_compacted(machine: &Machine, position: u64) -> bool {
     machine.member().map(|member| member.engine()).is_some_and(|engine| {
-        engine.compaction_status(position, true).is_removed && !engine.compactor().has_work()
+        engine.compaction_status(None, position, true).is_removed && !engine.compactor().has_work()
     })
 }
 

@@ -300,7 +300,7 @@ pub fn an_offline_repair_resurrects_nothing(world: &mut World, [leader, damaged,
     start(world, &[damaged], false);
     assert!(has_events(&world.machines[damaged]));
     let (stream_id, repaired) = (world.clients.stream_id(0), engine(world, damaged));
-    assert!(!repaired.compaction_status(position, false).is_removed);
+    assert!(!repaired.compaction_status(None, position, false).is_removed);
     let read = Request::Read(ReadRequest { stream_id, max_events: 99, ..Default::default() });
     let caller = repaired.caller("examiner", TENANT, Role::Admin, true);
     let response =

@@ -73,7 +73,10 @@ fn the_missing_space_is_reported() {
     site.disk.set_capacity(Some(0));
     let Error { code, detail, .. } = site.engine.compact_now().unwrap_err();
     assert_eq!(code, ErrorCode::Storage);
-    assert_eq!(site.engine.compaction_status(site.engine.last_removal(), false).obstacle, detail);
+    assert_eq!(
+        site.engine.compaction_status(None, site.engine.last_removal(), false).obstacle,
+        detail
+    );
     let rejected = (0..1_000).find_map(|_| site.expire().err()).unwrap();
     assert!(rejected.detail.contains("free at least 16 MiB"), "{rejected}");
     let figure = detail.split_once("up to ").and_then(|(_, rest)| rest.split_once(" MiB more"));

@@ -504,7 +504,7 @@ fn removal(table: &mut Table, engine: &Engine) {
         engine.removal_records(u64::MAX) == Ok(vec![])
     });
     table.holds("Engine::compaction_status", "no position", || {
-        !engine.compaction_status(u64::MAX, false).is_removed
+        !engine.compaction_status(None, u64::MAX, false).is_removed
     });
 }
 
