@@ -10,12 +10,21 @@ use kimberlite_local::abi::{
     Buffer, EngineTable, LogSink, Outcome, Owner, Status, Versions, WakeHandle, contain_panic,
 };
 use kimberlite_local::{
-    Call, Database, KeySources, LogSubscriber, OpenOptions, Payload, PendingReply, Reply,
+    Call, Database, KeySources, LogSubscriber, OpenOptions, Payload, PendingReply, Reply, fork,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
-static TABLE: EngineTable =
-    EngineTable { versions: Versions::OWN, set_log, open, handle, poll, close, held_lock };
+static TABLE: EngineTable = EngineTable {
+    versions: Versions::OWN,
+    set_log,
+    open,
+    handle,
+    poll,
+    close,
+    before_fork,
+    after_fork,
+    take_inherited,
+};
 
 /// Returns the library's functions.
 #[unsafe(no_mangle)]
@@ -134,12 +143,14 @@ unsafe extern "C" fn poll(call: &mut Owner, waker: &WakeHandle) -> Outcome {
     outcome
 }
 
-#[cfg(unix)]
-extern "C" fn held_lock(index: usize) -> i32 {
-    contain_panic(|| kimberlite_local::held_locks().nth(index)).flatten().unwrap_or(-1)
+extern "C" fn before_fork() {
+    contain_panic(fork::prepare);
 }
 
-#[cfg(not(unix))]
-extern "C" fn held_lock(_index: usize) -> i32 {
-    -1
+extern "C" fn after_fork() {
+    contain_panic(fork::in_parent);
+}
+
+extern "C" fn take_inherited() -> i32 {
+    contain_panic(fork::take_inherited).flatten().unwrap_or(-1)
 }

@@ -68,8 +68,8 @@ pub use engine_maintenance::CompressionSettings;
 pub use grants::Grants;
 pub use heap::release_free_memory;
 pub use kimberlite_crypto::{KeyRing, KeySource};
-#[cfg(unix)]
-pub use kimberlite_log::held_locks;
+#[doc(hidden)]
+pub use kimberlite_log::descriptors;
 pub use kimberlite_log::{JobKind, JobStatus, has_database_files};
 pub use options::{EngineOptions, Storage};
 pub use read::log_reads::BackupProgress;

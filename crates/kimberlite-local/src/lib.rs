@@ -9,6 +9,7 @@
 pub mod abi;
 #[cfg(any(feature = "linked", feature = "loaded"))]
 mod database;
+pub mod fork;
 #[cfg(feature = "linked")]
 mod linked;
 #[cfg(feature = "loaded")]
@@ -53,17 +54,4 @@ pub fn load_library(path: &Path) -> Result<(), Error> {
 pub fn forward_logs(subscriber: LogSubscriber) {
     #[cfg(feature = "loaded")]
     loaded::library::LOG.get_or_init(|| subscriber);
-}
-
-/// The descriptors by which this process, or its parent before the fork, locks the folders of
-/// embedded databases. While a child keeps them open, the folders stay locked even after its parent
-/// has ended; it may replace them by other files. A fork handler may call this.
-#[cfg(unix)]
-pub fn held_locks() -> impl Iterator<Item = i32> {
-    let locks = std::iter::empty();
-    #[cfg(feature = "linked")]
-    let locks = locks.chain(kimberlite_engine::held_locks());
-    #[cfg(feature = "loaded")]
-    let locks = locks.chain(loaded::library::held_locks());
-    locks
 }

@@ -111,11 +111,11 @@ pub use damage::{REPAIR_ADVICE, SegmentDamage};
 #[cfg(feature = "test-disk")]
 #[doc(hidden)]
 pub use disk::cold::{ColdDisk, DiskCost};
+#[doc(hidden)]
+pub use disk::descriptors;
 #[cfg(any(test, feature = "test-disk"))]
 pub use disk::faulty::{DiskFault, FaultyDisk, UnsyncedWrites};
 pub use disk::file_system::FsDisk;
-#[cfg(unix)]
-pub use disk::lock_registry::held_locks;
 pub use disk::memory::MemoryDisk;
 #[doc(hidden)]
 pub use disk::waits::{WaitHook, set_wait_hook, wait_for_disk, without_waiting};

@@ -82,7 +82,7 @@ def test_other_files_are_rejected(tmp_path: Path) -> None:
     error = connect(library, engine=other)
     assert error.startswith("VersionMismatchError")
     assert f"{other}: it is version 9.9 (interface 77, protocol 88), but the client" in error
-    assert "(interface 2, protocol " in error
+    assert "(interface 3, protocol " in error
     assert "kimberlite_engine_table" in connect(library, engine=library)
     assert f"{source}: " in connect(library, engine=source)
     with (built.FOLDER / ENGINE).open("rb") as whole:

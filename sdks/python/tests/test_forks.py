@@ -462,3 +462,43 @@ in_child(lambda: use("second"))
         assert found
         salts += set(found)
     assert len(set(salts)) == len(salts)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
+def test_a_child_keeps_no_file_of_an_embedded_database(tmp_path: Path) -> None:
+    """It would keep erased events on the disk. The parent opens, replaces and closes files during
+    the forks, and a grandchild keeps the files that reuse the descriptors' numbers."""
+    program = """
+import glob
+from kimberlite import NewEvent
+directory = os.path.realpath(os.environ["DIRECTORY"])
+
+def database_files():
+    paths = [os.path.realpath(link) for link in glob.glob("/proc/self/fd/*")]
+    return [path for path in paths if path.startswith(directory + "/")]
+
+def child():
+    assert database_files() == [], database_files()
+    os.closerange(3, 200)
+    own = [os.open(sys.executable, os.O_RDONLY) for _ in range(50)]
+    def grandchild():
+        assert all(os.pread(descriptor, 1, 0) for descriptor in own)
+    in_child(grandchild)
+
+with Client.connect([f"embedded:{directory}?allow_removal=true"], 1) as client:
+    visits = client.create_stream("visits", DataClass.PHI)
+    client.append(visits, [NewEvent(b"{}", subject=f"patient/{n}") for n in range(6)])
+    erased = []
+    def erase():
+        for n in range(5):
+            erased.append(client.erase_subject(f"request-{n}", f"patient/{n}"))
+            client.read(visits)
+    eraser = threading.Thread(target=erase)
+    eraser.start()
+    while eraser.is_alive():
+        in_child(child)
+    assert len(erased) == 5 and any("segment-" in path for path in database_files())
+    in_child(child)
+    assert client.read(visits)[5].subject == "patient/5"
+"""
+    run_python(PRELUDE + program, ADDRESS="", TOKEN="", DIRECTORY=str(tmp_path / "db"))

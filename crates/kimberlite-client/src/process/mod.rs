@@ -35,8 +35,6 @@ pub fn mark_forked() {
 
 #[cfg(feature = "local")]
 pub(crate) use databases::OpenDatabase;
-#[cfg(all(unix, feature = "local"))]
-pub use kimberlite_local::held_locks;
 
 /// Notes that there are threads, sockets or databases that a child would not have.
 pub(crate) fn mark_used() {

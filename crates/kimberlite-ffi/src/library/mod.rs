@@ -29,33 +29,41 @@ pub(crate) fn start() {
 
 #[cfg(unix)]
 fn watch_forks() {
+    extern "C" fn prepare() {
+        kimberlite_local::fork::prepare();
+    }
+    extern "C" fn in_parent() {
+        kimberlite_local::fork::in_parent();
+    }
     extern "C" fn in_child() {
         kimberlite_client::process::mark_forked();
         log::abandon();
-        release_file_locks();
+        release_database_files();
     }
-    // SAFETY: the handler calls only functions that are allowed after a fork, and stays in memory
-    // because the library is pinned. This fails only if memory runs out; forks then go unnoticed.
-    unsafe { libc::pthread_atfork(None, None, Some(in_child)) };
+    // SAFETY: the child's handler calls only functions that are allowed after a fork, and all stay
+    // in memory because the library is pinned. This fails only if memory runs out; forks then go
+    // unnoticed.
+    unsafe { libc::pthread_atfork(Some(prepare), Some(in_parent), Some(in_child)) };
 }
 
-/// Replaces the file behind every lock's descriptor: a child that kept one would keep the database
-/// locked after the parent has ended. The descriptors stay open, so that nothing else gets their
-/// numbers.
+/// Replaces the file behind every descriptor of the parent's databases. The descriptors stay open
+/// if possible, so that nothing else gets their numbers.
 #[cfg(unix)]
-fn release_file_locks() {
+fn release_database_files() {
     // SAFETY: open, dup2, fcntl and close are allowed after a fork; the descriptors are those of
-    // locks, and the child has no thread that uses them.
+    // the engine, and the child has no thread that uses them.
     unsafe {
         let null_file = libc::open(c"/dev/null".as_ptr(), libc::O_RDONLY | libc::O_CLOEXEC);
-        if null_file < 0 {
-            return;
+        while let Some(descriptor) = kimberlite_local::fork::take_inherited() {
+            if libc::dup2(null_file, descriptor) < 0 {
+                libc::close(descriptor);
+            } else {
+                libc::fcntl(descriptor, libc::F_SETFD, libc::FD_CLOEXEC);
+            }
         }
-        for lock in kimberlite_client::process::held_locks() {
-            libc::dup2(null_file, lock);
-            libc::fcntl(lock, libc::F_SETFD, libc::FD_CLOEXEC);
+        if null_file >= 0 {
+            libc::close(null_file);
         }
-        libc::close(null_file);
     }
 }
 

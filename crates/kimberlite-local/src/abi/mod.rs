@@ -16,7 +16,7 @@ use bytes::Bytes;
 pub use self::waker::WakeHandle;
 
 /// Increase this with every change to this module or to [`encoding`].
-pub const INTERFACE_VERSION: u32 = 2;
+pub const INTERFACE_VERSION: u32 = 3;
 
 /// The engine library's only export: `extern "C" fn() -> *const EngineTable`.
 pub const ENTRY_POINT: &str = "kimberlite_engine_table";
@@ -61,9 +61,12 @@ pub struct EngineTable {
     pub poll: unsafe extern "C" fn(call: &mut Owner, waker: &WakeHandle) -> Outcome,
     /// Closes a database from `open`, and blocks. Returns [`Status::End`] on success.
     pub close: unsafe extern "C" fn(database: &Owner) -> Outcome,
-    /// Returns the descriptor of the lock at `index`, or -1 after the last one. A fork handler may
-    /// call this.
-    pub held_lock: extern "C" fn(index: usize) -> i32,
+    /// See [`crate::fork::prepare`].
+    pub before_fork: extern "C" fn(),
+    /// See [`crate::fork::in_parent`].
+    pub after_fork: extern "C" fn(),
+    /// See [`crate::fork::take_inherited`]. Returns -1 after the last descriptor.
+    pub take_inherited: extern "C" fn() -> i32,
 }
 
 /// The client's receiver of log records.

@@ -157,7 +157,6 @@ extern "C" fn write(level: u8, target: Buffer, text: Buffer) {
 }
 
 /// Neither locks nor allocates, so that a fork handler may call it.
-#[cfg(unix)]
-pub(crate) fn held_locks() -> impl Iterator<Item = i32> {
-    (0..).map_while(|index| Some((ENGINE.get()?.held_lock)(index)).filter(|lock| *lock >= 0))
+pub(crate) fn loaded_engine() -> Option<&'static EngineTable> {
+    ENGINE.get().copied()
 }

@@ -9,8 +9,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-#[cfg(unix)]
-use super::lock_registry::RegisteredLock;
+use super::descriptors::UninheritedFile;
 use super::locked_directory::LockedDirectory;
 use super::waits::{prefers_cache, wait_for_disk};
 use super::{Disk, DiskFile, DiskLock, Preallocation, lock_owner};
@@ -26,49 +25,32 @@ pub struct FsDisk {
     locked: Arc<Mutex<Weak<LockedDirectory>>>,
 }
 
-/// Windows has no fork, so its locks need no registry.
-#[cfg(windows)]
-#[derive(Debug)]
-struct RegisteredLock;
-
-#[cfg(windows)]
-fn register(_locked: &File) -> RegisteredLock {
-    RegisteredLock
-}
-
-#[cfg(unix)]
-fn register(locked: &File) -> RegisteredLock {
-    RegisteredLock::new(std::os::fd::AsRawFd::as_raw_fd(locked))
-}
-
 #[derive(Debug)]
 pub(crate) struct FsFile {
-    /// Set while the file is locked. Declared first, because another file may get the descriptor's
-    /// number as soon as this file is closed.
-    registered: Mutex<Option<RegisteredLock>>,
-    pub file: File,
+    is_locked: Mutex<bool>,
+    pub file: UninheritedFile,
 }
 
 impl FsFile {
-    pub(crate) fn new(file: File) -> FsFile {
-        FsFile { registered: Mutex::default(), file }
+    pub(crate) fn open(open: impl FnOnce() -> io::Result<File>) -> io::Result<FsFile> {
+        Ok(FsFile { is_locked: Mutex::default(), file: UninheritedFile::open(open)? })
     }
 
-    fn shared(file: File) -> Arc<dyn DiskFile> {
+    fn shared(options: &OpenOptions, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let opened = FsFile::open(|| options.open(path))?;
         // Otherwise, the first read after each commit journals a new access time. Only the file's
         // owner may set the flag, and it is not essential.
         #[cfg(target_os = "linux")]
-        let _ = rustix::fs::fcntl_setfl(&file, rustix::fs::OFlags::NOATIME);
-        Arc::new(FsFile::new(file))
+        let _ = rustix::fs::fcntl_setfl(&*opened.file, rustix::fs::OFlags::NOATIME);
+        Ok(Arc::new(opened))
     }
 }
 
 /// A lock belongs to the open file, not to the process, so two logs in one process conflict.
 #[derive(Debug)]
 struct FsLock {
-    file: File,
+    file: UninheritedFile,
     directory: Arc<LockedDirectory>,
-    registered: Option<RegisteredLock>,
 }
 
 impl FsDisk {
@@ -131,14 +113,15 @@ impl Disk for FsDisk {
         }
         let mut options = private_options();
         let options = options.create(true).truncate(false);
-        let file = options.open(self.path(file_names::LOCK)?).map_err(with_folder)?;
+        let path = self.path(file_names::LOCK)?;
+        let file = UninheritedFile::open(|| options.open(path)).map_err(with_folder)?;
         match os::try_lock(&file) {
             Ok(()) => {
                 lock_owner::write(&file);
                 let directory = Arc::new(LockedDirectory::open(&self.folder).map_err(with_folder)?);
                 *self.locked.lock().unwrap_or_else(PoisonError::into_inner) =
                     Arc::downgrade(&directory);
-                Ok(Box::new(FsLock { directory, registered: Some(register(&file)), file }))
+                Ok(Box::new(FsLock { directory, file }))
             }
             Err(TryLockError::WouldBlock) => {
                 Err(io::Error::new(io::ErrorKind::WouldBlock, lock_owner::describe(&file)))
@@ -157,16 +140,15 @@ impl Disk for FsDisk {
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(FsFile::shared(private_options().open(self.path(name)?)?))
+        FsFile::shared(&private_options(), &self.path(name)?)
     }
 
     fn open_for_reading(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(FsFile::shared(File::open(self.path(name)?)?))
+        FsFile::shared(OpenOptions::new().read(true), &self.path(name)?)
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        let file = private_options().create(true).truncate(true).open(self.path(name)?)?;
-        Ok(FsFile::shared(file))
+        FsFile::shared(private_options().create(true).truncate(true), &self.path(name)?)
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -207,9 +189,6 @@ impl DiskLock for FsLock {
 
 impl Drop for FsLock {
     fn drop(&mut self) {
-        // First, because another file may get the descriptor's number as soon as this one is
-        // closed.
-        self.registered = None;
         lock_owner::clear(&self.file);
         // Closing alone would not release the lock if a forked child has a copy of the descriptor.
         // If unlocking fails, closing still releases it otherwise.
@@ -257,7 +236,7 @@ impl DiskFile for FsFile {
         let mut at = position;
         while !rest.is_empty() {
             let few = rest.len().min(MAX_PARTS);
-            match rustix::io::pwritev(&self.file, &rest[..few], at) {
+            match rustix::io::pwritev(&*self.file, &rest[..few], at) {
                 Ok(0) if rest[..few].iter().any(|part| !part.is_empty()) => {
                     return Err(io::ErrorKind::WriteZero.into());
                 }
@@ -292,14 +271,15 @@ impl DiskFile for FsFile {
         const PAGE_BYTES: u64 = 64 << 10;
         let start = range.start - range.start % PAGE_BYTES;
         let len = NonZeroU64::new(range.end.next_multiple_of(PAGE_BYTES) - start);
-        Ok(rustix::fs::fadvise(&self.file, start, len, rustix::fs::Advice::DontNeed)?)
+        Ok(rustix::fs::fadvise(&*self.file, start, len, rustix::fs::Advice::DontNeed)?)
     }
 
     #[cfg(any(target_os = "linux", target_os = "android"))]
     fn prefetch(&self, range: Range<u64>) {
         // A length of zero would select the rest of the file.
         if let len @ Some(_) = NonZeroU64::new(range.end.saturating_sub(range.start)) {
-            let _ = rustix::fs::fadvise(&self.file, range.start, len, rustix::fs::Advice::WillNeed);
+            let _ =
+                rustix::fs::fadvise(&*self.file, range.start, len, rustix::fs::Advice::WillNeed);
         }
     }
 
@@ -316,10 +296,10 @@ impl DiskFile for FsFile {
     }
 
     fn lock(&self) -> io::Result<()> {
-        let mut registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
-        if registered.is_none() {
+        let mut is_locked = self.is_locked.lock().unwrap_or_else(PoisonError::into_inner);
+        if !*is_locked {
             match os::try_lock(&self.file) {
-                Ok(()) => *registered = Some(register(&self.file)),
+                Ok(()) => *is_locked = true,
                 Err(TryLockError::WouldBlock) => {
                     let owner = "although the file `lock` is free: it was removed, or another \
                                  machine that shares the directory holds the locks now";
@@ -332,8 +312,8 @@ impl DiskFile for FsFile {
     }
 
     fn unlock(&self) {
-        let mut registered = self.registered.lock().unwrap_or_else(PoisonError::into_inner);
-        if registered.take().is_some() {
+        let mut is_locked = self.is_locked.lock().unwrap_or_else(PoisonError::into_inner);
+        if std::mem::take(&mut *is_locked) {
             // If this fails, closing the file releases the lock.
             let _ = os::unlock(&self.file);
         }

@@ -6,12 +6,11 @@ pub(crate) mod atomic_write;
 mod chunk_decoder;
 #[cfg(feature = "test-disk")]
 pub(crate) mod cold;
+pub mod descriptors;
 #[cfg(any(test, feature = "test-disk"))]
 pub(crate) mod faulty;
 pub(crate) mod file_system;
 mod lock_owner;
-#[cfg(unix)]
-pub(crate) mod lock_registry;
 mod locked_directory;
 pub(crate) mod memory;
 pub(crate) mod open_files;

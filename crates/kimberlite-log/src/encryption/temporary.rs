@@ -26,7 +26,7 @@ impl EncryptedTemporaryFile {
     pub fn new(file: File) -> io::Result<EncryptedTemporaryFile> {
         let key = Box::new(FileKey::ephemeral().map_err(io::Error::other)?);
         let unwritten = Vec::from_iter(Some(0..u64::MAX));
-        Ok(EncryptedTemporaryFile { file: FsFile::new(file), key, unwritten })
+        Ok(EncryptedTemporaryFile { file: FsFile::open(|| Ok(file))?, key, unwritten })
     }
 
     /// Reads until the buffer is full or the file ends. Fails if a sector is damaged.

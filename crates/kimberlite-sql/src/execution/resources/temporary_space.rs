@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use kimberlite_log::EncryptedTemporaryFile;
+use kimberlite_log::descriptors::UninheritedFile;
 use kimberlite_log::os::disk_space;
 use kimberlite_wire::{Error, ErrorCode, overloaded};
 
@@ -112,10 +113,10 @@ impl QuerySpace {
     /// so that the query uses its memory instead.
     pub(crate) fn open(self: &Arc<QuerySpace>) -> io::Result<TemporaryFile> {
         self.space.check_disk(STEP_BYTES).map_err(io::Error::other)?;
-        let file = tempfile::tempfile_in(&self.space.folder)?;
+        let create = || tempfile::tempfile_in(&self.space.folder);
         let file = match self.space.is_encrypted {
-            true => StoredFile::Encrypted(EncryptedTemporaryFile::new(file)?),
-            false => StoredFile::Plaintext(file),
+            true => StoredFile::Encrypted(EncryptedTemporaryFile::new(create()?)?),
+            false => StoredFile::Plaintext(UninheritedFile::open(create)?),
         };
         Ok(TemporaryFile { file, share: Arc::clone(self), end: 0, taken: 0 })
     }
@@ -140,7 +141,7 @@ impl QuerySpace {
 
 #[derive(Debug)]
 enum StoredFile {
-    Plaintext(File),
+    Plaintext(UninheritedFile),
     Encrypted(EncryptedTemporaryFile),
 }
 
