@@ -895,6 +895,13 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_DELETE_STREAM 80
 
 /**
+ * Permanently erases the events of a damaged block that no copy can repair, so that reads,
+ * erasures and compaction can pass it. Fails if any member has the block intact, or if a hold or
+ * retention period may protect its events. Repeating a call finishes its work.
+ */
+#define KMB_INVOKE_GIVE_UP_BLOCK 96
+
+/**
  * Lists the named readers and worker groups that have yet to commit an erasure's removal notices.
  */
 #define KMB_INVOKE_PENDING_READERS 41

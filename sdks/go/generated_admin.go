@@ -764,6 +764,41 @@ func (c *Client) DeleteStream(
 	return readDeleteStreamResult(r), nil
 }
 
+// GiveUpBlockOptions are the options of [Client.GiveUpBlock].
+type GiveUpBlockOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Reports the result without changing anything.
+	DryRun bool
+}
+
+// GiveUpBlock permanently erases the events of a damaged block that no copy can repair, so that
+// reads, erasures and compaction can pass it. Fails if any member has the block intact, or if a
+// hold or retention period may protect its events. Repeating a call finishes its work.
+//
+// stream: the stream.
+//
+// offset: any offset in the block, such as the one that `verify` reports.
+func (c *Client) GiveUpBlock(
+	ctx context.Context,
+	stream StreamID,
+	offset Offset,
+	options GiveUpBlockOptions,
+) (GivenUpBlock, error) {
+	var args record
+	args.putNumber("stream", uint64(stream))
+	args.putNumber("offset", uint64(offset))
+	if options.DryRun {
+		args.putFlag("dry_run", options.DryRun)
+	}
+	traced := TracedCall{Operation: "give_up_block"}
+	r, err := c.invoke(ctx, traced, 96, args, true)
+	if err != nil {
+		return GivenUpBlock{}, err
+	}
+	return readGivenUpBlock(r), nil
+}
+
 // PendingReaders lists the named readers and worker groups that have yet to commit an erasure's
 // removal notices.
 //
@@ -1474,7 +1509,8 @@ type HistoryReport struct {
 	Events uint64
 	// The number of restores and other changes of origin since the signed checkpoint.
 	Restores uint64
-	// All erased events, including those erased since the signed checkpoint.
+	// All erased events, including those erased since the signed checkpoint, and those of damaged
+	// blocks that were given up.
 	Erased []EventRange
 	// Events whose block an erasure rewrote before the signed checkpoint. They are unchanged since
 	// that erasure.
@@ -1621,12 +1657,15 @@ type VerifiedStream struct {
 	Head []byte
 	// The number of stored events whose writer the hash chain does not cover.
 	UnhashedWriters uint64
+	// The number of events that were lost to damage, and that `give_up_block` has erased.
+	GivenUp uint64
 }
 
 func readVerifiedStream(r record) (result VerifiedStream) {
 	result.Count = r.number()
 	result.Head = r.data()
 	result.UnhashedWriters = r.number()
+	result.GivenUp = r.number()
 	return result
 }
 
@@ -1761,6 +1800,28 @@ type DeleteStreamResult struct {
 
 func readDeleteStreamResult(r record) (result DeleteStreamResult) {
 	result.Deleted = r.number() != 0
+	result.Position = Position(r.number())
+	return result
+}
+
+// GivenUpBlock is a damaged block that was given up.
+type GivenUpBlock struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// The block's first offset.
+	FirstOffset Offset
+	// The offset after its last event.
+	EndOffset Offset
+	// The number of events that the call has erased. It omits those that were removed before.
+	Events uint64
+	// The position that the result reflects.
+	Position Position
+}
+
+func readGivenUpBlock(r record) (result GivenUpBlock) {
+	result.FirstOffset = Offset(r.number())
+	result.EndOffset = Offset(r.number())
+	result.Events = r.number()
 	result.Position = Position(r.number())
 	return result
 }

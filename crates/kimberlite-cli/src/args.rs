@@ -6,8 +6,9 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
-    holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
-    repair, restore, rules, sign, streams, subject_request, tail, tenants, transact, verify, views,
+    give_up, holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers,
+    removals, repair, restore, rules, sign, streams, subject_request, tail, tenants, transact,
+    verify, views,
 };
 use crate::failure::Failure;
 use crate::mcp;
@@ -73,6 +74,7 @@ pub(crate) enum Command {
     Backup(backup::Args),
     Restore(restore::Args),
     Repair(repair::Args),
+    GiveUp(give_up::Args),
     Compress(compress::Args),
     Key(key::Args),
     Bench(bench::Args),

@@ -38,8 +38,9 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::args::{Arguments, Command};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
-    holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers, removals,
-    repair, restore, rules, sign, streams, subject_request, tail, tenants, transact, verify, views,
+    give_up, holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers,
+    removals, repair, restore, rules, sign, streams, subject_request, tail, tenants, transact,
+    verify, views,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -139,6 +140,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Backup(args) => runtime.block_on(backup::run(&args, signals)),
         Command::Restore(args) => runtime.block_on(restore::run(&args, signals)),
         Command::Repair(args) => runtime.block_on(repair::run(&args, signals)),
+        Command::GiveUp(args) => runtime.block_on(give_up::run(&args, signals)),
         Command::Compress(args) => compress::run(&args, signals),
         Command::Key(args) => key::run(&args, signals),
         Command::Bench(args) => runtime.block_on(bench::run(&args, signals)),

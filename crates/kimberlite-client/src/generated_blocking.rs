@@ -280,7 +280,7 @@ impl Client {
         checkpoint: &str,
         public_key: &str,
         call: &CallOptions,
-    ) -> Result<(HistoryReport, u64), Error> {
+    ) -> Result<(HistoryReport, u64, Vec<EventRange>), Error> {
         block_on(self.inner.verify_history_and_writers(checkpoint, public_key, call))
     }
 

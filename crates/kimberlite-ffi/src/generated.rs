@@ -662,6 +662,11 @@ pub const KMB_INVOKE_RESOLVE_ERASURE: u32 = 83;
 /// its id is never reused.
 pub const KMB_INVOKE_DELETE_STREAM: u32 = 80;
 
+/// Permanently erases the events of a damaged block that no copy can repair, so that reads,
+/// erasures and compaction can pass it. Fails if any member has the block intact, or if a hold or
+/// retention period may protect its events. Repeating a call finishes its work.
+pub const KMB_INVOKE_GIVE_UP_BLOCK: u32 = 96;
+
 /// Lists the named readers and worker groups that have yet to commit an erasure's removal notices.
 pub const KMB_INVOKE_PENDING_READERS: u32 = 41;
 

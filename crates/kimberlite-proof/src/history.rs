@@ -52,6 +52,8 @@ pub struct HistoryReport {
     pub expired: Vec<EventRange>,
     /// The number of covered events outside the audit trail whose writer no hash covers.
     pub unhashed_writers: u64,
+    /// The events of damaged blocks that were given up, ordered like `erased`, which omits them.
+    pub given_up: Vec<EventRange>,
 }
 
 /// What a [`HistoryVerifier`] needs next.
@@ -238,6 +240,7 @@ impl HistoryVerifier {
         let mut policies = LockedPolicies::default();
         // A heap sorts with much less WebAssembly code than a slice does.
         let (mut erased, mut expired) = (BinaryHeap::new(), BinaryHeap::new());
+        let mut given_up = BinaryHeap::new();
         for (index, change) in std::mem::take(&mut self.changes) {
             match change {
                 LedgerEntry::Policy(policy) | LedgerEntry::DeletingPolicy(policy) => {
@@ -250,7 +253,8 @@ impl HistoryVerifier {
                 LedgerEntry::Erase(erase) => {
                     self.check_erasure(index, &erase, &policies, now_ns)?;
                     let ranges = erase.ranges.iter();
-                    erased.extend(ranges.map(|r| [erase.stream_id, r.first_offset, r.end_offset]));
+                    let list = if erase.is_given_up() { &mut given_up } else { &mut erased };
+                    list.extend(ranges.map(|r| [erase.stream_id, r.first_offset, r.end_offset]));
                 }
                 LedgerEntry::Expire(expire) => {
                     self.check_expiry(&expire, &policies, now_ns)?;
@@ -260,7 +264,8 @@ impl HistoryVerifier {
                 LedgerEntry::Head(_) | LedgerEntry::Delete(_) => {}
             }
         }
-        for (ranges, list) in [(erased, &mut report.erased), (expired, &mut report.expired)] {
+        let lists = [&mut report.erased, &mut report.expired, &mut report.given_up];
+        for (ranges, list) in [erased, expired, given_up].into_iter().zip(lists) {
             for [stream_id, first_offset, end_offset] in ranges.into_sorted_vec() {
                 push_range(list, stream_id, &(first_offset..end_offset));
             }

@@ -72,7 +72,7 @@ pub struct Policy {
 /// The events that one erasure removed from one stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Erase {
-    /// The [`reference_hash`] of the request's reference.
+    /// The [`reference_hash`] of the request's reference, or [`GIVEN_UP_REFERENCE`].
     pub reference: Hash,
     /// The stream.
     pub stream_id: u64,
@@ -89,7 +89,16 @@ pub struct Erase {
     pub unsalted: u64,
 }
 
+/// The reference of the erase records for damaged blocks that were given up. No request has it,
+/// because nobody can find a string with this hash.
+pub const GIVEN_UP_REFERENCE: Hash = [0xff; 32];
+
 impl Erase {
+    /// Whether its events were lost to damage. Such a record belongs to no erasure request.
+    pub fn is_given_up(&self) -> bool {
+        self.reference == GIVEN_UP_REFERENCE
+    }
+
     /// Whether it only states that a request is complete. Its stream is then the request's, or 0.
     pub fn is_closing(&self) -> bool {
         self.ranges.is_empty()

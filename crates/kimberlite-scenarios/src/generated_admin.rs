@@ -301,6 +301,19 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             let result = client.delete_stream(a["stream"].stream(), &options, &call_options(a))?;
             Ok(result.to_json())
         }
+        "give_up_block" => {
+            let mut options = kimberlite_client::GiveUpBlockOptions::default();
+            if a.get("dry_run").is_some() {
+                options = options.dry_run(a["dry_run"] == true);
+            }
+            let result = client.give_up_block(
+                a["stream"].stream(),
+                a["offset"].number(),
+                &options,
+                &call_options(a),
+            )?;
+            Ok(result.to_json())
+        }
         "pending_readers" => {
             let result = client.pending_readers(a["reference"].text(), &call_options(a))?;
             Ok(result.to_json())
@@ -655,7 +668,12 @@ impl ToJson for kimberlite_client::VerifiedCheckpoint {
 
 impl ToJson for kimberlite_client::VerifiedStream {
     fn to_json(&self) -> Json {
-        Json::from([self.count.to_json(), self.head.to_json(), self.unhashed_writers.to_json()])
+        Json::from([
+            self.count.to_json(),
+            self.head.to_json(),
+            self.unhashed_writers.to_json(),
+            self.given_up.to_json(),
+        ])
     }
 }
 
@@ -709,6 +727,17 @@ impl ToJson for kimberlite_client::ErasureOutcome {
 impl ToJson for kimberlite_client::DeleteStreamResult {
     fn to_json(&self) -> Json {
         Json::from([self.deleted.to_json(), self.position.to_json()])
+    }
+}
+
+impl ToJson for kimberlite_client::GivenUpBlock {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.first_offset.to_json(),
+            self.end_offset.to_json(),
+            self.events.to_json(),
+            self.position.to_json(),
+        ])
     }
 }
 

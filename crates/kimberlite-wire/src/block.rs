@@ -167,19 +167,7 @@ impl BlockHeader {
         if u32_at(bytes, 4) != checksum::crc32c(&bytes[8..]) {
             return Err(BlockError::new("its header's checksum does not match"));
         }
-        let header = BlockHeader {
-            flags: bytes[9],
-            body_len: u32_at(bytes, 12),
-            body_crc: u32_at(bytes, 16),
-            count: u32_at(bytes, 20),
-            tenant_id: u64_at(bytes, 24),
-            stream_id: u64_at(bytes, 32),
-            first_offset: u64_at(bytes, 40),
-            timestamp_ns: u64_at(bytes, 48),
-            key_id: u32_at(bytes, 56),
-            content: hash_at(bytes, 64),
-            chain: hash_at(bytes, 96),
-        };
+        let header = BlockHeader::decode_unchecked(bytes);
         let header_len = u32_at(bytes, 8) >> 16;
         let fail = |what| Err(BlockError::new(what).at(header.first_offset));
         let is_known = bytes[8] == BLOCK_VERSION
@@ -199,6 +187,25 @@ impl BlockHeader {
             return fail("its offsets exceed 64 bits");
         }
         Ok(header)
+    }
+
+    /// Reads the fields of a header that may be damaged, without checking anything.
+    #[doc(hidden)]
+    #[inline]
+    pub fn decode_unchecked(bytes: &[u8; BLOCK_HEADER_BYTES]) -> BlockHeader {
+        BlockHeader {
+            flags: bytes[9],
+            body_len: u32_at(bytes, 12),
+            body_crc: u32_at(bytes, 16),
+            count: u32_at(bytes, 20),
+            tenant_id: u64_at(bytes, 24),
+            stream_id: u64_at(bytes, 32),
+            first_offset: u64_at(bytes, 40),
+            timestamp_ns: u64_at(bytes, 48),
+            key_id: u32_at(bytes, 56),
+            content: hash_at(bytes, 64),
+            chain: hash_at(bytes, 96),
+        }
     }
 
     /// Whether attributes follow the events' data.

@@ -1899,6 +1899,8 @@ pub enum Operation {
     WaitForReader = 53,
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream = 80,
+    /// Erases the events of a damaged block that no member can repair. Needs `allow_removal`.
+    GiveUpBlock = 96,
     /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
     PendingReaders = 60,
     /// Creates, replaces or drops a view.
@@ -1930,7 +1932,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 55] = [
+    pub const ALL: [Operation; 56] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -1979,6 +1981,7 @@ impl Operation {
         Operation::RewindReader,
         Operation::WaitForReader,
         Operation::DeleteStream,
+        Operation::GiveUpBlock,
         Operation::PendingReaders,
         Operation::SetView,
         Operation::SetQuota,
@@ -2039,6 +2042,7 @@ impl Operation {
             52 => Some(Operation::RewindReader),
             53 => Some(Operation::WaitForReader),
             80 => Some(Operation::DeleteStream),
+            96 => Some(Operation::GiveUpBlock),
             60 => Some(Operation::PendingReaders),
             70 => Some(Operation::SetView),
             71 => Some(Operation::SetQuota),
@@ -2106,6 +2110,7 @@ impl Operation {
             Operation::RewindReader => "rewind_reader",
             Operation::WaitForReader => "wait_for_reader",
             Operation::DeleteStream => "delete_stream",
+            Operation::GiveUpBlock => "give_up_block",
             Operation::PendingReaders => "pending_readers",
             Operation::SetView => "set_view",
             Operation::SetQuota => "set_quota",
@@ -2167,6 +2172,7 @@ impl Operation {
             Operation::RewindReader => Role::Reader,
             Operation::WaitForReader => Role::Reader,
             Operation::DeleteStream => Role::Admin,
+            Operation::GiveUpBlock => Role::Admin,
             Operation::PendingReaders => Role::Admin,
             Operation::SetView => Role::Admin,
             Operation::SetQuota => Role::Admin,
@@ -2228,6 +2234,7 @@ impl Operation {
             Operation::RewindReader => SentTwice::Same,
             Operation::WaitForReader => SentTwice::Read,
             Operation::DeleteStream => SentTwice::Same,
+            Operation::GiveUpBlock => SentTwice::Same,
             Operation::PendingReaders => SentTwice::Read,
             Operation::SetView => SentTwice::Same,
             Operation::SetQuota => SentTwice::Same,

@@ -4858,6 +4858,78 @@ impl DeleteStreamResponse {
     }
 }
 
+/// Erases the events of a damaged block that no member can repair. Needs `allow_removal`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GiveUpBlockRequest {
+    /// The stream.
+    pub stream_id: u64,
+    /// Any offset in the block.
+    pub offset: u64,
+    /// Reports the result without changing anything.
+    pub dry_run: bool,
+}
+
+impl GiveUpBlockRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.offset.put(out);
+        self.dry_run.put(out);
+    }
+
+    /// Reads a body. Missing fields at its end take their default; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<GiveUpBlockRequest, DecodeError> {
+        GiveUpBlockRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<GiveUpBlockRequest, DecodeError> {
+        Ok(GiveUpBlockRequest {
+            stream_id: reader.field("stream_id")?,
+            offset: reader.field("offset")?,
+            dry_run: reader.field("dry_run")?,
+        })
+    }
+}
+
+/// The answer to [`GiveUpBlockRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct GiveUpBlockResponse {
+    /// The block's first offset.
+    pub first_offset: u64,
+    /// The offset after its last event.
+    pub end_offset: u64,
+    /// The number of its events that had not been removed before.
+    pub events: u64,
+    /// The position that the response reflects.
+    pub position: u64,
+}
+
+impl GiveUpBlockResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.first_offset.put(out);
+        self.end_offset.put(out);
+        self.events.put(out);
+        self.position.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<GiveUpBlockResponse, DecodeError> {
+        GiveUpBlockResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<GiveUpBlockResponse, DecodeError> {
+        Ok(GiveUpBlockResponse {
+            first_offset: reader.required("first_offset")?,
+            end_offset: reader.required("end_offset")?,
+            events: reader.required("events")?,
+            position: reader.required("position")?,
+        })
+    }
+}
+
 /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PendingReadersRequest {
@@ -5399,6 +5471,8 @@ pub enum Request {
     WaitForReader(WaitForReaderRequest),
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream(DeleteStreamRequest),
+    /// Erases the events of a damaged block that no member can repair. Needs `allow_removal`.
+    GiveUpBlock(GiveUpBlockRequest),
     /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
     PendingReaders(PendingReadersRequest),
     /// Creates, replaces or drops a view.
@@ -5467,6 +5541,7 @@ impl Request {
             Request::RewindReader(_) => Operation::RewindReader,
             Request::WaitForReader(_) => Operation::WaitForReader,
             Request::DeleteStream(_) => Operation::DeleteStream,
+            Request::GiveUpBlock(_) => Operation::GiveUpBlock,
             Request::PendingReaders(_) => Operation::PendingReaders,
             Request::SetView(_) => Operation::SetView,
             Request::SetQuota(_) => Operation::SetQuota,
@@ -5528,6 +5603,7 @@ impl Request {
             Request::RewindReader(body) => body.encode(out),
             Request::WaitForReader(body) => body.encode(out),
             Request::DeleteStream(body) => body.encode(out),
+            Request::GiveUpBlock(body) => body.encode(out),
             Request::PendingReaders(body) => body.encode(out),
             Request::SetView(body) => body.encode(out),
             Request::SetQuota(body) => body.encode(out),
@@ -5610,6 +5686,7 @@ impl Request {
             Operation::RewindReader => Request::RewindReader(RewindReaderRequest::read(reader)?),
             Operation::WaitForReader => Request::WaitForReader(WaitForReaderRequest::read(reader)?),
             Operation::DeleteStream => Request::DeleteStream(DeleteStreamRequest::read(reader)?),
+            Operation::GiveUpBlock => Request::GiveUpBlock(GiveUpBlockRequest::read(reader)?),
             Operation::PendingReaders => {
                 Request::PendingReaders(PendingReadersRequest::read(reader)?)
             }
@@ -5722,6 +5799,8 @@ pub enum Response {
     WaitForReader(WaitForReaderResponse),
     /// Deletes a stream that has no readable events. Needs `allow_removal`.
     DeleteStream(DeleteStreamResponse),
+    /// Erases the events of a damaged block that no member can repair. Needs `allow_removal`.
+    GiveUpBlock(GiveUpBlockResponse),
     /// Lists the named readers and worker groups that an erasure waits for. Auditors may also call it.
     PendingReaders(PendingReadersResponse),
     /// Creates, replaces or drops a view.
@@ -5790,6 +5869,7 @@ impl Response {
             Response::RewindReader(_) => Operation::RewindReader,
             Response::WaitForReader(_) => Operation::WaitForReader,
             Response::DeleteStream(_) => Operation::DeleteStream,
+            Response::GiveUpBlock(_) => Operation::GiveUpBlock,
             Response::PendingReaders(_) => Operation::PendingReaders,
             Response::SetView(_) => Operation::SetView,
             Response::SetQuota(_) => Operation::SetQuota,
@@ -5851,6 +5931,7 @@ impl Response {
             Response::RewindReader(body) => body.encode(out),
             Response::WaitForReader(body) => body.encode(out),
             Response::DeleteStream(body) => body.encode(out),
+            Response::GiveUpBlock(body) => body.encode(out),
             Response::PendingReaders(body) => body.encode(out),
             Response::SetView(body) => body.encode(out),
             Response::SetQuota(body) => body.encode(out),
@@ -5949,6 +6030,7 @@ impl Response {
                 Response::WaitForReader(WaitForReaderResponse::read(reader)?)
             }
             Operation::DeleteStream => Response::DeleteStream(DeleteStreamResponse::read(reader)?),
+            Operation::GiveUpBlock => Response::GiveUpBlock(GiveUpBlockResponse::read(reader)?),
             Operation::PendingReaders => {
                 Response::PendingReaders(PendingReadersResponse::read(reader)?)
             }

@@ -66,6 +66,7 @@ impl Operation {
                 | Operation::SettleErasure
                 | Operation::GroupHeartbeat
                 | Operation::DeleteStream
+                | Operation::GiveUpBlock
                 | Operation::MoveTenant
         )
     }
@@ -75,7 +76,11 @@ impl Operation {
     pub const fn removes(self) -> bool {
         matches!(
             self,
-            Operation::SetPolicy | Operation::Erase | Operation::Expire | Operation::DeleteStream
+            Operation::SetPolicy
+                | Operation::Erase
+                | Operation::Expire
+                | Operation::DeleteStream
+                | Operation::GiveUpBlock
         )
     }
 
@@ -149,6 +154,7 @@ impl Operation {
             Operation::RewindReader => Auditor::No,
             Operation::WaitForReader => Auditor::No,
             Operation::DeleteStream => Auditor::No,
+            Operation::GiveUpBlock => Auditor::No,
             Operation::PendingReaders => Auditor::Trail,
             Operation::SetView => Auditor::No,
             Operation::SetQuota => Auditor::No,
@@ -211,6 +217,7 @@ impl Operation {
             Operation::RewindReader => Grant::Read,
             Operation::WaitForReader => Grant::Read,
             Operation::DeleteStream => Grant::Unrestricted,
+            Operation::GiveUpBlock => Grant::Unrestricted,
             Operation::PendingReaders => Grant::Unrestricted,
             Operation::SetView => Grant::Unrestricted,
             Operation::SetQuota => Grant::Unrestricted,
@@ -273,6 +280,7 @@ impl Operation {
             Operation::RewindReader => Routing::Direct,
             Operation::WaitForReader => Routing::Direct,
             Operation::DeleteStream => Routing::CatchUp,
+            Operation::GiveUpBlock => Routing::CatchUp,
             Operation::PendingReaders => Routing::CatchUp,
             Operation::SetView => Routing::CatchUp,
             Operation::SetQuota => Routing::CatchUp,
@@ -314,6 +322,7 @@ impl Request {
             Request::CheckHistory(body) => body.place.stream_id,
             Request::ResolveParked(body) => body.stream_id,
             Request::DeleteStream(body) => body.stream_id,
+            Request::GiveUpBlock(body) => body.stream_id,
             Request::AppendIf(body) => body.stream_id(),
             _ => 0,
         }
@@ -474,6 +483,8 @@ pub mod tag {
     pub const HASHES_WRITERS: Tag<bool> = Tag::new(45, false);
     /// The number of verified events whose block has no origin, so that no hash covers their writer.
     pub const UNHASHED_WRITERS: Tag<u64> = Tag::new(46, false);
+    /// The number of the stream's events that were lost to damage, and that `give_up_block` has erased.
+    pub const GIVEN_UP: Tag<u64> = Tag::new(64, false);
     /// Whether the server has a signing key.
     pub const SIGNS: Tag<bool> = Tag::new(47, false);
     /// A `last_removal` from `group_state`. No handler of the worker has an event that was read before that removal.
@@ -730,6 +741,12 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::UNHASHED_WRITERS.number,
         requests: &[],
         is_valid: |bytes| is_valid(tag::UNHASHED_WRITERS, bytes),
+    },
+    TaggedField {
+        name: "given_up",
+        number: tag::GIVEN_UP.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::GIVEN_UP, bytes),
     },
     TaggedField {
         name: "signs",

@@ -8,14 +8,15 @@ pub use kimberlite_client::{
     CreateViewOptions, CreateViewResult, DeleteStreamOptions, DeleteStreamResult,
     DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseOptions, EraseStreamOptions,
     EraseSubjectOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReaders, ErasureReceipt,
-    ErasureSettlement, EventRange, ExpireOptions, ExpireResult, GroupStatus, HistoryReport,
-    HoldEventsOptions, HoldEventsResult, IndexChange, IssueProofOptions, IssuedProof,
-    MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult,
-    ProvenEvent, ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions,
-    ReplayParkedOptions, ResolveErasureOptions, RewindReaderOptions, RewindResult,
-    SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, SubjectMatch,
-    TenantUsage, TokenIdentity, VerifiedCheckpoint, VerifiedStream, ViewInfo, ViewList, WaitResult,
-    parse_removal_notice, verify_checkpoint, verify_proof,
+    ErasureSettlement, EventRange, ExpireOptions, ExpireResult, GiveUpBlockOptions, GivenUpBlock,
+    GroupStatus, HistoryReport, HoldEventsOptions, HoldEventsResult, IndexChange,
+    IssueProofOptions, IssuedProof, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus,
+    PlaceHoldOptions, PlaceHoldResult, ProvenEvent, ReleaseHoldResult, RemovalNotice,
+    RemovalStatus, RemovalStatusOptions, ReplayParkedOptions, ResolveErasureOptions,
+    RewindReaderOptions, RewindResult, SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult,
+    SignedCheckpointOptions, SubjectMatch, TenantUsage, TokenIdentity, VerifiedCheckpoint,
+    VerifiedStream, ViewInfo, ViewList, WaitResult, parse_removal_notice, verify_checkpoint,
+    verify_proof,
 };
 
 use crate::client::Client;
@@ -253,6 +254,22 @@ impl Client {
         options: &DeleteStreamOptions,
     ) -> Result<DeleteStreamResult, Error> {
         self.as_core().delete_stream(stream, options, &self.options).await
+    }
+
+    /// Permanently erases the events of a damaged block that no copy can repair, so that reads,
+    /// erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+    /// or retention period may protect its events. Repeating a call finishes its work.
+    ///
+    /// `stream`: The stream.
+    ///
+    /// `offset`: Any offset in the block, such as the one that `verify` reports.
+    pub async fn give_up_block(
+        &self,
+        stream: crate::StreamId,
+        offset: impl Into<crate::Offset>,
+        options: &GiveUpBlockOptions,
+    ) -> Result<GivenUpBlock, Error> {
+        self.as_core().give_up_block(stream, offset.into().0, options, &self.options).await
     }
 
     /// Lists the named readers and worker groups that have yet to commit an erasure's removal
@@ -604,6 +621,16 @@ mod blocking {
             options: &DeleteStreamOptions,
         ) -> Result<DeleteStreamResult, Error> {
             block_on(self.to_async().delete_stream(stream, options))
+        }
+
+        /// See [`crate::Client::give_up_block`].
+        pub fn give_up_block(
+            &self,
+            stream: crate::StreamId,
+            offset: impl Into<crate::Offset>,
+            options: &GiveUpBlockOptions,
+        ) -> Result<GivenUpBlock, Error> {
+            block_on(self.to_async().give_up_block(stream, offset, options))
         }
 
         /// See [`crate::Client::pending_readers`].

@@ -101,7 +101,8 @@ inline Json fields_of(const kimberlite::VerifiedStream &r) {
   return row(
       r.count,
       hex(r.head),
-      r.unhashed_writers);
+      r.unhashed_writers,
+      r.given_up);
 }
 
 inline Json fields_of(const kimberlite::ErasureSettlement &r) {
@@ -145,6 +146,14 @@ inline Json fields_of(const kimberlite::ErasureOutcome &r) {
 inline Json fields_of(const kimberlite::DeleteStreamResult &r) {
   return row(
       r.deleted,
+      r.position);
+}
+
+inline Json fields_of(const kimberlite::GivenUpBlock &r) {
+  return row(
+      r.first_offset,
+      r.end_offset,
+      r.events,
       r.position);
 }
 
@@ -505,6 +514,15 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     const auto result = a.contains("stream_name")
         ? client.delete_stream(text(a["stream_name"]), options)
         : client.delete_stream(stream(a["stream"]), options);
+    return fields_of(result);
+  }
+  if (op == "give_up_block") {
+    kimberlite::GiveUpBlockOptions options;
+    options.timeout = timeout(a);
+    if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
+    const auto result = a.contains("stream_name")
+        ? client.give_up_block(text(a["stream_name"]), number(a["offset"]), options)
+        : client.give_up_block(stream(a["stream"]), number(a["offset"]), options);
     return fields_of(result);
   }
   if (op == "pending_readers") {

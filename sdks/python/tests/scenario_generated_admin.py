@@ -115,6 +115,11 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
         {"stream": "stream", "stream_name": "stream", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
+    "give_up_block": (
+        "give_up_block",
+        {"stream": "stream", "stream_name": "stream", "offset": "offset", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
     "pending_readers": (
         "pending_readers",
         {"reference": "reference", "timeout_ms": "timeout_ms"},

@@ -256,6 +256,14 @@ export interface DeleteStreamOptions extends CallOptions {
   dryRun?: boolean | undefined;
 }
 
+/** The options of {@link Client.giveUpBlock}. */
+export interface GiveUpBlockOptions extends CallOptions {
+  /**
+   * Reports the result without changing anything.
+   */
+  dryRun?: boolean | undefined;
+}
+
 /**
  * The options of {@link Client.replayParked}.
  *
@@ -478,7 +486,8 @@ export interface HistoryReport {
    */
   readonly restores: number;
   /**
-   * All erased events, including those erased since the signed checkpoint.
+   * All erased events, including those erased since the signed checkpoint, and those of damaged
+   * blocks that were given up.
    */
   readonly erased: readonly EventRange[];
   /**
@@ -686,6 +695,11 @@ export interface VerifiedStream {
    * The number of stored events whose writer the hash chain does not cover.
    */
   readonly unhashedWriters: number;
+  /**
+   * The number of events that were lost to damage, and that `give_up_block` has erased. The SDK
+   * always sets it.
+   */
+  readonly givenUp?: number;
 }
 
 function readVerifiedStream(r: RecordReader): VerifiedStream {
@@ -693,6 +707,7 @@ function readVerifiedStream(r: RecordReader): VerifiedStream {
     count: r.number(),
     head: r.data(),
     unhashedWriters: r.number(),
+    givenUp: r.number(),
   });
 }
 
@@ -873,6 +888,37 @@ export interface DeleteStreamResult {
 function readDeleteStreamResult(r: RecordReader): DeleteStreamResult {
   return withJson({
     deleted: r.number() === 1,
+    position: r.number(),
+  });
+}
+
+/**
+ * A damaged block that was given up.
+ */
+export interface GivenUpBlock {
+  /**
+   * The block's first offset.
+   */
+  readonly firstOffset: Offset;
+  /**
+   * The offset after its last event.
+   */
+  readonly endOffset: Offset;
+  /**
+   * The number of events that the call has erased. It omits those that were removed before.
+   */
+  readonly events: number;
+  /**
+   * The position that the result reflects.
+   */
+  readonly position: Position;
+}
+
+function readGivenUpBlock(r: RecordReader): GivenUpBlock {
+  return withJson({
+    firstOffset: r.number(),
+    endOffset: r.number(),
+    events: r.number(),
     position: r.number(),
   });
 }
@@ -2070,6 +2116,29 @@ export abstract class AdminMethods {
     }
     const r = await this[INVOKE]('delete_stream', call, options);
     return readDeleteStreamResult(r);
+  }
+
+  /**
+   * Permanently erases the events of a damaged block that no copy can repair, so that reads,
+   * erasures and compaction can pass it. Fails if any member has the block intact, or if a hold or
+   * retention period may protect its events. Repeating a call finishes its work.
+   * @param stream The stream.
+   * @param offset Any offset in the block, such as the one that `verify` reports.
+   */
+  async giveUpBlock(
+    stream: StreamId | string,
+    offset: number | bigint,
+    options: GiveUpBlockOptions = {},
+  ): Promise<GivenUpBlock> {
+    checkKnown(options, 'options', ['dryRun', ...OPTIONS.call]);
+    const call = new Invocation(96);
+    call.stream('stream', stream);
+    call.number('offset', offset);
+    if (options.dryRun !== undefined) {
+      call.flag('dry_run', options.dryRun, 'dryRun');
+    }
+    const r = await this[INVOKE]('give_up_block', call, options);
+    return readGivenUpBlock(r);
   }
 
   /**

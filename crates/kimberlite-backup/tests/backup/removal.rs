@@ -14,7 +14,8 @@ use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::{test_size, wait_until};
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{
-    AppendRequest, EraseRequest, ExpireRequest, Request, Response, SetPolicyRequest,
+    AppendRequest, EraseRequest, ExpireRequest, GiveUpBlockRequest, Request, Response,
+    SetPolicyRequest,
 };
 
 use crate::common::*;
@@ -130,6 +131,33 @@ fn no_position_brings_erased_events_back() {
     let time = entries(&place.path("db"))[old_end as usize - 1].draft.timestamp_ns;
     let reapplied = restore_new(&place, &place.store(), Time(time), None).unwrap().reapplied;
     assert_eq!(Vec::from_iter(reapplied.iter().map(|removal| removal.events)), [2, 1]);
+}
+
+/// A backup that has stopped at a damaged block continues once the block is given up, and every
+/// restore has its tombstone.
+#[test] // slow
+fn given_up_blocks_are_backed_up_and_restored() {
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    database.visit(&["ann"]);
+    place.back_up("db").unwrap();
+    database.visit(&["bob"]);
+    let position = database.visit(&["cy"]);
+    change(&place.path("db").join(segment_file(1)), |bytes| {
+        let at = bytes.windows(10).position(|window| window == b"secret-bob").unwrap();
+        bytes[at] ^= 1;
+    });
+    assert!(!place.back_up("db").is_ok_and(|report| report.position >= position));
+    let request = GiveUpBlockRequest { stream_id: database.1, offset: 1, dry_run: false };
+    database.remove(Request::GiveUpBlock(request));
+    place.back_up("db").unwrap();
+    for point in [Latest, Position(position)] {
+        restore_new(&place, &place.store(), point, None).unwrap();
+        assert_eq!(subjects(&place.path("new")), ["ann", "-", "cy"]);
+        let client = embedded(&place.path("new"));
+        assert_eq!(client.verify_cluster("visits").unwrap().given_up, 1);
+        client.close().unwrap();
+    }
 }
 
 /// A generation keeps its original bytes when it merges objects after a compaction, so a mistake

@@ -22,6 +22,7 @@ pub(crate) mod export;
 mod filter_options;
 pub(crate) mod follow;
 mod generations;
+pub(crate) mod give_up;
 pub(crate) mod holds;
 pub(crate) mod import;
 pub(crate) mod indexes;

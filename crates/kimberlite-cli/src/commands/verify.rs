@@ -92,6 +92,9 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         bad += usize::from(!found.as_ref().is_ok_and(|found| found.valid));
         let expired = expired.get(&info.stream_id).copied();
         out.line(&describe(&name, found, expired, out.is_terminal)?)?;
+        if let given_up @ 1.. = tags.or_default(tag::GIVEN_UP) {
+            out.line(&format!("     events that were given up after damage: {given_up}"))?;
+        }
         // Scripts expect one line for each stream of a database that does not sign.
         if out.is_terminal || tags.or_default(tag::SIGNS) {
             print_unhashed_writers(&mut out, tags.or_default(tag::UNHASHED_WRITERS))?;
@@ -117,7 +120,8 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
     let message = format!("{bad} of {} streams are damaged", streams.len());
     Err(Failure::new(exit::NOT_VERIFIED, message).hint(
         "events before the given offsets are intact; a cluster repairs the others automatically, \
-         and otherwise `kimberlite repair DIRECTORY --from BACKUP_OR_ADDRESS` restores them",
+         and otherwise `kimberlite repair DIRECTORY --from BACKUP_OR_ADDRESS` restores them. \
+         Without any copy, `kimberlite give-up` erases a damaged block",
     ))
 }
 

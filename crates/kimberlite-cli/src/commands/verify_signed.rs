@@ -181,7 +181,7 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
     let spinner = progress::spinner("verifying");
     let report = client.as_core().verify_history_and_writers(text, keys, &Default::default()).await;
     spinner.finish_and_clear();
-    let (report, unhashed_writers) = report?;
+    let (report, unhashed_writers, given_up) = report?;
     let HistoryReport {
         events, streams, restores, erased, expired, rewritten, unverifiable, ..
     } = report;
@@ -194,6 +194,7 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
         out.line(&format!("restores since the checkpoint: {restores}"))?;
     }
     print_ranges(&mut out, client, "erased", &erased).await?;
+    print_ranges(&mut out, client, "given up", &given_up).await?;
     print_ranges(&mut out, client, "expired", &expired).await?;
     print_ranges(&mut out, client, "rewritten", &rewritten).await?;
     print_ranges(&mut out, client, "UNVERIFIABLE", &unverifiable).await?;

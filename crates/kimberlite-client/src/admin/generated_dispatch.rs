@@ -39,6 +39,7 @@ pub async fn invoke(
         82 => Box::pin(erase_subjects(client, record, call)).await,
         83 => Box::pin(resolve_erasure(client, record, call)).await,
         80 => Box::pin(delete_stream(client, record, call)).await,
+        96 => Box::pin(give_up_block(client, record, call)).await,
         41 => Box::pin(pending_readers(client, record, call)).await,
         12 => Box::pin(set_token(client, record, call)).await,
         13 => Box::pin(clock_status(client, record, call)).await,
@@ -85,9 +86,9 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
             crate::aggregate::relay::transact(record)
         }
         _ if [
-            6, 7, 90, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 82, 83, 80, 41, 12, 13, 14,
-            32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56,
-            57, 58,
+            6, 7, 90, 8, 1, 2, 15, 3, 81, 9, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 12, 13,
+            14, 32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55,
+            56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -405,6 +406,21 @@ async fn delete_stream(
     let target = Target::find(client, id, stream_name.as_deref(), call).await?;
     let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
     let result = client.delete_stream(stream, &options, call).await?;
+    result.to_record()
+}
+
+async fn give_up_block(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["stream", "offset", "dry_run", "stream_name"])?;
+    let (id, stream_name) = given.stream("stream", Arguments::required)?;
+    let offset: u64 = given.required("offset")?;
+    let options = GiveUpBlockOptions { dry_run: given.optional("dry_run")?.unwrap_or(false) };
+    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
+    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
+    let result = client.give_up_block(stream, offset, &options, call).await?;
     result.to_record()
 }
 
@@ -831,6 +847,7 @@ impl ToRecord for VerifiedStream {
             ("count", &self.count),
             ("head", &self.head),
             ("unhashed_writers", &self.unhashed_writers),
+            ("given_up", &self.given_up),
         ])
     }
 }
@@ -885,6 +902,17 @@ impl ToRecord for ErasureOutcome {
 impl ToRecord for DeleteStreamResult {
     fn to_record(&self) -> Result<Vec<u8>, Error> {
         record_of(&[("deleted", &self.deleted), ("position", &self.position)])
+    }
+}
+
+impl ToRecord for GivenUpBlock {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("first_offset", &self.first_offset),
+            ("end_offset", &self.end_offset),
+            ("events", &self.events),
+            ("position", &self.position),
+        ])
     }
 }
 

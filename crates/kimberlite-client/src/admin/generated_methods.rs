@@ -428,6 +428,24 @@ impl Client {
         super::removal::delete_stream(self, stream, options, call).await
     }
 
+    /// Permanently erases the events of a damaged block that no copy can repair, so that reads,
+    /// erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+    /// or retention period may protect its events. Repeating a call finishes its work.
+    ///
+    /// `stream`: The stream.
+    ///
+    /// `offset`: Any offset in the block, such as the one that `verify` reports.
+    pub async fn give_up_block(
+        &self,
+        stream: crate::StreamId,
+        offset: u64,
+        options: &GiveUpBlockOptions,
+        call: &CallOptions,
+    ) -> Result<GivenUpBlock, Error> {
+        stream.check("stream")?;
+        super::removal::give_up_block(self, stream, offset, options, call).await
+    }
+
     /// Lists the named readers and worker groups that have yet to commit an erasure's removal
     /// notices.
     ///
@@ -896,6 +914,17 @@ mod blocking {
             call: &CallOptions,
         ) -> Result<DeleteStreamResult, Error> {
             block_on(self.to_async().delete_stream(stream, options, call))
+        }
+
+        /// See [`crate::Client::give_up_block`].
+        pub fn give_up_block(
+            &self,
+            stream: crate::StreamId,
+            offset: u64,
+            options: &GiveUpBlockOptions,
+            call: &CallOptions,
+        ) -> Result<GivenUpBlock, Error> {
+            block_on(self.to_async().give_up_block(stream, offset, options, call))
         }
 
         /// See [`crate::Client::pending_readers`].

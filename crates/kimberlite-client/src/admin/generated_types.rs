@@ -530,6 +530,23 @@ impl DeleteStreamOptions {
     }
 }
 
+/// The options of [`Client::give_up_block`](crate::Client::give_up_block).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GiveUpBlockOptions {
+    /// Reports the result without changing anything.
+    pub dry_run: bool,
+}
+
+impl GiveUpBlockOptions {
+    /// Reports the result without changing anything.
+    #[must_use]
+    pub fn dry_run(mut self, dry_run: bool) -> Self {
+        self.dry_run = dry_run;
+        self
+    }
+}
+
 /// The options of [`Client::replay_parked`](crate::Client::replay_parked).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -744,7 +761,8 @@ pub struct HistoryReport {
     pub events: u64,
     /// The number of restores and other changes of origin since the signed checkpoint.
     pub restores: u64,
-    /// All erased events, including those erased since the signed checkpoint.
+    /// All erased events, including those erased since the signed checkpoint, and those of damaged
+    /// blocks that were given up.
     pub erased: Vec<EventRange>,
     /// Events whose block an erasure rewrote before the signed checkpoint. They are unchanged since
     /// that erasure.
@@ -873,6 +891,8 @@ pub struct VerifiedStream {
     pub head: Vec<u8>,
     /// The number of stored events whose writer the hash chain does not cover.
     pub unhashed_writers: u64,
+    /// The number of events that were lost to damage, and that `give_up_block` has erased.
+    pub given_up: u64,
 }
 
 // Only the length of bytes is shown, so that no log contains event data.
@@ -882,6 +902,7 @@ impl std::fmt::Debug for VerifiedStream {
             .field("count", &self.count)
             .field("head", &self.head.len())
             .field("unhashed_writers", &self.unhashed_writers)
+            .field("given_up", &self.given_up)
             .finish()
     }
 }
@@ -966,6 +987,20 @@ pub struct ErasureOutcome {
 pub struct DeleteStreamResult {
     /// False if the stream was already deleted.
     pub deleted: bool,
+    /// The position that the result reflects.
+    pub position: u64,
+}
+
+/// A damaged block that was given up.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GivenUpBlock {
+    /// The block's first offset.
+    pub first_offset: u64,
+    /// The offset after its last event.
+    pub end_offset: u64,
+    /// The number of events that the call has erased. It omits those that were removed before.
+    pub events: u64,
     /// The position that the result reflects.
     pub position: u64,
 }

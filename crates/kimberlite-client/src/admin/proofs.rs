@@ -156,18 +156,26 @@ pub(super) async fn verify_history(
     public_key: &str,
     call: &CallOptions,
 ) -> Result<HistoryReport, Error> {
-    Ok(client.verify_history_and_writers(checkpoint, public_key, call).await?.0)
+    let (mut report, _, given_up) =
+        client.verify_history_and_writers(checkpoint, public_key, call).await?;
+    // The result has a fixed shape in some languages, and so no list of its own for these.
+    let start = |range: &EventRange| (range.stream_id.0, range.first_offset);
+    for range in given_up {
+        let at = report.erased.partition_point(|erased| start(erased) < start(&range));
+        report.erased.insert(at, range);
+    }
+    Ok(report)
 }
 
 impl Client {
     /// Like [`Client::verify_history`], but also returns the number of covered events whose writer
-    /// the signature does not cover.
+    /// the signature does not cover. It lists the events that were given up apart from the erased.
     pub async fn verify_history_and_writers(
         &self,
         checkpoint: &str,
         public_key: &str,
         call: &CallOptions,
-    ) -> Result<(HistoryReport, u64), Error> {
+    ) -> Result<(HistoryReport, u64, Vec<EventRange>), Error> {
         let tenant_id = self.backend.tenant_id();
         let log_id = self.backend.connected_log_id(call).await?;
         let mut verifier = HistoryVerifier::new(checkpoint, public_key, log_id, tenant_id)?;
@@ -175,7 +183,8 @@ impl Client {
         read_history(self, &mut verifier, &CallOptions { stale: false, ..*call }).await?;
         let report = verifier.finish(unix_time_ns())?;
         let unhashed_writers = report.unhashed_writers;
-        Ok((history_report(report), unhashed_writers))
+        let given_up = ranges(&report.given_up);
+        Ok((history_report(report), unhashed_writers, given_up))
     }
 }
 

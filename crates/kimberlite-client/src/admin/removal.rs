@@ -3,14 +3,15 @@
 use bytes::Bytes;
 use kimberlite_wire::{
     BackupState, CopyRemovalsRequest, DeleteStreamRequest, Error, ExpireRequest,
-    ListStreamsRequest, MemberCompaction, MoveTenantRequest, MoveTenantResponse, OffsetRange,
-    RemovalRecord, RemovalStatusRequest, ReportBackupRequest, Request, Response,
-    SettleErasureRequest, Tagged, Tags, tag,
+    GiveUpBlockRequest, GiveUpBlockResponse, ListStreamsRequest, MemberCompaction,
+    MoveTenantRequest, MoveTenantResponse, OffsetRange, RemovalRecord, RemovalStatusRequest,
+    ReportBackupRequest, Request, Response, SettleErasureRequest, Tagged, Tags, tag,
 };
 
 use super::generated_types::{
     DeleteStreamOptions, DeleteStreamResult, ErasureSettlement, EventRange, ExpireOptions,
-    ExpireResult, MemberRemoval, RemovalStatus, RemovalStatusOptions,
+    ExpireResult, GiveUpBlockOptions, GivenUpBlock, MemberRemoval, RemovalStatus,
+    RemovalStatusOptions,
 };
 use crate::answer::Answer;
 use crate::client::Client;
@@ -165,6 +166,25 @@ pub(super) async fn delete_stream(
         Response::DeleteStream(body) => {
             Ok(DeleteStreamResult { deleted: body.deleted, position: body.position })
         }
+        other => Err(unexpected_response(&other)),
+    }
+}
+
+pub(super) async fn give_up_block(
+    client: &Client,
+    stream: StreamId,
+    offset: u64,
+    options: &GiveUpBlockOptions,
+    call: &CallOptions,
+) -> Result<GivenUpBlock, Error> {
+    let request = GiveUpBlockRequest { stream_id: stream.0, offset, dry_run: options.dry_run };
+    match client.request(Request::GiveUpBlock(request), call).await? {
+        Response::GiveUpBlock(GiveUpBlockResponse {
+            first_offset,
+            end_offset,
+            events,
+            position,
+        }) => Ok(GivenUpBlock { first_offset, end_offset, events, position }),
         other => Err(unexpected_response(&other)),
     }
 }

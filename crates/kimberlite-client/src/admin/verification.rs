@@ -42,6 +42,12 @@ pub(super) async fn verify_cluster(
     } else {
         let missing = || Error::protocol("the response to verify omits unhashed_writers");
         let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).ok_or_else(missing)?;
-        Ok(VerifiedStream { count: found.count, head: found.head.to_vec(), unhashed_writers })
+        let given_up = tags.or_default(tag::GIVEN_UP);
+        Ok(VerifiedStream {
+            count: found.count,
+            head: found.head.to_vec(),
+            unhashed_writers,
+            given_up,
+        })
     }
 }

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use kimberlite_engine::member::position_reached;
 use kimberlite_engine::{BoxFuture, MemberProgress, MemberReports, MemberSurvey};
 use kimberlite_log::{EntryDraft, EntryKind, JobDriver, JobKind};
-use kimberlite_wire::{Error, ErrorCode, MemberCompaction};
+use kimberlite_wire::{Error, ErrorCode, MemberCompaction, VerifyResponse};
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -19,6 +19,7 @@ use super::admission::has_reserved_space;
 use super::backup_reports;
 use super::commit::propose;
 use super::state::{Node, Role};
+use super::verify;
 use crate::environment::{lock, run_blocking, unavailable};
 use crate::link::request::{CompactionQuery, Request};
 use crate::storage::writer::{LogCommand, stopped};
@@ -245,6 +246,19 @@ impl MemberSurvey for CompactionSurvey {
             Some(all)
         });
         Box::pin(async move { survey.await.ok().flatten().ok_or_else(stopped) })
+    }
+
+    fn intact_copy(
+        &self,
+        stream_id: u64,
+        from: VerifyResponse,
+    ) -> BoxFuture<'static, Result<Option<String>, Error>> {
+        let node = self.node.clone();
+        let survey = self.runtime.spawn(async move {
+            let node = node.upgrade()?;
+            Some(verify::intact_copy(&node, stream_id, from).await)
+        });
+        Box::pin(async move { survey.await.ok().flatten().ok_or_else(stopped)? })
     }
 
     fn reports(&self, obsolete: Vec<String>) -> BoxFuture<'static, Result<MemberReports, Error>> {

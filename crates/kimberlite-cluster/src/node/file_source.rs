@@ -11,6 +11,7 @@ use super::state::Node;
 use crate::environment::{run_blocking, unavailable};
 use crate::link::files::{FilePart, FileRequest, Laggard, Offer};
 use crate::link::reply;
+use crate::link::request::CompactionQuery;
 
 /// A copy ends with a restart, so the laggard must lack at least this percentage of a segment.
 const MIN_MISSING_PERCENT: u64 = 150;
@@ -49,7 +50,8 @@ async fn offer(node: &Node, laggard: Laggard) -> Result<Offer, Error> {
         run_blocking(&*node.environment, check).await??;
     }
     // Files are sent as they are stored, so compaction must delete the removed events first.
-    let removal = compaction::local_status(node, laggard.removed_through, true);
+    let query = CompactionQuery { tenant_id: None, position: laggard.removed_through, start: true };
+    let removal = compaction::local_status(node, query);
     if !removal.obstacle.is_empty() {
         return Err(unavailable(format!("it cannot compact its files: {}", removal.obstacle)));
     }

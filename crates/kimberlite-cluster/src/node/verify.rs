@@ -63,6 +63,43 @@ pub(crate) async fn verify_peers(
     Err(Error::new(ErrorCode::Corruption, detail).with_value(first_bad_offset))
 }
 
+/// See [`kimberlite_engine::MemberSurvey::intact_copy`].
+pub(super) async fn intact_copy(
+    node: &Node,
+    stream_id: u64,
+    from: VerifyResponse,
+) -> Result<Option<String>, Error> {
+    let members = node.members();
+    let others: Vec<_> = members.membership().nodes().filter(|(id, _)| **id != node.id).collect();
+    let asking = others.iter().map(|(id, _)| verify_next(node, **id, stream_id, from.clone()));
+    let replies = join_all(asking).await;
+    let mut result = Ok(None);
+    for ((_, info), reply) in others.iter().zip(replies) {
+        match reply {
+            Ok(VerifyReply { found, .. }) if found.first_bad_offset == from.count => {}
+            Ok(_) => return Ok(Some(info.address.clone())),
+            Err(error) => {
+                result = Err(unavailable(format!(
+                    "the member at {} may have the block intact, but could not verify it: {}",
+                    info.address, error.detail
+                )));
+            }
+        }
+    }
+    result
+}
+
+async fn verify_next(
+    node: &Node,
+    member_id: u64,
+    stream_id: u64,
+    from: VerifyResponse,
+) -> Result<VerifyReply, Error> {
+    let link = node.link(member_id)?;
+    let reply = link.call(RepairRequest::Verify { stream_id, from }.encode());
+    timeout(node.options.patience(), reply).await.map_err(|_| unavailable("it does not respond"))?
+}
+
 async fn verify_peer(
     node: &Node,
     member_id: u64,
@@ -79,9 +116,8 @@ async fn verify_peer(
     let mut from = VerifyResponse { position, ..VerifyResponse::default() };
     loop {
         let count = from.count;
-        let reply = link.call(RepairRequest::Verify { stream_id, from }.encode());
         let VerifyReply { is_complete, found } =
-            timeout(node.options.patience(), reply).await.map_err(silent)??;
+            verify_next(node, member_id, stream_id, from).await?;
         if is_complete || found.count <= count {
             return Ok(found);
         }

@@ -18,7 +18,7 @@ pub fn engine(world: &World, machine: usize) -> &Engine {
     world.machines[machine].member().unwrap().engine()
 }
 
-fn is_damaged(world: &World, machine: usize) -> bool {
+pub fn is_damaged(world: &World, machine: usize) -> bool {
     !engine(world, machine).damage().places().is_empty()
 }
 
@@ -30,7 +30,7 @@ pub fn wait_for_repair(world: &mut World, machine: usize) {
 
 /// Completes three segments and begins a fourth. Then stops all members, so that they no longer
 /// have the entries in memory.
-fn fill_and_stop(world: &mut World) {
+pub fn fill_and_stop(world: &mut World) {
     while world.machines.iter().any(|m| m.disk.faulty.content(&footer_file(3)).is_none()) {
         let leader = world.machines[world.last_leader().unwrap()].server().unwrap();
         world.finish(world.clients.clone().append_once(leader, 12 << 10));

@@ -27,7 +27,7 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 54] = [
+pub const ALL: [(&str, Story); 55] = [
     ("a replacement copies files", join_stories::a_replacement_copies_files),
     ("a copy resumes", join_stories::a_copy_resumes),
     ("a voter survives a crash in its copy", join_stories::a_voter_survives_a_crash_in_its_copy),
@@ -49,6 +49,7 @@ pub const ALL: [(&str, Story); 54] = [
         "an offline repair resurrects nothing",
         removal::stories::an_offline_repair_resurrects_nothing,
     ),
+    ("a block is given up", removal::stories::a_block_without_a_copy_is_given_up),
     ("no log ends before a removal record", removal::stories::no_log_ends_before_a_removal_record),
     ("expiry frees full disks", removal::stories::expiry_frees_full_disks),
     ("a new leader finishes a request", removal::stories::a_new_leader_finishes_a_request),

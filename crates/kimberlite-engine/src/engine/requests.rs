@@ -189,6 +189,9 @@ impl Engine {
             Request::DeleteStream(request) => {
                 Box::pin(removal::delete_stream(removals(), caller.clone(), request, deadline))
             }
+            Request::GiveUpBlock(request) => {
+                Box::pin(removal::give_up_block(removals(), caller.clone(), request, deadline))
+            }
             Request::SetQuota(request) => {
                 Box::pin(quotas::set_quota(removals(), caller.clone(), request, deadline))
             }

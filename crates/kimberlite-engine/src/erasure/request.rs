@@ -304,6 +304,10 @@ fn fold(reads: &ReadPath, tenant_id: u64, only: Option<Hash>) -> Result<Requests
             last_expiry = removal.position;
             return true;
         };
+        if record.is_given_up() {
+            last_erasure = position;
+            return true;
+        }
         let (state, stream_id) = (requests.entry(record.reference).or_default(), record.stream_id);
         if !(1..=position).contains(&state.first_position) {
             (state.first_position, state.started_ns) = (position, removal.timestamp_ns);

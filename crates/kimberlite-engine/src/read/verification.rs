@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::{BlockLocation, ListingCheck};
+use kimberlite_proof::GIVEN_UP_REFERENCE;
 use kimberlite_wire::block::{BlockView, ChainVerifier};
 use kimberlite_wire::constant::NO_OFFSET;
 use kimberlite_wire::stored_block::StoredBlock;
@@ -16,6 +17,7 @@ use super::catalogue::visible_stream;
 use super::events::stream_access;
 use super::log_reads::LogReads;
 use super::read_path::ReadPath;
+use super::removal_records::visit_removals;
 use crate::audit::Delivery;
 use crate::blocks::{BlockBatch, BlockLoader, is_authentic};
 use crate::caller::Caller;
@@ -23,7 +25,7 @@ use crate::errors;
 use crate::pool::Pipe;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{Stream, parse_block};
+use crate::state::{Ledger, Stream, parse_block};
 
 /// How many bytes are read at a time.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -51,9 +53,13 @@ pub(crate) async fn verify(
         ticket.add(0, end_offset);
     }
     let loader = reads.loader.clone();
-    let checked = reads
-        .on_pool(&caller, move |work| check_chain(&stream, &loader, (end_offset, position), work));
-    let checked = deadline.bound("the verification", checked).await?;
+    let ledger = reads.applied.catalogue().ledger(stream.identity.tenant_id).cloned();
+    let checked = reads.on_pool(&caller, move |work| {
+        let checked = check_chain(&stream, &loader, (end_offset, position), work)?;
+        let count = |ledger: Arc<Ledger>| count_given_up(&stream, &loader, &ledger, position);
+        Ok((checked, ledger.map_or(Ok(0), count)?))
+    });
+    let (checked, given_up) = deadline.bound("the verification", checked).await?;
     let found = checked.response(position);
     // Any stream may have had more events behind the damage.
     if let (true, Err(end)) = (found.valid, log.check_end(position)) {
@@ -63,7 +69,30 @@ pub(crate) async fn verify(
     let mut response = TaggedResponse::new(Response::Verify(found));
     response.tags.set(tag::UNHASHED_WRITERS, checked.unhashed_writers);
     response.tags.set_unless_default(tag::SIGNS, signs);
+    response.tags.set_unless_default(tag::GIVEN_UP, given_up);
     Ok(response)
+}
+
+/// The number of a stream's events that were given up by a position.
+fn count_given_up(
+    stream: &Stream,
+    loader: &BlockLoader,
+    ledger: &Ledger,
+    position: u64,
+) -> Result<u64, Error> {
+    let mut count = 0;
+    if stream.removed().is_none_or(|removed| removed.erased.is_empty()) {
+        return Ok(count);
+    }
+    visit_removals(loader, ledger, 0..position + 1, Some(GIVEN_UP_REFERENCE), |removal| {
+        for (stream_id, offsets) in removal.ranges() {
+            if stream_id == stream.identity.stream_id {
+                count += offsets.end - offsets.start;
+            }
+        }
+        true
+    })?;
+    Ok(count)
 }
 
 /// How far a chain was checked.

@@ -1,8 +1,8 @@
-//! How the engine learns of the compaction and the backup reports on other members.
+//! How the engine learns of the compaction, the damage and the backup reports on other members.
 
 use std::fmt::Debug;
 
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, VerifyResponse};
 
 use crate::report_files::ReportFile;
 use crate::response::BoxFuture;
@@ -36,6 +36,15 @@ pub trait MemberSurvey: Debug + Send + Sync {
         tenant_id: u64,
         positions: Vec<u64>,
     ) -> BoxFuture<'static, Result<Vec<MemberProgress>, Error>>;
+
+    /// Has the other members verify the block of a stream that follows the events that `from` has
+    /// counted. Returns the address of one that has it intact. Otherwise, it fails unless all of
+    /// them have found it damaged.
+    fn intact_copy(
+        &self,
+        stream_id: u64,
+        from: VerifyResponse,
+    ) -> BoxFuture<'static, Result<Option<String>, Error>>;
 
     /// Has the other members delete the report files with these names, and collects the rest. By
     /// then, this member has applied every report whose file is gone.

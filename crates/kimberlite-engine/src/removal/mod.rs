@@ -9,6 +9,7 @@ mod deleted_tenant;
 pub(crate) mod erase_search;
 pub(crate) mod expire;
 pub(crate) mod expire_search;
+mod give_up;
 pub(crate) mod members;
 pub(crate) mod mentions;
 pub(crate) mod part;
@@ -24,6 +25,7 @@ pub(crate) mod task;
 
 pub(crate) use self::delete_stream::delete_stream;
 pub(crate) use self::expire::{expire, expire_automatically};
+pub(crate) use self::give_up::give_up_block;
 pub use self::members::{MemberProgress, MemberReports, MemberSurvey};
 pub(crate) use self::removal_path::RemovalPath;
 pub use self::removal_path::{RemovalSettings, RemovalStats};

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 47] = [
+const OPERATIONS: [(Operation, Role); 48] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -68,6 +68,7 @@ const OPERATIONS: [(Operation, Role); 47] = [
     (Operation::SettleErasure, Role::Admin),
     (Operation::Expire, Role::Admin),
     (Operation::DeleteStream, Role::Admin),
+    (Operation::GiveUpBlock, Role::Admin),
     (Operation::RemovalStatus, Role::Admin),
     (Operation::PendingReaders, Role::Admin),
     (Operation::ClockStatus, Role::Admin),
@@ -278,6 +279,9 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         Operation::DeleteStream => {
             Request::DeleteStream(DeleteStreamRequest { stream_id, dry_run: false })
         }
+        Operation::GiveUpBlock => {
+            Request::GiveUpBlock(GiveUpBlockRequest { stream_id, offset: 0, dry_run: false })
+        }
         Operation::Expire => Request::Expire(ExpireRequest::default()),
         Operation::PendingReaders => {
             Request::PendingReaders(PendingReadersRequest { reference: "r".into() })
@@ -336,7 +340,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         ConfirmClock => InvalidArgument,
         // No role includes allow_removal.
         SetPolicy | ReleaseHold | Erase | SettleErasure | Expire => PermissionDenied,
-        DeleteStream => PermissionDenied,
+        DeleteStream | GiveUpBlock => PermissionDenied,
         PlaceHold if target != Target::Own => StreamNotFound,
         // Names that begin with an underscore are reserved.
         CreateStream if target == Target::Audit => InvalidArgument,
@@ -422,7 +426,8 @@ fn require_actor_covers_access_and_removal() {
     let follows = [Subscribe, Follow];
     let claims = [ClaimReader, GroupHeartbeat];
     let writes = [Append, AppendIf, Transact];
-    let removals = [Erase, SettleErasure, Expire, DeleteStream, DeleteTenant, MoveTenant];
+    let removals =
+        [Erase, SettleErasure, Expire, DeleteStream, GiveUpBlock, DeleteTenant, MoveTenant];
     let rules = [SetPolicy, ReleaseHold, ConfirmClock];
     let covered = [&reads[..], &follows, &claims, &writes, &removals, &rules].concat();
     for operation in OPERATIONS.map(|(operation, _)| operation).into_iter().chain(FOR_OPERATORS) {

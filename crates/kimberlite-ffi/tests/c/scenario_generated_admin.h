@@ -104,6 +104,7 @@ static void put_VerifiedStream_fields(cJSON *list, KmbField record) {
   convert_number(list, field_of(record, "count", NULL));
   convert_bytes(list, field_of(record, "head", NULL));
   convert_number(list, field_of(record, "unhashed_writers", NULL));
+  convert_number(list, field_of(record, "given_up", NULL));
 }
 
 __attribute__((unused)) static void convert_VerifiedStream(cJSON *list, KmbField record) { put_VerifiedStream_fields(put_list(list), record); }
@@ -156,6 +157,15 @@ static void put_DeleteStreamResult_fields(cJSON *list, KmbField record) {
 }
 
 __attribute__((unused)) static void convert_DeleteStreamResult(cJSON *list, KmbField record) { put_DeleteStreamResult_fields(put_list(list), record); }
+
+static void put_GivenUpBlock_fields(cJSON *list, KmbField record) {
+  convert_number(list, field_of(record, "first_offset", NULL));
+  convert_number(list, field_of(record, "end_offset", NULL));
+  convert_number(list, field_of(record, "events", NULL));
+  convert_number(list, field_of(record, "position", NULL));
+}
+
+__attribute__((unused)) static void convert_GivenUpBlock(cJSON *list, KmbField record) { put_GivenUpBlock_fields(put_list(list), record); }
 
 static void put_ExpireResult_fields(cJSON *list, KmbField record) {
   convert_number(list, field_of(record, "expired", NULL));
@@ -484,6 +494,12 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "stream", "stream", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_DELETE_STREAM, false, names, a, &out));
     put_DeleteStreamResult_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "give_up_block") == 0) {
+    const char *const names[] = { "stream", "stream", "offset", "offset", "dry_run", "dry_run", "stream_name", "stream_name", NULL };
+    TRY(invoke(KMB_INVOKE_GIVE_UP_BLOCK, false, names, a, &out));
+    put_GivenUpBlock_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "pending_readers") == 0) {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::compression::Compression;
+use super::damaged_block;
 use super::free_space;
 use super::pass::{Pass, PassOutcome, SkippedSegments};
 use super::plan::Plan;
@@ -20,6 +21,7 @@ use crate::disk::reserve::ReserveLoan;
 use crate::encryption::converter::PendingConversion;
 use crate::encryption::disk::EncryptedDisk;
 use crate::errors::read_only;
+use crate::format::block_location::BlockLocation;
 use crate::index::checkpoint_files;
 use crate::index::segment_index::{SegmentIndex, lock};
 use crate::index::segment_indexer::SegmentIndexer;
@@ -431,6 +433,16 @@ impl Compactor {
             lock(&self.index.unpacked).pop_front();
         }
         true
+    }
+
+    /// Replaces a damaged block, all of whose events are removed, by its compacted form. The damage
+    /// stays known until the segment is checked again.
+    #[doc(hidden)]
+    pub fn replace_damaged(&self, location: &BlockLocation, bytes: &[u8]) -> Result<(), Error> {
+        self.check_writable()?;
+        self.between_steps(|index| damaged_block::overwrite(index, location, bytes))?;
+        self.index.files.scheduler.retry_now(JobKind::Compaction);
+        Ok(())
     }
 
     /// Runs `work` on the log while no segment, footer or run is being replaced.

@@ -18,6 +18,7 @@ pub(crate) mod compactor;
 mod compression;
 mod compression_job;
 mod conversion_gate;
+mod damaged_block;
 pub(crate) mod edit;
 mod free_space;
 mod partial;

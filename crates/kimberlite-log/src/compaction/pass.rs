@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::damaged_block;
 use super::free_space;
 use super::partial;
 use super::plan::{Plan, SegmentTask};
@@ -89,7 +90,7 @@ impl Pass {
                 0
             }
             Err(error) => {
-                self.skipped.insert(segment, error);
+                self.skipped.insert(segment, damaged_block::advise(&self.index, segment, error));
                 0
             }
         };

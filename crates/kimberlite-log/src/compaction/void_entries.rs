@@ -107,7 +107,7 @@ impl HeaderWalk<'_> {
         let blocks = entry.get(header.blocks_position()..).unwrap_or_default();
         block_headers(blocks).next().is_some_and(|(_, block)| {
             let page = self.index.page_of(block.stream_id, block.first_offset).ok().flatten();
-            page.is_some_and(|page| page.blocks.iter().any(|it| it.index == header.index))
+            page.is_some_and(|page| page.blocks().iter().any(|it| it.index == header.index))
         })
     }
 }

@@ -34,7 +34,7 @@ impl SegmentIndex {
     }
 
     /// The page with the block that holds an offset.
-    pub(super) fn page_of(&self, stream_id: u64, offset: u64) -> Result<Option<BlockPage>, Error> {
+    pub(crate) fn page_of(&self, stream_id: u64, offset: u64) -> Result<Option<BlockPage>, Error> {
         let blocks =
             self.in_stream((stream_id, offset), || self.blocks_around(stream_id, offset))?;
         let page = BlockPage { blocks: Arc::new(blocks), stream_id };

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use kimberlite_log::{
-    Disk, DiskFault, FaultyDisk, LogEntry, LogRepair, ReadOnlyLog, SalvageOptions, Scrubber,
-    UnsyncedWrites, salvage, segment_file,
+    Disk, DiskFault, FaultyDisk, LogEntry, LogRepair, ReadOnlyLog, Removals, SalvageOptions,
+    Scrubber, UnsyncedWrites, salvage, segment_file,
 };
 use kimberlite_testbed::test_size;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::common::encrypted::{also_encrypted, as_configured, on_disk};
-use crate::common::removing::{RemovingLog, SMALL};
+use crate::common::removing::{RemovingLog, SMALL, marker};
 
 fn compacted() -> (FaultyDisk, RemovingLog) {
     let disk = FaultyDisk::new(1);
@@ -98,6 +98,41 @@ fn damage_blocks_only_its_segment() {
     repair(&log, &copies).unwrap();
     log.compact().unwrap();
     log.assert_clean();
+}
+
+/// A skipped segment delays the tenants that have removed events there. It delays all of them unless
+/// its readable entries prove that none is void, because a void entry could be anyone's.
+#[test] // slow
+fn damage_delays_other_tenants_only_if_entries_may_be_void() {
+    for has_void_entry in [false, true] {
+        let (disk, name) = (FaultyDisk::new(1), segment_file(1));
+        let log = RemovingLog::open(disk.clone(), SMALL, &Arc::default());
+        // With this entry, the segment's summary no longer rules out void ones.
+        log.commit_blank();
+        (0..3).for_each(|block| log.append(2 * block..2 * block + 2, 40));
+        if has_void_entry {
+            log.append_void();
+        }
+        (3..5).for_each(|block| log.append(2 * block..2 * block + 2, 40));
+        log.remove(2..3, false);
+        let position = log.model.last_position();
+        log.writer.lock().unwrap().roll(position).unwrap();
+        log.append(10..12, 40);
+        let stored = disk.content(&name).unwrap();
+        let find = |text: String| stored.windows(text.len()).position(|it| it == text.as_bytes());
+        let [start, end] = [2, 8].map(marker).map(find);
+        for at in (start.unwrap()..end.unwrap()).step_by(test_size(23, 1)) {
+            let disk = disk.duplicate();
+            disk.flip(&name, at as u64, 1);
+            let log = RemovingLog::open(disk.clone(), SMALL, &log.model);
+            assert_eq!(log.compact().unwrap_err().code, ErrorCode::Corruption, "byte {at}");
+            for log in [&RemovingLog::open(disk.duplicate(), SMALL, &log.model), &log] {
+                let is_done =
+                    |tenant| log.compactor.status_of(tenant).compacted_through >= position;
+                assert_eq!([1, 2].map(is_done), [false, !has_void_entry], "byte {at}");
+            }
+        }
+    }
 }
 
 /// Either side of an offline repair may be compacted, and the removals are pending afterwards.

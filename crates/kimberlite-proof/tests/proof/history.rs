@@ -248,3 +248,20 @@ fn deletions_are_checked() {
         rejected(with(&[&expired, &LedgerEntry::Delete(forged)]), "delete record does not match");
     }
 }
+
+/// A block that was given up verifies like an erased one, but is listed apart.
+#[test]
+fn given_up_blocks_are_listed() {
+    let mut model = Model::visits();
+    let signed = model.sign();
+    model.erase(0, 2, &all_erased());
+    model.erase(2, 4, &all_erased());
+    let Ok(LedgerEntry::Erase(mut erase)) = LedgerEntry::decode(&model.ledger.pop().unwrap())
+    else {
+        panic!("another record")
+    };
+    erase.reference = kimberlite_proof::GIVEN_UP_REFERENCE;
+    model.record(LedgerEntry::Erase(erase));
+    let report = model.verify(&signed).unwrap();
+    assert_eq!((report.events, report.erased, report.given_up), (4, range(0, 2), range(2, 4)));
+}

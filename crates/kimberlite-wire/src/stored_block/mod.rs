@@ -124,6 +124,13 @@ impl<'a> StoredBlock<'a> {
     }
 }
 
+/// The stored form of a block after all of its events are erased, which needs only its header.
+#[doc(hidden)]
+pub fn without_events(header: &BlockHeader) -> Vec<u8> {
+    let flags = header.flags & BLOCK_FLAG_ATTRIBUTES | FLAG_REDACTED;
+    assemble(BlockHeader { flags, ..*header }, 0, &vec![0; header.body_len as usize])
+}
+
 fn assemble(header: BlockHeader, writer_number: u32, body: &[u8]) -> Vec<u8> {
     let (body_len, body_crc) = (body.len() as u32, checksum::crc32c(body));
     let header = BlockHeader { body_len, body_crc, ..header };

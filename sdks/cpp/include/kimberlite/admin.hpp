@@ -194,6 +194,14 @@ struct DeleteStreamOptions {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `give_up_block`. Set them by name, because later versions may add more.
+struct GiveUpBlockOptions : private internal::Extensible {
+  /// Reports the result without changing anything.
+  bool dry_run = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The options of `replay_parked`. Set them by name, because later versions may add more.
 struct ReplayParkedOptions {
   /// Replays only events of this stream.
@@ -309,7 +317,8 @@ struct HistoryReport {
   std::uint64_t events{};
   /// The number of restores and other changes of origin since the signed checkpoint.
   std::uint64_t restores{};
-  /// All erased events, including those erased since the signed checkpoint.
+  /// All erased events, including those erased since the signed checkpoint, and those of damaged
+  /// blocks that were given up.
   std::vector<EventRange> erased{};
   /// Events whose block an erasure rewrote before the signed checkpoint. They are unchanged since
   /// that erasure.
@@ -392,6 +401,8 @@ struct VerifiedStream : private internal::Extensible {
   std::string head{};
   /// The number of stored events whose writer the hash chain does not cover.
   std::uint64_t unhashed_writers{};
+  /// The number of events that were lost to damage, and that `give_up_block` has erased.
+  std::uint64_t given_up{};
 };
 
 /// The result of settling an erasure request.
@@ -464,6 +475,18 @@ struct ErasureOutcome : private internal::Extensible {
 struct DeleteStreamResult {
   /// False if the stream was already deleted.
   bool deleted{};
+  /// The position that the result reflects.
+  Position position{};
+};
+
+/// A damaged block that was given up.
+struct GivenUpBlock : private internal::Extensible {
+  /// The block's first offset.
+  Offset first_offset{};
+  /// The offset after its last event.
+  Offset end_offset{};
+  /// The number of events that the call has erased. It omits those that were removed before.
+  std::uint64_t events{};
   /// The position that the result reflects.
   Position position{};
 };
@@ -839,6 +862,7 @@ inline VerifiedStream read_verified_stream(RecordReader r) {
   result.count = r.number();
   result.head = std::string(r.data());
   result.unhashed_writers = r.number();
+  result.given_up = r.number();
   return result;
 }
 
@@ -887,6 +911,15 @@ inline ErasureOutcome read_erasure_outcome(RecordReader r) {
 inline DeleteStreamResult read_delete_stream_result(RecordReader r) {
   DeleteStreamResult result;
   result.deleted = r.number() != 0;
+  result.position = r.number();
+  return result;
+}
+
+inline GivenUpBlock read_given_up_block(RecordReader r) {
+  GivenUpBlock result;
+  result.first_offset = r.number();
+  result.end_offset = r.number();
+  result.events = r.number();
   result.position = r.number();
   return result;
 }
@@ -1434,6 +1467,22 @@ class AdminCalls {
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_DELETE_STREAM, arguments, options.timeout, internal::read_delete_stream_result);
+  }
+
+  /// Permanently erases the events of a damaged block that no copy can repair, so that reads,
+  /// erasures and compaction can pass it. Fails if any member has the block intact, or if a hold or
+  /// retention period may protect its events. Repeating a call finishes its work.
+  /// @param stream The stream.
+  /// @param offset Any offset in the block, such as the one that `verify` reports.
+  /// @param options The options.
+  /// @return `GivenUpBlock`
+  auto give_up_block(const StreamRef &stream, Offset offset, const GiveUpBlockOptions &options = {}) {
+    internal::RecordWriter arguments;
+    arguments.add_stream("stream", stream);
+    arguments.add("offset", offset);
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_GIVE_UP_BLOCK, arguments, options.timeout, internal::read_given_up_block);
   }
 
   /// Lists the named readers and worker groups that have yet to commit an erasure's removal

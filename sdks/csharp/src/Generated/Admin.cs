@@ -562,6 +562,60 @@ namespace Kimberlite.Client
                 r => DeleteStreamResult.Read(r),
                 cancellationToken);
 
+        /// <summary>Permanently erases the events of a damaged block that no copy can repair, so
+        /// that reads, erasures and compaction can pass it. Fails if any member has the block
+        /// intact, or if a hold or retention period may protect its events. Repeating a call
+        /// finishes its work.</summary>
+        /// <param name="stream">The stream.</param>
+        /// <param name="offset">Any offset in the block, such as the one that <c>verify</c>
+        /// reports.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<GivenUpBlock> GiveUpBlockAsync(
+            StreamId stream,
+            long offset,
+            GiveUpBlockOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("give_up_block"),
+                96,
+                call =>
+                {
+                    call.Add("stream", stream);
+                    call.Add("offset", offset);
+                    options?.AddTo(call);
+                },
+                r => GivenUpBlock.Read(r),
+                cancellationToken);
+
+        /// <summary>Permanently erases the events of a damaged block that no copy can repair, so
+        /// that reads, erasures and compaction can pass it. Fails if any member has the block
+        /// intact, or if a hold or retention period may protect its events. Repeating a call
+        /// finishes its work.</summary>
+        /// <param name="stream">The stream. It is given by its name or its id.</param>
+        /// <param name="offset">Any offset in the block, such as the one that <c>verify</c>
+        /// reports.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<GivenUpBlock> GiveUpBlockAsync(
+            StreamArgument stream,
+            long offset,
+            GiveUpBlockOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("give_up_block"),
+                96,
+                call =>
+                {
+                    call.Add("stream", stream);
+                    call.Add("offset", offset);
+                    options?.AddTo(call);
+                },
+                r => GivenUpBlock.Read(r),
+                cancellationToken);
+
         /// <summary>Lists the named readers and worker groups that have yet to commit an erasure's
         /// removal notices.</summary>
         /// <param name="reference">The erasure's reference.</param>
@@ -1825,6 +1879,21 @@ namespace Kimberlite.Client
         }
     }
 
+    /// <summary>The options of <c>KimberliteClient.GiveUpBlockAsync</c>.</summary>
+    public sealed class GiveUpBlockOptions
+    {
+        /// <summary>Reports the result without changing anything.</summary>
+        public bool DryRun { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (DryRun)
+            {
+                call.Add("dry_run", true);
+            }
+        }
+    }
+
     /// <summary>The options of <see cref="KimberliteClient.ReplayParkedAsync"/>.</summary>
     public sealed class ReplayParkedOptions
     {
@@ -2121,8 +2190,8 @@ namespace Kimberlite.Client
         /// checkpoint.</summary>
         public long Restores { get; init; }
 
-        /// <summary>All erased events, including those erased since the signed
-        /// checkpoint.</summary>
+        /// <summary>All erased events, including those erased since the signed checkpoint, and
+        /// those of damaged blocks that were given up.</summary>
         public IReadOnlyList<EventRange> Erased { get; init; } = Array.Empty<EventRange>();
 
         /// <summary>Events whose block an erasure rewrote before the signed checkpoint. They are
@@ -2296,11 +2365,16 @@ namespace Kimberlite.Client
         /// cover.</summary>
         public long UnhashedWriters { get; init; }
 
+        /// <summary>The number of events that were lost to damage, and that <c>give_up_block</c>
+        /// has erased.</summary>
+        public long GivenUp { get; init; }
+
         internal static VerifiedStream Read(RecordReader r) => new VerifiedStream
         {
             Count = r.Number(),
             Head = r.Data().ToArray(),
             UnhashedWriters = r.Number(),
+            GivenUp = r.Number(),
         };
     }
 
@@ -2452,6 +2526,31 @@ namespace Kimberlite.Client
         internal static DeleteStreamResult Read(RecordReader r) => new DeleteStreamResult
         {
             Deleted = r.Number() != 0,
+            Position = r.Number(),
+        };
+    }
+
+    /// <summary>A damaged block that was given up.</summary>
+    public sealed class GivenUpBlock
+    {
+        /// <summary>The block's first offset.</summary>
+        public long FirstOffset { get; init; }
+
+        /// <summary>The offset after its last event.</summary>
+        public long EndOffset { get; init; }
+
+        /// <summary>The number of events that the call has erased. It omits those that were removed
+        /// before.</summary>
+        public long Events { get; init; }
+
+        /// <summary>The position that the result reflects.</summary>
+        public long Position { get; init; }
+
+        internal static GivenUpBlock Read(RecordReader r) => new GivenUpBlock
+        {
+            FirstOffset = r.Number(),
+            EndOffset = r.Number(),
+            Events = r.Number(),
             Position = r.Number(),
         };
     }

@@ -31,6 +31,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             "EraseSubjectsAsync",
             "ResolveErasureAsync",
             "DeleteStreamAsync",
+            "GiveUpBlockAsync",
             "PendingReadersAsync",
             "SetTokenAsync",
             "ClockStatusAsync",
@@ -231,6 +232,15 @@ namespace Kimberlite.Client.Tests.Scenarios
                     : await client.DeleteStreamAsync(a.Stream("stream"), options);
                 return result;
             }
+            if (op == "give_up_block")
+            {
+                var options = new GiveUpBlockOptions();
+                if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
+                var result = a.Has("stream_name")
+                    ? await client.GiveUpBlockAsync(a.Text("stream_name"), a.Number("offset"), options)
+                    : await client.GiveUpBlockAsync(a.Stream("stream"), a.Number("offset"), options);
+                return result;
+            }
             if (op == "pending_readers")
             {
                 var result = await client.PendingReadersAsync(a.Text("reference"));
@@ -413,12 +423,13 @@ namespace Kimberlite.Client.Tests.Scenarios
             ProvenEvent r => new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize, r.OtherEvents, r.OtherSubjects },
             IssuedProof r => new object[] { r.Proof, r.OtherEvents, r.OtherSubjects },
             VerifiedCheckpoint r => new object[] { r.Origin, r.Size, r.Root, r.Witnesses },
-            VerifiedStream r => new object[] { r.Count, r.Head, r.UnhashedWriters },
+            VerifiedStream r => new object[] { r.Count, r.Head, r.UnhashedWriters, r.GivenUp },
             ErasureSettlement r => new object[] { r.Calls, r.Kept },
             ErasureReceipt r => new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof },
             SubjectMatch r => new object[] { r.Subject, r.Events, r.IsUnmatched, r.Similar },
             ErasureOutcome r => new object[] { r.Receipt, r.Subjects, r.HeldMentions, r.NewEvents, r.Unconfirmed },
             DeleteStreamResult r => new object[] { r.Deleted, r.Position },
+            GivenUpBlock r => new object[] { r.FirstOffset, r.EndOffset, r.Events, r.Position },
             ExpireResult r => new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position, r.DeletedStreams },
             MemberRemoval r => new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes },
             RemovalStatus r => new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept },

@@ -226,6 +226,13 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		}
 		result, err := client.DeleteStream(ctx, a.stream("stream"), options)
 		return result, err
+	case "give_up_block":
+		var options kimberlite.GiveUpBlockOptions
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.GiveUpBlock(ctx, a.stream("stream"), a.offset("offset"), options)
+		return result, err
 	case "pending_readers":
 		result, err := client.PendingReaders(ctx, a.text("reference"))
 		return result, err

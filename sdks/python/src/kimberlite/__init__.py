@@ -106,6 +106,7 @@ if TYPE_CHECKING:
         ErasureSettlement,
         EventRange,
         ExpireResult,
+        GivenUpBlock,
         GroupStatus,
         HistoryReport,
         HoldEventsResult,
@@ -153,9 +154,9 @@ else:
         "admin": """
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
             CreateViewResult DeleteStreamResult DropViewResult ErasureOutcome ErasureReaders
-            ErasureReceipt ErasureSettlement EventRange ExpireResult GroupStatus HistoryReport
-            HoldEventsResult IndexChange IssuedProof MemberRemoval ParkedEvent ParkedResult
-            PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
+            ErasureReceipt ErasureSettlement EventRange ExpireResult GivenUpBlock GroupStatus
+            HistoryReport HoldEventsResult IndexChange IssuedProof MemberRemoval ParkedEvent
+            ParkedResult PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
             RemovalStatus RewindResult SetPolicyResult SubjectMatch TenantUsage TokenIdentity
             VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult parse_removal_notice
             verify_checkpoint verify_proof
@@ -224,6 +225,7 @@ __all__ = [
     "ExpireResult",
     "Follower",
     "ForkedError",
+    "GivenUpBlock",
     "GroupStatus",
     "HistoryReport",
     "HoldEventsResult",

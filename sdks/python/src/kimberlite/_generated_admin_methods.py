@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         ErasureReceipt,
         ErasureSettlement,
         ExpireResult,
+        GivenUpBlock,
         GroupStatus,
         HistoryReport,
         HoldEventsResult,
@@ -656,6 +657,36 @@ class AdminMethods:
             call.flag("dry_run", dry_run)
         operation = call.operation("delete_stream", self._handle, timeout_ms)
         return read_delete_stream_result(self._queue.run(operation))
+
+    def give_up_block(
+        self: Any,
+        stream: StreamId | str,
+        offset: int,
+        *,
+        dry_run: bool = False,
+        timeout_ms: int | None = None,
+    ) -> GivenUpBlock:
+        """Permanently erases the events of a damaged block that no copy can repair, so that reads,
+        erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+        or retention period may protect its events. Repeating a call finishes its work.
+
+        :param stream:
+            The stream.
+        :param offset:
+            Any offset in the block, such as the one that `verify` reports.
+        :param dry_run:
+            Reports the result without changing anything.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_given_up_block
+
+        call = Invocation(96)
+        call.stream("stream", stream)
+        call.number("offset", offset)
+        if dry_run is not False:
+            call.flag("dry_run", dry_run)
+        operation = call.operation("give_up_block", self._handle, timeout_ms)
+        return read_given_up_block(self._queue.run(operation))
 
     def pending_readers(
         self: Any,

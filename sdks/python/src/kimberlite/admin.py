@@ -129,7 +129,8 @@ class HistoryReport:
     restores: int
     """The number of restores and other changes of origin since the signed checkpoint."""
     erased: tuple[EventRange, ...]
-    """All erased events, including those erased since the signed checkpoint."""
+    """All erased events, including those erased since the signed checkpoint, and those of damaged
+    blocks that were given up."""
     rewritten: tuple[EventRange, ...]
     """Events whose block an erasure rewrote before the signed checkpoint. They are unchanged since
     that erasure."""
@@ -278,6 +279,8 @@ class VerifiedStream:
     """The hash at the end of the chain."""
     unhashed_writers: int
     """The number of stored events whose writer the hash chain does not cover."""
+    given_up: int = 0
+    """The number of events that were lost to damage, and that `give_up_block` has erased."""
 
     __match_args__ = ()
 
@@ -287,6 +290,7 @@ def read_verified_stream(r: Reader) -> VerifiedStream:
         count=r.number(),
         head=r.data(),
         unhashed_writers=r.number(),
+        given_up=r.number(),
     )
 
 
@@ -424,6 +428,31 @@ class DeleteStreamResult:
 def read_delete_stream_result(r: Reader) -> DeleteStreamResult:
     return DeleteStreamResult(
         deleted=bool(r.number()),
+        position=Position(r.number()),
+    )
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class GivenUpBlock:
+    """A damaged block that was given up."""
+
+    first_offset: Offset
+    """The block's first offset."""
+    end_offset: Offset
+    """The offset after its last event."""
+    events: int
+    """The number of events that the call has erased. It omits those that were removed before."""
+    position: Position
+    """The position that the result reflects."""
+
+    __match_args__ = ()
+
+
+def read_given_up_block(r: Reader) -> GivenUpBlock:
+    return GivenUpBlock(
+        first_offset=Offset(r.number()),
+        end_offset=Offset(r.number()),
+        events=r.number(),
         position=Position(r.number()),
     )
 
@@ -1050,6 +1079,7 @@ __all__ = [
     "ErasureSettlement",
     "EventRange",
     "ExpireResult",
+    "GivenUpBlock",
     "GroupStatus",
     "HistoryReport",
     "HoldEventsResult",

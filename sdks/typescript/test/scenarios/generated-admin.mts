@@ -244,6 +244,17 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
       );
       return result;
     }
+    case 'give_up_block': {
+      const result = await client.giveUpBlock(
+        a.nameOrId(),
+        a.number('offset'),
+        {
+          ...a.call,
+          ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
+        },
+      );
+      return result;
+    }
     case 'pending_readers': {
       const result = await client.pendingReaders(
         a.text('reference'),

@@ -131,7 +131,12 @@ pub const CALLS: &[Shape] = &[
         shows: "",
         required: 1,
         arguments: &[("stream", Stream)],
-        results: &[("count", Number), ("head", Data), ("unhashed_writers", Number)],
+        results: &[
+            ("count", Number),
+            ("head", Data),
+            ("unhashed_writers", Number),
+            ("given_up", Number),
+        ],
     },
     Shape {
         name: "erase",
@@ -311,6 +316,18 @@ pub const CALLS: &[Shape] = &[
         required: 1,
         arguments: &[("stream", Stream), ("dry_run", Bool)],
         results: &[("deleted", Bool), ("position", Number)],
+    },
+    Shape {
+        name: "give_up_block",
+        shows: "",
+        required: 2,
+        arguments: &[("stream", Stream), ("offset", Number), ("dry_run", Bool)],
+        results: &[
+            ("first_offset", Number),
+            ("end_offset", Number),
+            ("events", Number),
+            ("position", Number),
+        ],
     },
     Shape {
         name: "pending_readers",

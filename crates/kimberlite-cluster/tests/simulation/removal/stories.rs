@@ -20,7 +20,9 @@ use crate::network::SlowLink;
 use crate::operation_stories::append;
 use crate::random::{one_in, within};
 use crate::recovery_stories::hold_down;
-use crate::repair_stories::{engine, start, wait_for_repair};
+use crate::repair_stories::{
+    damage, engine, fill_and_stop, flip_event, is_damaged, start, wait_for_repair,
+};
 use crate::run::wait_for_append;
 use crate::stories::{leads, problem, wait, write};
 use crate::world::World;
@@ -312,6 +314,61 @@ pub fn an_offline_repair_resurrects_nothing(world: &mut World, [leader, damaged,
         engine(world, damaged).compacted_through() >= position
     });
     assert!(!has_events(&world.machines[damaged]));
+}
+
+/// The same block is damaged on every member. That delays no other tenant's erasure. The block can
+/// be given up only once all members have confirmed the damage, and they then repair each other.
+pub fn a_block_without_a_copy_is_given_up(world: &mut World, _: [usize; 3]) {
+    fill_and_stop(world);
+    let name = segment_file(2);
+    let intact = world.machines[2].disk.faulty.content(&name).unwrap();
+    let data = intact.windows(16).position(|window| window == [b'.'; 16]).unwrap();
+    let header_at = |at: usize| block::BlockHeader::decode(&intact[at..]).ok();
+    let header = (0..data).rev().find_map(header_at).unwrap();
+    let (stream_id, offset) = (header.stream_id, header.first_offset);
+    (0..3).for_each(|machine| damage(world, machine, 2, |bytes| flip_event(bytes)));
+    start(world, &[0, 1, 2], false);
+    wait_for_append(world);
+    let leader = world.last_leader().unwrap();
+    let follower = (leader + 1) % 3;
+    enable_removal(world, leader);
+    let give_up = |world: &mut World, dry_run| {
+        let connection = Connection::new(world.machines[leader].server().unwrap(), "officer");
+        let request = GiveUpBlockRequest { stream_id, offset, dry_run };
+        world.finish(connection.call(Request::GiveUpBlock(request))).map(drop)
+    };
+
+    let offsets = vec![header.end_offset()];
+    let erase =
+        EraseRequest { reference: "request".into(), stream_id, offsets, ..Default::default() };
+    call(world, leader, Request::Erase(erase));
+    let position = engine(world, leader).last_removal();
+    status(world, follower, true);
+    wait(world, "all members pass the segment", |world| {
+        let of_others = |m| engine(world, m).compaction_status(Some(TENANT + 1), position, false);
+        (0..3).all(|machine| of_others(machine).is_removed)
+    });
+    for member in status(world, follower, false) {
+        assert!(!member.is_removed && member.obstacle.contains("give-up"), "{member:?}");
+    }
+
+    hold_down(world, follower);
+    assert_eq!(give_up(world, true).unwrap_err().code, ErrorCode::ClusterUnavailable);
+    start(world, &[follower], false);
+    wait(world, "it is back", World::is_whole);
+    wait_for_append(world);
+    // No time passes in which the leader could repair itself from this copy.
+    damage(world, follower, 2, |bytes| bytes[data] ^= 1);
+    assert_eq!(give_up(world, true).unwrap_err().code, ErrorCode::InvalidArgument);
+    damage(world, follower, 2, |bytes| bytes[data] ^= 1);
+
+    give_up(world, false).unwrap();
+    let position = engine(world, leader).last_removal();
+    compact_all(world, position);
+    assert!((0..3).all(|machine| !is_damaged(world, machine)));
+    assert!(status(world, follower, false).iter().all(|member| member.is_removed));
+    let verified = call(world, follower, Request::Verify(VerifyRequest { stream_id }));
+    assert!(matches!(verified, Response::Verify(VerifyResponse { valid: true, .. })));
 }
 
 /// All members keep compacted blocks, but lose their record. The loss cannot be accepted, and a

@@ -81,7 +81,7 @@ impl RemovingLog {
         for first in (0..36).step_by(2) {
             log.append(first..first + 2, 200);
             if first == 12 {
-                log.commit(vec![EntryDraft { epoch: VOID, ..draft(100..102, 20, 0) }]);
+                log.append_void();
             }
         }
         for offsets in [0..6, 7..8, 20..22, 34..35] {
@@ -96,7 +96,7 @@ impl RemovingLog {
             (self.writer.lock().unwrap(), self.model.entries.lock().unwrap());
         let mut ordinal = entries.last().map_or(0, |last| last.draft.ordinal);
         for draft in &mut drafts {
-            ordinal += u64::from(draft.epoch != VOID);
+            ordinal += u64::from(draft.epoch != VOID && draft.kind != EntryKind::Blank);
             draft.ordinal = ordinal;
             let timestamp_ns = draft.timestamp_ns.max(writer.last_timestamp_ns());
             *draft = super::at_time(draft.clone(), timestamp_ns);
@@ -112,6 +112,15 @@ impl RemovingLog {
         let jitter = offsets.start * 7_919_113 % 900_000;
         let timestamp_ns = (1 << 60) + offsets.start * 1_000_000 + jitter;
         self.commit(vec![draft(offsets, event_bytes, timestamp_ns)]);
+    }
+
+    /// Commits a void entry with the offsets 100 and 101.
+    pub fn append_void(&self) {
+        self.commit(vec![EntryDraft { epoch: VOID, ..draft(100..102, 20, 0) }]);
+    }
+
+    pub fn commit_blank(&self) {
+        self.commit(vec![EntryDraft::of_kind(EntryKind::Blank)]);
     }
 
     pub fn remove(&self, offsets: Range<u64>, is_expiry: bool) {

@@ -552,6 +552,18 @@ pub fn of_friendly(t: &mut Table) {
         "stream",
         blocking.delete_stream(StreamId(0), &DeleteStreamOptions::default()),
     );
+    rejects(
+        t,
+        "Client::give_up_block",
+        "stream",
+        block_on(client.give_up_block(StreamId(0), 1, &GiveUpBlockOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::give_up_block",
+        "stream",
+        blocking.give_up_block(StreamId(0), 1, &GiveUpBlockOptions::default()),
+    );
     rejects(t, "Client::pending_readers", "reference", block_on(client.pending_readers("")));
     rejects(t, "blocking::Client::pending_readers", "reference", blocking.pending_readers(""));
     rejects(t, "Client::set_token", "token", block_on(client.set_token("")));
@@ -1369,6 +1381,18 @@ pub fn of_client(t: &mut Table) {
         "stream",
         blocking.delete_stream(StreamId(0), &DeleteStreamOptions::default(), &call),
     );
+    rejects(
+        t,
+        "Client::give_up_block",
+        "stream",
+        block_on(client.give_up_block(StreamId(0), 1, &GiveUpBlockOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::give_up_block",
+        "stream",
+        blocking.give_up_block(StreamId(0), 1, &GiveUpBlockOptions::default(), &call),
+    );
     rejects(t, "Client::pending_readers", "reference", block_on(client.pending_readers("", &call)));
     rejects(
         t,
@@ -1754,6 +1778,9 @@ fn builders(t: &mut Table) {
     t.holds("DeleteStreamOptions::dry_run", "any value", || {
         DeleteStreamOptions::default().dry_run(true).dry_run
     });
+    t.holds("GiveUpBlockOptions::dry_run", "any value", || {
+        GiveUpBlockOptions::default().dry_run(true).dry_run
+    });
     t.holds("ReplayParkedOptions::stream", "any value", || {
         ReplayParkedOptions::default().stream(StreamId(0)).stream.is_some()
     });
@@ -1801,9 +1828,9 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 90, 8, 1, 2, 15, 3, 4, 5, 81, 9, 16, 17, 18, 10, 11, 19, 82, 83, 80, 41, 40, 12, 13,
-        14, 32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56,
-        57, 58,
+        6, 7, 90, 8, 1, 2, 15, 3, 4, 5, 81, 9, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 40, 12,
+        13, 14, 32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55,
+        56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

@@ -129,6 +129,8 @@ fn messages(table: &mut Table) {
         SettleErasureResponse: [1; 7], "calls";
         DeleteStreamRequest: [1; 7], "stream_id";
         DeleteStreamResponse: [1; 7], "position";
+        GiveUpBlockRequest: [1; 7], "stream_id";
+        GiveUpBlockResponse: [1; 7], "first_offset";
         ExpireRequest: [1; 7], "deleted_tenant";
         ExpireResponse: [1; 7], "expired";
         RemovalStatusRequest: [1; 7], "reference";

@@ -667,6 +667,71 @@ abstract class AsyncAdminMethods {
     }
 
     /**
+     * Permanently erases the events of a damaged block that no copy can repair, so that reads,
+     * erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+     * or retention period may protect its events. Repeating a call finishes its work.
+     *
+     * @param stream The stream.
+     * @param offset Any offset in the block, such as the one that {@code verify} reports.
+     * @return the result
+     */
+    public CompletableFuture<GivenUpBlock> giveUpBlock(StreamId stream, long offset) {
+        return giveUpBlock(stream, offset, GiveUpBlockOptions.DEFAULT);
+    }
+
+    /**
+     * Permanently erases the events of a damaged block that no copy can repair, so that reads,
+     * erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+     * or retention period may protect its events. Repeating a call finishes its work.
+     *
+     * @param stream The stream.
+     * @param offset Any offset in the block, such as the one that {@code verify} reports.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<GivenUpBlock> giveUpBlock(StreamId stream, long offset, GiveUpBlockOptions options) {
+        Invocation call = new Invocation(96);
+        call.add("stream", stream);
+        call.add("offset", offset);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, GivenUpBlock>() {
+            @Override
+            public GivenUpBlock apply(Invocation.Reader r) {
+                return GivenUpBlock.read(r);
+            }
+        };
+        return start(
+                call.operation("give_up_block", 0, operations(), read));
+    }
+
+    /**
+     * Permanently erases the events of a damaged block that no copy can repair, so that reads,
+     * erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+     * or retention period may protect its events. Repeating a call finishes its work.
+     *
+     * @param stream The stream. It is given by its name.
+     * @param offset Any offset in the block, such as the one that {@code verify} reports.
+     * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
+     * @return the result
+     */
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<GivenUpBlock> giveUpBlock(String stream, long offset, GiveUpBlockOptions options, Void... none) {
+        Invocation call = new Invocation(96);
+        call.add("stream_name", stream);
+        call.add("offset", offset);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, GivenUpBlock>() {
+            @Override
+            public GivenUpBlock apply(Invocation.Reader r) {
+                return GivenUpBlock.read(r);
+            }
+        };
+        return start(
+                call.operation("give_up_block", 0, operations(), read));
+    }
+
+    /**
      * Lists the named readers and worker groups that have yet to commit an erasure's removal
      * notices.
      *

@@ -11,7 +11,8 @@ package com.kimberlite;
  * trail.
  * @param events The number of covered events that match their original hashes.
  * @param restores The number of restores and other changes of origin since the signed checkpoint.
- * @param erased All erased events, including those erased since the signed checkpoint.
+ * @param erased All erased events, including those erased since the signed checkpoint, and those of
+ * damaged blocks that were given up.
  * @param rewritten Events whose block an erasure rewrote before the signed checkpoint. They are
  * unchanged since that erasure.
  * @param unverifiable Covered events that your role may not read, or whose block an erasure rewrote

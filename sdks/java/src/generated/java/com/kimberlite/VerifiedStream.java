@@ -13,12 +13,14 @@ public final class VerifiedStream {
     private final long count;
     private final byte[] head;
     private final long unhashedWriters;
+    private final long givenUp;
 
     @JsonCreator(mode = JsonCreator.Mode.DELEGATING)
     private VerifiedStream(Builder builder) {
         count = builder.count;
         head = java.util.Objects.requireNonNull(builder.head, "head");
         unhashedWriters = builder.unhashedWriters;
+        givenUp = builder.givenUp;
     }
 
     /**
@@ -35,6 +37,7 @@ public final class VerifiedStream {
                 .count(r.number())
                 .head(r.data())
                 .unhashedWriters(r.number())
+                .givenUp(r.number())
                 .build();
     }
 
@@ -68,9 +71,19 @@ public final class VerifiedStream {
         return unhashedWriters;
     }
 
+    /**
+     * The number of events that were lost to damage, and that {@code give_up_block} has erased.
+     *
+     * @return the value
+     */
+    @JsonProperty
+    public long givenUp() {
+        return givenUp;
+    }
+
     private Object[] components() {
         return new Object[] {
-            count, head, unhashedWriters
+            count, head, unhashedWriters, givenUp
         };
     }
 
@@ -91,6 +104,7 @@ public final class VerifiedStream {
                 + "count=" + count
                 + ", head=" + head.length + " bytes"
                 + ", unhashedWriters=" + unhashedWriters
+                + ", givenUp=" + givenUp
                 + "]";
     }
 
@@ -100,6 +114,7 @@ public final class VerifiedStream {
         private long count;
         private byte[] head = new byte[0];
         private long unhashedWriters;
+        private long givenUp;
 
         private Builder() {}
 
@@ -133,6 +148,17 @@ public final class VerifiedStream {
          */
         public Builder unhashedWriters(long unhashedWriters) {
             this.unhashedWriters = unhashedWriters;
+            return this;
+        }
+
+        /**
+         * Sets {@link VerifiedStream#givenUp()}.
+         *
+         * @param givenUp the value
+         * @return this builder
+         */
+        public Builder givenUp(long givenUp) {
+            this.givenUp = givenUp;
             return this;
         }
 

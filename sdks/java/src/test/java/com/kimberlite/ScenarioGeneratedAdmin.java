@@ -302,6 +302,19 @@ final class ScenarioGeneratedAdmin {
                         : scenario.of(c -> c.deleteStream(stream, options), c -> c.deleteStream(stream, options));
                 return result;
             }
+            case "give_up_block" -> {
+                var stream = a.stream("stream");
+                var offset = a.number("offset");
+                var chosen = GiveUpBlockOptions.DEFAULT;
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
+                }
+                var options = chosen;
+                var result = a.has("stream_name")
+                        ? scenario.of(c -> c.giveUpBlock(a.text("stream_name"), offset, options), c -> c.giveUpBlock(a.text("stream_name"), offset, options))
+                        : scenario.of(c -> c.giveUpBlock(stream, offset, options), c -> c.giveUpBlock(stream, offset, options));
+                return result;
+            }
             case "pending_readers" -> {
                 var reference = a.text("reference");
                 var result = scenario.of(c -> c.pendingReaders(reference), c -> c.pendingReaders(reference));
@@ -531,7 +544,7 @@ final class ScenarioGeneratedAdmin {
             return List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses());
         }
         if (value instanceof VerifiedStream r) {
-            return List.<Object>of(r.count(), r.head(), r.unhashedWriters());
+            return List.<Object>of(r.count(), r.head(), r.unhashedWriters(), r.givenUp());
         }
         if (value instanceof ErasureSettlement r) {
             return List.<Object>of(r.calls(), r.kept());
@@ -547,6 +560,9 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof DeleteStreamResult r) {
             return List.<Object>of(r.deleted(), r.position());
+        }
+        if (value instanceof GivenUpBlock r) {
+            return List.<Object>of(r.firstOffset(), r.endOffset(), r.events(), r.position());
         }
         if (value instanceof ExpireResult r) {
             return List.<Object>of(r.expired(), r.bytes(), r.kept(), r.ranges(), r.truncated(), r.readers(), r.position(), r.deletedStreams());
