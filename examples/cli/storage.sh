@@ -44,6 +44,17 @@ kimberlite repair ./clinic --from ./clinic-backup
 kimberlite verify
 # cut-end
 
+# Damage an event that is newer than the backup.
+kimberlite append visits '{"visit": 2001, "reason": "fracture"}' --quiet
+newest=$(printf '%s\n' clinic/segment-* | tail -n 1)
+at=$(grep -abo fracture "$newest" | cut -d: -f1)
+printf 'X' | dd of="$newest" bs=1 seek="$at" conv=notrunc 2> /dev/null
+
+# cut-begin give-up
+kimberlite give-up visits --offset 2000 --yes
+kimberlite verify visits
+# cut-end
+
 # cut-begin copy
 cp -a clinic clinic-copy
 kimberlite verify --read-only --address embedded:./clinic-copy 2> verify.log

@@ -155,7 +155,7 @@ fn given_up_blocks_are_backed_up_and_restored() {
         restore_new(&place, &place.store(), point, None).unwrap();
         assert_eq!(subjects(&place.path("new")), ["ann", "-", "cy"]);
         let client = embedded(&place.path("new"));
-        assert_eq!(client.verify_cluster("visits").unwrap().given_up, 1);
+        assert_eq!(client.verify_cluster(kimberlite::StreamId(database.1)).unwrap().given_up, 1);
         client.close().unwrap();
     }
 }

@@ -4,15 +4,15 @@ use kimberlite::{Client, GiveUpBlockOptions, GivenUpBlock, StreamId};
 
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure};
+use crate::output::Output;
 use crate::output::confirm::confirm;
-use crate::output::{Output, note};
 use crate::signals::Signals;
 
 /// Permanently erases the events of a damaged block that no copy can repair
 ///
 /// Reads, erasures, backups and compaction can then pass the block, and `verify` reports its events
-/// as given up. Try `kimberlite repair --from` with every backup first. Shows a dry run and asks
-/// before it erases anything. Needs allow_removal.
+/// as given up. Try `kimberlite repair --from` with every backup first, because a later restore
+/// erases these events too. Shows a dry run and asks first. Needs allow_removal.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite give-up visits --offset 1200 --dry-run
@@ -64,9 +64,6 @@ async fn give_up(args: &Args, client: &Client) -> CliResult<()> {
     out.flush()?;
     if args.dry_run {
         return Ok(());
-    }
-    if preview.events > 0 {
-        note("warning: afterwards, even a backup that has these events cannot bring them back");
     }
     confirm("This cannot be undone. Give up the block?", args.yes).await?;
     let result = client.give_up_block(stream, args.offset, &GiveUpBlockOptions::default()).await?;

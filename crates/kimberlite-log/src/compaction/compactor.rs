@@ -391,7 +391,9 @@ impl Compactor {
             return Ok(CompactionStep::MakeRoom(position));
         }
         if let Some(indexer) = self.indexer().filter(|_| !is_active)
-            && !indexer.supersede_checkpoints(position, &mut || self.until_stopped())?
+            && !indexer.supersede_checkpoints(position, &mut || self.until_stopped()).map_err(
+                |error| damaged_block::advise(&self.index, self.index.indexed() + 1, error),
+            )?
         {
             return Ok(CompactionStep::Waiting);
         }

@@ -100,7 +100,7 @@ fn damage_blocks_only_its_segment() {
     log.assert_clean();
 }
 
-/// A skipped segment delays the tenants that have removed events there. It delays all of them unless
+/// A skipped segment delays the tenants with removed events there. It delays all of them unless
 /// its readable entries prove that none is void, because a void entry could be anyone's.
 #[test] // slow
 fn damage_delays_other_tenants_only_if_entries_may_be_void() {
