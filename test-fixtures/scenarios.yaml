@@ -2041,11 +2041,11 @@ scenarios:
       - create_stream: {name: s, data_class: NonPHI}
       - append: {stream: s, events: [a, b]}
     steps:
-      - give_up_block: {stream: {name: s}, offset: 1, expected_error: INVALID_ARGUMENT}
+      - give_up_block: {stream: s, offset: 1, expected_error: INVALID_ARGUMENT}
       - give_up_block: {stream: s, offset: 2, dry_run: true, expected_error: INVALID_ARGUMENT}
       - read: {stream: s, expected_events: [a, b]}
       - erase_stream: {reference: r, stream: s, expected_erased: 2}
-      - give_up_block: {stream: s, offset: 1, expected_first_offset: 0, expected_end_offset: 2, expected_events: 0}
+      - give_up_block: {stream: {name: s}, offset: 1, expected_first_offset: 0, expected_end_offset: 2, expected_events: 0}
       - verify_cluster: {stream: s, expected_count: 2, expected_given_up: 0}
 
   - name: stream_names_in_groups

@@ -320,21 +320,22 @@ pub fn an_offline_repair_resurrects_nothing(world: &mut World, [leader, damaged,
 /// be given up only once all members have confirmed the damage, and they then repair each other.
 pub fn a_block_without_a_copy_is_given_up(world: &mut World, _: [usize; 3]) {
     fill_and_stop(world);
-    let name = segment_file(2);
-    let intact = world.machines[2].disk.faulty.content(&name).unwrap();
-    let data = intact.windows(16).position(|window| window == [b'.'; 16]).unwrap();
-    let header_at = |at: usize| block::BlockHeader::decode(&intact[at..]).ok();
-    let header = (0..data).rev().find_map(header_at).unwrap();
-    let (stream_id, offset) = (header.stream_id, header.first_offset);
+    let [header, repairable] = [2, 3].map(|segment| {
+        let bytes = world.machines[0].disk.faulty.content(&segment_file(segment)).unwrap();
+        let data = bytes.windows(16).position(|window| window == [b'.'; 16]).unwrap();
+        (0..data).rev().find_map(|at| block::BlockHeader::decode(&bytes[at..]).ok()).unwrap()
+    });
+    let stream_id = header.stream_id;
     (0..3).for_each(|machine| damage(world, machine, 2, |bytes| flip_event(bytes)));
     start(world, &[0, 1, 2], false);
     wait_for_append(world);
     let leader = world.last_leader().unwrap();
     let follower = (leader + 1) % 3;
     enable_removal(world, leader);
-    let give_up = |world: &mut World, dry_run| {
+    let give_up = |world: &mut World, block: block::BlockHeader| {
         let connection = Connection::new(world.machines[leader].server().unwrap(), "officer");
-        let request = GiveUpBlockRequest { stream_id, offset, dry_run };
+        let (stream_id, offset) = (block.stream_id, block.first_offset);
+        let request = GiveUpBlockRequest { stream_id, offset, dry_run: false };
         world.finish(connection.call(Request::GiveUpBlock(request))).map(drop)
     };
 
@@ -353,19 +354,17 @@ pub fn a_block_without_a_copy_is_given_up(world: &mut World, _: [usize; 3]) {
     }
 
     hold_down(world, follower);
-    assert_eq!(give_up(world, true).unwrap_err().code, ErrorCode::ClusterUnavailable);
+    assert_eq!(give_up(world, header).unwrap_err().code, ErrorCode::ClusterUnavailable);
     start(world, &[follower], false);
     wait(world, "it is back", World::is_whole);
     wait_for_append(world);
-    // No time passes in which the leader could repair itself from this copy.
-    damage(world, follower, 2, |bytes| bytes[data] ^= 1);
-    assert_eq!(give_up(world, true).unwrap_err().code, ErrorCode::InvalidArgument);
-    damage(world, follower, 2, |bytes| bytes[data] ^= 1);
+    damage(world, leader, 3, |bytes| flip_event(bytes));
+    assert!(give_up(world, repairable).unwrap_err().detail.contains("has it intact"));
 
-    give_up(world, false).unwrap();
+    give_up(world, header).unwrap();
     let position = engine(world, leader).last_removal();
     compact_all(world, position);
-    assert!((0..3).all(|machine| !is_damaged(world, machine)));
+    wait(world, "all are repaired", |world| (0..3).all(|machine| !is_damaged(world, machine)));
     assert!(status(world, follower, false).iter().all(|member| member.is_removed));
     let verified = call(world, follower, Request::Verify(VerifyRequest { stream_id }));
     assert!(matches!(verified, Response::Verify(VerifyResponse { valid: true, .. })));

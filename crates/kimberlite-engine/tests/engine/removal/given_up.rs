@@ -50,8 +50,7 @@ fn requests_finish_once_the_block_is_given_up() {
         assert_eq!(code(site.erase(request("failed", "c"))), ErrorCode::Corruption);
         assert_eq!(site.verify(site.id_of("visits").unwrap()).unwrap().first_bad_offset, 2);
 
-        // Without an index, a search by subject would read the damaged block.
-        site.erase(at_offsets(site.id_of("visits").unwrap(), &[1])).unwrap();
+        site.erase(at_offsets(site.id_of("filler").unwrap(), &[0])).unwrap();
         let error = site.engine.compact_now().unwrap_err();
         assert!(error.detail.contains("--offset 2`"), "{error}");
 
@@ -59,7 +58,7 @@ fn requests_finish_once_the_block_is_given_up() {
         assert!(!site.verify(site.id_of("visits").unwrap()).unwrap().valid);
         let done = give_up(&site, 2, false).unwrap();
         assert_eq!((done.first_offset, done.end_offset, done.events), (2, 3, 1));
-        assert_eq!((site.texts("visits"), verified(&site)), ("---<d>".into(), 1));
+        assert_eq!((site.texts("visits"), verified(&site)), ("-<b>-<d>".into(), 1));
         assert_eq!(site.engine.damage().places(), []);
         assert_eq!(give_up(&site, 2, false).unwrap().events, 0);
         let audited = site.audited().into_iter().filter(|it| it["event"] == "block_given_up");
@@ -69,8 +68,9 @@ fn requests_finish_once_the_block_is_given_up() {
         assert_eq!(ledger.iter().filter(is_given_up).count(), 1);
 
         site.erase(request("failed", "c")).unwrap();
+        site.erase(request("next", "b")).unwrap();
         settled(&site);
-        assert_eq!(site.count("SELECT count(DISTINCT reference_hash) FROM _erasures"), 3);
+        assert_eq!(site.count("SELECT count(DISTINCT reference_hash) FROM _erasures"), 4);
         assert_eq!(site.count("SELECT count(*) FROM _erasures WHERE blocker = 'member'"), 0);
         assert!(!site.stores("<b>") && !site.stores("<c>") && !site.stores("<b"));
 

@@ -775,6 +775,11 @@ fn stored_blocks(table: &mut Table, good: &[u8]) {
         StoredBlock::parse(&good[..140])
     });
     let block = StoredBlock::parse(good).expect("a block");
+    table.holds("stored_block::without_events", "a damaged body's checksum", || {
+        let mut header = block.header;
+        header.body_crc ^= 1;
+        StoredBlock::parse(&kimberlite_wire::stored_block::without_events(&header)).is_ok()
+    });
     table.holds("stored_block::StoredBlock::redacted", "unordered ranges", || {
         block.redacted(&[1..u64::MAX, 0..2]).is_ok_and(|bytes| bytes.len() == good.len())
     });
