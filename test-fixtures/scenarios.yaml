@@ -2045,7 +2045,7 @@ scenarios:
       - give_up_block: {stream: s, offset: 2, dry_run: true, expected_error: INVALID_ARGUMENT}
       - read: {stream: s, expected_events: [a, b]}
       - erase_stream: {reference: r, stream: s, expected_erased: 2}
-      - give_up_block: {stream: {name: s}, offset: 1, expected_first_offset: 0, expected_end_offset: 2, expected_events: 0}
+      - give_up_block: {stream: s, offset: 1, expected_first_offset: 0, expected_end_offset: 2, expected_events: 0}
       - verify_cluster: {stream: s, expected_count: 2, expected_given_up: 0}
 
   - name: stream_names_in_groups
@@ -2077,6 +2077,7 @@ scenarios:
       - issue_proof: {stream: {name: s}, offset: 2, expected_other_events: 2}
       - erase_offsets: {reference: r1, stream: {name: s}, offsets: [0], expected_erased: 1}
       - erase_stream: {reference: r2, stream: {name: s}, expected_erased: 2}
+      - give_up_block: {stream: {name: s}, offset: 0, expected_events: 0}
       - delete_stream: {stream: {name: s}, expected_deleted: true}
       - delete_stream: {stream: {name: s}, expected_error: STREAM_NOT_FOUND}
 
