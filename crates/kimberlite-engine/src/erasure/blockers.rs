@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_proof::Hash;
+use kimberlite_proof::{GIVEN_UP_REFERENCE, Hash};
 use kimberlite_wire::Error;
 
 use super::advance::advance_for_query;
@@ -42,11 +42,13 @@ pub(super) fn examine(
         Some(hash) => vec![(hash, records::load(reads, tenant_id, hash)?)],
         None => records::load_all(reads, tenant_id)?,
     };
-    requests.retain(|(_, request)| request.exists());
+    // Blocks that were given up have a record for the access report, but are nobody's request.
+    requests.retain(|(hash, request)| request.exists() && *hash != GIVEN_UP_REFERENCE);
     if requests.is_empty() {
         return Ok(Vec::new());
     }
-    let mut members = path.member_progress(requests.iter().map(|(_, it)| it.position))?;
+    let mut members =
+        path.member_progress(tenant_id, requests.iter().map(|(_, it)| it.position))?;
     let reports = block_on(member_reports(path, Vec::new()))?;
     for silent in reports.silent {
         match members.iter_mut().find(|member| member.name == silent.name) {

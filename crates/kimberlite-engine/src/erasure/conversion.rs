@@ -13,10 +13,12 @@ use kimberlite_proof::Hash;
 use kimberlite_wire::Error;
 use serde_json::Value;
 
-use super::receipt::AUDITED_RANGES;
 use super::unnotified::UNNOTIFIED;
 use crate::read::{LoggedRemoval, ReadPath, audit_record, visit_removals};
 use crate::state::{CallAudit, CallScope, ErasureRequest, LedgerRemoval};
+
+/// How many ranges a closing audit record lists, in every release. The ledger has all of them.
+pub(super) const AUDITED_RANGES: usize = 1_024;
 
 /// One step converts about this many ledger records.
 const RECORDS_PER_STEP: usize = 4_096;

@@ -5,13 +5,11 @@ use kimberlite_proof::{Erase, Hash, LedgerEntry};
 use kimberlite_wire::{EraseResponse, Error, OffsetRange};
 use serde_json::{Value, json};
 
+use super::conversion::AUDITED_RANGES;
 use super::records;
 use crate::read::{ReadPath, visit_removals};
 use crate::removal::task::Tally;
 use crate::state::{ErasureNote, ErasureRequest, OwnRecord, RequestEvent, Selection, StreamNote};
-
-/// How many ranges the closing audit record lists. The ledger has all of them.
-pub(super) const AUDITED_RANGES: usize = 1_024;
 
 /// A request as it will be once an attempt has committed what it has found so far.
 #[derive(Default)]

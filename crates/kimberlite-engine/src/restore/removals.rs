@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
-use kimberlite_proof::{Erase, Expire, Hash, LedgerEntry, reference_hash};
+use kimberlite_proof::{Erase, Expire, GIVEN_UP_REFERENCE, Hash, LedgerEntry, reference_hash};
 use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, RemovalRecord, Response};
 use serde_json::json;
 
@@ -131,7 +131,9 @@ struct KeptEvents {
 impl KeptEvents {
     fn load(reads: &ReadPath, tenant_id: u64) -> Result<KeptEvents, Error> {
         let mut kept = KeptEvents::default();
-        for (_, request) in records::load_all(reads, tenant_id)? {
+        let mut requests = records::load_all(reads, tenant_id)?;
+        requests.retain(|(hash, _)| *hash != GIVEN_UP_REFERENCE);
+        for (_, request) in requests {
             kept.has_unlisted |= request.unsettled_calls() > 0 || request.has_stage(Stage::Erasing);
             for (stream_id, offsets) in &request.kept {
                 let all = kept.by_stream.entry(*stream_id).or_default();
