@@ -1,4 +1,4 @@
-//! The operations `pending_readers` and `removal_status`, to which a cluster adds its other members.
+//! The operations `pending_readers` and `removal_status`. A cluster adds its other members.
 
 use std::sync::Arc;
 

@@ -136,7 +136,7 @@ impl Recipient {
         };
         if let Some(group) = &reader.group {
             let mut members = group.members();
-            // In this order, a lease that expires between the two calls is counted twice, not never.
+            // In this order, a lease that expires between the two calls still counts.
             recipient.settled_removal = members.settled_removal();
             recipient.lapses = members.lapses();
             recipient.inherited = members.inherited;

@@ -312,7 +312,7 @@ fields!(Similar: subjects, spellings, events);
 fields!(Filing: id, stage, selection, is_of_kept, position, searched, subjects, stored_in,
     stored_at, is_carried_over, matched, must_match, new_events, decision, is_lost, ..);
 
-/// The stored stages by number. `Similar` is stored as `Waiting`, and the extension tells them apart.
+/// The stages by number. `Similar` is stored as `Waiting`, and the extension tells them apart.
 const STORED_STAGES: [Stage; 5] =
     [Stage::Erasing, Stage::Waiting, Stage::Found, Stage::Searched, Stage::Done];
 

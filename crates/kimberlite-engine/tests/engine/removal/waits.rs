@@ -119,8 +119,8 @@ fn a_removed_finding_is_waited_for_too() {
     assert_eq!(open_for(&site), "new_events 1");
 }
 
-/// The append of a worker that has lost its lease may arrive for one request timeout, whether or not
-/// another worker takes over, and also after a restart has forgotten the lease.
+/// The append of a worker that has lost its lease may arrive for one request timeout, whether or
+/// not another worker takes over, and also after a restart has forgotten the lease.
 #[test]
 fn a_lapsed_worker_blocks_for_one_request_timeout() {
     for (is_replaced, restarts) in [(false, false), (true, false), (true, true)] {

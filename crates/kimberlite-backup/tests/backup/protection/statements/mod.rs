@@ -1,6 +1,6 @@
 //! A seeded model of signed erasure statements. It mixes overlapping requests with several subjects
-//! and spellings, chains of workers that derive events and lose their leases, a reader with notices,
-//! holds, periods, expiry, crashes, backups, restores, and stale or foreign index files.
+//! and spellings, chains of workers that derive events and lose their leases, a reader with
+//! notices, holds, periods, expiry, crashes, backups, restores, and stale or foreign index files.
 //!
 //! Its one invariant: whenever a statement is issued, no known copy has an event in its scope, and
 //! neither the request nor the record of a query's findings still identifies the subject.

@@ -89,8 +89,9 @@ impl World {
         };
         worker.last_removal = self.node.engine.last_removal();
         let settled = worker.job.as_ref().map_or(worker.last_removal, |job| job.last_removal);
-        let request = Tagged::from(Request::GroupHeartbeat(request));
-        match self.node.respond(request.with(tag::SETTLED_REMOVAL, settled)).unwrap() {
+        let mut request = Tagged::from(Request::GroupHeartbeat(request));
+        request.tags.set(tag::SETTLED_REMOVAL, settled);
+        match self.node.respond(request).unwrap() {
             Response::GroupHeartbeat(mut response) => response.owned.remove(0),
             other => panic!("another response: {other:?}"),
         }
@@ -139,6 +140,7 @@ impl World {
     /// Appends the event that is derived from another, which is then a source itself.
     pub(super) fn derive(&mut self, source: &Row, subject: String, output: usize) {
         self.write(self.streams[output], std::slice::from_ref(&subject));
+        println!("  event {} of {subject} is derived from {source:?}", self.serial);
         for call in &mut self.calls {
             if call.sources.contains(&source.serial) && call.names(&subject) {
                 call.derived.insert(self.serial);
