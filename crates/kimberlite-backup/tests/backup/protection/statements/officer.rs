@@ -7,7 +7,7 @@ use kimberlite_wire::*;
 use super::super::node::{Node, call};
 use super::applications::{readable, subjects_of, variant_of};
 use super::invariant::blockers;
-use super::{PERSONS, World};
+use super::{PERSONS, Row, World};
 
 /// A call that the database has accepted, and what its officer expects of it.
 #[derive(Clone, Debug)]
@@ -71,6 +71,17 @@ impl World {
         let held = Vec::from_iter(self.events_in_flight().into_iter().cloned());
         let in_flight = self.random.choice(held).filter(|_| self.random.u8(..3) > 0);
         let Some(row) = in_flight.or(self.random.choice(readable(&self.node))) else { return };
+        self.erase_event(&row);
+    }
+
+    /// Erases a derived event while the next worker of the chain holds it.
+    pub(super) fn erase_handed_over(&mut self) {
+        if let Some(row) = self.hand_over() {
+            self.erase_event(&row);
+        }
+    }
+
+    fn erase_event(&mut self, row: &Row) {
         let (reference, offsets) = (format!("incident-{}", self.random.u8(..2)), vec![row.offset]);
         let request =
             EraseRequest { reference, stream_id: row.stream_id, offsets, ..Default::default() };

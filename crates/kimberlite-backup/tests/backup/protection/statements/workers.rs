@@ -129,9 +129,11 @@ impl World {
             return false;
         };
         let passed = place_of(&row).after_event();
+        let is_about_relative = derived_subject(&row) != row.subject;
         self.workers[at].job = Some(Job { row, last_removal: self.workers[at].last_removal });
-        // The group has passed an event that is replayed after it was parked.
-        if self.random.u8(..4) == 0 {
+        // The group has passed an event that is replayed after it was parked. Nobody can know that
+        // such an event concerns a relative.
+        if self.random.u8(..4) == 0 && !is_about_relative {
             self.heartbeat(at, Some(passed));
         }
         true
@@ -168,6 +170,21 @@ impl World {
             self.node.engine.close();
             self.node = self.node.on(self.node.disk.restart()).unwrap();
         }
+    }
+
+    /// The first worker catches up, and the second stops at a derived event of a request.
+    pub(super) fn hand_over(&mut self) -> Option<Row> {
+        if self.workers.len() < 2 {
+            return None;
+        }
+        while self.work_once(0) {}
+        while self.work_once(1) {
+            let row = &self.workers[1].job.as_ref()?.row;
+            if self.calls.iter().any(|call| call.derived.contains(&row.serial)) {
+                return Some(row.clone());
+            }
+        }
+        None
     }
 
     /// Delivers the appends that would time out within this time.
