@@ -72,7 +72,7 @@ def test_no_method_takes_only_an_id(owner: type) -> None:
         for name, parameter in inspect.signature(function).parameters.items()
         if not method.startswith("_") and "StreamId" in str(parameter.annotation)
     }
-    assert "erase(stream)" in annotations
+    assert "erase_stream(stream)" in annotations
     assert [where for where, text in annotations.items() if "StreamId | str" not in text] == []
 
 

@@ -242,18 +242,26 @@ fn a_rolling_deploy_adds_notices() {
     assert_eq!(old.next(None).unwrap_err().code, ErrorCode::InvalidArgument);
 }
 
-/// A request stays open until workers have discarded what they prefetched.
+/// A request stays open while a worker may still handle an event that it has prefetched.
 #[test]
 fn no_erased_event_is_delivered_after_its_request_is_complete() {
     let (client, id) = database(3);
     let worker = join(&client, group().partitions(1));
     assert_eq!(handle(&worker, None), 0);
     erase(&client, id, 1);
-    wait_until("the end of the blocker", || {
-        let sql = "SELECT 1 FROM _erasures WHERE blocker = 'worker'";
-        client.query(sql, &[], At::Now, &NONE).unwrap().row_count() == 0
-    });
-    assert_eq!(handle(&worker, None), 2);
+    let is_open = || {
+        let sql = "SELECT 1 FROM _erasures WHERE blocker = 'reader'";
+        client.query(sql, &[], At::Now, &NONE).unwrap().row_count() > 0
+    };
+    loop {
+        let offset = next(&worker).first_offset();
+        assert!(is_open(), "event {offset} was delivered after the request was complete");
+        worker.settle(None).unwrap();
+        if offset == 2 {
+            break;
+        }
+    }
+    wait_until("the end of the blocker", || !is_open());
 }
 
 /// The remaining workers repeat a notice, in case a worker that left during a handler has a copy.
@@ -430,7 +438,7 @@ fn a_replay_reads_ahead() {
     assert_eq!(settle(None), 0);
     erase(&client, id, 10);
     wait_until("the end of the blocker", || {
-        let sql = "SELECT 1 FROM _erasures WHERE blocker = 'worker'";
+        let sql = "SELECT 1 FROM _erasures WHERE blocker = 'reader'";
         client.query(sql, &[], At::Now, &NONE).unwrap().row_count() == 0
     });
     let rest = Vec::from_iter((2..600).step_by(2).filter(|offset| *offset != 10));

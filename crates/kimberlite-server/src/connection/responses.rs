@@ -215,7 +215,7 @@ mod tests {
             let starts = [
                 "append", "transact", "open_", "create_", "delete_", "change_", "claim_",
                 "commit_", "set_", "place_", "release_", "sign_", "erase", "expire", "confirm_",
-                "report_", "settle_", "group_", "resolve_", "rewind_", "move_",
+                "report_", "settle_", "group_", "resolve_", "rewind_", "move_", "give_up_",
             ];
             let changes = starts.iter().any(|start| name.starts_with(start));
             let detail = timeout_detail(operation);

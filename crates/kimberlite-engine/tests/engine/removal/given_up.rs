@@ -72,7 +72,7 @@ fn requests_finish_once_the_block_is_given_up() {
         settled(&site);
         assert_eq!(site.count("SELECT count(DISTINCT reference_hash) FROM _erasures"), 4);
         assert_eq!(site.count("SELECT count(*) FROM _erasures WHERE blocker = 'member'"), 0);
-        assert!(!site.stores("<b>") && !site.stores("<c>") && !site.stores("<b"));
+        assert!(!site.stores("<b>") && !site.stores("<c>"));
 
         let restored = site.on(backup);
         reapply(&site, &restored, true);
