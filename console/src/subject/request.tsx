@@ -27,6 +27,13 @@ interface Summary {
   warnings: string[];
 }
 
+interface AccessRow {
+  subject: string;
+  seen: string;
+  operation: string;
+  events: number;
+}
+
 /** Nothing was saved, because these subjects have neither events nor accesses. */
 interface Unmatched {
   unmatched: string[];
@@ -76,18 +83,18 @@ async function saveRequest(
   if (!isSecureContext) throw new Error('This needs HTTPS. Use the kimberlite CLI instead.');
   const isSigned = await hasSigningKey(client, signal);
   const warnings = await unauditedWarnings(client, names, signal);
-  const report = await client.query<{ subject: string; seen: string; events: number }>(
-    forSubjects(ACCESSES, names),
-    names,
-    { signal },
-  );
+  const report = await client.query<AccessRow>(forSubjects(ACCESSES, names), names, { signal });
   const { position } = report;
   const sql = forSubjects(EVENTS, names);
   const rows = await client.queryAt<EventRow>(sql, names, { position }, { signal });
   if (rows.reduce((bytes, row) => bytes + row.fields.length + row.data.length, 0) > MAX_BYTES) {
     throw new Error(`The export exceeds ${size(MAX_BYTES)}. Use the kimberlite CLI instead.`);
   }
-  const found = [...rows, ...report.filter(({ seen }) => seen !== 'incomplete')];
+  // After a removal, every query that has named a spelling has a row without events for it.
+  const accessed = report.filter(
+    ({ seen, events, operation }) => seen !== 'incomplete' && (events > 0 || operation !== 'query'),
+  );
+  const found = [...rows, ...accessed];
   const known = new Set([...found.map(({ subject }) => subject), ...accepted]);
   const unmatched = names.filter((name) => !known.has(name));
   if (unmatched.length > 0) return { unmatched };

@@ -499,6 +499,8 @@ pub mod tag {
     pub const ACCEPT_GAP: Tag<bool> = Tag::new(51, false);
     /// The worker leaves while its handler has a batch, which counts as a crash.
     pub const ABANDONS_BATCH: Tag<bool> = Tag::new(52, false);
+    /// The worker leaves while its handler may still run, so erasure requests wait as if it had lost its lease.
+    pub const LEAVES_HANDLER: Tag<bool> = Tag::new(61, false);
     /// The stream ends where it did at this position.
     pub const AS_OF: Tag<u64> = Tag::new(53, true);
     /// Fails with REMOVED if an erasure has left a gap in the history of the subjects, or without any, of the stream.
@@ -793,6 +795,12 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::ABANDONS_BATCH.number,
         requests: &[Operation::GroupHeartbeat],
         is_valid: |bytes| is_valid(tag::ABANDONS_BATCH, bytes),
+    },
+    TaggedField {
+        name: "leaves_handler",
+        number: tag::LEAVES_HANDLER.number,
+        requests: &[Operation::GroupHeartbeat],
+        is_valid: |bytes| is_valid(tag::LEAVES_HANDLER, bytes),
     },
     TaggedField {
         name: "as_of",

@@ -27,9 +27,10 @@ const ACCESSES_FILE: &str = "accesses.csv";
 
 const STORED_SQL: &str =
     "SELECT DISTINCT subject FROM _access WHERE subject IN ({subjects}) AND inventory = 1";
-/// An `incomplete` row is no access, and appears for any spelling.
-const ACCESSED_SQL: &str =
-    "SELECT DISTINCT subject FROM _access WHERE subject IN ({subjects}) AND seen <> 'incomplete'";
+/// An `incomplete` row appears for any spelling. After a removal, so does a row without events for
+/// every query that has named the spelling, such as this command's own.
+const ACCESSED_SQL: &str = "SELECT DISTINCT subject FROM _access WHERE subject IN ({subjects}) \
+                            AND seen <> 'incomplete' AND (events > 0 OR operation <> 'query')";
 /// Each part is a lookup in the index, so only the subjects that it finds count as accessed.
 const SIMILAR_SQL: &str = "SELECT subject FROM _events WHERE subject = ?1 COLLATE NOCASE \
                            UNION SELECT subject FROM _events WHERE subject = ?1 COLLATE RTRIM";

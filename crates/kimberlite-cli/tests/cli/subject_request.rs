@@ -119,7 +119,10 @@ fn an_access_alone_needs_no_confirmation() {
         home.run(&words(&format!("subject-request --reference r -o {subject} --subject {subject}")))
     };
     assert!(request("p7").out.starts_with("events: 0, accesses: 1;"));
-    failed(&request("p9"), 2, &["--accept-unmatched"]);
+    // Nor is the query of an earlier attempt.
+    for subject in ["p9", "p9", "Lab7", "Lab7"] {
+        failed(&request(subject), 2, &["--accept-unmatched"]);
+    }
 }
 
 /// Numbers, text that only resembles JSON, bytes, times before 1970 and the largest event survive.

@@ -264,6 +264,24 @@ fn no_erased_event_is_delivered_after_its_request_is_complete() {
     wait_until("the end of the blocker", || !is_open());
 }
 
+/// A worker that leaves during a handler tells the database, whose requests then wait for it.
+#[test]
+fn a_request_waits_for_a_handler_that_was_left_running() {
+    for is_settled in [false, true] {
+        let (client, id) = database(1);
+        let worker = join(&client, group().partitions(1));
+        next(&worker);
+        if is_settled {
+            worker.settle(None).unwrap();
+        }
+        worker.leave(&NONE).unwrap();
+        erase(&client, id, 0);
+        let sql = "SELECT 1 FROM _erasures WHERE blocker = 'worker'";
+        let is_blocked = client.query(sql, &[], At::Now, &NONE).unwrap().row_count() > 0;
+        assert_eq!(is_blocked, !is_settled);
+    }
+}
+
 /// The remaining workers repeat a notice, in case a worker that left during a handler has a copy.
 #[test]
 fn a_notice_is_repeated_after_a_worker_is_lost() {

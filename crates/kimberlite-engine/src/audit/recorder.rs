@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::{Error, ErrorCode, EventBatch};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason, EventBatch};
 use tokio::sync::watch;
 
 use super::deliveries::{Deliveries, Delivery};
@@ -289,13 +289,19 @@ impl AuditRecorder {
         patience: Duration,
     ) {
         let named_tenant = attempt.tenant_id;
+        // An unknown table's name may be a value, as in `name IN 'Ada'`. The record of the failed
+        // statement names the tables that exist.
+        let detail = match error.reason() {
+            ErrorReason::UnknownTable => "a table does not exist, or is hidden".to_string(),
+            _ => error.detail.clone(),
+        };
         let refusal = Refusal {
             principal: caller.principal().to_string(),
             actor: caller.actor().cloned(),
             source: caller.source().cloned(),
             attempt,
             denial,
-            detail: error.detail.clone(),
+            detail,
         };
         // Nobody else can make records in the trail of another tenant.
         let is_about_other =

@@ -222,7 +222,7 @@ impl CommitGroup<'_> {
 /// Frees the partitions that a worker releases, and renews or ends its lease.
 fn update_member(
     group: &mut WorkerGroup,
-    Heartbeat { request, settled_removal, .. }: &Heartbeat,
+    Heartbeat { request, settled_removal, leaves_handler, .. }: &Heartbeat,
     (report, last_removal): (Option<&WorkerReport>, u64),
     is_current: bool,
 ) {
@@ -232,7 +232,7 @@ fn update_member(
         state.worker == request.worker && (request.leave || is_listed())
     });
     let mut members = group.members();
-    if request.leave {
+    if request.leave && !leaves_handler {
         return members.end_lease(request.worker);
     }
     let member = members.renew_lease(request.worker);
@@ -243,6 +243,9 @@ fn update_member(
     let is_idle = !member.is_stalled && member.attempts.is_empty();
     let assumed = if is_idle { last_removal } else { member.settled_removal };
     member.settled_removal = settled_removal.unwrap_or(assumed);
+    if request.leave {
+        members.lapse(request.worker);
+    }
 }
 
 fn queues_of(group: &WorkerGroup, worker: u64) -> impl Iterator<Item = (&Place, &SubjectQueue)> {

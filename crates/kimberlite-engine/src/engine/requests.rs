@@ -118,6 +118,7 @@ impl Engine {
                     settled_removal,
                     accepts_gap: tags.or_default(tag::ACCEPT_GAP),
                     abandons_batch: tags.or_default(tag::ABANDONS_BATCH),
+                    leaves_handler: tags.or_default(tag::LEAVES_HANDLER),
                     ..Heartbeat::default()
                 });
                 let job =

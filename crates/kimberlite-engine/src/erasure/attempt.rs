@@ -366,9 +366,14 @@ impl<'a> Attempt<'a> {
             self.note_closing(ClosingNote { spares_until, unnotified: unnotified.clone() });
         let is_new = self.receipt.is_new;
         let is_interrupted = self.receipt.request.interrupted_calls() > 0;
+        // A decision that erases nothing searches nothing either.
+        let filings = self.receipt.request.filings.iter();
+        let newest_search = filings.map(|filing| filing.position.max(filing.searched)).max();
+        let position =
+            parts.last().map(|part| part.filing.position).or(newest_search).unwrap_or(position);
         let response = EraseResponse {
             erased_earlier: self.erasure.erased_earlier.unwrap_or(0),
-            position: parts.last().map_or(position, |part| part.filing.position),
+            position,
             ..self.receipt.into_response()
         };
         let call = (&self.erasure.reference[..], self.erasure.is_dry_run);

@@ -142,7 +142,7 @@ impl Situation<'_> {
             name: name.to_string(),
             ..Blocker::new(kind, format!("{what}; the database continues {when}"))
         };
-        let is_searching = request.has_stage(Stage::Waiting) || request.has_stage(Stage::Searched);
+        let is_searching = request.awaits_last_search() || request.has_stage(Stage::Searched);
         if request.has_stage(Stage::Erasing) {
             all.push(own_work("erasing", "events are being erased"));
         } else if is_searching && all.is_empty() {
@@ -187,7 +187,7 @@ fn describe_wait(Wait { name, reason }: Wait) -> Blocker {
         }
         WaitReason::Lapsed { until_ns } => {
             let detail = format!(
-                "a worker of group {name:?} may have lost its lease without leaving; its last \
+                "a worker of group {name:?} may be gone without having finished; its last \
                  append can arrive until {}",
                 format_seconds(until_ns)
             );
@@ -206,9 +206,9 @@ fn add_decisions(request: &ErasureRequest, all: &mut Vec<Blocker>) {
     for filing in &request.filings {
         if let events @ 1.. = filing.undecided_similar().events {
             let detail = "a spelling that differs from a subject only in case or spaces has \
-                          events; a dry run of the call names it. Erase it under this reference, \
-                          or if it is another person, run `kimberlite removals resolve` with \
-                          --accept-similar";
+                          events; `kimberlite erase --dry-run` with the subjects names it. Erase it \
+                          under this reference, or if it is another person, run `kimberlite \
+                          removals resolve` with --accept-similar";
             all.push(Blocker { events, ..Blocker::new("similar", detail) });
         }
         if filing.unconfirmed() > 0 {

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::attributes::check_name;
-use kimberlite_wire::{EraseRequest, Error, Operation, Response, Tagged, Tags, limit, tag};
+use kimberlite_wire::{
+    EraseRequest, Error, ErrorCode, Operation, Response, Tagged, Tags, limit, tag,
+};
 
 use super::advance::{Effort, advance};
 use super::attempt::{Erasure, Outcome};
@@ -35,7 +37,10 @@ pub(crate) async fn erase(
     let erasure = Erasure::new(&request.reference, CallStart::of(&tags), request.dry_run);
     let Outcome { mut response, mut findings } = match Decision::of(&request, &tags)? {
         Some(decision) => decide(&mut task, erasure, decision).await?,
-        None => file(&mut task, erasure, &request, tags.get(tag::SUBJECTS)).await?,
+        None => {
+            let filed = file(&mut task, erasure, &request, tags.get(tag::SUBJECTS)).await;
+            filed.map_err(with_last_resort)?
+        }
     };
     if !request.dry_run {
         advance(&mut task, &request.reference, Effort::Everything).await?;
@@ -52,6 +57,19 @@ pub(crate) async fn erase(
         task.finish().await?;
     }
     Ok(Tagged::from(Response::Erase(response)).with(tag::FINDINGS, findings).into())
+}
+
+/// A damaged block fails every search that it may concern, so its error names the way out.
+fn with_last_resort(error: Error) -> Error {
+    if error.code != ErrorCode::Corruption {
+        return error;
+    }
+    let detail = format!(
+        "{}. If no copy has the block, `kimberlite verify` names it, and `kimberlite give-up` \
+         erases it",
+        error.detail.trim_end_matches('.')
+    );
+    error.with_detail(detail)
 }
 
 /// `listed` has the subjects of a call that replaces the request's `subject` with a list.

@@ -45,7 +45,7 @@ pub(super) fn next_stages(
         let is_due = match before.stage() {
             Stage::Erasing | Stage::Searched => true,
             Stage::Similar => recounts,
-            Stage::Waiting => is_ready,
+            Stage::Waiting => is_ready && before.awaits_search(),
             Stage::Found => recounts && last_removal > before.searched,
             Stage::Done => false,
         };

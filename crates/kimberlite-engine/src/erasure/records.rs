@@ -7,7 +7,7 @@ use kimberlite_wire::Error;
 
 use super::conversion::{convert_calls, convert_ledger};
 use crate::read::ReadPath;
-use crate::state::{ErasureRequest, Filing};
+use crate::state::{ErasureRequest, Filing, RequestList};
 
 /// The request with this hash; an empty record if there is none. It may block on the disk.
 pub(crate) fn load(
@@ -36,10 +36,7 @@ pub(crate) fn find(
 }
 
 /// All requests of a tenant with their hashes, oldest first.
-pub(crate) fn load_all(
-    reads: &ReadPath,
-    tenant_id: u64,
-) -> Result<Vec<(Hash, Arc<ErasureRequest>)>, Error> {
+pub(crate) fn load_all(reads: &ReadPath, tenant_id: u64) -> Result<RequestList, Error> {
     convert_ledger(reads, tenant_id)?;
     let hashes = reads.applied.catalogue().removals.requests().hashes(tenant_id);
     let mut all = Vec::new();

@@ -12,7 +12,7 @@ use super::unnotified::unnotified_readers;
 use crate::caller::Caller;
 use crate::removal::removal_path::RemovalPath;
 use crate::sql::{Attestation, Blocker, ErasureRow, ErasureSource, ErasureSummary};
-use crate::state::ErasureRequest;
+use crate::state::RequestList;
 
 /// The values of `request_stage`, each with its blockers. A request has the first that applies.
 const STAGES: [(&str, &[&str]); 5] = [
@@ -58,7 +58,7 @@ impl ErasureSource for RemovalPath {
         Ok(rows)
     }
 
-    fn requests(&self, tenant_id: u64) -> Result<Vec<(Hash, Arc<ErasureRequest>)>, Error> {
+    fn requests(&self, tenant_id: u64) -> Result<RequestList, Error> {
         records::load_all(&self.reads, tenant_id)
     }
 

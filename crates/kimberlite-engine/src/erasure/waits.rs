@@ -7,8 +7,9 @@ use std::time::Instant;
 
 use kimberlite_wire::{Error, EventFilter, Place};
 
+use crate::clock::HOUR_NS;
 use crate::read::{LoggedRemoval, ReadPath, StreamFinder, notice_place, visit_removals};
-use crate::state::{ErasureRequest, Lapse, NamedReader, Stream, request_timeout};
+use crate::state::{DeletedGroup, ErasureRequest, Lapse, NamedReader, Stream, request_timeout};
 
 /// A named reader or worker group that a request waits for.
 pub(super) struct Wait {
@@ -61,6 +62,7 @@ pub(super) struct Recipients<'a> {
     ledger: TenantLedger<'a>,
     now_ns: u64,
     all: Vec<Recipient>,
+    deleted: Vec<DeletedGroup>,
 }
 
 impl<'a> Recipients<'a> {
@@ -69,13 +71,16 @@ impl<'a> Recipients<'a> {
         let readers = catalogue.tenant(tenant_id).into_iter().flat_map(|tenant| &tenant.readers);
         let wanted = readers.filter(|(_, it)| it.record.removal_notices || it.group.is_some());
         let all = wanted.map(|(name, reader)| Recipient::new(name, reader)).collect();
-        Recipients { ledger: TenantLedger { reads, tenant_id }, now_ns, all }
+        let mut deleted = catalogue.removals.requests().deleted_groups(tenant_id);
+        // A clock that was set back must not make the wait endless.
+        deleted.retain(|group| (now_ns + 1..now_ns + HOUR_NS).contains(&group.until_ns));
+        Recipients { ledger: TenantLedger { reads, tenant_id }, now_ns, all, deleted }
     }
 
     /// Everyone who keeps a request open. Notices always count, because they stand for copies.
     /// Workers count only while they can still write something that a last search must find.
     pub(super) fn waits(&mut self, request: &ErasureRequest) -> Result<Vec<Wait>, Error> {
-        if self.all.is_empty() {
+        if self.all.is_empty() && self.deleted.is_empty() {
             return Ok(Vec::new());
         }
         let mut barrier = Barrier { position: request.position, removal: request.position };
@@ -84,7 +89,10 @@ impl<'a> Recipients<'a> {
         }
         let newest_filing = request.filings.iter().map(|filing| filing.position).max();
         barrier.position = barrier.position.max(newest_filing.unwrap_or(0));
-        let waits = self.behind(barrier, true)?;
+        let mut waits = self.behind(barrier, true)?;
+        for DeletedGroup { name, until_ns } in self.deleted.iter().cloned() {
+            waits.push(Wait { name, reason: WaitReason::Lapsed { until_ns } });
+        }
         if !waits.is_empty() {
             return Ok(waits);
         }

@@ -268,6 +268,7 @@ pub(crate) struct Heartbeat {
     pub(crate) settled_removal: Option<u64>,
     pub(crate) accepts_gap: bool,
     pub(crate) abandons_batch: bool,
+    pub(crate) leaves_handler: bool,
     /// The committer puts the tagged field of the response here.
     pub(crate) state: crate::sync::Mutex<Option<GroupState>>,
 }

@@ -30,7 +30,7 @@ use crate::sql::{
     IndexRow, IndexedPath, NameRange, PathIndex, PolicyRow, PositionedTable, RemovalRow,
     RetentionRows, SavedView, Snapshot, StreamDirectory, SystemRows, TableRead,
 };
-use crate::state::{AppliedState, CachedPage, ErasureRequest, FieldIndex, Stream, View, Views};
+use crate::state::{AppliedState, CachedPage, FieldIndex, RequestList, Stream, View, Views};
 use crate::sync::{Mutex, lock};
 
 /// About how many rows of `_removals` are loaded at a time.
@@ -434,7 +434,7 @@ impl SystemRows for TenantSnapshot {
 }
 
 impl PresentTenant for TenantSnapshot {
-    fn erasure_requests(&self) -> Result<Vec<(Hash, Arc<ErasureRequest>)>, Error> {
+    fn erasure_requests(&self) -> Result<RequestList, Error> {
         let missing = || Error::new(ErrorCode::Internal, "the snapshot has no erasure requests");
         self.erasures.as_ref().ok_or_else(missing)?.requests(self.tenant_id)
     }

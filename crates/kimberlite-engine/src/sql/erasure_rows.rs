@@ -5,7 +5,7 @@ use std::sync::Arc;
 use kimberlite_wire::Error;
 
 use crate::caller::Caller;
-use crate::state::ErasureRequest;
+use crate::state::RequestList;
 
 pub(crate) trait ErasureSource: Send + Sync {
     /// The rows of all requests, or of the one with this hash. It may block. `check` fails once
@@ -18,7 +18,7 @@ pub(crate) trait ErasureSource: Send + Sync {
     ) -> Result<Vec<ErasureRow>, Error>;
 
     /// The records of a tenant's requests, by the hash of their references. It may block.
-    fn requests(&self, tenant_id: u64) -> Result<Vec<([u8; 32], Arc<ErasureRequest>)>, Error>;
+    fn requests(&self, tenant_id: u64) -> Result<RequestList, Error>;
 
     /// Writes an audit record, and returns its offset. It blocks until the record is durable.
     fn attest(

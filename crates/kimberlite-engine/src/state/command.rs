@@ -28,7 +28,6 @@ const MARK_GAPS: u8 = 42;
 
 /// A change of tenants, streams, producers, principals, named readers, holds, erasures or backups.
 #[derive(Clone, Debug, PartialEq)]
-#[expect(clippy::large_enum_variant, reason = "Commands are encoded or applied one at a time.")]
 pub(crate) enum Command {
     /// Creates a tenant with its audit stream.
     CreateTenant { tenant_id: u64, audit_stream_id: u64 },

@@ -7,7 +7,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 use super::catalogue::Catalogue;
 use super::erasure_request::{CallScope, Closing, ErasureRequest, Removed};
-use super::erasure_requests::TenantRequests;
+use super::erasure_requests::{DeletedGroup, TenantRequests};
 use super::fields::{fields, put_list, put_pairs, take_list, take_optional, take_pairs};
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -79,6 +79,7 @@ impl Field for TenantRequests {
         self.last_expiry.put(out);
         self.last_erasure.put(out);
         put_list(self.unconverted_from.iter(), out);
+        put_list(self.deleted_groups.iter(), out);
         (self.records.len() as u64).put(out);
         for (hash, request) in &self.records {
             hash.put(out);
@@ -91,6 +92,7 @@ impl Field for TenantRequests {
         tenant.last_expiry = u64::take(reader)?;
         tenant.last_erasure = u64::take(reader)?;
         tenant.unconverted_from = take_optional(reader)?;
+        tenant.deleted_groups = take_list(reader)?;
         for _ in 0..u64::take(reader)? {
             tenant.insert(Hash::take(reader)?, ErasureRequest::take(reader)?);
         }
@@ -162,6 +164,7 @@ impl Field for ErasureRequest {
     }
 }
 
+fields!(DeletedGroup: name, until_ns);
 fields!(Removed: lowest_offset, position);
 
 impl Field for Closing {

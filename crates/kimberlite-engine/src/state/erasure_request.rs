@@ -348,7 +348,9 @@ impl ErasureRequest {
 
     /// Whether only readers and workers can still delay a last search.
     pub(crate) fn awaits_last_search(&self) -> bool {
-        self.has_stage(Stage::Waiting) && !self.has_stage(Stage::Erasing) && !self.has_kept()
+        self.filings.iter().any(Filing::awaits_search)
+            && !self.has_stage(Stage::Erasing)
+            && !self.has_kept()
     }
 
     /// The position of the newest expiry or other request's erasure before its last record. The

@@ -9,12 +9,22 @@ use kimberlite_proof::{Hash, LedgerEntry, reference_hash};
 use super::erasure_notes::ErasureNote;
 use super::erasure_request::{CallAudit, ErasureRequest, OwnRecord, RequestEvent};
 use super::filing::Filing;
+use super::group_members::{LEASE, request_timeout};
+
+/// Requests with the hashes of their references.
+pub(crate) type RequestList = Vec<(Hash, Arc<ErasureRequest>)>;
 
 /// An `erase` or `expire` record of a tenant's ledger.
 pub(crate) struct LedgerRemoval<'a> {
     pub(crate) position: u64,
     pub(crate) timestamp_ns: u64,
     pub(crate) record: &'a LedgerEntry,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DeletedGroup {
+    pub(crate) name: String,
+    pub(crate) until_ns: u64,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -27,6 +37,8 @@ pub(super) struct TenantRequests {
     /// The records lack the ledger's removals from this position on, because a checkpoint of an
     /// earlier release has only notes and filings. `None` once they are converted.
     pub(super) unconverted_from: Option<u64>,
+    /// The groups that were deleted while they had workers, and until when their calls may arrive.
+    pub(super) deleted_groups: Vec<DeletedGroup>,
     /// The requests with a filing that is not done.
     open: BTreeSet<Hash>,
     /// The streams and requests that have, or have had, kept events.
@@ -131,6 +143,18 @@ impl ErasureRequests {
     /// The position from which a tenant's ledger has yet to be converted.
     pub(crate) fn unconverted_from(&self, tenant_id: u64) -> Option<u64> {
         self.0.get(&tenant_id)?.unconverted_from
+    }
+
+    pub(crate) fn deleted_groups(&self, tenant_id: u64) -> Vec<DeletedGroup> {
+        self.0.get(&tenant_id).map(|tenant| tenant.deleted_groups.clone()).unwrap_or_default()
+    }
+
+    /// The workers of a deleted group lose their leases without leaving.
+    pub(super) fn add_deleted_group(&mut self, tenant_id: u64, name: String, now_ns: u64) {
+        let groups = &mut self.0.entry(tenant_id).or_default().deleted_groups;
+        groups.retain(|group| group.until_ns > now_ns && group.name != name);
+        let until_ns = now_ns + (LEASE + request_timeout()).as_nanos() as u64;
+        groups.push(DeletedGroup { name, until_ns });
     }
 
     pub(super) fn add_note(&mut self, tenant_id: u64, position: u64, note: ErasureNote) {

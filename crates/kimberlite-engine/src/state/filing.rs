@@ -41,7 +41,7 @@ pub(crate) enum Stage {
     Erasing,
     /// Another spelling of a subject has events, which a person must erase or accept.
     Similar,
-    /// The last search waits for kept events, readers and workers.
+    /// The last search waits for unmatched subjects, kept events, readers and workers.
     Waiting,
     /// The last search has found new events, which a person must erase or keep.
     Found,
@@ -274,6 +274,12 @@ impl Filing {
     /// The number of unmatched subjects that await a confirmation.
     pub(crate) fn unconfirmed(&self) -> u64 {
         if self.must_match { self.unmatched() } else { 0 }
+    }
+
+    /// Whether its last search is the next step. That follows the decision on unmatched subjects,
+    /// because their first events may arrive until then.
+    pub(crate) fn awaits_search(&self) -> bool {
+        self.stage == Stage::Waiting && self.unconfirmed() == 0
     }
 
     /// The similar spellings that await a decision.

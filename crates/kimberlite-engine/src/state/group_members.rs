@@ -13,7 +13,7 @@ pub(crate) fn request_timeout() -> Duration {
     Duration::from_millis(ClientOptions::default().timeout_ms)
 }
 
-/// A worker that has lost its lease without leaving, so that its calls may still arrive.
+/// A worker that has lost its lease, or has left during a handler, so its calls may still arrive.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Lapse {
     pub(crate) until: Instant,
@@ -71,6 +71,14 @@ impl GroupMembers {
     pub(crate) fn lapses(&mut self) -> Vec<Lapse> {
         self.expire_leases();
         self.lapses.values().copied().collect()
+    }
+
+    /// Ends the lease of a worker whose handler may still run.
+    pub(crate) fn lapse(&mut self, worker: u64) {
+        if let Some(member) = self.workers.get_mut(&worker) {
+            member.lease_end = Instant::now();
+        }
+        self.expire_leases();
     }
 
     /// Lets time pass for the leases and lapses, which follow the real clock.

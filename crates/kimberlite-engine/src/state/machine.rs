@@ -16,6 +16,7 @@ use super::stream::{Stream, StreamIdentity};
 use super::stream_changes::StreamChanges;
 use super::stream_names::LEDGER_STREAM;
 use super::time_doubts;
+use super::worker_group::WorkerGroup;
 use crate::sync::{Ordering, lock};
 
 /// An entry from the log, at recovery or just committed.
@@ -325,6 +326,11 @@ impl EngineStateMachine {
             }
             Command::SetReader { tenant_id, name, record } => {
                 self.has_changed_readers = true;
+                let reader = catalogue.tenant(tenant_id).and_then(|it| it.readers.get(&name));
+                if reader.and_then(|it| it.group.as_ref()).is_some_and(WorkerGroup::has_owner) {
+                    let mut requests = catalogue.removals.requests();
+                    requests.add_deleted_group(tenant_id, name.clone(), timestamp_ns);
+                }
                 if !catalogue.set_reader(tenant_id, name, record) {
                     let detail = format!("entry {index} has a reader of an unknown tenant");
                     return Err(Error::new(ErrorCode::Corruption, detail));

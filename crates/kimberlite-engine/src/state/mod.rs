@@ -82,7 +82,7 @@ pub(crate) use self::erasure_notes::{
 pub(crate) use self::erasure_request::{
     CallAudit, CallScope, ErasureRequest, OwnRecord, RequestEvent,
 };
-pub(crate) use self::erasure_requests::LedgerRemoval;
+pub(crate) use self::erasure_requests::{DeletedGroup, LedgerRemoval, RequestList};
 pub(crate) use self::field_index::FieldIndex;
 pub(crate) use self::filing::{Filing, Selection, Similar, Stage, Transition};
 pub(crate) use self::group_members::{Lapse, request_timeout};

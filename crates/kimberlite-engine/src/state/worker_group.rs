@@ -87,6 +87,10 @@ impl WorkerGroup {
         self.members().take_over(owners, newest_epoch.unwrap_or(0));
     }
 
+    pub(super) fn has_owner(&self) -> bool {
+        self.partitions.iter().any(|partition| partition.worker != 0)
+    }
+
     /// Whether this worker owns a partition in this epoch.
     pub(crate) fn is_owner(&self, worker: u64, partition: u32, epoch: u64) -> bool {
         let state = self.partitions.get(partition as usize);

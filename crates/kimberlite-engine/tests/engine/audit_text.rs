@@ -205,3 +205,15 @@ fn records_do_not_show_whether_a_patient_matched() {
     assert!(trail("positive", "length(data)", 1)[0].contains(r#""rows":1"#));
     assert!(trail("positive", "length(data)", 2)[1].contains(r#""rows":2"#));
 }
+
+/// A denied statement names no unknown table either, because that name may be a value.
+#[test]
+fn a_refusal_has_no_value() {
+    let engine = clinic(small(), "positive");
+    let grants = kimberlite_engine::Grants::parse(&["read:other"]).unwrap();
+    let caller = engine.caller("ann", 1, Role::Reader, true).restricted_to(Some(grants));
+    let restricted = Client { caller: caller.into(), ..root(&engine) };
+    restricted.query("SELECT 1 WHERE 'x' IN 'Ada Lovelace'").unwrap_err();
+    let trail = run(&root(&engine), "SELECT text FROM _audit", &[]).concat();
+    assert!(trail.contains("access_refused") && !trail.contains("Lovelace"), "{trail}");
+}

@@ -14,7 +14,8 @@ pub fn fold_subject(subject: &str) -> String {
     let letters = subject.chars().filter(|character| !is_space(*character));
     // Upper case makes `ß` equal to `ss`, and a final sigma equal to any other.
     let upper = letters.flat_map(char::to_lowercase).flat_map(char::to_uppercase);
-    upper.flat_map(char::to_lowercase).collect()
+    // The lower case of the Turkish `İ` has a combining dot.
+    String::from_iter(upper.flat_map(char::to_lowercase)).replace("i\u{307}", "i")
 }
 
 /// Includes the invisible spaces that come with text copied from documents.
@@ -69,6 +70,7 @@ mod tests {
             ["Ada \u{a0}Lovelace\u{200b}", "Émile zoLA", "Straße", "STRAẞE", "Οδυσσευς Α"];
         let expected = ["adalovelace", "émilezola", "strasse", "strasse", "οδυσσευσα"];
         assert_eq!(subjects.map(fold_subject), expected);
+        assert_eq!(["İpek", "ışık"].map(fold_subject), ["ipek", "işik"]);
     }
 
     /// Most subjects need no second key.

@@ -81,6 +81,11 @@ impl World {
         self.under_faults(|node, model| {
             check_receipt(node, model, &request.reference, &call!(node, Erase, request.clone())?)
         });
+        // The subject may have no events, or the call may have been repeated.
+        let accept = ErasureDecision { accept_unmatched: true, ..Default::default() };
+        let decision = EraseRequest { reference: request.reference, ..Default::default() };
+        let decision = Tagged::from(Request::Erase(decision)).with(tag::DECISION, accept);
+        self.under_faults(|node, _| node.execute(decision.clone()));
     }
 
     pub(super) fn expire(&mut self) {

@@ -253,6 +253,7 @@ impl Membership {
         sent.tags.set(tag::SETTLED_REMOVAL, tags.settled_removal);
         sent.tags.set_unless_default(tag::WAITING_EVENTS, tags.waiting.clone());
         sent.tags.set_unless_default(tag::ABANDONS_BATCH, tags.abandons_batch);
+        sent.tags.set_unless_default(tag::LEAVES_HANDLER, tags.leaves_handler);
         sent.tags.set_unless_default(tag::ACCEPT_GAP, self.accepts_gap);
         let answer = self.backend.call(sent, Bytes::new(), call, None).await?;
         let response = match answer.body {

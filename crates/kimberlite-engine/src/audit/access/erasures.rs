@@ -11,11 +11,11 @@ use std::sync::{Arc, OnceLock};
 use kimberlite_proof::Hash;
 use kimberlite_wire::Error;
 
-use crate::state::ErasureRequest;
+use crate::state::{ErasureRequest, RequestList};
 
 /// A tenant at the applied position, whatever the query's position and the caller's grants.
 pub(crate) trait PresentTenant: Send + Sync {
-    fn erasure_requests(&self) -> Result<Vec<(Hash, Arc<ErasureRequest>)>, Error>;
+    fn erasure_requests(&self) -> Result<RequestList, Error>;
 
     /// The ranges that one request has erased at some positions.
     fn erased_ranges(&self, hash: Hash, positions: Range<u64>) -> Result<Vec<ErasedRange>, Error>;

@@ -217,7 +217,8 @@ fn kept_events_wait_for_a_person() {
 
     site.hold(0, "");
     site.policy(SetPolicyRequest { keep_for_ms: HOUR_MS, locked: true, ..Default::default() });
-    site.erase(of_subject("person/nobody")).unwrap();
+    file(&site, &["person/nobody"]);
+    decide(&site, ACCEPT);
     site.compact();
     assert!(!site.stores("person/"));
     assert_eq!(site.count("SELECT count(*) FROM _removals"), 2);

@@ -93,7 +93,8 @@ fn findings_outlive_an_expiry() {
     site.policy(expiring("visits", 3));
     site.expire().unwrap();
     assert_eq!(report(&site, "p/a"), "incomplete visits 0, possible ann visits 0");
-    site.erase(of_subject("p/a")).unwrap();
+    super::filings::file(&site, &["p/a"]);
+    super::filings::decide(&site, super::filings::ACCEPT);
     site.compact();
     assert_eq!((&*recoverable(&site), &*report(&site, "p/a")), ("", "incomplete visits 0"));
 }

@@ -27,14 +27,7 @@ impl Worker {
     }
 
     fn heartbeat(&self, site: &Site, commits: Vec<PartitionLease>) -> Vec<PartitionLease> {
-        let request = GroupHeartbeatRequest {
-            name: self.stream.into(),
-            worker: self.id,
-            partition_count: 1,
-            filter: EventFilter::default().stream_prefix(self.stream),
-            commits,
-            ..Default::default()
-        };
+        let request = GroupHeartbeatRequest { commits, ..request(self.stream, self.id) };
         call!(site, GroupHeartbeat, request).unwrap().owned
     }
 
@@ -47,6 +40,16 @@ impl Worker {
         let lease = self.heartbeat(site, Vec::new()).remove(0);
         let place = Place::before(site.engine.position() + 1);
         self.heartbeat(site, vec![PartitionLease { place, ..lease }]);
+    }
+}
+
+fn request(stream: &str, worker: u64) -> GroupHeartbeatRequest {
+    GroupHeartbeatRequest {
+        name: stream.into(),
+        worker,
+        partition_count: 1,
+        filter: EventFilter::default().stream_prefix(stream),
+        ..Default::default()
     }
 }
 
@@ -155,4 +158,41 @@ fn a_later_lapse_blocks_nothing() {
     pass(&site, LEASE);
     slow.catch_up(&site);
     assert_eq!(open_for(&site), "complete");
+}
+
+/// A worker that leaves during a handler, or whose group is deleted, may still append too.
+#[test]
+fn a_handler_outlives_its_worker_and_its_group() {
+    for is_deleted in [false, true] {
+        let mut site = Site::new(1);
+        site.visit(site.stream("visits"), "person/a");
+        Worker { stream: "visits", id: 1 }.stay(&site);
+        file(&site, &["person/a"]);
+        if is_deleted {
+            call!(site, DeleteReader, DeleteReaderRequest { name: "visits".into() }).unwrap();
+            site.engine.close();
+            site = site.on(site.disk.restart());
+        } else {
+            let request = GroupHeartbeatRequest { leave: true, ..request("visits", 1) };
+            let leave = Tagged::from(Request::GroupHeartbeat(request));
+            let leave = leave.with(tag::LEAVES_HANDLER, true);
+            block_on(site.engine.execute(&site.caller, leave, Default::default(), None, true))
+                .unwrap();
+        }
+        assert_eq!(open_for(&site), "worker visits");
+        pass(&site, LEASE + REQUEST_TIMEOUT);
+        assert_eq!(open_for(&site), "complete");
+    }
+}
+
+/// The first events of an unmatched subject may arrive until someone accepts it.
+#[test]
+fn the_last_search_follows_the_acceptance() {
+    let site = Site::new(1);
+    let labs = site.stream("labs");
+    let filed = file(&site, &["person/a"]).0.position;
+    assert_eq!(open_for(&site), "unmatched");
+    site.visit(labs, "person/a");
+    assert_eq!(decide(&site, ACCEPT).0.position, filed);
+    assert_eq!(open_for(&site), "new_events 1");
 }

@@ -21,6 +21,7 @@ pub(crate) struct HeartbeatTags {
     pub(crate) waiting: Vec<WaitingEvent>,
     pub(crate) settled_removal: u64,
     pub(crate) abandons_batch: bool,
+    pub(crate) leaves_handler: bool,
 }
 
 impl Scheduler {
@@ -36,6 +37,8 @@ impl Scheduler {
         now_ms: u64,
     ) -> HeartbeatTags {
         self.count_overrun(now_ms);
+        let is_handling = self.job.as_ref().is_some_and(|job| job.delivered_ms.is_some());
+        let leaves_handler = request.leave && is_handling;
         let abandons_batch = request.leave && self.abandon(now_ms);
         (self.heartbeat_ms, self.changes[1]) = (now_ms + RENEWAL_MS, self.changes[0]);
         request.outcomes = self.outcomes.clone();
@@ -65,7 +68,13 @@ impl Scheduler {
             attempts: self.attempts(request.leave, now_ms),
         };
         let settled_removal = self.job.as_ref().map_or(self.last_removal, |job| job.last_removal);
-        HeartbeatTags { report, waiting: self.waiting.clone(), settled_removal, abandons_batch }
+        HeartbeatTags {
+            report,
+            waiting: self.waiting.clone(),
+            settled_removal,
+            abandons_batch,
+            leaves_handler,
+        }
     }
 
     /// The failed events, the announced one, and one that the handler has had for a while.
