@@ -103,7 +103,12 @@ async fn commit_stages(
         };
         task.notes.push(Command::NoteErasure { tenant_id, note });
     }
-    let erased = task.run(move |reads| stored_subjects::erase(reads, (tenant_id, hash), &searched));
+    let erased = task.run(move |reads| {
+        if searched.is_empty() {
+            return Ok(Vec::new());
+        }
+        stored_subjects::erase(reads, (tenant_id, hash), &searched)
+    });
     let records = erased.await?.into_iter().chain(closing).map(LedgerEntry::Erase).collect();
     Ok(task.record(records, Vec::new(), audit).await?.is_some())
 }

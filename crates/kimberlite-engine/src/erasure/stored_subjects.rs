@@ -65,7 +65,7 @@ pub(crate) fn load(
 }
 
 /// The offsets of the keys that encrypt a tenant's findings.
-pub(crate) fn keys(reads: &ReadPath, tenant_id: u64) -> Result<Vec<Range<u64>>, Error> {
+fn keys(reads: &ReadPath, tenant_id: u64) -> Result<Vec<Range<u64>>, Error> {
     stream(reads, tenant_id).map_or(Ok(Vec::new()), |it| findings_keys::offsets(&reads.loader, &it))
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn erase(
     (tenant_id, reference): (u64, Hash),
     filings: &[Filing],
 ) -> Result<Vec<Erase>, Error> {
-    let keys = if filings.is_empty() { Vec::new() } else { keys(reads, tenant_id)? };
+    let keys = keys(reads, tenant_id)?;
     let stored = filings.iter().filter(|filing| filing.stored_in != 0);
     let offsets = stored.map(|filing| filing.stored_at..filing.stored_at + 1).chain(keys).collect();
     let streams = Vec::from_iter(stream(reads, tenant_id));

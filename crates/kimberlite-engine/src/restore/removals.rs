@@ -10,7 +10,7 @@ use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, Removal
 use serde_json::json;
 
 use crate::caller::Caller;
-use crate::erasure::records;
+use crate::erasure::{records, stored_subjects};
 use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
 use crate::removal::erase_search::EraseSearch;
@@ -178,6 +178,11 @@ impl Reapplied {
             if (stream.is_some() || (erase.stream_id == 0 && is_live))
                 && (erase.survivors > 0 || request.needs_closing(&erase, last))
             {
+                // Without a filing, no last search will erase the keys of findings.
+                if request.filings.is_empty() {
+                    let keys = stored_subjects::erase(reads, (tenant_id, erase.reference), &[])?;
+                    self.records.extend(keys.into_iter().map(LedgerEntry::Erase));
+                }
                 self.records.push(LedgerEntry::Erase(erase));
             }
             return Ok(0);
