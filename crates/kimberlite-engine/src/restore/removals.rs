@@ -178,8 +178,9 @@ impl Reapplied {
             if (stream.is_some() || (erase.stream_id == 0 && is_live))
                 && (erase.survivors > 0 || request.needs_closing(&erase, last))
             {
-                // Without a filing, no last search will erase the keys of findings.
-                if request.filings.is_empty() {
+                // Without a filing, no last search will erase the keys of findings. An entry with
+                // other records comes from that search, and has erased them itself.
+                if request.filings.is_empty() && self.records.is_empty() {
                     let keys = stored_subjects::erase(reads, (tenant_id, erase.reference), &[])?;
                     self.records.extend(keys.into_iter().map(LedgerEntry::Erase));
                 }

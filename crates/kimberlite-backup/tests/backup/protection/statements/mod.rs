@@ -149,7 +149,7 @@ impl World {
             elapsed_ns = 1_000_000;
         }
         self.pass(elapsed_ns);
-        let (name, action): (_, fn(&mut World)) = match self.random.u8(..49) {
+        let (name, action): (_, fn(&mut World)) = match self.random.u8(..47) {
             0..5 => ("append", World::append),
             5..10 => ("erase subjects", World::erase_subjects),
             10..12 => ("erase offsets", World::erase_offsets),
@@ -169,7 +169,7 @@ impl World {
             38..40 => ("cut a worker's network", World::cut_network),
             40..43 => ("work", World::work),
             43 => ("erase offsets", World::erase_offsets),
-            45..48 => ("erase a handed-over event", World::erase_handed_over),
+            45 => ("erase a handed-over event", World::erase_handed_over),
             44 => ("expire", World::expire),
             _ => ("delete a backup", World::delete_backup),
         };

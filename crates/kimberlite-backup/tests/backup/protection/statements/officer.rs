@@ -74,8 +74,17 @@ impl World {
         self.erase_event(&row);
     }
 
-    /// Erases a derived event while the next worker of the chain holds it.
+    /// Erases a subject while a worker holds its event, and then the derived event while the next
+    /// worker of the chain holds that.
     pub(super) fn erase_handed_over(&mut self) {
+        if self.workers.len() < 2 {
+            return;
+        }
+        let person = self.random.u8(..PERSONS);
+        let subject = subjects_of(person)[self.random.usize(..2)].clone();
+        self.start_chain(&subject);
+        let reference = format!("request-{person}-again");
+        self.file(EraseRequest { reference, ..Default::default() }, vec![subject], true);
         if let Some(row) = self.hand_over() {
             self.erase_event(&row);
         }

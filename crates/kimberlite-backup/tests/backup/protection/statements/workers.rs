@@ -172,11 +172,15 @@ impl World {
         }
     }
 
+    /// Appends an event, and lets the first worker of an idle chain receive it.
+    pub(super) fn start_chain(&mut self, subject: &str) {
+        self.drain_workers();
+        self.write(self.streams[self.workers[0].input], &[subject.to_string()]);
+        self.work_once(0);
+    }
+
     /// The first worker catches up, and the second stops at a derived event of a request.
     pub(super) fn hand_over(&mut self) -> Option<Row> {
-        if self.workers.len() < 2 {
-            return None;
-        }
         while self.work_once(0) {}
         while self.work_once(1) {
             let row = &self.workers[1].job.as_ref()?.row;
