@@ -206,8 +206,8 @@ fn add_decisions(request: &ErasureRequest, all: &mut Vec<Blocker>) {
     for filing in &request.filings {
         if let events @ 1.. = filing.undecided_similar().events {
             let detail = "a spelling that differs from a subject only in case or spaces has \
-                          events; `kimberlite erase --dry-run` with the subjects names it. Erase it \
-                          under this reference, or if it is another person, run `kimberlite \
+                          events; `kimberlite erase --dry-run` with the subjects names it. Erase \
+                          it under this reference, or if it is another person, run `kimberlite \
                           removals resolve` with --accept-similar";
             all.push(Blocker { events, ..Blocker::new("similar", detail) });
         }
