@@ -168,13 +168,17 @@ impl Reapplied {
         }
     }
 
-    fn erase(&mut self, erase: Erase, hashes: &Arc<HashSet<Hash>>) -> Result<u64, Error> {
+    fn erase(&mut self, mut erase: Erase, hashes: &Arc<HashSet<Hash>>) -> Result<u64, Error> {
         let (reads, tenant_id) = (&self.task.path.reads, self.task.tenant_id);
         let stream = self.stream(erase.stream_id, &erase.genesis)?;
         if erase.is_closing() {
             let is_live = reads.applied.catalogue().tenant(tenant_id).is_some();
             let request = records::load(reads, tenant_id, erase.reference)?;
             let last = reads.applied.catalogue().removals.requests().last_removal(tenant_id);
+            // Without a record, a request for a later stream would not wait for the old backups.
+            if stream.is_none() && erase.stream_id != 0 && !request.filings.is_empty() {
+                erase = Erase { reference: erase.reference, ..Erase::default() };
+            }
             if (stream.is_some() || (erase.stream_id == 0 && is_live))
                 && (erase.survivors > 0 || request.needs_closing(&erase, last))
             {

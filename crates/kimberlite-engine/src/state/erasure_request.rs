@@ -356,7 +356,7 @@ impl ErasureRequest {
     /// The position of the newest expiry or other request's erasure before its last record. The
     /// request could not search those events, so their copies count as its own.
     pub(crate) fn earlier_removal(&self) -> u64 {
-        // The backups of the log from which it was carried over have its subjects.
+        // The backups of the log from which it was carried over have its subjects or its events.
         let is_carried_over = self.filings.iter().any(|filing| filing.is_carried_over);
         if is_carried_over { self.position } else { self.earlier_removal }
     }

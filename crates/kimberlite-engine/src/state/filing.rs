@@ -119,7 +119,8 @@ pub(crate) struct Filing {
     pub(crate) stored_in: u64,
     /// The offset of that event.
     pub(crate) stored_at: u64,
-    /// Whether a log from which this one was restored has that event, and so have its backups.
+    /// Whether a log from which this one was restored has that event, or selected events that this
+    /// log lacks. Its backups then have them too.
     pub(crate) is_carried_over: bool,
     /// The indexes of the subjects that have matched an event, or that another filing counts.
     pub(crate) matched: OffsetSet,
@@ -242,6 +243,7 @@ impl Filing {
     fn restrict(&mut self, position: u64, has_subjects: bool, end_offset: u64) -> Stage {
         // The restored log may lack the events that the last search has found.
         let must_search_again = self.stage == Stage::Found && self.searched > position;
+        self.is_carried_over |= self.position > position;
         self.position = self.position.min(position);
         self.searched = self.searched.min(position);
         if !has_subjects && self.stored_in != 0 {

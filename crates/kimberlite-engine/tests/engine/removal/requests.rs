@@ -189,6 +189,23 @@ fn a_restore_keeps_the_state() {
     assert_eq!(status(&restored).map(|status| (status.erased, status.kept)), Ok((3, 4)));
 }
 
+/// The backups of the original log have the events that a request has erased after a restore's
+/// target, although the restored log lacks them, or even their stream.
+#[test]
+fn a_restored_request_waits_for_the_backups_of_later_events() {
+    for has_stream in [true, false] {
+        let site = Site::new(1);
+        site.stream(if has_stream { "notes" } else { "other" });
+        let restored = site.on(site.disk.duplicate());
+        let notes = site.stream("notes");
+        site.visit(notes, "a");
+        site.erase(as_r(at_offsets(notes, &[0]))).unwrap();
+        super::report_files::leave(&restored, &[(1, 0)]);
+        reapply(&site, &restored, true);
+        assert_eq!(blockers(&restored), "backup generation 1 of b");
+    }
+}
+
 /// Without notes, a count stands until it is settled. Listed events stay kept even then.
 #[test]
 fn counts_without_notes_are_conservative() {
