@@ -25,7 +25,7 @@ pub(crate) use self::later_accesses::LaterAccesses;
 pub use self::later_accesses::TrailGap;
 pub(crate) use self::outcomes::AuditedCall;
 pub(crate) use self::recorder::{AuditRecorder, AuditTicket, InlineCommitter};
-pub(crate) use self::records::{RecordedFilter, StreamAccess, TypeSearch};
+pub(crate) use self::records::{MAX_WINDOW_MS, RecordedFilter, StreamAccess, TypeSearch};
 pub(crate) use self::refusals::Attempt;
 pub(crate) use self::statement_records::StatementAccess;
 pub(crate) use self::statement_text::{mask_compiled, mask_failed};

@@ -224,6 +224,23 @@ impl AuditRecorder {
         ticket.await.inspect(|ticket| ticket.add(0, rows))
     }
 
+    /// Records a search that may continue for `span`, outside any window. Returns the last
+    /// timestamp that the record covers, once it is durable.
+    pub(crate) fn standing_search(
+        &self,
+        caller: &Caller,
+        search: &TypeSearch<'_>,
+        span: Duration,
+    ) -> BoxFuture<'static, Result<u64, Error>> {
+        let window_ms = u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let now_ns = self.clock.now_ns(self.applied.last_timestamp_ns());
+        let until_ns = now_ns.saturating_add(window_ms.saturating_mul(1_000_000));
+        let terms = StartTerms { until_ns, access_id: None, window_name: "", window_ms };
+        let record = records::search_started(caller, search, &terms);
+        let written = self.write(caller.tenant_id(), record, false);
+        Box::pin(async move { written.await.map(|()| until_ns).map_err(not_recorded) })
+    }
+
     /// Lets a caller receive a statement's results once its scans are recorded.
     pub(crate) async fn statement(
         self: &Arc<AuditRecorder>,
@@ -502,6 +519,10 @@ impl AuditRecorder {
         }
         let window_ms = self.window_ms();
         let record = match &key.subject {
+            // Even the number of calls could tell a match, because clients then read the next page.
+            WindowSubject::Stream { filter: Some(filter), .. } if filter.hides_matches() => {
+                return None;
+            }
             WindowSubject::Stream { id, operation, filter } => {
                 let stream = (*id, &window.stream[..]);
                 let (filter, sent) = (filter.as_ref(), (totals, deliveries));

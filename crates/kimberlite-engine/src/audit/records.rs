@@ -82,6 +82,9 @@ pub(crate) fn parked_resolved(
     encode_record(by, json!({ "event": event, "reader": name, "parked": events }))
 }
 
+/// The longest audit window that a server accepts. A report on a period reads this far back.
+pub(crate) const MAX_WINDOW_MS: u64 = 3_600_000;
+
 /// What the recorder decides about a new start record.
 pub(super) struct StartTerms<'a> {
     /// The record covers no event with a later timestamp.
@@ -179,6 +182,11 @@ impl RecordedFilter {
     pub(crate) fn is_by_type(&self) -> bool {
         !self.types.is_empty()
     }
+
+    /// Whether even one match would tell that a named subject had an event of a named type.
+    pub(crate) fn hides_matches(&self) -> bool {
+        self.is_by_type() && !self.subjects.is_empty()
+    }
 }
 
 pub(super) fn add_list(fields: &mut Value, name: &str, values: &[String]) {
@@ -268,7 +276,7 @@ pub(super) fn access_started(
     EventBatch::from_events([json]).map_err(|error| not_encoded(&error.detail))
 }
 
-/// A read or subscription by type, which is about to send events.
+/// A read or subscription by type, which may send events once it is recorded.
 pub(crate) struct TypeSearch<'a> {
     pub(crate) operation: &'static str,
     /// The id and name; `None` for all streams that the caller may read.
@@ -293,11 +301,13 @@ pub(super) fn search_started(
         "searched": true,
         "partial": true,
         "types": types,
-        "rows": search.rows,
         "from_ns": from_ns,
         "until_ns": terms.until_ns,
         "window_ms": terms.window_ms,
     });
+    if !search.filter.hides_matches() {
+        fields["rows"] = json!(search.rows);
+    }
     if let Some((stream_id, name)) = search.stream {
         (fields["stream_id"], fields["stream"]) = (json!(stream_id), json!(name));
         fields["from_offset"] = json!(0);

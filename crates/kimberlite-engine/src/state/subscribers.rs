@@ -190,6 +190,19 @@ impl Wake for ProgressDue {
     }
 }
 
+/// Wakes the subscriber with this id, if it still exists.
+struct SubscriberDue(Weak<Subscribers>, u64);
+
+impl Wake for SubscriberDue {
+    fn wake(self: Arc<SubscriberDue>) {
+        let Some(subscribers) = self.0.upgrade() else { return };
+        let mut registry = lock(&subscribers.registry);
+        let waker = registry.entries.get_mut(&self.1).and_then(|entry| entry.waker.take());
+        drop(registry);
+        waker.into_iter().for_each(Waker::wake);
+    }
+}
+
 impl Registry {
     fn note(&mut self, scope: u64, (header, bytes): (&BlockHeader, &[u8]), position: u64) {
         self.take_keys(scope, [ANY_VALUE; 2], None, position);
@@ -275,6 +288,14 @@ impl Subscriber {
     pub(crate) fn set_waker(&self, waker: &Waker) {
         if let Some(entry) = lock(&self.all.registry).entries.get_mut(&self.id) {
             entry.waker.get_or_insert_with(|| waker.clone()).clone_from(waker);
+        }
+    }
+
+    /// Wakes it at a time, also if the log has not changed by then.
+    pub(crate) fn wake_at(&self, time: Instant) {
+        let timer = lock(&self.all.registry).entries.get(&self.id).map(|entry| entry.timer.clone());
+        if let Some(timer) = timer {
+            timer(time, &Arc::new(SubscriberDue(Arc::downgrade(&self.all), self.id)).into());
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
 
 use kimberlite_engine::{Engine, EngineOptions};
 use kimberlite_wire::*;
@@ -277,6 +278,69 @@ fn searches_by_type_do_not_record_their_matches() {
         ["user", "back", "tail", "worker"].map(|name| records(&engine, name))
     });
     assert_eq!(written[0], written[1]);
+}
+
+/// A search for one patient's events of a type leaves the same records, whether or not it matches.
+#[test]
+fn searches_by_subject_and_type_do_not_record_whether_they_match() {
+    let written = [0b10, 0].map(|positive: u64| {
+        let directory = tempfile::tempdir().unwrap();
+        let options = || EngineOptions {
+            audit_window_ms: 3_600_000,
+            ..EngineOptions::folder(directory.path())
+        };
+        let (engine, clock) = clinic(positive, options());
+        let wanted = || filter(&["positive"], &["p/1"]);
+        let user = client(&engine, "user", 1, Role::Reader);
+        let labs = user.id_of("labs").unwrap();
+        // A client that has got a match reads the next page.
+        (0..=positive).for_each(|_| read_filtered(&user, labs, wanted()));
+        let follow = |name, stream_id, stream_prefix: &str| {
+            let filter = EventFilter { stream_prefix: stream_prefix.into(), ..wanted() };
+            let request =
+                Request::Follow(FollowRequest { stream_id, filter, ..Default::default() });
+            let response = client(&engine, name, 1, Role::Reader).call(request);
+            let mut payload = response.unwrap().payload.unwrap();
+            next_chunk(&mut *payload, 1 << 20).unwrap().unwrap();
+            payload
+        };
+        let mut payloads = [follow("one", labs, ""), follow("all", 0, "")];
+        drop(follow("mailer", 0, "mail"));
+        // Once the log has passed a record, the next one is written with or without a match.
+        clock.0.fetch_add(7_200 * SECOND_NS, Ordering::SeqCst);
+        add(&engine, &clock, "labs", 1, positive != 0);
+        for (payload, name) in payloads.iter_mut().zip(["one", "all"]) {
+            while records(&engine, name).len() < 2 {
+                next_chunk(&mut **payload, 1 << 20).unwrap().unwrap();
+            }
+        }
+        let sql = "SELECT DISTINCT principal, seen FROM _access \
+                   WHERE subject = 'p/1' AND stream = 'labs' ORDER BY 1";
+        let expected = ["all possible", "one possible", "user possible"];
+        assert!(positive == 0 || run(&root(&engine), sql, &[]) == expected);
+        drop((payloads, user));
+        engine.close();
+        drop(engine);
+        let engine = open(options());
+        let sql = "SELECT text FROM _audit WHERE principal = ?";
+        ["user", "one", "all", "mailer"].map(|name| run(&root(&engine), sql, &[name]))
+    });
+    assert_eq!(written[0], written[1]);
+    assert_eq!(written[0].each_ref().map(Vec::len), [1, 2, 2, 0]);
+}
+
+/// An idle subscription renews its record by time, so that no match has to trigger a record.
+#[test] // slow
+fn a_subscription_by_subject_and_type_renews_its_record_while_idle() {
+    let (engine, _) = clinic(0, EngineOptions { audit_window_ms: 0, ..small() });
+    let filter = filter(&["positive"], &["p/1"]);
+    let request = Request::Follow(FollowRequest { filter, ..Default::default() });
+    let response = client(&engine, "worker", 1, Role::Reader).call(request);
+    let mut payload = response.unwrap().payload.unwrap();
+    block_on(std::future::poll_fn(|cx| {
+        while payload.poll_chunk(cx, 1 << 20).is_ready() {}
+        if records(&engine, "worker").len() < 3 { Poll::Pending } else { Poll::Ready(()) }
+    }));
 }
 
 /// The guide's statement lists the records in which a released commit may have stored findings,

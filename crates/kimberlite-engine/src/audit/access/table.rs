@@ -28,6 +28,7 @@ use super::scan::{AccessScan, ReportSources};
 use super::sources::StreamSource;
 use super::subject_events::SubjectEvents;
 use super::trail_index::{TrailIndex, hash};
+use crate::audit::records::MAX_WINDOW_MS;
 
 // `column` knows each by its number, so new ones come last.
 const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, timestamp INTEGER, subject TEXT, seen TEXT, \
@@ -76,8 +77,6 @@ fn operand_of(plan: c_int, column: c_int) -> Option<usize> {
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 const NANOS_PER_MILLI: u64 = 1_000_000;
-/// The longest audit window that a server accepts.
-const MAX_WINDOW_MS: u64 = 3_600_000;
 /// How many records or blocks are read between two checks whether the query may continue.
 const STEPS_BETWEEN_CHECKS: u32 = 32;
 

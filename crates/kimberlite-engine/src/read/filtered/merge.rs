@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::runs::write_progress_at;
-use kimberlite_wire::{Error, EventFilter, Place};
+use kimberlite_wire::{DataClass, Error, EventFilter, Place};
 
 use super::density::{DensitySample, MANY_STREAMS};
 use super::notices::NoticeCursor;
@@ -23,7 +23,7 @@ use crate::grants::Action;
 use crate::permissions;
 use crate::read::read_path::ReadPath;
 use crate::read::stream_finder::StreamFinder;
-use crate::state::{Stream, StreamChanges, Subscriber};
+use crate::state::{Stream, StreamChanges, Subscriber, stream_names};
 use crate::sync::Ordering;
 
 /// How many locations all streams of a round hold together, unless there are more streams.
@@ -169,6 +169,23 @@ impl BlockMerge {
     /// The stream, if it follows only one.
     pub(super) fn stream(&self) -> Option<&Stream> {
         if let Followed::Stream(stream) = &self.followed { Some(stream) } else { None }
+    }
+
+    /// Whether it searches any PHI stream, whatever events that stream has.
+    pub(super) fn includes_phi(&self, reads: &ReadPath, filter: &EventFilter) -> bool {
+        let is_phi = |stream: &Stream| stream.identity.data_class == DataClass::Phi;
+        let caller = match &self.followed {
+            Followed::Stream(stream) => return is_phi(stream),
+            Followed::Tenant(_, caller) => caller,
+        };
+        let catalogue = reads.applied.catalogue();
+        let tenant = catalogue.tenant(caller.tenant_id());
+        let Some(tenant) = tenant.filter(|tenant| tenant.first_phi_at.is_some()) else {
+            return false;
+        };
+        let prefix = stream_names::fold(&filter.stream_prefix);
+        let mut named = tenant.names_from(&prefix).take_while(|it| it.0.starts_with(&prefix));
+        named.any(|(_, stream)| is_phi(stream) && self.followed.includes(stream, filter))
     }
 
     /// Whether it has given all blocks up to the applied position, or to the end of a read.

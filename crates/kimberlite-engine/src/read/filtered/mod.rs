@@ -12,6 +12,7 @@ mod partition_set;
 mod payload;
 mod runs;
 mod scan;
+mod standing_record;
 mod unsent;
 
 use std::sync::Arc;

@@ -13,6 +13,7 @@ use kimberlite_wire::{DataClass, Error, ErrorCode, Operation, Place, limit};
 use super::excerpts;
 use super::merge::BlockMerge;
 use super::runs::{MergedBlocks, RunWriter, WrittenRuns};
+use super::standing_record::StandingRecord;
 use super::unsent::{Recipe, SMALL_BYTES, UnsentRuns};
 use crate::audit::{AuditTicket, Delivery, RecordedFilter, StreamAccess, TypeSearch};
 use crate::caller::Caller;
@@ -59,6 +60,10 @@ pub(super) struct RunsPayload {
     /// For a search by type: the last record's `from_ns`, and then the times after its records.
     record_ends: VecDeque<u64>,
     is_by_type: bool,
+    /// Whether the audit records must not depend on what matches.
+    hides_matches: bool,
+    /// The records of a subscription that hides its matches.
+    standing: Option<StandingRecord>,
     /// How it ends once `unsent` has left.
     end: Option<Result<(), Error>>,
     /// The last step found no event, so other work gets a turn before the next.
@@ -77,9 +82,13 @@ impl RunsPayload {
         (writer.skips_expired, writer.skips_erased) =
             (merge.skips_expired, merge.stream().is_none());
         writer.has_notices = merge.notices.is_some();
+        let filter = recorded_filter(&writer);
+        let is_standing = filter.hides_matches() && merge.ends_at.is_none();
         RunsPayload {
             record_ends: VecDeque::from([0]),
-            is_by_type: RecordedFilter::new(&writer.filter).is_by_type(),
+            is_by_type: filter.is_by_type(),
+            hides_matches: filter.hides_matches(),
+            standing: is_standing.then(|| StandingRecord::new(caller.clone(), filter)),
             reads,
             caller,
             merge,
@@ -139,6 +148,9 @@ impl RunsPayload {
                 let tickets = ready!(recording.as_mut().poll(cx))?;
                 self.recording = None;
                 self.tickets.extend(tickets);
+            }
+            if let Some(standing) = &mut self.standing {
+                ready!(standing.poll_covered(cx, &self.reads, &self.merge, &self.writer.filter))?;
             }
             if !self.unsent.is_empty() {
                 return Poll::Ready(Ok(true));
@@ -252,6 +264,15 @@ impl RunsPayload {
     fn release(&mut self, runs: WrittenRuns, recipe: Option<Recipe>) {
         if !self.is_by_type {
             self.record(runs.audited);
+        } else if let Some(standing) = &mut self.standing {
+            if !runs.audited.is_empty() {
+                standing.require();
+            }
+        } else if self.hides_matches {
+            // A read ends at a fixed position, so its first record covers all of it.
+            if self.is_audited_read() && self.tickets.is_empty() {
+                self.record_search(0, 0);
+            }
         } else if !runs.audited.is_empty() {
             self.record_search(runs.audited.iter().map(|run| run.2).sum(), runs.audited_ns);
         }
@@ -278,12 +299,6 @@ impl RunsPayload {
         }
     }
 
-    fn recorded_filter(&self) -> RecordedFilter {
-        let mut filter = RecordedFilter::new(&self.writer.filter);
-        filter.partitions.extend(self.writer.partitions.iter().flat_map(|set| set.digits()));
-        filter
-    }
-
     /// Counts the matches of a search by type, none older than `first_ns`, or begins their record.
     fn record_search(&mut self, rows: u64, first_ns: u64) {
         if let Some(ticket) = self.tickets.get(&0) {
@@ -297,7 +312,7 @@ impl RunsPayload {
         while self.record_ends.get(1).is_some_and(|end_ns| *end_ns <= first_ns) {
             self.record_ends.pop_front();
         }
-        let mut filter = self.recorded_filter();
+        let mut filter = recorded_filter(&self.writer);
         filter.from_ns = self.record_ends[0];
         let operation = if self.is_read() { Operation::ReadFiltered } else { Operation::Follow };
         let (audit, caller) = (self.reads.audit.clone(), self.caller.clone());
@@ -330,7 +345,7 @@ impl RunsPayload {
         }
         if !unrecorded.is_empty() {
             let (reads, caller) = (self.reads.clone(), self.caller.clone());
-            let filter = self.recorded_filter();
+            let filter = recorded_filter(&self.writer);
             self.recording = Some(Box::pin(record(
                 reads,
                 caller,
@@ -341,6 +356,12 @@ impl RunsPayload {
             )));
         }
     }
+}
+
+fn recorded_filter(writer: &RunWriter) -> RecordedFilter {
+    let mut filter = RecordedFilter::new(&writer.filter);
+    filter.partitions.extend(writer.partitions.iter().flat_map(|set| set.digits()));
+    filter
 }
 
 async fn record(
