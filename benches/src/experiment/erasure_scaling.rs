@@ -14,7 +14,7 @@ use kimberlite_client::{
 };
 use kimberlite_proof::Signer;
 
-use super::removal::{CALL, start_server};
+use super::removal::{CALL, open, start_server};
 use crate::context::{BenchContext, remove};
 use crate::cpu::{CpuTimer, wait_until_idle};
 use crate::figures::median;
@@ -31,18 +31,43 @@ const CEILING: f64 = 2.0;
 const MIN_BYTES: f64 = 4096.0;
 const STREAMS_PER_TRANSACTION: usize = 250;
 
-/// A server, and the number of its erasures or streams.
+/// A database, and the number of its erasures or streams.
 struct Database {
-    server: Server,
+    /// `None` if it is embedded in this process.
+    server: Option<Server>,
     client: Client,
     size: usize,
+}
+
+impl Database {
+    /// Starts a server that signs, on a new or an existing database.
+    fn start(context: &BenchContext, directory: &Path, size: usize) -> Result<Database, Failure> {
+        let directory = directory.join(size.to_string());
+        std::fs::create_dir_all(&directory)?;
+        let key_file = directory.join("signing.key");
+        let key = Signer::key_file("bench.example/database", &[7; 32])?;
+        let mut options = OpenOptions::new();
+        options.write(true).create(true).truncate(true).mode(0o600);
+        options.open(&key_file)?.write_all(key.as_bytes())?;
+        let signing = format!("[signing]\nkey_file = {key_file:?}\n");
+        let (server, client) = start_server(context, &directory, &signing)?;
+        Ok(Database { server: Some(server), client, size })
+    }
+
+    fn pid(&self) -> u32 {
+        self.server.as_ref().map_or_else(std::process::id, Server::pid)
+    }
+
+    fn stop(self) -> Result<(), Failure> {
+        self.server.map_or(Ok(()), Server::stop)
+    }
 }
 
 /// Measures once.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let directory = context.path("erasure-scaling");
     let mut table = Table::default();
-    for part in [after_erasures, among_streams] {
+    for part in [after_erasures, among_streams, embedded] {
         remove(&directory)?;
         part(context, &directory, &mut table)?;
     }
@@ -52,25 +77,16 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     Ok(report)
 }
 
-/// Starts two servers that sign, for a size and for ten times that size.
+/// Starts two servers, for a size and for ten times that size.
 fn start_pair(
     context: &BenchContext,
     directory: &Path,
     size: usize,
 ) -> Result<[Database; 2], Failure> {
-    let start = |size: usize| -> Result<Database, Failure> {
-        let directory = directory.join(size.to_string());
-        std::fs::create_dir_all(&directory)?;
-        let key_file = directory.join("signing.key");
-        let key = Signer::key_file("bench.example/database", &[7; 32])?;
-        let mut file =
-            OpenOptions::new().write(true).create_new(true).mode(0o600).open(&key_file)?;
-        file.write_all(key.as_bytes())?;
-        let signing = format!("[signing]\nkey_file = {key_file:?}\n");
-        let (server, client) = start_server(context, &directory, &signing)?;
-        Ok(Database { server, client, size })
-    };
-    Ok([start(size)?, start(10 * size)?])
+    Ok([
+        Database::start(context, directory, size)?,
+        Database::start(context, directory, 10 * size)?,
+    ])
 }
 
 fn patient(number: usize) -> String {
@@ -113,58 +129,88 @@ fn after_erasures(
             std::thread::sleep(Duration::from_millis(500));
         }
     }
-    compare(table, &pair, ("status of one request", "erasures"), |client, call| {
+    compare(table, &pair, ("status of one request", "erasures"), CALLS, |client, call| {
         let reference = format!("request-{call}");
         client.removal_status(&RemovalStatusOptions::default().reference(&reference), CALL)?;
         let found = has_rows(client, "SELECT * FROM _erasures WHERE reference = ?", reference)?;
         if found { Ok(()) } else { Err("a request is missing from _erasures".into()) }
     })?;
-    compare(table, &pair, ("another patient's access report", "erasures"), |client, call| {
-        let sql = "SELECT * FROM _access WHERE subject = ?";
-        let found = has_rows(client, sql, patient(first_remaining + call))?;
-        if found { Ok(()) } else { Err("a read is missing from _access".into()) }
-    })?;
-    pair.into_iter().try_for_each(|database| database.server.stop())
+    compare(
+        table,
+        &pair,
+        ("another patient's access report", "erasures"),
+        CALLS,
+        |client, call| {
+            let sql = "SELECT * FROM _access WHERE subject = ?";
+            let found = has_rows(client, sql, patient(first_remaining + call))?;
+            if found { Ok(()) } else { Err("a read is missing from _access".into()) }
+        },
+    )?;
+    pair.into_iter().try_for_each(Database::stop)
 }
 
-/// Each patient has a stream with one event.
+/// Gives each patient a stream with one event.
+fn add_streams(Database { client, size, .. }: &Database) -> Result<(), Failure> {
+    for first in (0..*size).step_by(STREAMS_PER_TRANSACTION) {
+        let numbers = first..first + STREAMS_PER_TRANSACTION;
+        let names = Vec::from_iter(numbers.clone().map(patient));
+        let creator = client.to_async();
+        let created = names.iter().map(|name| creator.create_stream(name, DataClass::Phi, CALL));
+        let mut transaction = Transaction::new();
+        for (stream, number) in block_on(try_join_all(created))?.into_iter().zip(numbers) {
+            transaction = transaction.append(stream, [visit(number)]);
+        }
+        client.transact(transaction, CALL)?;
+    }
+    Ok(())
+}
+
 fn among_streams(
     context: &BenchContext,
     directory: &Path,
     table: &mut Table,
 ) -> Result<(), Failure> {
-    let pair = start_pair(context, directory, context.amount(10_000, 500))?;
-    for Database { client, size, .. } in &pair {
-        for first in (0..*size).step_by(STREAMS_PER_TRANSACTION) {
-            let numbers = first..first + STREAMS_PER_TRANSACTION;
-            let names = Vec::from_iter(numbers.clone().map(patient));
-            let creator = client.to_async();
-            let created =
-                names.iter().map(|name| creator.create_stream(name, DataClass::Phi, CALL));
-            let mut transaction = Transaction::new();
-            for (stream, number) in block_on(try_join_all(created))?.into_iter().zip(numbers) {
-                transaction = transaction.append(stream, [visit(number)]);
-            }
-            client.transact(transaction, CALL)?;
-        }
+    let size = context.amount(10_000, 500);
+    for database in start_pair(context, directory, size)? {
+        add_streams(&database)?;
+        database.stop()?;
     }
-    compare(table, &pair, ("one erasure", "streams"), |client, call| erase(client, 31 * call))?;
-    pair.into_iter().try_for_each(|database| database.server.stop())
+    let pair = start_pair(context, directory, size)?;
+    let first = ("the first erasure after a start", "streams");
+    compare(table, &pair, first, 1, |client, _| erase(client, 1))?;
+    let later = ("one erasure", "streams");
+    compare(table, &pair, later, CALLS, |client, call| erase(client, 31 * call))?;
+    pair.into_iter().try_for_each(Database::stop)
 }
 
-/// Adds the server's CPU time and the bytes that it reads for one call, and their ratios.
+fn embedded(context: &BenchContext, directory: &Path, table: &mut Table) -> Result<(), Failure> {
+    let filled = |size: usize| -> Result<Database, Failure> {
+        let client = open(&directory.join(size.to_string()), true)?;
+        let database = Database { server: None, client, size };
+        add_streams(&database)?;
+        Ok(database)
+    };
+    let size = context.amount(10_000, 500);
+    let pair = [filled(size)?, filled(10 * size)?];
+    let case = ("one embedded erasure with its compaction", "streams");
+    compare(table, &pair, case, CALLS, |client, call| erase(client, 31 * call))
+}
+
+/// Adds the database's CPU time and the bytes that it reads for one call, and their ratios.
 fn compare(
     table: &mut Table,
     pair: &[Database; 2],
     (case, unit): (&str, &str),
+    calls: usize,
     call: impl Fn(&Client, usize) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    pair.iter().try_for_each(|database| wait_until_idle(database.server.pid()))?;
+    pair.iter().try_for_each(|database| wait_until_idle(database.pid()))?;
     let mut millis = [Vec::new(), Vec::new()];
     let mut bytes = [Vec::new(), Vec::new()];
-    for number in 0..CALLS {
-        for (side, Database { server, client, size }) in pair.iter().enumerate() {
-            let timer = CpuTimer::start(server.pid())?;
+    for number in 0..calls {
+        for (side, database) in pair.iter().enumerate() {
+            let Database { client, size, .. } = database;
+            let timer = CpuTimer::start(database.pid())?;
             let before = timer.io("rchar");
             call(client, number)?;
             let used = timer.elapsed().as_secs_f64() * 1e3;

@@ -41,7 +41,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     Ok(report)
 }
 
-fn open(directory: &Path, allow_removal: bool) -> Result<Client, Failure> {
+pub(super) fn open(directory: &Path, allow_removal: bool) -> Result<Client, Failure> {
     let address = format!("embedded:{}?allow_removal={allow_removal}", directory.display());
     Ok(Client::connect(Config::new([address]))?)
 }

@@ -13,6 +13,7 @@ use crate::erasure::advance_requests;
 use crate::panics::guarded;
 use crate::read::visit_removals;
 use crate::removal::expire::{expire_automatically, expire_due};
+use crate::removal::mentions::index_names;
 use crate::removal::removal_path::{REPORTS_TURN, RemovalPath, RemovalSettings, ledgers_after};
 use crate::state::DAY_NS;
 use crate::sync::{Ordering, lock};
@@ -45,6 +46,7 @@ pub(crate) fn configure(path: &Arc<RemovalPath>, settings: RemovalSettings) -> R
         last_pass_ns: None,
         has_warned: false,
         seen: (0, 0),
+        indexed_stream_id: 0,
         failure: None,
     };
     let step = move || {
@@ -72,6 +74,8 @@ struct Schedule {
     has_warned: bool,
     /// The compacted position and the last removal at the previous tick.
     seen: (u64, u64),
+    /// The newest stream when the names were last indexed.
+    indexed_stream_id: u64,
     /// The error of the last pass, unless a retry may succeed at once.
     failure: Option<Error>,
 }
@@ -80,6 +84,9 @@ impl Schedule {
     fn tick(&mut self, path: &Arc<RemovalPath>) {
         let Some(settings) = path.settings().filter(|_| !path.ledgers.is_read_only) else { return };
         path.log_stalled_tenants();
+        if settings.enabled {
+            self.index_names(path);
+        }
         self.advance_requests(path);
         let last = path.last_removal().min(path.reads.applied.position());
         let now = (path.compactor.status().compacted_through, last);
@@ -114,6 +121,19 @@ impl Schedule {
                     Err(_) => HOUR_NS,
                 };
             self.failure = result.err().filter(|error| !error.is_retryable());
+        }
+    }
+
+    /// Spares the next erasure the work that grows with the number of streams.
+    fn index_names(&mut self, path: &RemovalPath) {
+        let newest = path.reads.applied.catalogue().last_stream_id();
+        if std::mem::replace(&mut self.indexed_stream_id, newest) == newest {
+            return;
+        }
+        let tenant_ids = path.reads.applied.catalogue().tenant_ids();
+        for tenant_id in tenant_ids {
+            // A tenant that has just been deleted needs no index.
+            let _ = index_names(&path.reads, tenant_id);
         }
     }
 

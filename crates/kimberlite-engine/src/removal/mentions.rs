@@ -12,7 +12,7 @@ use super::task::Task;
 use crate::blocks::WordSearch;
 use crate::read::ReadPath;
 use crate::state::{NameWords, Retention, Stream, parse_block};
-use crate::sync::lock;
+use crate::sync::{Mutex, lock};
 
 /// A block of audit records rarely exceeds 64 KiB, so this bounds a read to about 4 MiB.
 const BLOCKS_PER_READ: usize = 64;
@@ -137,34 +137,40 @@ impl Mentions {
         if self.0.is_empty() {
             return Ok(Vec::new());
         }
-        let streams_after = |stream_id| -> Result<Vec<Arc<Stream>>, Error> {
-            Ok(reads
-                .applied
-                .catalogue()
-                .live(tenant_id)?
-                .streams_after(stream_id)
-                .cloned()
-                .collect())
-        };
-        let names = reads.applied.catalogue().live(tenant_id)?.name_words.clone();
-        let mut names = lock(&names);
-        // Starting over drops the deleted streams.
-        if names.streams > 2 * reads.applied.catalogue().streams().len() {
-            *names = NameWords::default();
-        }
-        for stream in streams_after(names.last_stream_id)? {
-            names.add(stream.identity.stream_id, &stream.identity.name);
-        }
+        let names = index_names(reads, tenant_id)?;
+        let names = lock(&names);
         let mut stream_ids = BTreeSet::new();
         for mention in self.0.iter() {
             match names.candidates(&mention.text) {
                 Some(found) => stream_ids.extend(found),
-                None => return streams_after(0),
+                None => return streams_after(reads, tenant_id, 0),
             }
         }
         let catalogue = reads.applied.catalogue();
         Ok(stream_ids.into_iter().filter_map(|id| catalogue.stream(id).cloned()).collect())
     }
+}
+
+/// Adds a tenant's new streams to the index of its names, and returns that index.
+pub(crate) fn index_names(
+    reads: &ReadPath,
+    tenant_id: u64,
+) -> Result<Arc<Mutex<NameWords>>, Error> {
+    let shared = reads.applied.catalogue().live(tenant_id)?.name_words.clone();
+    let mut names = lock(&shared);
+    // Starting over drops the deleted streams.
+    if names.streams > 2 * reads.applied.catalogue().streams().len() {
+        *names = NameWords::default();
+    }
+    for stream in streams_after(reads, tenant_id, names.last_stream_id)? {
+        names.add(stream.identity.stream_id, &stream.identity.name);
+    }
+    drop(names);
+    Ok(shared)
+}
+
+fn streams_after(reads: &ReadPath, tenant_id: u64, after: u64) -> Result<Vec<Arc<Stream>>, Error> {
+    Ok(reads.applied.catalogue().live(tenant_id)?.streams_after(after).cloned().collect())
 }
 
 /// Subjects by their last word, so that a text is compared with only a few of them.

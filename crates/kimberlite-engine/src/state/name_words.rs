@@ -1,5 +1,6 @@
 //! A tenant's streams by the words of their names, so that an erasure finds the names that mention
-//! its subject without reading all of them. It is filled on demand, and never stored.
+//! its subject without reading all of them. It is never stored: the expiry job fills it, and an
+//! erasure adds the rest.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
