@@ -142,7 +142,7 @@ impl TruncatedPart {
         engine.begin_recovery();
         let notes = self.changes.erasure_notes();
         let remaining = notes.partition_point(|note| note.index <= end);
-        let reapplied = reapply(engine, &notes[remaining..], &self.removals)?;
+        let reapplied = reapply(engine, &notes[remaining..], &self.removals, &self.unreadable)?;
         let later_rules = engine.carry_over(&self.changes)?;
         // A directory that only needs a new id is a copy, which may be older than its original.
         let gap = if self.end.is_some() { TrailGap::Truncated } else { TrailGap::Restored };

@@ -1,5 +1,6 @@
 //! The engine's methods for erasure, expiry, compaction and quotas.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -194,8 +195,15 @@ impl Engine {
     ///
     /// An expiry is repeated only if an erasure relies on it, or its events are already compacted.
     /// CORRUPTION if a record belongs to another history.
-    pub fn reapply_erasures(&self, records: &[RemovalRecord]) -> Result<Vec<u64>, Error> {
-        block_on(restore::reapply(self.removals(), records))
+    ///
+    /// `unread` has the positions whose entries [`Engine::reapply_erasure_notes`] did not get. A
+    /// request with a call among them stays open until an operator has repeated and settled it.
+    pub fn reapply_erasures(
+        &self,
+        records: &[RemovalRecord],
+        unread: &[RangeInclusive<u64>],
+    ) -> Result<Vec<u64>, Error> {
+        block_on(restore::reapply(self.removals(), records, unread))
     }
 
     /// Gives a restored database the subjects of the later requests that are still open. Call it

@@ -84,6 +84,11 @@ impl LaterLog {
         self.unreadable.first().map_or(self.position, |gap| gap.start() - 1)
     }
 
+    /// The positions that were not read, including all after the backup's last entry.
+    pub(super) fn unread(&self) -> Vec<RangeInclusive<u64>> {
+        self.unreadable.iter().cloned().chain([self.position + 1..=u64::MAX]).collect()
+    }
+
     fn add(&mut self, object: &Object, history: &mut VerifiedHistory) -> Result<(), Error> {
         let known = object.entries.partition_point(|entry| entry.index <= self.position);
         let (known, new) = object.entries.split_at(known);

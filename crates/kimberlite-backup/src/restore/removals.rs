@@ -247,7 +247,7 @@ impl LaterRemovals {
         let notes = log.changes.erasure_notes();
         let unskipped = notes.partition_point(|note| note.index <= self.skip_after);
         self.records.retain(|record| record.position <= self.skip_after || is_of_requests(record));
-        let reapplied = reapply(engine, &notes[..unskipped], &self.records)?;
+        let reapplied = reapply(engine, &notes[..unskipped], &self.records, &log.unread())?;
         for tenant_id in engine.tenant_ids().into_iter().filter(|_| self.skipped_unreadable) {
             self.skipped.entry(tenant_id).or_default();
         }
@@ -280,9 +280,10 @@ pub(crate) fn reapply(
     engine: &Engine,
     notes: &[LogEntry],
     records: &[RemovalRecord],
+    unread: &[RangeInclusive<u64>],
 ) -> Result<Vec<ReappliedRemoval>, Error> {
     engine.reapply_erasure_notes(notes)?;
-    let counts = engine.reapply_erasures(records)?;
+    let counts = engine.reapply_erasures(records, unread)?;
     engine.restore_erasure_subjects(notes)?;
     let effective = records.iter().zip(counts).filter(|(_, events)| *events > 0);
     let reapplied = effective.map(|(record, events)| {

@@ -92,7 +92,8 @@ fn erasure_record(
         return Err(Error::new(ErrorCode::Retained, detail));
     }
     let (scope, is_truncated) = scope(&path.reads, tenant_id, &request)?;
-    if scope.is_empty() && request.filings.iter().any(Filing::is_abandoned) {
+    let is_unknown = scope.iter().all(|selection| selection["position"].is_null());
+    if is_unknown && request.filings.iter().any(Filing::is_abandoned) {
         let detail = format!("the erasure {reference:?} was settled without a repeat; repeat it");
         return Err(Error::new(ErrorCode::Retained, detail));
     }

@@ -1,7 +1,8 @@
 //! Gives removal records to backups, and reapplies them to a restored database.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
@@ -15,11 +16,12 @@ use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
 use crate::removal::erase_search::EraseSearch;
 use crate::removal::expire_search::{expire_record, header_before};
+use crate::removal::random::random;
 use crate::removal::removal_path::{RemovalPath, ledgers_after};
 use crate::removal::rules::Rules;
 use crate::removal::task::Task;
 use crate::response::{OperationResult, TaggedResponse};
-use crate::state::{Stage, Stream, Transition};
+use crate::state::{Filing, Stage, Stream, Transition};
 
 /// The size limit of a page, unless its first position has more.
 const PAGE_BYTES: usize = 512 << 10;
@@ -74,6 +76,7 @@ pub(crate) fn removal_records(reads: &ReadPath, after: u64) -> Result<Vec<Remova
 pub(crate) async fn reapply(
     path: &Arc<RemovalPath>,
     records: &[RemovalRecord],
+    unread: &[RangeInclusive<u64>],
 ) -> Result<Vec<u64>, Error> {
     let decode = |stored: &RemovalRecord| {
         LedgerEntry::decode(&stored.record).map_err(|error| match error.code {
@@ -81,12 +84,19 @@ pub(crate) async fn reapply(
             _ => Error::new(ErrorCode::Corruption, "a removal record is malformed"),
         })
     };
-    let (mut hashes, mut closed) = (HashSet::new(), HashMap::new());
+    let mut hashes = HashSet::new();
+    let mut closed = HashMap::new();
+    let mut unknown = BTreeSet::new();
     for stored in records {
         if let LedgerEntry::Erase(erase) = decode(stored)? {
             hashes.extend(erase.shared.iter().map(|block| block.body_hash));
             if erase.is_closing() {
                 closed.insert((stored.tenant_id, erase.stream_id), stored.position);
+                // A call's last note is the entry before its closing record.
+                let is_unread = |position| unread.iter().any(|gap| gap.contains(&position));
+                if is_unread(stored.position) || is_unread(stored.position.saturating_sub(1)) {
+                    unknown.insert((stored.tenant_id, erase.reference));
+                }
             }
         }
     }
@@ -117,7 +127,27 @@ pub(crate) async fn reapply(
         }
         batch.commit(position, counts[before..].iter().sum()).await?;
     }
+    for (tenant_id, reference) in unknown {
+        interrupt(path, tenant_id, reference).await?;
+    }
     Ok(counts)
+}
+
+/// Leaves a request to an operator. Its records do not show which subjects its calls had, whether
+/// those matched, or whether the last search ran.
+async fn interrupt(path: &Arc<RemovalPath>, tenant_id: u64, reference: Hash) -> Result<(), Error> {
+    if reference == GIVEN_UP_REFERENCE || path.reads.applied.catalogue().tenant(tenant_id).is_none()
+    {
+        return Ok(());
+    }
+    let request = records::load(&path.reads, tenant_id, reference)?;
+    if !request.exists() || request.filings.iter().any(|filing| filing.is_lost) {
+        return Ok(());
+    }
+    let mut task = Task::local(path, tenant_id);
+    let note = task.filing_note(reference, Filing::unknown(u64::from_le_bytes(random()?)));
+    task.notes.push(note);
+    task.commit_notes().await
 }
 
 /// The events that a tenant's erasure requests are waiting for.

@@ -147,7 +147,7 @@ impl ErasureRequest {
         }
         debug_assert!(self.first_position > 0, "every event creates its request");
         debug_assert!(self.earlier_removal <= self.position);
-        debug_assert!(self.filings.is_empty() || self.first_noted_at <= self.first_filed_at);
+        debug_assert!(self.first_noted_at > 0 || !self.has_open_filing());
         debug_assert!(self.unclosed.is_empty() || self.erased > 0);
         debug_assert!(self.closings.last().is_none_or(|last| last.position <= self.position));
     }
@@ -194,6 +194,8 @@ impl ErasureRequest {
     }
 
     fn set_filing(&mut self, position: u64, filing: Filing) {
+        // An unknown filing has no note, and the records before it may await their conversion.
+        self.begin(position, 0);
         match self.filings.iter_mut().rfind(|other| other.id == filing.id) {
             Some(other) => *other = filing,
             None => self.filings.push(filing),

@@ -167,7 +167,8 @@ impl ErasureRequests {
 
     /// A note always creates the request first, unless a restore could not read that note.
     pub(super) fn set_filing(&mut self, tenant_id: u64, hash: Hash, position: u64, filing: Filing) {
-        if self.get(tenant_id, &hash).is_some_and(|request| request.first_noted_at > 0) {
+        let is_noted = self.get(tenant_id, &hash).is_some_and(|it| it.first_noted_at > 0);
+        if is_noted || filing.is_unknown() {
             let tenant = self.0.entry(tenant_id).or_default();
             tenant.apply(hash, position, RequestEvent::Filed(filing));
             tenant.update_open(hash);

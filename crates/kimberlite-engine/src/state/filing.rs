@@ -149,6 +149,15 @@ impl Filing {
         Filing { id, is_of_kept: true, position, ..Filing::default() }
     }
 
+    /// Stands for calls of which a restore has found only the ledger records.
+    pub(crate) fn unknown(id: u64) -> Filing {
+        Filing { id, stage: Stage::Done, is_lost: true, ..Filing::default() }
+    }
+
+    pub(crate) fn is_unknown(&self) -> bool {
+        *self == Filing::unknown(self.id)
+    }
+
     /// The table of stages and events. docs/internals/removal.md shows the same table.
     pub(crate) fn apply(&mut self, transition: Transition) {
         use Stage::{Done, Erasing, Found, Searched, Similar, Waiting};

@@ -388,7 +388,7 @@ fn a_restore_keeps_the_subjects() {
             worker(&site, true);
             assert!(statement(&site).is_ok());
             let records = site.engine.removal_records(restored.engine.position()).unwrap();
-            restored.engine.reapply_erasures(&records).unwrap();
+            restored.engine.reapply_erasures(&records, &[0..=u64::MAX]).unwrap();
             restored.pass_hours(1);
             worker(&restored, true);
             assert_eq!(blockers(&restored), "interrupted, member");
@@ -403,6 +403,38 @@ fn a_restore_keeps_the_subjects() {
         decide(&restored, ERASE_NEW);
         worker(&restored, true);
         assert!(statement(&restored).is_ok() && !restored.stores("person/a"));
+    }
+}
+
+/// Records without their entries do not show that a subject was misspelled, so the request waits
+/// for a repeat. That also applies to a later call of a request that was complete.
+#[test]
+fn a_restore_with_only_the_records_leaves_the_request_open() {
+    for has_earlier_call in [false, true] {
+        let site = Site::new(1);
+        let visits = site.stream("visits");
+        for subject in ["person/a", "person/b", "person/c"] {
+            site.visit(visits, subject);
+        }
+        if has_earlier_call {
+            file(&site, &["person/a"]);
+            site.compact();
+        }
+        let restored = site.on(site.disk.duplicate());
+        file(&site, &["person/b", "persno/c"]);
+        let records = site.engine.removal_records(restored.engine.position()).unwrap();
+        restored.engine.reapply_erasures(&records, &[0..=u64::MAX]).unwrap();
+        restored.compact();
+        let restored = restored.on(restored.disk.duplicate());
+        assert!(!restored.stores("person/b"));
+        assert_eq!(statement(&restored).unwrap_err(), ErrorCode::Retained);
+
+        file(&restored, &["person/c"]);
+        restored.compact();
+        assert_eq!(blockers(&restored), "interrupted");
+        assert_eq!(settle(&restored), (1, 0));
+        restored.compact();
+        assert!(statement(&restored).is_ok() && !restored.stores("person/c"));
     }
 }
 

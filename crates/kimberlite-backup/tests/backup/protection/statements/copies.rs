@@ -97,8 +97,7 @@ impl World {
         let Some(Snapshot { disk, position }) = self.snapshot.take() else {
             return self.take_snapshot();
         };
-        let has_typo = self.calls.iter().any(|call| call.position >= position && call.has_typo());
-        if has_typo || !self.backups.is_empty() {
+        if !self.backups.is_empty() {
             return;
         }
         kimberlite::core::block_on(self.node.engine.run_erasures()).unwrap();
@@ -109,7 +108,7 @@ impl World {
             records.retain(|record| record.position <= cut);
         }
         self.node = self.node.on(disk).unwrap();
-        self.node.engine.reapply_erasures(&records).unwrap();
+        self.node.engine.reapply_erasures(&records, &[position + 1..=u64::MAX]).unwrap();
         let known = self.node.column("SELECT lower(hex(reference_hash)) FROM _erasures").unwrap();
         let hex = |reference: &str| -> String {
             kimberlite_proof::reference_hash(reference).map(|byte| format!("{byte:02x}")).concat()
