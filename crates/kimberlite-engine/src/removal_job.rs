@@ -15,6 +15,7 @@ use crate::read::visit_removals;
 use crate::removal::expire::{expire_automatically, expire_due};
 use crate::removal::mentions::index_names;
 use crate::removal::removal_path::{REPORTS_TURN, RemovalPath, RemovalSettings, ledgers_after};
+use crate::removal::scope_streams::index_subjects;
 use crate::state::DAY_NS;
 use crate::sync::{Ordering, lock};
 use crate::wait::block_on;
@@ -85,7 +86,7 @@ impl Schedule {
         let Some(settings) = path.settings().filter(|_| !path.ledgers.is_read_only) else { return };
         path.log_stalled_tenants();
         if settings.enabled {
-            self.index_names(path);
+            self.prepare_erasures(path);
         }
         self.advance_requests(path);
         let last = path.last_removal().min(path.reads.applied.position());
@@ -125,11 +126,16 @@ impl Schedule {
     }
 
     /// Spares the next erasure the work that grows with the number of streams.
-    fn index_names(&mut self, path: &RemovalPath) {
+    fn prepare_erasures(&mut self, path: &RemovalPath) {
         let newest = path.reads.applied.catalogue().last_stream_id();
-        if std::mem::replace(&mut self.indexed_stream_id, newest) == newest {
+        if self.indexed_stream_id == newest {
             return;
         }
+        // Only once, because following the log would tax every append.
+        if self.indexed_stream_id == 0 {
+            index_subjects(&path.reads);
+        }
+        self.indexed_stream_id = newest;
         let tenant_ids = path.reads.applied.catalogue().tenant_ids();
         for tenant_id in tenant_ids {
             // A tenant that has just been deleted needs no index.
