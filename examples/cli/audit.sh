@@ -55,7 +55,7 @@ kimberlite audit --subject patient/7 --since 30d --output patient-7.csv
 # cut-end
 
 # cut-begin misspelled
-kimberlite audit --subject Patient/7 --format csv
+kimberlite audit --subject Patient/7 --format csv || echo "exit code $?"
 # cut-end
 
 kimberlite read visits --from 1 --limit 1 --token-file stolen.token > /dev/null

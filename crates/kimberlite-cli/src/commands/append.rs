@@ -307,18 +307,18 @@ impl EventInput {
 }
 
 /// The extensions of files that people append.
-const FILE_EXTENSIONS: [&str; 14] = [
+const FILE_EXTENSIONS: [&str; 15] = [
     "csv", "tsv", "json", "ndjson", "jsonl", "hl7", "txt", "log", "xml", "xlsx", "pdf", "zip",
-    "gz", "zst",
+    "gz", "zst", "parquet",
 ];
 
-/// Refuses an event that is the name of a file: it would stay in the stream forever. One that only
-/// looks like a name is appended with a note, because programs append names, too.
+/// Rejects an event that is, or looks like, the name of a file: it would stay in the stream
+/// forever, in place of the file's events.
 pub(super) fn refuse_file_name(event: &str) -> CliResult<()> {
-    let is_file = |name: &str| std::fs::metadata(name).is_ok_and(|about| about.is_file());
-    let has_extension = |name: &str| {
-        let extension = Path::new(name).extension().map(|text| text.to_string_lossy());
-        extension.is_some_and(|text| FILE_EXTENSIONS.contains(&text.to_lowercase().as_str()))
+    // A plain word may happen to name a directory. `<(command)` names a pipe.
+    let is_file = |name: &str| {
+        let is_path = name.contains(std::path::is_separator);
+        std::fs::metadata(name).is_ok_and(|about| is_path || !about.is_dir())
     };
     // As in `curl --data @FILE`.
     let name = event.strip_prefix('@').filter(|name| is_file(name)).unwrap_or(event);
@@ -326,17 +326,21 @@ pub(super) fn refuse_file_name(event: &str) -> CliResult<()> {
         "is standard input, which must be the only argument"
     } else if is_file(name) {
         "is the name of a file"
+    } else if resembles_file_name(event) {
+        "looks like the name of a file, but there is no such file"
     } else {
-        if has_extension(event) && !event.contains(char::is_whitespace) && !event.contains("://") {
-            note(&format!(
-                "there is no file {event:?}, so it is appended as text; --text hides this note"
-            ));
-        }
         return Ok(());
     };
     Err(Failure::usage(format!("{event:?} {what}")).hint(format!(
         "--file {name} appends the content of a file; --text accepts the arguments as text"
     )))
+}
+
+fn resembles_file_name(text: &str) -> bool {
+    let extension = Path::new(text).extension().map(|it| it.to_string_lossy().to_lowercase());
+    extension.is_some_and(|extension| FILE_EXTENSIONS.contains(&extension.as_str()))
+        && !text.contains(char::is_whitespace)
+        && !text.contains("://")
 }
 
 /// Reports what was appended: on standard output, or on standard error if something failed.

@@ -10,12 +10,16 @@ use kimberlite::{At, Client, QueryResult, Value};
 use super::query::{check_destination, output_format};
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};
+use crate::output::confirm::ask;
 use crate::output::{Output, escape, note};
+use crate::reports::unmatched::{is_known_caller, unmatched_subjects};
 use crate::reports::{INVENTORY_SQL, SUBJECTS_SQL, bind_subjects, distinct};
 use crate::rows::{RowFormat, integer};
 use crate::signals::Signals;
 use crate::statements::{QueryStyle, inspect_statement_rows};
 use crate::time;
+
+const UNMATCHED_QUESTION: &str = "Report on a name that matches nothing, and may be misspelled?";
 
 /// Reports who accessed a subject's events, or whose events someone accessed
 ///
@@ -66,6 +70,10 @@ pub(crate) struct Args {
     /// Reports accesses up to this time; a date includes its whole day, in UTC
     #[arg(long, value_name = "TIME", value_parser = time::parse_until)]
     until: Option<u64>,
+
+    /// Reports on a subject or caller that matches no event and no access, without asking
+    #[arg(long)]
+    accept_unmatched: bool,
 
     /// The output format [default: inferred from the --output extension, otherwise table]
     #[arg(short, long, value_enum)]
@@ -123,24 +131,45 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         let (sql, params) = args.statement(&subjects, format);
         let style =
             QueryStyle { at: At::Now, format, raw: false, params, named_params: Vec::new() };
-        let out = match &args.output {
+        let mut out = match &args.output {
             None => Output::stdout(),
-            Some(path) => Output::create(path, true)?,
+            Some(path) => Output::create(path)?,
         };
-        let totals = report_rows(&client, &sql, &style, out).await?;
+        if !args.accept_unmatched {
+            confirm_subjects(&client, &subjects).await?;
+        }
+        let totals = report_rows(&client, &sql, &style, &mut out).await?;
+        // Most reports have an access, which saves the search for the caller.
+        if let Some((column, name)) = args.caller()
+            && totals.accesses == 0
+            && !args.accept_unmatched
+            && !is_known_caller(&client, column, name).await?
+        {
+            out.flush()?;
+            note(&format!("no access or write has the {column} {name:?}"));
+            ask(UNMATCHED_QUESTION, "--accept-unmatched").await?;
+        }
+        out.finish()?;
         warn_of_gaps(&totals);
-        match args.caller() {
-            None => warn_of_unaudited(&client, &subjects).await,
-            Some((_, name)) if totals.accesses == 0 => note(&format!(
-                "warning: no access by exactly {name:?} was found; check its case and spaces, and \
-                 the period"
-            )),
-            Some(_) => {}
+        if args.caller().is_none() {
+            warn_of_unaudited(&client, &subjects).await;
         }
         Ok(())
     };
     let work = async |client: Client| signals.interruptible(report(client)).await;
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
+}
+
+/// Asks before a report states that nobody accessed a subject which the database does not know.
+async fn confirm_subjects(client: &Client, subjects: &[&str]) -> CliResult<()> {
+    let unmatched = unmatched_subjects(client, subjects, At::Now).await?;
+    if unmatched.is_empty() {
+        return Ok(());
+    }
+    for subject in unmatched {
+        note(&format!("the subject {subject:?} has no event and no access"));
+    }
+    ask(UNMATCHED_QUESTION, "--accept-unmatched").await
 }
 
 /// Warns of each subject that has no events, or has some whose reads are not audited.
@@ -181,12 +210,12 @@ pub(super) struct ReportTotals {
     has_gaps: bool,
 }
 
-/// Writes a report whose rows come from `_access`, and completes the output.
+/// Writes a report whose rows come from `_access`.
 pub(super) async fn report_rows(
     client: &Client,
     sql: &str,
     style: &QueryStyle,
-    mut out: Output,
+    out: &mut Output,
 ) -> CliResult<ReportTotals> {
     let mut totals = ReportTotals::default();
     let inspect = |batch: &QueryResult| {
@@ -199,8 +228,7 @@ pub(super) async fn report_rows(
             totals.has_gaps |= is_marker || (row.get::<i64>("events") == Ok(0) && !is_of_trail);
         }
     };
-    inspect_statement_rows(client, sql, style, &mut out, inspect).await?;
-    out.finish()?;
+    inspect_statement_rows(client, sql, style, out, inspect).await?;
     Ok(totals)
 }
 

@@ -1,7 +1,7 @@
 //! The members of `kimberlite dev --members`: their ports, folders and certificates, and their
 //! start.
 
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::create_new;
+use crate::output::private_files;
 
 /// The file with the members' addresses for each other, one in each line. The cluster's log names
 /// them too, so they stay the same from start to start.
@@ -141,10 +141,7 @@ fn certificate_failure(error: rcgen::Error) -> Failure {
 
 /// Writes a file that only its owner can read.
 fn replace_file(path: &Path, text: &str) -> CliResult<()> {
-    let written = match std::fs::remove_file(path) {
-        Err(e) if e.kind() != ErrorKind::NotFound => Err(e),
-        _ => create_new(path, true).and_then(|mut file| file.write_all(text.as_bytes())),
-    };
+    let written = private_files::replace(path).and_then(|mut file| file.write_all(text.as_bytes()));
     written.map_err(|e| Failure::file(path, &e))
 }
 

@@ -207,7 +207,7 @@ impl CommonOptions {
         command: impl AsyncFnOnce(&Client, Option<Output>) -> CliResult<()>,
     ) -> CliResult<()> {
         let work = async |client: Client| {
-            let file = self.receipt.as_ref().map(|path| Output::create(path, true)).transpose()?;
+            let file = self.receipt.as_ref().map(|path| Output::create(path)).transpose()?;
             signals.interruptible(command(&client, file)).await
         };
         let result = self.connection.with_client(DatabaseMode::MustExist, signals, work).await;

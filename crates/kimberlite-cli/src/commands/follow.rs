@@ -2,7 +2,7 @@
 //! reader.
 
 use clap::builder::NonEmptyStringValueParser;
-use kimberlite::{Client, EventFilter, FROM_NOW, Page, SubscribeOptions, Subscription};
+use kimberlite::{Client, EventFilter, FROM_NOW, Page, Place, SubscribeOptions, Subscription};
 
 use super::appender::Class;
 use super::filter_options::FilterOptions;
@@ -10,15 +10,16 @@ use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::event_writer::{EventFormat, EventWriter};
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::default_source;
-use crate::output::{self, Output, note};
+use crate::output::delivery::Delivery;
+use crate::output::{self, Output};
 use crate::signals::Signals;
 use crate::time;
 
 /// Shows the events of all streams in a single order, and waits for more
 ///
 /// Includes new streams and reconnects automatically. Exits on Ctrl-C or after --limit events. With
-/// --reader, progress is saved in the database after the output is flushed, so some events may be
-/// repeated after a crash.
+/// --reader, progress is saved in the database once the events are on disk, on the terminal, or
+/// read from the pipe, so some events may be repeated after a crash.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite follow --from now
@@ -98,6 +99,11 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         (_, Some(_)) if args.format != EventFormat::Json => Some("cannot be used with --reader"),
         _ => None,
     })?;
+    let delivery = args.reader.as_ref().map(|_| Delivery::of_stdout()).transpose()?;
+    if matches!(delivery, Some(Delivery::Unknown)) && args.limit.is_none() {
+        return Err(Failure::usage("--reader cannot tell which events are read from this output")
+            .hint("redirect it to a file, or commit a fixed number of events with --limit"));
+    }
     let filter = args.filter.filter()?.unwrap_or_default();
     let filter = filter.stream_prefix(args.prefix.clone().unwrap_or_default());
     let filter = args.class.iter().fold(filter, |filter, class| filter.data_class((*class).into()));
@@ -105,7 +111,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         let provenance = signals.interruptible(args.format.provenance(&client)).await?;
         let writer = EventWriter::new(args.format, args.raw, String::new(), true, provenance);
         let subscription = signals.interruptible(open(args, filter, &client)).await?;
-        follow(args, &subscription, writer, signals).await
+        follow(args, &subscription, writer, delivery.as_ref(), signals).await
     };
     args.connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
@@ -120,42 +126,75 @@ async fn open(args: &Args, filter: EventFilter, client: &Client) -> CliResult<Su
     Ok(client.subscribe_with(options.filter(filter).skip_expired(args.skip_expired)).await?)
 }
 
+/// `delivery` is set for a named reader.
 async fn follow(
     args: &Args,
     subscription: &Subscription,
-    mut writer: EventWriter,
+    writer: EventWriter,
+    delivery: Option<&Delivery>,
     signals: &Signals,
 ) -> CliResult<()> {
-    let (mut out, tenant) = (Output::stdout(), args.connection.tenant()?);
+    let mut printer = Printer {
+        writer,
+        out: Output::stdout(),
+        cloud_events_tenant: (args.format == EventFormat::CloudEvents)
+            .then_some(args.connection.tenant()?),
+        left: args.limit.unwrap_or(u64::MAX),
+        delivery,
+        delivered: None,
+    };
     let mut output_closed = std::pin::pin!(output::reader_closed());
-    let mut left = args.limit.unwrap_or(u64::MAX);
-    // With --limit, the user has chosen how many events to commit.
-    let mut may_warn = args.limit.is_none() && !out.is_terminal;
-    while left > 0 {
-        // A signal ends it only here, so that the next run does not repeat what was written.
+    while printer.left > 0 {
         let page: Option<Page> = tokio::select! {
             biased;
             signal = signals.wait() => return Err(Failure::Signal(signal)),
             () = &mut output_closed => return Err(Failure::OutputClosed),
             page = subscription.next(None) => page?,
         };
-        let events = page.iter().flat_map(Page::events_with_sources);
-        let mut written = None;
-        for (event, attributes, origin) in events.take(left.try_into().unwrap_or(usize::MAX)) {
-            if args.format == EventFormat::CloudEvents {
-                writer.source = default_source(tenant, origin.stream);
-            }
-            writer.event(&mut out, &event, &attributes, Some(&origin))?;
-            (written, left) = (Some(origin.next_place), left - 1);
-        }
-        writer.flush(&mut out)?;
-        if let (Some(place), Some(_)) = (written, &args.reader) {
-            if !output::sync_stdout()? && std::mem::take(&mut may_warn) {
-                note("warning: events are committed once written, even if unread; use --limit");
-            }
+        let Some(page) = page else { continue };
+        let printed = printer.print(&page, signals).await;
+        // Commit even after a signal or a closed pipe, so that the next run repeats nothing.
+        if let Some(place) = printer.delivered.take() {
             let committed = subscription.commit(place).await;
             committed.map_err(|e| Failure::from(e).during("the last events may be redelivered"))?;
         }
+        printed?;
     }
-    writer.finish(&mut out)
+    printer.writer.finish(&mut printer.out)
+}
+
+/// Prints pages, and tracks how far a named reader may commit.
+struct Printer<'a> {
+    writer: EventWriter,
+    out: Output,
+    /// Set if each event needs the default source of its stream.
+    cloud_events_tenant: Option<u64>,
+    /// How many more events to print.
+    left: u64,
+    delivery: Option<&'a Delivery>,
+    /// The place after the last delivered event, unless it is committed.
+    delivered: Option<Place>,
+}
+
+impl Printer<'_> {
+    async fn print(&mut self, page: &Page, signals: &Signals) -> CliResult<()> {
+        let count = self.left.try_into().unwrap_or(usize::MAX);
+        let mut events = page.events_with_sources().take(count).peekable();
+        while let Some((event, attributes, origin)) = events.next() {
+            if let Some(tenant) = self.cloud_events_tenant {
+                self.writer.source = default_source(tenant, origin.stream);
+            }
+            self.writer.event(&mut self.out, &event, &attributes, Some(&origin))?;
+            self.left -= 1;
+            if events.peek().is_some() && !self.delivery.is_some_and(Delivery::is_per_event) {
+                continue;
+            }
+            self.writer.flush(&mut self.out)?;
+            if let Some(delivery) = self.delivery {
+                delivery.wait(signals).await?;
+                self.delivered = Some(origin.next_place);
+            }
+        }
+        Ok(())
+    }
 }

@@ -7,7 +7,7 @@ use kimberlite::{Client, SetPolicyOptions, SetPolicyResult};
 
 use super::holds::ListArgs;
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
-use crate::failure::CliResult;
+use crate::failure::{CliResult, Failure};
 use crate::output::confirm::confirm;
 use crate::output::{Output, note};
 use crate::rows::RowFormat;
@@ -54,6 +54,10 @@ struct SetArgs {
     /// Applies to existing and future streams whose names start with this; not a pattern
     #[arg(long, group = "scope")]
     prefix: Option<String>,
+
+    /// Confirms that a --prefix such as ward/1 is also meant for ward/10
+    #[arg(long, requires = "prefix")]
+    longer_numbers: bool,
 
     /// Applies to all of the tenant's streams
     #[arg(long, group = "scope")]
@@ -167,8 +171,11 @@ async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {
     if preview.streams == 0 && args.prefix.as_ref().is_some_and(|prefix| prefix.contains('*')) {
         note("warning: no stream matches, because --prefix is not a pattern; omit the *");
     }
-    if args.prefix.as_ref().is_some_and(|prefix| prefix.ends_with(|c: char| c.is_ascii_digit())) {
-        note("warning: this --prefix also matches longer numbers; end it with a separator");
+    if let Some(prefix) = &args.prefix
+        && prefix.ends_with(|c: char| c.is_ascii_digit())
+        && !args.longer_numbers
+    {
+        check_longer_numbers(args, client, prefix).await?;
     }
     if !args.dry_run {
         let question = match (args.locked, args.expires() || preview.expiring > 0) {
@@ -186,6 +193,25 @@ async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {
     let (mut out, state) = (Output::stdout(), if args.dry_run { "dry run" } else { "policy set" });
     out.line(&format!("{state}: {summary}"))?;
     out.flush()
+}
+
+/// A prefix such as `ward/1` also matches `ward/10`, whose expiry or lock could not be undone.
+async fn check_longer_numbers(args: &SetArgs, client: &Client, prefix: &str) -> CliResult<()> {
+    let continues_number = |name: &str| {
+        name.split_at_checked(prefix.len()).is_some_and(|(start, rest)| {
+            start.eq_ignore_ascii_case(prefix) && rest.starts_with(|c: char| c.is_ascii_digit())
+        })
+    };
+    if args.locked || args.expires() {
+        let streams = client.list_streams().await?;
+        if let Some(info) = streams.iter().find(|info| continues_number(&info.name)) {
+            let message = format!("the prefix {prefix:?} also matches the stream {:?}", info.name);
+            return Err(Failure::usage(message)
+                .hint("end it with a separator, use --stream, or confirm with --longer-numbers"));
+        }
+    }
+    note("warning: this --prefix also matches longer numbers; end it with a separator");
+    Ok(())
 }
 
 impl SetArgs {

@@ -70,7 +70,7 @@ async fn prove_consistency(
     let pair = CheckpointPair::new(read(first)?, read(second)?)?;
     let work = async |client: Client| {
         let mut out = match &args.output {
-            Some(file) => Output::create(file, false)?,
+            Some(file) => Output::create(file)?,
             None => Output::stdout(),
         };
         out.text(&signals.interruptible(pair.prove(&client, args.connection.tenant()?)).await?)?;
@@ -88,7 +88,7 @@ async fn prove(args: &Args, client: &Client, witnesses: &[Witness]) -> CliResult
         name => find_stream(client, name).await?,
     };
     let mut out = match &args.output {
-        Some(file) => Output::create(file, true)?,
+        Some(file) => Output::create(file)?,
         None => Output::stdout(),
     };
     let options = IssueProofOptions::default().single_subject(args.single_subject);

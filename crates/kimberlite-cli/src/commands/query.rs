@@ -3,11 +3,11 @@
 use std::io::{self, IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
-use kimberlite::{At, Client, DataClass, Value, limit};
+use kimberlite::{At, Client, Value, limit};
 
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure};
-use crate::output::{self, Output, escape};
+use crate::output::{self, Output};
 use crate::rows::RowFormat;
 use crate::signals::Signals;
 use crate::statements::{self, QueryStyle, statement_rows};
@@ -110,18 +110,11 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             "--format {name} accepts only one statement, because the file has one table"
         )));
     }
-    if let Some(name) = args.output.as_ref().filter(|path| is_workbook_name(path)) {
-        let name = name.display().to_string();
-        let name = escape::text(&name);
-        output::note(&format!("{name} is not a workbook: spreadsheets open it as FILE.csv"));
-    }
     let style = args.style();
     let work = async |client: Client| {
         let mut out = match &args.output {
             None => Output::stdout(),
-            Some(path) => {
-                Output::create(path, signals.interruptible(may_be_protected(&client)).await?)?
-            }
+            Some(path) => Output::create(path)?,
         };
         for statement in statements {
             signals.interruptible(statement_rows(&client, statement, &style, &mut out)).await?;
@@ -141,8 +134,12 @@ pub(super) fn output_format(option: Option<RowFormat>, file: Option<&Path>) -> R
     option.or_else(named).unwrap_or(RowFormat::Table)
 }
 
-/// Rejects binary output to a terminal, and gzipped Parquet, which its readers cannot open.
+/// Rejects binary output to a terminal, and files that their readers could not open.
 pub(super) fn check_destination(format: RowFormat, file: Option<&Path>) -> CliResult<()> {
+    if let Some(path) = file.filter(|path| is_workbook_name(path)) {
+        return Err(Failure::usage(format!("cannot write the workbook {path:?}"))
+            .hint("for a spreadsheet, use --format excel and a name that ends with .csv"));
+    }
     if format == RowFormat::Parquet && file.is_some_and(output::is_compressed) {
         return Err(Failure::usage("a Parquet file is already compressed")
             .hint("remove .gz from the file name"));
@@ -161,12 +158,6 @@ pub(super) fn check_destination(format: RowFormat, file: Option<&Path>) -> CliRe
 fn is_workbook_name(path: &Path) -> bool {
     let extension = path.extension().and_then(|extension| extension.to_str()).unwrap_or("");
     ["xls", "xlsx", "ods"].iter().any(|name| extension.eq_ignore_ascii_case(name))
-}
-
-/// Whether a statement may return protected data: whether the tenant has any.
-async fn may_be_protected(client: &Client) -> CliResult<bool> {
-    let streams = client.list_streams().await?;
-    Ok(streams.iter().any(|info| DataClass::from_number(info.data_class) == Some(DataClass::Phi)))
 }
 
 /// Reads statements from standard input, up to the size limit.

@@ -199,7 +199,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn state(client: &Client, args: &StatementArgs) -> CliResult<()> {
-    let mut file = Output::create(&args.output, true)?;
+    let mut file = Output::create(&args.output)?;
     // Without a signing key, this fails before the statement is recorded.
     client.signed_checkpoint(&Default::default()).await?;
     let statement = attest(client, "erasure", &args.reference).await?;

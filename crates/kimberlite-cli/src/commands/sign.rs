@@ -79,10 +79,8 @@ async fn sign(
     options: &mut SignedCheckpointOptions,
 ) -> CliResult<()> {
     let mut out = match &args.output {
-        Some(directory) if directory.is_dir() => {
-            Output::create(&directory.join(file_name()), false)?
-        }
-        Some(file) => Output::create(file, false)?,
+        Some(directory) if directory.is_dir() => Output::create(&directory.join(file_name()))?,
+        Some(file) => Output::create(file)?,
         None => Output::stdout(),
     };
     let signed = client.signed_checkpoint(options).await?;

@@ -16,7 +16,8 @@ use super::streams::hex;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::confirm::ask;
-use crate::output::{Output, already_exists, note};
+use crate::output::{Output, already_exists, note, private_files};
+use crate::reports::unmatched::unmatched_subjects;
 use crate::reports::{ACCESSES_SQL, EVENTS_SQL, bind_subjects, distinct};
 use crate::rows::RowFormat;
 use crate::signals::Signals;
@@ -25,12 +26,6 @@ use crate::statements::QueryStyle;
 const EVENTS_FILE: &str = "events.json";
 const ACCESSES_FILE: &str = "accesses.csv";
 
-const STORED_SQL: &str =
-    "SELECT DISTINCT subject FROM _access WHERE subject IN ({subjects}) AND inventory = 1";
-/// An `incomplete` row appears for any spelling. After a removal, so does a row without events for
-/// every query that has named the spelling, such as this command's own.
-const ACCESSED_SQL: &str = "SELECT DISTINCT subject FROM _access WHERE subject IN ({subjects}) \
-                            AND seen <> 'incomplete' AND (events > 0 OR operation <> 'query')";
 /// Each part is a lookup in the index, so only the subjects that it finds count as accessed.
 const SIMILAR_SQL: &str = "SELECT subject FROM _events WHERE subject = ?1 COLLATE NOCASE \
                            UNION SELECT subject FROM _events WHERE subject = ?1 COLLATE RTRIM";
@@ -75,8 +70,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         return Err(already_exists(path));
     }
     let parent = path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(".".as_ref());
-    let partial = tempfile::Builder::new().suffix(".partial").tempdir_in(parent);
-    let partial = partial.map_err(|e| Failure::file(path, &e))?;
+    let partial = private_files::partial_directory(parent).map_err(|e| Failure::file(path, &e))?;
     let work = async |client: Client| {
         signals.interruptible(write_files(args, &client, partial.path())).await
     };
@@ -91,7 +85,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 async fn write_files(args: &Args, client: &Client, directory: &Path) -> CliResult<String> {
     check_permissions(client, args.unsigned).await?;
     let subjects = distinct(&args.subject);
-    let create = |name: &str| Output::create(&directory.join(name), true);
+    let create = |name: &str| Output::create(&directory.join(name));
     let position = client.query("SELECT 1", ()).await?.position();
     let at = At::Position(position);
     if !args.accept_unmatched {
@@ -101,7 +95,9 @@ async fn write_files(args: &Args, client: &Client, directory: &Path) -> CliResul
     let (sql, params) = bind_subjects(ACCESSES_SQL, &subjects);
     let format = RowFormat::Csv;
     let style = QueryStyle { at, format, raw: false, params, named_params: Vec::new() };
-    let report = report_rows(client, &sql, &style, create(ACCESSES_FILE)?).await?;
+    let mut file = create(ACCESSES_FILE)?;
+    let report = report_rows(client, &sql, &style, &mut file).await?;
+    file.finish()?;
     let counts = write_events(client, &subjects, at, create(EVENTS_FILE)?).await?;
 
     // The audit trail keeps the manifest's hash, which must not confirm a guess of erased data.
@@ -154,17 +150,9 @@ async fn check_permissions(client: &Client, is_unsigned: bool) -> CliResult<()> 
 /// Asks before it is stated that a subject has neither events nor accesses, because a misspelled
 /// subject has the same result.
 async fn confirm_unmatched(client: &Client, subjects: &[&str], at: At) -> CliResult<()> {
-    let mut unmatched = subjects.to_vec();
-    for statement in [STORED_SQL, ACCESSED_SQL] {
-        let (sql, params) = bind_subjects(statement, &unmatched);
-        let found = client.as_core().query(&sql, &params, at, &CallOptions::default()).await?;
-        for row in found.rows() {
-            let subject = row.str(0)?;
-            unmatched.retain(|other| *other != subject);
-        }
-        if unmatched.is_empty() {
-            return Ok(());
-        }
+    let unmatched = unmatched_subjects(client, subjects, at).await?;
+    if unmatched.is_empty() {
+        return Ok(());
     }
     for subject in unmatched {
         note(&format!("the subject {subject:?} has no event and no access"));

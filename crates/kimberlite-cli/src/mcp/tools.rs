@@ -8,6 +8,7 @@ use serde_json::{Value as Json, json};
 use super::catalog::{Call, notice};
 use super::table::{MAX_VALUE_BYTES, Table, parameter};
 use crate::failure::{CliResult, Failure, exit};
+use crate::reports::unmatched::unmatched_subjects;
 use crate::reports::{ACCESSES_SQL, bind_subjects};
 use crate::statements::{field_hint, json_fields, quoted};
 use crate::time;
@@ -92,6 +93,12 @@ impl Tools {
                 self.page(TIMELINE_SQL, &[&subject], skip).await
             }
             Call::SubjectAccessReport { subject, skip } => {
+                if !unmatched_subjects(&self.client, &[&subject], At::Now).await?.is_empty() {
+                    return Err(Failure::usage("the subject has no event and no access").hint(
+                        "check its case and spaces; if it was erased or has expired, the audit \
+                         trail cannot show who accessed it",
+                    ));
+                }
                 self.page(ACCESSES_SQL, &[&subject], skip).await
             }
         }

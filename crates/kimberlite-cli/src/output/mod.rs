@@ -2,10 +2,12 @@
 
 pub(crate) mod cloud_events;
 pub(crate) mod confirm;
+pub(crate) mod delivery;
 pub(crate) mod escape;
 pub(crate) mod events;
 mod id_set;
 mod messages;
+pub(crate) mod private_files;
 pub(crate) mod progress;
 pub(crate) mod terminal;
 
@@ -61,14 +63,6 @@ pub(crate) fn is_compressed(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("gz"))
 }
 
-/// Creates a file that does not exist yet. With protected data it is readable only by its owner.
-pub(crate) fn create_new(path: &Path, is_protected: bool) -> io::Result<File> {
-    if is_protected {
-        return os::create_private_file(path);
-    }
-    File::options().write(true).create_new(true).open(path)
-}
-
 /// Size of the output buffer.
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -84,10 +78,10 @@ impl Output {
         }
     }
 
-    /// A new file. It must not exist yet: an existing one may be the only copy. It has a temporary
-    /// name until it is finished, and is removed if it is not.
-    pub(crate) fn create(path: &Path, is_protected: bool) -> CliResult<Output> {
-        let (partial, file) = PartialFile::create(path, is_protected)?;
+    /// A new private file. It must not exist yet: an existing one may be the only copy. It has a
+    /// temporary name until it is finished, and is removed if it is not.
+    pub(crate) fn create(path: &Path) -> CliResult<Output> {
+        let (partial, file) = PartialFile::create(path)?;
         let sink: Box<dyn Sink> = match is_compressed(path) {
             true => Box::new(GzEncoder::new(file, Compression::default())),
             false => Box::new(file),
@@ -152,22 +146,15 @@ struct PartialFile {
 }
 
 impl PartialFile {
-    fn create(path: &Path, is_protected: bool) -> CliResult<(PartialFile, File)> {
+    fn create(path: &Path) -> CliResult<(PartialFile, File)> {
         if path.symlink_metadata().is_ok() {
             return Err(already_exists(path));
         }
         let mut temporary = path.as_os_str().to_owned();
         temporary.push(format!(".{}.partial", std::process::id()));
         let temporary = PathBuf::from(temporary);
-        let create = || create_new(&temporary, is_protected);
-        let file = match create() {
-            // It was left by a killed process with the same id.
-            Err(e) if e.kind() == io::ErrorKind::AlreadyExists => {
-                std::fs::remove_file(&temporary).and_then(|()| create())
-            }
-            other => other,
-        };
-        let file = file.map_err(|e| Failure::file(path, &e))?;
+        // A killed process with the same id may have left one.
+        let file = private_files::replace(&temporary).map_err(|e| Failure::file(path, &e))?;
         Ok((PartialFile { path: path.to_path_buf(), temporary }, file))
     }
 
@@ -198,19 +185,6 @@ pub(crate) fn failure(name: &str, error: &io::Error) -> Failure {
         io::ErrorKind::BrokenPipe => Failure::OutputClosed,
         _ => Failure::failed(format!("{name}: {error}")),
     }
-}
-
-/// Makes what was flushed to standard output durable, if that is a file. Returns whether it is.
-pub(crate) fn sync_stdout() -> CliResult<bool> {
-    #[cfg(unix)]
-    let handle = std::os::fd::AsFd::as_fd(&io::stdout()).try_clone_to_owned();
-    #[cfg(windows)]
-    let handle = std::os::windows::io::AsHandle::as_handle(&io::stdout()).try_clone_to_owned();
-    let sync = |file: File| match file.metadata().is_ok_and(|about| about.is_file()) {
-        true => os::sync_data(&file).map(|()| true),
-        false => Ok(false),
-    };
-    handle.map(File::from).and_then(sync).map_err(|e| failure("standard output", &e))
 }
 
 /// Waits until the reader of standard output is gone, on a separate thread. A command that follows

@@ -1,6 +1,8 @@
 //! The statements behind the privacy reports. The console bundles the same files, so that both
 //! produce the same reports.
 
+pub(crate) mod unmatched;
+
 use std::collections::HashSet;
 
 use kimberlite::Value;

@@ -96,7 +96,9 @@ async fn describe(
         // If the statement is invalid, running it reports the error at the right position.
         Err(error) if error.code == ErrorCode::QuerySyntax => {
             if client.query("DESCRIBE SELECT 1", ()).await.is_err_and(|e| e.code == error.code) {
-                output::note("time columns are numbers, because the server lacks DESCRIBE");
+                let detail = "the server lacks DESCRIBE, which Parquet needs for the column types. \
+                              Upgrade the server, or choose another format";
+                return Err(kimberlite::Error::new(ErrorCode::VersionMismatch, detail));
             }
             return Ok(types);
         }

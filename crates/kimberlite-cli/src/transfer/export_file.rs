@@ -145,7 +145,7 @@ impl ExportEncoder {
     }
 }
 
-fn stated_offset(line: &str) -> Option<u64> {
+pub(super) fn stated_offset(line: &str) -> Option<u64> {
     line.strip_suffix("\"}")?.rsplit_once(OFFSET_MEMBER)?.1.parse().ok()
 }
 
@@ -341,15 +341,20 @@ fn head(file: &mut File, path: &Path) -> CliResult<Vec<u8>> {
 
 /// A conflict if the file starts at another offset than the range: it would stay incomplete.
 fn check_first(head: &[u8], path: &Path, first: &RangeInclusive<u64>) -> CliResult<()> {
-    let digits = head.strip_prefix(LINE_START).ok_or_else(|| not_an_export(path))?;
-    let digits: String =
-        digits.iter().map(|b| char::from(*b)).take_while(char::is_ascii_digit).collect();
-    if digits.parse().is_ok_and(|offset: u64| first.contains(&offset)) {
+    let offset = leading_offset(head).ok_or_else(|| not_an_export(path))?;
+    if first.contains(&offset) {
         return Ok(());
     }
     let first = first.end();
-    let message = format!("{} starts at offset {digits}, but the range at {first}", path.display());
+    let message = format!("{} starts at offset {offset}, but the range at {first}", path.display());
     Err(Failure::new(exit::CONFLICT, message).hint("use the --from of the original export"))
+}
+
+/// Returns the offset at the start of an NDJSON line, without parsing the rest.
+pub(super) fn leading_offset(line: &[u8]) -> Option<u64> {
+    let rest = line.strip_prefix(LINE_START)?;
+    let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    str::from_utf8(&rest[..digits]).ok()?.parse().ok()
 }
 
 fn offset_of(line: &[u8]) -> Option<u64> {

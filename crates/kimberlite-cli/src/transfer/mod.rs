@@ -14,6 +14,7 @@ mod decompress;
 mod documents;
 pub(crate) mod encoding;
 mod end_mark;
+pub(crate) mod erased_events;
 pub(crate) mod export_file;
 pub(crate) mod export_parquet;
 mod fhir;

@@ -1,6 +1,5 @@
 //! The progress of an import, in a file next to the imported one.
 
-use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -13,6 +12,7 @@ use super::settings::ReadSettings;
 use super::source::Source;
 use super::text::PreparedInput;
 use crate::failure::{CliResult, Failure, exit};
+use crate::output::private_files;
 
 /// The progress of an import. It only says where to look; the events in the stream are decisive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -121,7 +121,7 @@ impl ImportProgress {
         partial.push(".partial");
         let partial = PathBuf::from(partial);
         let write = || {
-            let mut file = File::create(&partial)?;
+            let mut file = private_files::replace(&partial)?;
             serde_json::to_writer(&mut file, self)?;
             file.write_all(b"\n")?;
             os::sync_all(&file)?;

@@ -39,7 +39,8 @@ fn accesses_are_reported_by_subject() {
     }
 }
 
-/// An auditor, who cannot read events, is warned of a subject that no report could cover.
+/// An auditor, who cannot read events, must confirm a subject that matches nothing, and is warned
+/// of one that no report could cover.
 #[test]
 fn a_subject_without_audited_events_gets_a_warning() {
     let (_server, home) = crate::subject_request::signing_server("auditor", "");
@@ -47,7 +48,10 @@ fn a_subject_without_audited_events_gets_a_warning() {
     home.ok(&words("append rooms booked --subject guest --create non-phi"));
     home.ok(&words("audit --subject p7 --token own"));
     let subjects = ["p7 ", "p7", "guest"].map(|subject| ["--subject", subject]);
-    let report = home.run(&[&["audit", "--token", "own"], subjects.as_flattened()].concat());
+    let command = [&["audit", "--token", "own", "-o", "report"], subjects.as_flattened()].concat();
+    failed(&home.run(&command), 2, &["\"p7 \" has no event and no access", "--accept-unmatched"]);
+    assert!(!home.path("report").exists());
+    let report = home.run(&[&command[..], &["--accept-unmatched"]].concat());
     failed(&report, 0, &["no event has the subject \"p7 \"", "\"guest\" has no events in PHI"]);
     assert_eq!(report.err.lines().count(), 2);
     home.ok(&words("append rooms booked --subject p7"));
@@ -78,8 +82,15 @@ fn accesses_are_reported_by_caller() {
         assert!(subjects(&format!("--principal own --until {until}")).starts_with("p7"));
     }
     for period in ["--until 2000-01-01", "--since 2200-01-01"] {
-        let report = home.run(&words(&format!("audit --principal own {period}")));
-        failed(&report, 0, &["no access by exactly \"own\""]);
+        assert_eq!(subjects(&format!("--principal own {period}")), "");
+    }
+    home.ok(&words("append visits seen --subject p7 --acting-for clerk"));
+    assert_eq!(subjects("--person clerk --reads-only"), "");
+    for misspelled in ["--principal Own", "--person nurses", "--fingerprint 00"] {
+        let report = home.run(&words(&format!("audit {misspelled} -o report")));
+        failed(&report, 2, &["no access or write has", "--accept-unmatched"]);
+        assert!(!home.path("report").exists());
+        assert_eq!(subjects(&format!("{misspelled} --accept-unmatched")), "");
     }
     failed(&home.run(&words("audit --principal own --since 1h --until 2h")), 2, &["--until"]);
     failed(&home.run(&words("audit --principal own --subject p7")), 2, &["--subject"]);
@@ -134,11 +145,11 @@ fn an_incomplete_report_says_so() {
     home.ok(&words("export labs"));
     assert_eq!(home.run(&words("audit --subject 7")).err, "");
     home.ok(&words("erase --subject 7 --reference case --yes"));
-    let saved = home.run(&words("audit --subject 7 --output report.csv"));
+    let saved = home.run(&words("audit --subject 7 --output report.csv --accept-unmatched"));
     assert!(saved.code == 0 && saved.err.contains("may be incomplete"), "{saved:?}");
     assert!(String::from_utf8_lossy(&home.file("report.csv")).contains(",7,incomplete,"));
     // The marker is later than this period, but hides accesses within it.
-    for about in ["--subject 7", "--principal local"] {
+    for about in ["--subject 7 --accept-unmatched", "--principal local"] {
         let report = home.run(&words(&format!("audit {about} --until 2000-01-01")));
         failed(&report, 0, &["may be incomplete"]);
     }

@@ -157,7 +157,7 @@ fn exports_resume_across_erasure() {
     notes(&home, "erase --subject p1 --reference r1 --yes");
     append(&home, "s", 2);
     for file in FILES {
-        assert!(notes(&home, &format!("export s {file} --resume")).contains("been erased"));
+        ok(&home, &format!("export s {file} --resume --keep-erased"));
         assert_eq!(imported(&home, &format!("{file} --skip-erased")), "02");
     }
     ok(&home, "export s torn -f cloudevents --resume");
@@ -167,6 +167,29 @@ fn exports_resume_across_erasure() {
         ok(&home, &format!("export t {file}"));
         let ran = home.run(&words(&format!("export s {file} --resume --skip-expired")));
         failed(&ran, 6, &["not in this stream"]);
+    }
+}
+
+/// A file is not continued while it has an erased event anywhere. Tombstones, and erasures outside
+/// the file, are no obstacle.
+#[test] // slow
+fn a_file_with_erased_events_is_not_resumed() {
+    let home = removable();
+    let erase = |n: u64| notes(&home, &format!("erase --subject p{n} --reference r{n} --yes"));
+    let resume = |file: &str| home.run(&words(&format!("export s {file} --from 1 --resume")));
+    (0..5).for_each(|number| append(&home, "s", number));
+    erase(1);
+    assert_eq!(FILES.map(|file| resume(file).code), [0; 5]);
+    append(&home, "s", 5);
+    erase(0);
+    erase(5);
+    assert_eq!(FILES.map(|file| resume(file).code), [0; 5]);
+    erase(3);
+    append(&home, "s", 6);
+    for file in FILES {
+        let before = home.file(words(file)[0]);
+        failed(&resume(file), 6, &["offset 3 has since been erased", "--keep-erased"]);
+        assert_eq!(home.file(words(file)[0]), before);
     }
 }
 

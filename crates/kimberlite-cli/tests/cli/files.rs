@@ -324,11 +324,15 @@ fn names_of_files() {
         let ran = home.run(&["append", "s", "--create", "non-phi", name]);
         assert!(ran.code == 2 && ran.err.contains("--file visits.ndjson "), "{ran:?}");
     }
-    assert!(!exists(home.path("db")));
-    for name in ["visitss.ndjson", "w.CSV", "w.csv.gz"] {
-        let ran = home.run(&["append", "names", "--create", "non-phi", name]);
-        assert!(ran.code == 0 && ran.err.contains("appended as text"), "{ran:?}");
+    std::fs::create_dir(home.path("hello")).expect("a directory");
+    for name in ["visitss.ndjson", "w.CSV", "w.csv.gz", "@w.json", "*.csv", "hello/"] {
+        for command in [&["append", "names"][..], &["transact", "--append", "names"]] {
+            let ran = home.run(&[command, &[name]].concat());
+            assert!(ran.code == 2 && ran.err.contains("--text"), "{ran:?}");
+        }
     }
+    assert!(!exists(home.path("db")));
+    home.ok(&["append", "names", "--create", "non-phi", "--text", "w.csv"]);
     home.ok(&[
         "append",
         "texts",
@@ -337,6 +341,7 @@ fn names_of_files() {
         "hello",
         "http://x/y.csv",
         "@ noon",
+        "see w.csv",
         "1.5",
     ]);
     for events in [&["visits.ndjson"][..], &["a", "-"]] {

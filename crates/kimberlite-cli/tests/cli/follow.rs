@@ -26,7 +26,7 @@ fn readers(home: &Home) -> Vec<Value> {
 
 /// Starts the reader `r`, and returns once it has shown all events of `fill`.
 fn caught_up(home: &Home) -> Child {
-    let mut child = home.spawn(&["follow", "--reader", "r"]);
+    let mut child = home.spawn(&["follow", "--reader", "r", "--limit", "6"]);
     assert_eq!(BufReader::new(child.stdout.as_mut().expect("piped")).lines().take(5).count(), 5);
     child
 }
@@ -157,9 +157,67 @@ fn only_written_events_are_committed() {
     assert_eq!(data(&home, "--reader r -l 1"), "c");
 }
 
+/// A reader commits exactly the events that the next program has read, even if that program reads
+/// whole buffers, starts late or reads nothing.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_pipe_commits_only_what_was_read() {
+    let home = Home::new();
+    let lines: String = (0..2_000).map(|n| format!("{n}\n")).collect();
+    home.run_with(&["append", "s", "--create", "non-phi"], lines.as_bytes());
+    for (rest, expected) in [
+        ("| head -1", "0\n"),
+        ("| true", ""),
+        ("| (sleep 0.2; head -3)", "1\n2\n3\n"),
+        ("--limit 500 | head -1", "4\n"),
+        ("--limit 2 | sleep 0.2", ""),
+        ("--limit 1500 | tail -1", "1504\n"),
+        ("| head -1", "1505\n"),
+    ] {
+        let mut command = std::process::Command::new("sh");
+        let line = format!("\"$0\" follow --reader r -f lines {rest}");
+        command.args(["-c", &line, crate::common::BINARY]);
+        home.environment(&mut command);
+        let ran = ran(command.output().expect("it runs"));
+        assert_eq!((ran.out.as_str(), ran.err.as_str()), (expected, ""), "{rest}");
+    }
+}
+
+/// A Unix socket is treated as a pipe, whether its peer closes or a signal arrives with an event
+/// still unread. A network socket does not reveal what was read.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_socket_commits_only_what_was_read() {
+    use std::io::Read;
+    use std::os::fd::OwnedFd;
+
+    use rustix::event::{PollFd, PollFlags, poll};
+
+    let home = Home::new();
+    fill(&home);
+    let command = || home.command(&["follow", "--reader", "r", "-f", "raw"]);
+    for (expected, code) in [(b"a", 0), (b"b", 143)] {
+        let (socket, mut peer) = std::os::unix::net::UnixStream::pair().expect("sockets");
+        let mut child = command().stdout(OwnedFd::from(socket)).spawn().expect("it starts");
+        let mut buffer = [0; 16];
+        let count = peer.read(&mut buffer).expect("an event");
+        assert_eq!(&buffer[..count], expected);
+        poll(&mut [PollFd::new(&peer, PollFlags::IN)], None).expect("the next event");
+        match code {
+            0 => drop(peer),
+            _ => crate::common::signal(&child, rustix::process::Signal::TERM),
+        }
+        assert_eq!(child.wait().expect("it ends").code(), Some(code));
+    }
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let socket = std::net::TcpStream::connect(listener.local_addr().unwrap()).expect("connects");
+    failed(&ran(command().stdout(OwnedFd::from(socket)).output().unwrap()), 2, &["--limit"]);
+    assert_eq!(data(&home, "--reader r -l 1"), "c");
+}
+
 /// After a signal, and when nobody reads its output any more, a reader has committed what it showed
 /// and is released.
-#[cfg(unix)]
+#[cfg(target_os = "linux")]
 #[test]
 fn a_reader_ends_properly() {
     for code in [143, 0] {
@@ -172,8 +230,7 @@ fn a_reader_ends_properly() {
             _ => crate::common::signal(&child, rustix::process::Signal::TERM),
         }
         let ended = ran(child.wait_with_output().expect("it ends"));
-        failed(&ended, code, &["committed once written"]);
-        assert_eq!(ended.err.lines().count(), 1, "{ended:?}");
+        assert_eq!((ended.code, ended.err.as_str()), (code, ""));
         let reader = readers(&home).remove(0);
         assert_eq!(json!([reader["active"], reader["lag_events"]]), json!([false, 0]));
     }

@@ -201,6 +201,7 @@ fn reads_are_audited_and_erasure_applies() {
     let report = assistant.call("subject_access_report", p7.clone()).unwrap();
     assert_eq!(report["rows"][0].as_array().unwrap()[4..6], ["dr-lee", "AI assistant: care"]);
     assert_eq!(assistant.column("subject_access_report", p9, 0), json!([]));
+    rejected(assistant.call("subject_access_report", json!({"subject": "P7"})), "has no event");
 
     let sql = "SELECT text FROM visits";
     let position = assistant.query(sql).unwrap()["position"].clone();

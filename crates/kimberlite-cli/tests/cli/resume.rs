@@ -404,27 +404,36 @@ fn packed_exports() {
     assert_eq!(unpacked("q.csv.gz"), "n\r\n1\r\n");
 }
 
-/// Files with protected data are readable only by their owner; others have the usual permissions.
+/// Every output is readable only by its owner, whatever the data class, the umask and the
+/// permissions of a file that it replaces or continues.
 #[cfg(unix)]
 #[test]
-fn protected_files() {
+fn output_files_are_private() {
     use std::os::unix::fs::PermissionsExt;
-    let home = Home::new();
-    let mode = |name: &str| {
-        let about = std::fs::metadata(home.path(name)).expect("it is there");
-        about.permissions().mode() & 0o777
-    };
-    home.write("usual", "");
-    home.ok(&["append", "open", "--create", "non-phi", "x"]);
-    home.ok(&["export", "open", "-o", "open.ndjson"]);
-    home.ok(&["query", "SELECT 1", "-o", "open.txt"]);
-    assert_eq!((mode("open.ndjson"), mode("open.txt")), (mode("usual"), mode("usual")));
-    home.ok(&["append", "visits", "--create", "phi", "x"]);
-    home.ok(&["export", "visits", "-o", "visits.ndjson"]);
-    home.ok(&["export", "visits", "-o", "visits.raw", "--format", "raw", "--resume"]);
-    home.ok(&["query", "SELECT text FROM visits", "-o", "visits.txt"]);
-    for name in ["visits.ndjson", "visits.raw", "visits.txt"] {
-        assert_eq!(mode(name), 0o600, "{name}");
+    let (_server, home) = crate::subject_request::signing_server("reader", "");
+    home.write("in.ndjson", ndjson(0..1));
+    for shared in ["in.ndjson.progress.partial", "resumed.ndjson"] {
+        home.write(shared, "");
+        std::fs::set_permissions(home.path(shared), PermissionsExt::from_mode(0o666)).unwrap();
+    }
+    for (line, file, expected) in [
+        ("import s in.ndjson --create non-phi", "in.ndjson.progress", 0o600),
+        ("append s x --subject p", "in.ndjson.progress", 0o600),
+        ("export s new.ndjson", "new.ndjson", 0o600),
+        ("export s new.parquet", "new.parquet", 0o600),
+        ("export s resumed.ndjson --resume", "resumed.ndjson", 0o600),
+        ("query 'SELECT 1' -o rows.csv", "rows.csv", 0o600),
+        ("audit --subject p -o report.csv", "report.csv", 0o600),
+        ("sign -o checkpoint", "checkpoint", 0o600),
+        ("subject-request --subject p --reference r -o request", "request", 0o700),
+    ] {
+        let mut command = std::process::Command::new("sh");
+        command.args(["-c", &format!("umask 0; exec \"$0\" {line}"), crate::common::BINARY]);
+        home.environment(&mut command);
+        let ran = crate::common::ran(command.output().expect("it runs"));
+        assert_eq!(ran.code, 0, "{line}: {ran:?}");
+        let mode = std::fs::metadata(home.path(file)).expect(file).permissions().mode();
+        assert_eq!(mode & 0o777, expected, "{line}");
     }
 }
 

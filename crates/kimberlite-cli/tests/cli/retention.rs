@@ -52,6 +52,23 @@ fn a_pattern_as_a_prefix_is_reported() {
     assert_eq!(set("tr") + &set("future-") + &set("ward/1/"), "");
 }
 
+/// Neither expiry nor a lock reaches another ward by accident, even with `--yes`.
+#[test]
+fn a_permanent_policy_does_not_extend_to_longer_numbers() {
+    let home = home();
+    let set = |more: &str| home.run(&words(&format!("policies set --yes --prefix {more}")));
+    for stream in ["Ward/10", "ward/2"] {
+        home.ok(&["streams", "create", stream, "--class", "phi"]);
+    }
+    for settings in ["--expire-after 1y", "--keep-for 1y --locked"] {
+        failed(&set(&format!("ward/1 {settings}")), 2, &["\"Ward/10\"", "--longer-numbers"]);
+    }
+    assert_eq!(home.ok(&words("policies -f ndjson")), "");
+    assert_eq!(set("ward/2 --expire-after 1y").code, 0);
+    let confirmed = set("ward/1 --expire-after 1y --longer-numbers");
+    assert_eq!((confirmed.code, confirmed.err.as_str()), (0, ""));
+}
+
 /// A table shows a short period in seconds, and CSV keeps the number of days.
 #[test]
 fn short_periods_are_listed_in_seconds() {

@@ -204,7 +204,9 @@ fn spreadsheets_show_what_is_stored() {
     let cells = format!("{link},-1.5,\"\t007\",\"\t1797884151123456789\",\"a;b\"");
     assert_eq!(text, format!("\u{feff}text,n,'@name,ns,t\r\n{cells}\r\n"));
     let ran = home.run(&["query", "SELECT 1", "--format", "excel", "--output", "report.xlsx"]);
-    assert!(ran.code == 0 && ran.err.contains(".csv"), "{ran:?}");
+    assert!(ran.code == 2 && ran.err.contains(".csv"), "{ran:?}");
+    assert_eq!(home.run(&["audit", "--subject", "p", "--output", "report.xlsx"]).code, 2);
+    assert!(!home.path("report.xlsx").exists());
     let text = home.ok(&["query", "SELECT 1 AS a, 2.5 AS b, NULL AS c", "--format", "excel-comma"]);
     assert_eq!(text, "\u{feff}a;b;c\r\n1;\"2,5\";\r\n");
     let exact = home.run(&["query", sql, "--format", "csv"]);

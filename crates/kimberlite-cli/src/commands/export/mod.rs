@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 
-use kimberlite::{Client, DataClass, ErrorCode, Offset, StreamId};
+use kimberlite::{Client, ErrorCode, Offset, StreamId};
 
 use self::resume::{Resumed, Selection};
 use super::query::{check_destination, output_format};
@@ -16,7 +16,7 @@ use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::cloud_events::SourceOption;
 use crate::output::progress;
-use crate::output::{self, Output, add_hint};
+use crate::output::{self, Output, add_hint, private_files};
 use crate::rows::{ColumnarFile, Provenance, RowFormat};
 use crate::signals::Signals;
 use crate::transfer::export_file::{ExportEncoder, ExportFile};
@@ -25,8 +25,8 @@ use crate::transfer::{ExportFormat, export_parquet, raw};
 /// Exports events to a file
 ///
 /// Exports up to the current end of the stream. --resume continues an interrupted export after
-/// checking the file's last complete event against the stream. A file with protected health
-/// information is readable only by its owner.
+/// checking the file's last complete event against the stream. The file is readable only by its
+/// owner.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite export visits --output visits.ndjson
@@ -59,6 +59,10 @@ pub(crate) struct Args {
     /// Resumes an export to an existing file
     #[arg(long, requires = "to_file")]
     resume: bool,
+
+    /// Resumes although the file contains events that have since been erased
+    #[arg(long, requires = "resume")]
+    keep_erased: bool,
 
     /// The offset of the first event
     #[arg(long, allow_negative_numbers = true, value_name = "OFFSET", default_value_t = 0)]
@@ -130,8 +134,9 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let range = checked_range(args.from, args.to, info.next_offset, "--from")?;
     let first = signals.interruptible(first_retained(client, &info)).await?;
     let retained = first.clamp(range.start, range.end)..range.end;
-    let (from, skip_expired) = (range.start, args.skip_expired);
-    let events = Selection { client, info: &info, from, retained, skip_expired };
+    let from = range.start;
+    let Args { skip_expired, keep_erased, .. } = *args;
+    let events = Selection { client, info: &info, from, retained, skip_expired, keep_erased };
     let existing = args.path().map(|path| reopen(args, path)).transpose()?.flatten();
     if existing.is_none() {
         events.check_retained(from)?;
@@ -160,7 +165,7 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
         Some(mut file) => {
             (signals.interruptible(events.resume(encoder, &mut file, path)).await?, file)
         }
-        None => (Resumed::default(), new_file(path, info.data_class == DataClass::Phi.number())?),
+        None => (Resumed::default(), new_file(path)?),
     };
     let mut target = ExportTarget::File(ExportFile::new(file, path));
     let copied = copy(encoder, &events, resumed.next, is_open_ended, &mut target);
@@ -189,8 +194,8 @@ fn reopen(args: &Args, path: &Path) -> CliResult<Option<File>> {
     }
 }
 
-fn new_file(path: &Path, is_protected: bool) -> CliResult<File> {
-    output::create_new(path, is_protected).map_err(|e| match e.kind() {
+fn new_file(path: &Path) -> CliResult<File> {
+    private_files::create(path).map_err(|e| match e.kind() {
         std::io::ErrorKind::AlreadyExists => {
             Failure::new(exit::CONFLICT, format!("{} already exists", path.display()))
                 .hint("use --resume to continue it, or choose another file")
@@ -285,7 +290,7 @@ async fn copy_to_parquet(
     let (path, unit) = (args.path(), args.time_unit.unwrap_or_default());
     let (stream, count) = (StreamId(info.stream_id), range.end - range.start);
     let mut out = match path {
-        Some(path) => Output::create(path, info.data_class == DataClass::Phi.number())?,
+        Some(path) => Output::create(path)?,
         None => Output::stdout(),
     };
     let mut file = export_parquet::create(unit, provenance)?;

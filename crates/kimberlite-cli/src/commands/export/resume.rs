@@ -11,9 +11,13 @@ use kimberlite::{Client, Page, StreamId, StreamInfo};
 use crate::commands::read::{Pages, offset_at};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::cloud_events::without_commit;
-use crate::output::note;
-use crate::transfer::ExportFormat;
+use crate::output::private_files;
+use crate::rows::integer;
 use crate::transfer::export_file::{self, ExportEncoder, LastEvent};
+use crate::transfer::{ExportFormat, erased_events};
+
+const ERASED_SQL: &str = "SELECT first_offset, end_offset FROM _removals \
+                          WHERE stream_id = ? AND kind = 'erased' ORDER BY first_offset";
 
 /// The events to export.
 pub(super) struct Selection<'a> {
@@ -24,6 +28,7 @@ pub(super) struct Selection<'a> {
     /// The requested offsets that have not expired.
     pub(super) retained: Range<u64>,
     pub(super) skip_expired: bool,
+    pub(super) keep_erased: bool,
 }
 
 /// Where an export continues.
@@ -82,6 +87,9 @@ impl Selection<'_> {
         let mut next = last.event.as_ref().map(|(offset, _)| offset + 1);
         let offset = next.unwrap_or(self.from);
         self.check_retained(offset)?;
+        if let Some((last_offset, _)) = &last.event {
+            self.check_erasures(file, path, encoder.format, *last_offset).await?;
+        }
         // A partly written event is completed here, because encoding it twice would change its id.
         let mut completed = Vec::new();
         if !last.rest.is_empty() && offset >= self.retained.start {
@@ -92,9 +100,36 @@ impl Selection<'_> {
             }
             next = Some(offset + 1);
         }
+        private_files::restrict(file).map_err(|e| Failure::file(path, &e))?;
         let cut = file.set_len(last.end).and_then(|()| file.seek(SeekFrom::Start(last.end)));
         cut.and_then(|_| file.write_all(&completed)).map_err(|e| Failure::file(path, &e))?;
         Ok(Resumed { next, completed_event: !completed.is_empty() })
+    }
+
+    /// Fails if the file has an event that was erased later, because the continued file would pass
+    /// for a current export.
+    async fn check_erasures(
+        &self,
+        file: &File,
+        path: &Path,
+        format: ExportFormat,
+        last_offset: u64,
+    ) -> CliResult<()> {
+        if self.keep_erased {
+            return Ok(());
+        }
+        let rows: Vec<(u64, u64)> =
+            self.client.query_as(ERASED_SQL, vec![integer(self.info.stream_id)]).await?;
+        let erased = Vec::from_iter(rows.into_iter().map(|(first, end)| first..end));
+        let exported = self.from..=last_offset;
+        let Some(offset) = erased_events::first_in_file(file, path, format, exported, &erased)?
+        else {
+            return Ok(());
+        };
+        let name = path.display();
+        let message = format!("{name}: the event at offset {offset} has since been erased");
+        Err(Failure::new(exit::CONFLICT, message)
+            .hint("delete the file and export again, or continue it with --keep-erased"))
     }
 
     async fn last_event(
@@ -140,10 +175,6 @@ impl Selection<'_> {
             if !(start..end).contains(&offset) {
                 return Ok(false);
             }
-        }
-        if page.is_some() && !String::from_utf8_lossy(bytes).contains(ERASED) {
-            note("warning: the file contains events that have since been erased");
-            note("  to remove them, delete the file and export again");
         }
         Ok(true)
     }
