@@ -96,12 +96,10 @@ def test_the_other_fields_of_a_row_are_converted(client: Client, module: Any) ->
     assert client.query(sql, row_type=module.Nested)[0].bill == module.Cached(FEE, True)
 
 
-def test_the_warning_names_only_the_unknown_field(
-    client: Client, module: Any, caplog: pytest.LogCaptureFixture
-) -> None:
-    (row,) = client.query("SELECT '1.10' AS fee, 1 AS paid, '1/2' AS share", row_type=module.Plain)
-    assert row == module.Plain(FEE, True, "1/2")
-    assert ["Plain.share" in message for message in caplog.messages] == [True]
+def test_a_column_needs_the_type_of_its_field(client: Client, module: Any) -> None:
+    for _ in range(2):
+        with pytest.raises(TypeError, match=r"Plain\.share is unknown at run time"):
+            client.query("SELECT '1.10' AS fee, 1 AS paid, '1/2' AS share", row_type=module.Plain)
 
 
 def test_events_and_aggregates_need_only_the_types_of_stored_fields(

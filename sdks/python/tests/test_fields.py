@@ -43,12 +43,12 @@ class Payment:
     either: int | str = 0
 
 
-def test_typed_rows_have_the_fields_types(client: Client, caplog: pytest.LogCaptureFixture) -> None:
+def test_typed_rows_have_the_fields_types(client: Client) -> None:
     """Fields get times, dates, decimals, UUIDs, booleans and enums, which SQL does not have."""
     user = "9ebc49b9-c651-41a3-a2c1-7f8a55374fbe"
     sql = (
         "SELECT 1767229200 AS at, '2026-01-05' AS day, 10.1 AS amount, ? AS user, 1 AS paid,"
-        " 'bill' AS kind, '2026-01-05T10:00:00.5+01:00' AS due, 7 AS unknown, '7' AS either"
+        " 'bill' AS kind, '2026-01-05T10:00:00.5+01:00' AS due, '7' AS either"
     )
     utc = datetime.timezone.utc
     (row,) = client.query(sql, [user], row_type=Payment)
@@ -60,12 +60,12 @@ def test_typed_rows_have_the_fields_types(client: Client, caplog: pytest.LogCapt
         True,
         Kind.BILL,
         datetime.datetime(2026, 1, 5, 9, 0, 0, 500_000, tzinfo=utc),
-        7,
+        None,
         "7",
     )
     assert row.paid is True
-    assert "Payment.unknown is unknown at run time" in caplog.text
-    nothing = ", ".join(f"NULL AS {field.name}" for field in dataclasses.fields(Payment))
+    names = [field.name for field in dataclasses.fields(Payment) if field.name != "unknown"]
+    nothing = ", ".join(f"NULL AS {name}" for name in names)
     (row,) = client.query(f"SELECT {nothing}", row_type=Payment)
     assert set(dataclasses.astuple(row)) == {None}
 

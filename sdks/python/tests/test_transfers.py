@@ -28,6 +28,7 @@ from kimberlite import (
     OffsetMismatchError,
     OffsetOutOfRangeError,
     Progress,
+    RemovedError,
     StreamId,
     StreamNotFoundError,
     Transferred,
@@ -348,9 +349,38 @@ def test_an_export_resumes_after_removals(tmp_path: Path) -> None:
             while remaining:
                 remaining -= client.expire().expired
             client.append(stream, [b"later"])
-            assert client.export_events(stream, path, resume=True).new_events == 1
+            assert client.export_events(stream, path, resume=True, keep_erased=True).new_events == 1
             with pytest.raises(OffsetMismatchError):
                 client.export_events(stream, tmp_path / "foreign", resume=True)
+
+
+def test_a_file_with_erased_events_is_not_resumed(tmp_path: Path) -> None:
+    """Tombstones, and erasures outside the file, are no obstacle."""
+    with Client.connect(["memory:?allow_removal=true"], tenant_id=1) as client:
+        stream = other(client, "s")
+        path = tmp_path / "s"
+        client.append(stream, events(5))
+        client.erase_offsets("ticket-1", stream, [1])
+        client.export_events(stream, path, from_offset=1, to_offset=4)
+        client.erase_offsets("ticket-2", stream, [0, 4])
+        assert client.export_events(stream, path, from_offset=1, resume=True).new_events == 1
+        client.erase_offsets("ticket-3", stream, [2])
+        client.append(stream, events(1))
+        before = path.read_bytes()
+        with pytest.raises(RemovedError, match="offset 2 has since been erased"):
+            client.export_events(stream, path, from_offset=1, resume=True)
+        assert path.read_bytes() == before
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="Windows has no permission bits")
+def test_exports_are_private(client: Client, stream: StreamId, tmp_path: Path) -> None:
+    """That includes streams without PHI, and a file that others could read until now."""
+    client.append(stream, events(1))
+    (tmp_path / "shared").touch()
+    (tmp_path / "shared").chmod(0o666)
+    for name in "new", "shared":
+        client.export_events(stream, tmp_path / name, resume=True)
+        assert (tmp_path / name).stat().st_mode & 0o777 == 0o600
 
 
 def test_an_export_of_a_part(client: Client, stream: StreamId) -> None:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-import logging
 import math
 import re
 from collections.abc import Iterator, Sequence
@@ -76,7 +75,7 @@ def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
     # A dataclass of Pydantic converts its arguments itself.
     validated = getattr(row_type, "__pydantic_fields__", {})
     for name in columns.keys() - fields.keys():
-        hint = Any if name in validated and name not in later else _hint(row_type, name)
+        hint = Any if name in validated and name not in later else field_type(row_type, name)
         fields[name] = _Field(name, hint)
     rows = batch.tuples()
     values = {name: [row[index] for row in rows] for name, index in columns.items()}
@@ -95,15 +94,6 @@ def into(row_type: type[RowT], batch: RowBatch) -> list[RowT]:
         for row, value in zip(made, converted(name)):
             object.__setattr__(row, name, value)
     return made
-
-
-def _hint(row_type: type[Any], name: str) -> Any:
-    """Returns a field's type. A program may import it only for type checkers."""
-    try:
-        return field_type(row_type, name)
-    except TypeError as error:
-        logging.getLogger("kimberlite").warning("a column is not converted, because %s", error)
-        return Any
 
 
 def _columns(

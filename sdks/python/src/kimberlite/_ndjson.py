@@ -14,7 +14,7 @@ import re
 from typing import BinaryIO, Final
 
 from kimberlite._attributes import NO_VALUES, values_of
-from kimberlite._generated import InvalidArgumentError, Limit
+from kimberlite._generated import InvalidArgumentError, Limit, SystemEventType
 from kimberlite.types import Event
 
 _MAX_TEXT_BYTES: Final = Limit.EVENT_BYTES + 3 * Limit.ATTRIBUTE_BYTES + Limit.METADATA_BYTES
@@ -109,6 +109,25 @@ def first_offset(file: BinaryIO, name: str) -> int:
     if found is None:
         raise InvalidArgumentError(f"{name}: the first line was not written by an export")
     return int(found[1])
+
+
+def first_erased(file: BinaryIO, erased: list[range]) -> int | None:
+    """Returns the first offset in the sorted ranges whose line is complete and not a tombstone."""
+    file.seek(0)
+    ranges = iter(erased)
+    current = next(ranges, None)
+    for line in file:
+        found = _FIRST.match(line)
+        if found is None or not line.endswith(b"\n"):
+            continue
+        offset = int(found[1])
+        while current is not None and current.stop <= offset:
+            current = next(ranges, None)
+        if current is None:
+            break
+        if offset in current and json.loads(line).get("type") != SystemEventType.ERASED:
+            return offset
+    return None
 
 
 def offset_of(line: bytes, name: str) -> int:

@@ -7,6 +7,8 @@ import dataclasses
 import gzip
 import io
 import os
+import stat
+import sys
 from collections.abc import AsyncIterable, Callable, Iterable, Iterator, Sized
 from functools import partial
 from io import BufferedIOBase
@@ -14,13 +16,13 @@ from itertools import islice
 from typing import IO, Any, BinaryIO, Final, Union, cast
 
 from kimberlite import _operations as operations
+from kimberlite import _queries as queries
 from kimberlite import _reads as reads
 from kimberlite._attributes import Appendable, NewEvent, values_of
 from kimberlite._batches import BATCH_EVENTS
 from kimberlite._error_base import KimberliteError
 from kimberlite._forks import this_process
 from kimberlite._generated import (
-    DataClass,
     InvalidArgumentError,
     Limit,
     LimitExceededError,
@@ -34,6 +36,7 @@ from kimberlite._native import u64
 from kimberlite._ndjson import (
     MAX_LINE_BYTES,
     commit_ns,
+    first_erased,
     first_offset,
     last_line,
     line_of,
@@ -90,6 +93,16 @@ class TransferStream:
         """Reads at most this many events."""
         call = operations.call_options(self.timeout_ms)
         return await self.step(reads.Read(self.client, self.stream_id, offset, count, call))
+
+    async def erased(self) -> list[range]:
+        """Returns the ranges of erased offsets, sorted by their start."""
+        sql = (
+            "SELECT first_offset, end_offset FROM _removals"
+            " WHERE stream_id = ? AND kind = 'erased' ORDER BY first_offset"
+        )
+        params = [(await self.info()).stream_id]
+        rows = await self.step(queries.query(self.client, sql, params, None, self.timeout_ms))
+        return [range(row[0], row[1]) for row in rows]
 
 
 def _size(event: _SourceEvent) -> int:
@@ -371,7 +384,7 @@ async def _check(stream: TransferStream, batches: _Batches, state: ImportState) 
 class _Sink:
     """The file that an export writes."""
 
-    def __init__(self, target: PathOrFile, resume: bool, data_class: DataClass) -> None:
+    def __init__(self, target: PathOrFile, resume: bool) -> None:
         if not isinstance(resume, bool):
             raise TypeError(f"resume must be a bool, not {type(resume).__name__}")
         named = isinstance(target, (str, os.PathLike))
@@ -383,9 +396,8 @@ class _Sink:
         self._is_done = False
         self._process = this_process()
         self.resumed = resume and os.path.exists(cast("str", target))
-        mode = 0o600 if data_class is DataClass.PHI else 0o666
         self._file, self.name, self._owned = _opened(
-            target, "r+b" if self.resumed else "xb", lambda path, flags: os.open(path, flags, mode)
+            target, "r+b" if self.resumed else "xb", partial(os.open, mode=0o600)
         )
         self._compressed: BinaryIO | None = None
         if self._owned and self.name.endswith(".gz"):
@@ -402,6 +414,23 @@ class _Sink:
     def first(self) -> int:
         """Returns the offset in the first line."""
         return first_offset(self._file, self.name)
+
+    def first_erased(self, erased: list[range]) -> int | None:
+        """Returns the first of these offsets whose event is in the file."""
+        return first_erased(self._file, erased)
+
+    def restrict(self) -> None:
+        """Withdraws other users' access to an existing file."""
+        if sys.platform == "win32":
+            return
+        about = os.fstat(self._file.fileno())
+        if stat.S_ISREG(about.st_mode) and about.st_mode & 0o077:
+            try:
+                os.fchmod(self._file.fileno(), about.st_mode & 0o700)
+            except OSError:
+                # The owner is rejected only by a file system without permissions, such as FAT.
+                if about.st_uid != os.geteuid():
+                    raise
 
     def cut(self, length: int) -> None:
         """Removes everything after a position."""
@@ -442,11 +471,14 @@ async def export_events(
     first: int,
     wanted_end: int | None,
     resume: bool,
+    keep_erased: bool,
     page_events: int,
     progress: ProgressChoice,
 ) -> Transferred:
     """Writes the events that the file does not have yet."""
     u64(first, "from_offset")
+    if not isinstance(keep_erased, bool):
+        raise TypeError(f"keep_erased must be a bool, not {type(keep_erased).__name__}")
     if wanted_end is not None and u64(wanted_end, "to_offset") < first:
         raise InvalidArgumentError(
             f"to_offset is {wanted_end}, which is before from_offset, {first}"
@@ -460,10 +492,10 @@ async def export_events(
             f"the range is {first} to {end}, but the stream ends at {next_offset}",
             value=next_offset,
         )
-    sink = _Sink(target, resume, info.data_class)
+    sink = _Sink(target, resume)
     reader: reads.Reader | None = None
     try:
-        start = offset = await _continued(stream, sink, first, end)
+        start = offset = await _continued(stream, sink, first, end, keep_erased)
         reader = reads.Reader(
             stream.client,
             reads.Selection(stream.stream_id, offset),
@@ -500,7 +532,9 @@ async def _is_exported(stream: TransferStream, offset: int, line: bytes) -> bool
     return bool(page) and line_of(page[0]) == line
 
 
-async def _continued(stream: TransferStream, sink: _Sink, first: int, end: int) -> int:
+async def _continued(
+    stream: TransferStream, sink: _Sink, first: int, end: int, keep_erased: bool
+) -> int:
     """Returns the offset at which to continue, after checking the file's last event."""
     if not sink.resumed:
         return first
@@ -520,7 +554,14 @@ async def _continued(stream: TransferStream, sink: _Sink, first: int, end: int) 
                 f" events in the range from {first} to {end}",
                 value=end,
             )
+        erased = [] if keep_erased else await stream.erased()
+        if erased and (found := await stream.step(partial(sink.first_erased, erased))) is not None:
+            raise RemovedError(
+                f"{sink.name}: the event at offset {found} has since been erased; delete the file"
+                " and export again, or continue it with keep_erased=True"
+            )
         offset = last + 1
+    await stream.step(sink.restrict)
     await stream.step(partial(sink.cut, length))
     sink.bytes = length
     return offset

@@ -536,6 +536,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         from_offset: int = 0,
         to_offset: int | None = None,
         resume: bool = False,
+        keep_erased: bool = False,
         page_events: int = PAGE_EVENTS,
         progress: ProgressChoice = None,
         timeout_ms: int | None = None,
@@ -545,12 +546,15 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         Each line is an object with ``offset``, ``timestamp``, and ``data``, or ``data_base64`` if
         the data is not UTF-8, and the event's attributes, exactly as ``kimberlite export`` writes
         it. ``target`` is a file opened in binary mode, or a file name: if it ends with ``.gz``, the
-        file is compressed, and a file with PHI is readable only by its owner. If the file exists,
+        file is compressed. On Unix, a named file is readable only by its owner. If the file exists,
         the call raises FileExistsError, unless ``resume`` is true: then anything after the file's
         last complete event is removed, and the missing events are added. That last event must be
         the stream's, or OffsetMismatchError is raised::
 
             client.export_events(visits, "visits.ndjson", resume=True)
+
+        If the file has events that were erased since, resuming raises RemovedError, unless
+        ``keep_erased`` is true.
 
         To export only a part, set ``from_offset`` and ``to_offset``; the event at ``to_offset`` is
         not included. ``progress`` and ``timeout_ms`` are as in ``import_events``.
@@ -559,7 +563,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
 
         stream = transfers.TransferStream(self._queue.step, self._handle, stream_id, timeout_ms)
         work = transfers.export_events(
-            stream, target, from_offset, to_offset, resume, page_events, progress
+            stream, target, from_offset, to_offset, resume, keep_erased, page_events, progress
         )
         return self._queue.finish(work)
 
