@@ -6,7 +6,6 @@ import java.sql.DriverManager;
 import java.sql.DriverPropertyInfo;
 import java.sql.SQLException;
 import java.util.Properties;
-import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.logging.Logger;
 
 /**
@@ -16,8 +15,6 @@ import java.util.logging.Logger;
  * @see JdbcScope
  */
 public final class KimberliteDriver implements Driver {
-    private static final AtomicBoolean HAS_CONNECTED = new AtomicBoolean();
-
     static {
         try {
             DriverManager.registerDriver(new KimberliteDriver());
@@ -42,25 +39,12 @@ public final class KimberliteDriver implements Driver {
         if (!acceptsURL(url)) {
             return null;
         }
-        // Spark does not pass on pushDownPredicate, so the driver cannot tell whether it is off.
-        ClassLoader loader = Thread.currentThread().getContextClassLoader();
-        if (!HAS_CONNECTED.getAndSet(true) && lacksSparkDialect(loader)) {
-            String warning =
-                    "Spark's filters can select the wrong rows; add kimberlite-spark.jar, or set"
-                            + " pushDownPredicate=false";
-            getParentLogger().warning(warning);
-        }
+        JdbcSparkDialect.check(url);
         try {
             return new JdbcConnection(new JdbcUrl(url, properties)).proxy;
         } catch (KimberliteException e) {
             throw JdbcErrors.of(e);
         }
-    }
-
-    static boolean lacksSparkDialect(ClassLoader loader) {
-        return loader != null
-                && loader.getResource("org/apache/spark/sql/jdbc/JdbcDialect.class") != null
-                && loader.getResource("com/kimberlite/spark/KimberliteDialect.class") == null;
     }
 
     @Override

@@ -2,6 +2,7 @@ package com.kimberlite.spark;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.kimberlite.AppendOptions;
@@ -15,6 +16,8 @@ import org.apache.spark.sql.DataFrameReader;
 import org.apache.spark.sql.Dataset;
 import org.apache.spark.sql.Row;
 import org.apache.spark.sql.SparkSession;
+import org.apache.spark.sql.jdbc.JdbcDialect;
+import org.apache.spark.sql.jdbc.JdbcDialects;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
@@ -24,6 +27,8 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.DriverManager;
 import java.time.Instant;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -190,6 +195,24 @@ class SparkTest {
                 "SELECT DISTINCT data ->> 'params_sha256' FROM _audit"
                         + " WHERE purpose = ? AND instr(sql, ?)";
         assertEquals(4, client.query(sql, List.of(filter, pushed)).size());
+    }
+
+    /** Without the dialect, Spark's source fails, while other JDBC code in its JVM still works. */
+    @Test
+    void theDialectIsRequired() throws Exception {
+        String url = "jdbc:kimberlite://" + address;
+        JdbcDialect dialect = JdbcDialects.get(url);
+        JdbcDialects.unregisterDialect(dialect);
+        try (Connection plain = DriverManager.getConnection(url, "", TOKEN)) {
+            assertTrue(plain.isValid(0));
+            Throwable error = assertThrows(Exception.class, () -> reader().load());
+            while (error.getCause() != null) {
+                error = error.getCause();
+            }
+            assertTrue(error.getMessage().contains("kimberlite-spark.jar"), error.getMessage());
+        } finally {
+            JdbcDialects.registerDialect(dialect);
+        }
     }
 
     /** A time from before standard time or the Gregorian calendar keeps its instant. */
