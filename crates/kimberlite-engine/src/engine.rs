@@ -149,6 +149,7 @@ impl Engine {
         };
         let loader = BlockLoader::new(log.clone(), role, &applied, options.index_cache_bytes);
         let index = applied.index.get_or_init(|| loader.index().clone()).clone();
+        applied.log.get_or_init(|| log.clone());
         let has_format_5 = applied.catalogue().has_format_5;
         // Before the fields are known, because the index would otherwise drop its copies.
         if has_format_5 {

@@ -10,7 +10,7 @@ use kimberlite_wire::{
 
 use super::named_readers::missed_notices;
 use super::owed_notices;
-use super::scope_gaps::ANYWHERE;
+use super::scope_gaps::{ANYWHERE, ScopeClaim};
 use super::sequencer::CommitGroup;
 use crate::caller::Caller;
 use crate::queue::Heartbeat;
@@ -125,7 +125,8 @@ impl CommitGroup<'_> {
         let has_new_filter = record.filters.claimed != before.filters.claimed;
         let resume = group.rollout.resume.filter(|_| has_new_filter).unwrap_or(ANYWHERE);
         let passed = passed_by(request, &group).min(resume);
-        self.widen_received(caller, (name, &mut record), passed, beat.accepts_gap)?;
+        let claim = ScopeClaim { filter: Some(filter), passed, accepts_gap: beat.accepts_gap };
+        self.widen_received(caller, (name, &mut record), claim)?;
         if has_new_filter {
             group.rollout.resume.inspect(|to| self.rewind_group(&before, &mut group, *to));
             let older_filter = if has_others { before.filters.claimed } else { 0 };

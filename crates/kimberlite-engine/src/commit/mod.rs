@@ -39,6 +39,7 @@ mod staged_retention;
 mod staged_values;
 #[cfg(test)]
 mod tests;
+mod type_gaps;
 mod views;
 mod worker_groups;
 mod write_path;

@@ -7,7 +7,7 @@ use kimberlite_wire::{
     RewindReaderResponse, limit,
 };
 
-use super::scope_gaps::ANYWHERE;
+use super::scope_gaps::{ANYWHERE, ScopeClaim};
 use super::sequencer::CommitGroup;
 use crate::audit::records;
 use crate::caller::Caller;
@@ -95,7 +95,8 @@ impl CommitGroup<'_> {
             }
             record.widen_scope(name, caller.grants())?;
         }
-        self.widen_received(caller, (name, &mut record), place, accepts_gap)?;
+        let claim = ScopeClaim { filter: Some(filter), passed: place, accepts_gap };
+        self.widen_received(caller, (name, &mut record), claim)?;
         self.note_types(caller, name, Some((record.filters.claimed, &filter.types)));
         let position =
             self.set_reader(caller, name, Some(ReaderRecord { owner: *owner, ..record }));
@@ -162,7 +163,8 @@ impl CommitGroup<'_> {
         check_position("the place's position", place.position, self.decided_position())?;
         let mut has_widened =
             record.removal_notices && record.widen_scope(name, caller.grants())?;
-        has_widened |= self.widen_received(caller, (name, &mut record), ANYWHERE, accepts_gap)?;
+        let claim = ScopeClaim { filter: None, passed: ANYWHERE, accepts_gap };
+        has_widened |= self.widen_received(caller, (name, &mut record), claim)?;
         if has_widened || *release || *place > record.place {
             self.check_space()?;
             let (owner, place) = (if *release { 0 } else { *owner }, record.place.max(*place));

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use kimberlite_log::LogIndex;
-use kimberlite_wire::{Error, ErrorCode, ErrorReason, Place};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason, EventFilter, Place};
 
 use super::sequencer::CommitGroup;
+use super::type_gaps::TypeGapSearch;
 use crate::caller::Caller;
-use crate::state::{ReaderRecord, ReaderScope, ReceivedScope, Stream};
+use crate::state::{LackedTypes, ReaderRecord, ReaderScope, ReceivedScope, Stream};
 
 /// The place of a reader that is open. It may have passed any event without having committed yet.
 pub(super) const ANYWHERE: Place = Place { position: u64::MAX, stream_id: 0, offset: 0 };
@@ -15,29 +16,76 @@ pub(super) const ANYWHERE: Place = Place { position: u64::MAX, stream_id: 0, off
 /// The committer looks up the first missed event of at most this many streams.
 const EXAMINED_STREAMS: usize = 64;
 
+/// What an owner or worker asks of a reader.
+#[derive(Clone, Copy)]
+pub(super) struct ScopeClaim<'a> {
+    /// `None` in a commit, which keeps the filter of its claim.
+    pub(super) filter: Option<&'a EventFilter>,
+    /// The furthest place that the reader may have reached.
+    pub(super) passed: Place,
+    pub(super) accepts_gap: bool,
+}
+
 impl CommitGroup<'_> {
-    /// Adds the caller's scope to the streams that a reader has received, unless the reader lacks
-    /// events of them before the place that it has `passed`. Returns whether the record has changed.
+    /// Adds the caller's streams and types to those that a reader has received, unless the reader
+    /// has passed events of them. Returns whether its streams have changed.
     pub(super) fn widen_received(
         &self,
         caller: &Caller,
         (name, record): (&str, &mut ReaderRecord),
-        passed: Place,
-        accepts_gap: bool,
+        ScopeClaim { filter, passed, accepts_gap }: ScopeClaim<'_>,
     ) -> Result<bool, Error> {
         let scope = ReaderScope::new(&record.streams, caller.grants());
-        let Some(received) = &mut record.received else {
-            record.received = Some(Box::new(ReceivedScope::new(0, scope)));
-            return Ok(true);
-        };
-        if received.covers(&scope) {
-            return Ok(false);
+        let is_adopted = record.received.is_none();
+        let received =
+            record.received.get_or_insert_with(|| Box::new(ReceivedScope::new(0, scope.clone())));
+        let adds_streams = !received.covers(&scope);
+        if !accepts_gap {
+            let mut gaps = Vec::new();
+            if adds_streams {
+                gaps.extend(self.first_gap(caller, &scope, received, passed)?);
+            }
+            if let Some(filter) = filter {
+                for lacked in received.lacked_types(&filter.types) {
+                    gaps.extend(self.first_of_types(caller, &scope, &lacked, filter, passed)?);
+                }
+            }
+            if let Some(position) = gaps.into_iter().min() {
+                return Err(scope_widened(name, position));
+            }
         }
-        if !accepts_gap && let Some(position) = self.first_gap(caller, &scope, received, passed)? {
-            return Err(scope_widened(name, position));
+        if adds_streams {
+            received.widen(&scope);
         }
-        received.widen(&scope);
-        Ok(true)
+        if let Some(filter) = filter {
+            received.claim_types(&filter.types, &scope);
+        }
+        Ok(is_adopted || adds_streams)
+    }
+
+    /// A position that is not after any passed event of the lacked types; `None` if there is none.
+    fn first_of_types(
+        &self,
+        caller: &Caller,
+        scope: &ReaderScope,
+        lacked: &LackedTypes<'_>,
+        filter: &EventFilter,
+        passed: Place,
+    ) -> Result<Option<u64>, Error> {
+        let Some(tenant) = self.catalogue.tenant(caller.tenant_id()) else { return Ok(None) };
+        let mut streams = tenant.changes.since(lacked.from.position, &EventFilter::default());
+        streams.retain(|stream| {
+            let identity = &stream.identity;
+            identity.created_at <= passed.position
+                && !stream.is_internal()
+                && scope.includes(&identity.name, identity.data_class)
+        });
+        if streams.is_empty() || passed <= lacked.from {
+            return Ok(None);
+        }
+        let Some(log) = self.applied.log.get() else { return Ok(Some(lacked.from.position)) };
+        let search = TypeGapSearch::new(log, lacked, &filter.subjects);
+        search.run(streams, passed, self.applied.position())
     }
 
     /// A position that is not after any event which the reader lacks; `None` if it lacks none.
@@ -95,9 +143,9 @@ fn first_event(
 
 fn scope_widened(name: &str, position: u64) -> Error {
     let detail = format!(
-        "reader {name:?} has passed events of streams that its filter or grants did not include \
-         then; rewind it to position {position} and reopen it, or set accept_gap to continue \
-         without those events"
+        "reader {name:?} has passed events of streams or types that its filter or grants did not \
+         include then; rewind it to position {position} and reopen it, or set accept_gap to \
+         continue without those events"
     );
     let error = Error::new(ErrorCode::OffsetOutOfRange, detail);
     error.with_reason(ErrorReason::ScopeWidened).with_value(position)

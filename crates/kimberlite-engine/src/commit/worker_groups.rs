@@ -9,6 +9,7 @@ use kimberlite_wire::{
 use super::group_settings::passed_by;
 use super::owed_notices;
 use super::partitions::{self, Moment};
+use super::scope_gaps::ScopeClaim;
 use super::sequencer::CommitGroup;
 use crate::caller::Caller;
 use crate::permissions::may_read_event;
@@ -52,8 +53,12 @@ impl CommitGroup<'_> {
         let (mut record, mut group, is_current) = self.join(caller, beat, report.is_some())?;
         if is_current {
             record.widen_scope(&request.name, caller.grants())?;
-            let passed = passed_by(request, &group);
-            self.widen_received(caller, (&request.name, &mut record), passed, beat.accepts_gap)?;
+            let claim = ScopeClaim {
+                filter: Some(&request.filter),
+                passed: passed_by(request, &group),
+                accepts_gap: beat.accepts_gap,
+            };
+            self.widen_received(caller, (&request.name, &mut record), claim)?;
             let advances = request.commits.iter().any(|commit| commit.place != Place::default());
             // After a rollback of its filter, the group will return to what it passes now.
             if advances && group.rollout.resume.is_none() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, PoisonError};
 
-use kimberlite_log::LogIndex;
+use kimberlite_log::{LogIndex, LogReader};
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::block_cache::BlockCache;
@@ -44,6 +44,8 @@ pub(crate) struct AppliedState {
     pub(crate) block_cache: Arc<BlockCache>,
     /// The log's index, unless this state only serves to write checkpoints.
     pub(crate) index: OnceLock<LogIndex>,
+    /// The log itself, which is set together with its index.
+    pub(crate) log: OnceLock<LogReader>,
     /// Whether this engine may add the entry that copies in the index require.
     pub(crate) may_require_format_5: AtomicBool,
     position: AtomicU64,
@@ -73,6 +75,7 @@ impl AppliedState {
             tails: Mutex::default(),
             block_cache: Arc::default(),
             index: OnceLock::new(),
+            log: OnceLock::new(),
             may_require_format_5: AtomicBool::new(false),
             position: AtomicU64::new(0),
             waiters: Waiters::default(),

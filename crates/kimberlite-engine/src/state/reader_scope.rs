@@ -4,6 +4,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{DataClass, EventFilter, Place};
 
 use super::fields::fields;
+use super::reader_types::{LackedTypes, ReceivedTypes};
 use crate::grants::Grants;
 
 /// A sorted list of patterns.
@@ -80,13 +81,15 @@ impl ReaderScope {
     }
 }
 
-/// The streams in which a reader has skipped no event between its start and its current place.
+/// The streams and types of which a reader has skipped no event between its start and its place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReceivedScope {
     /// The position at which the reader started. It never asked for earlier events.
     from_position: u64,
     streams: ReaderScope,
     narrowing: Option<Narrowing>,
+    /// `None` until the reader is opened, if an earlier release wrote the record.
+    types: Option<ReceivedTypes>,
 }
 
 /// The last time that a reader's scope became narrower.
@@ -104,15 +107,18 @@ impl ReceivedScope {
     }
 
     /// Every commit of a reader repeats this, so it omits a start at 0, streams that equal `usual`,
-    /// and an absent narrowing. The bits of the first byte say which fields follow.
+    /// and an absent narrowing. The bits of the first byte say which fields follow. Release 0.1.1
+    /// ignores the types and their bit, so they must be last.
     pub(super) fn put(&self, usual: &ReaderScope, out: &mut Vec<u8>) {
         let start = Some(self.from_position).filter(|position| *position != 0);
         let streams = Some(&self.streams).filter(|streams| *streams != usual);
-        let present = [start.is_some(), streams.is_some(), self.narrowing.is_some()];
+        let present =
+            [start.is_some(), streams.is_some(), self.narrowing.is_some(), self.types.is_some()];
         (0..).zip(present).map(|(bit, is_set)| u8::from(is_set) << bit).sum::<u8>().put(out);
         start.iter().for_each(|position| position.put(out));
         streams.iter().for_each(|streams| streams.put(out));
         self.narrowing.iter().for_each(|narrowing| narrowing.put(out));
+        self.types.iter().for_each(|types| types.put(out));
     }
 
     pub(super) fn take(usual: &ReaderScope, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -121,6 +127,7 @@ impl ReceivedScope {
             from_position: if present & 1 != 0 { Field::take(reader)? } else { 0 },
             streams: if present & 2 != 0 { Field::take(reader)? } else { usual.clone() },
             narrowing: if present & 4 != 0 { Some(Field::take(reader)?) } else { None },
+            types: if present & 8 != 0 { Some(Field::take(reader)?) } else { None },
         })
     }
 
@@ -135,6 +142,22 @@ impl ReceivedScope {
         (!self.streams.includes(name, class)).then_some(place)
     }
 
+    /// The parts of a filter's types that the reader has not received.
+    pub(crate) fn lacked_types<'a>(&self, names: &'a [String]) -> Vec<LackedTypes<'a>> {
+        let start = Place::before(self.from_position);
+        self.types.as_ref().map_or_else(Vec::new, |types| types.lacked(names, start))
+    }
+
+    /// Stores the types of a claim, of which the reader lacks nothing in the streams of `scope`.
+    pub(crate) fn claim_types(&mut self, names: &[String], scope: &ReaderScope) {
+        // The reader may have passed events of an added type in the streams that it has dropped.
+        if !self.lacked_types(names).is_empty() {
+            self.streams = scope.clone();
+            self.narrowing = None;
+        }
+        self.types.get_or_insert_with(|| ReceivedTypes::new(names)).claim(names);
+    }
+
     /// Adds streams of which the reader lacks nothing, or whose gap it accepts.
     pub(crate) fn widen(&mut self, scope: &ReaderScope) {
         let patterns = &mut self.streams.0;
@@ -143,8 +166,9 @@ impl ReceivedScope {
         patterns.sort_unstable();
     }
 
-    /// Records that the reader receives only the streams of `scope` from `place` on.
+    /// Records that the reader receives only `scope` and its claimed types from `place` on.
     pub(crate) fn advance(&mut self, scope: ReaderScope, place: Place) {
+        self.types.iter_mut().for_each(|types| types.advance(place));
         if !scope.covers(&self.streams) {
             let former = std::mem::replace(&mut self.streams, scope);
             self.narrowing = Some(Narrowing { former, place });
@@ -155,6 +179,7 @@ impl ReceivedScope {
     pub(crate) fn rewind(&mut self, position: u64) {
         self.from_position = self.from_position.min(position);
         self.narrowing.iter_mut().for_each(|it| it.place = it.place.min(Place::before(position)));
+        self.types.iter_mut().for_each(|types| types.rewind(Place::before(position)));
     }
 }
 
@@ -175,5 +200,41 @@ impl Field for ReaderScope {
             patterns.push(Pattern { class, name, is_prefix: bool::take(reader)? });
         }
         Ok(ReaderScope(patterns))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn encoded(received: &ReceivedScope) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        received.put(&ReaderScope::default(), &mut bytes);
+        bytes
+    }
+
+    fn decoded(bytes: &[u8]) -> ReceivedScope {
+        ReceivedScope::take(&ReaderScope::default(), &mut Reader::new(bytes)).unwrap()
+    }
+
+    /// The types only extend the encoding of 0.1.1, and a record without them adopts its first.
+    #[test]
+    fn types_extend_the_released_encoding() {
+        let scope = ReaderScope::new(&EventFilter::default(), None);
+        let released = encoded(&ReceivedScope::new(7, scope.clone()));
+        let mut received = decoded(&released);
+        let names = ["paid", "refunded", "voided"].map(String::from);
+        assert!(received.lacked_types(&names).is_empty());
+        received.claim_types(&names[..2], &scope);
+        received.claim_types(&names[..1], &scope);
+        assert_eq!(decoded(&encoded(&received)), received);
+        received.advance(scope, Place::before(9));
+
+        let bytes = encoded(&received);
+        assert_eq!(bytes[0] & 7, released[0]);
+        assert!(bytes[1..].starts_with(&released[1..]));
+        let lacked = decoded(&bytes).lacked_types(&names);
+        let lacked = Vec::from_iter(lacked.into_iter().map(|it| (it.names, it.from.position)));
+        assert_eq!(lacked, [(vec!["refunded"], 9), (vec!["voided"], 7)]);
     }
 }
