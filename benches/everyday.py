@@ -44,7 +44,7 @@ class Kimberlite:
         subject, by_subject = f"account/{aggregate}", kind in ("subject", "phi")
         name = TABLES[kind] if by_subject else f"account-{aggregate}"
         stream = name if kind == "name" else self.ids[name]
-        page = self.client.read(stream, subjects=subject if by_subject else None)
+        page = self.client.read(stream, subjects=subject if by_subject else ...)
         amounts = [json.loads(e.data)["amount"] for e in page if e.type == EVENT_TYPE]
         events = [NewEvent(body(aggregate, len(page)), type=EVENT_TYPE, subject=subject)]
         if by_subject:

@@ -901,6 +901,50 @@ scenarios:
       - reader: {subscription: accepting, name: billing, prefix: x-, accept_gap: true}
       - next: {subscription: accepting, expected_events: [b1]}
 
+  - name: reader_rejects_an_added_type
+    doc: A type with passed events needs a rewind. A type without any needs nothing.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a], types: [refunded], save_position: missed}
+      - append: {stream: s, events: [b], types: [paid]}
+    steps:
+      - reader: {name: revenue, with_types: [paid]}
+      - next: {expected_events: [b]}
+      - commit: {event: 0}
+      - close: {subscription: sub}
+      - append: {stream: s, events: [c], types: [voided]}
+      - reader: {subscription: new, name: revenue, with_types: [paid, voided]}
+      - next: {subscription: new, expected_events: [c]}
+      - close: {subscription: new}
+      - reader: {subscription: wider, name: revenue, with_types: [paid, refunded], expected_error: OFFSET_OUT_OF_RANGE, expected_error_reason: 18}
+      - reader: {subscription: all, name: revenue, expected_error: OFFSET_OUT_OF_RANGE}
+      - rewind_reader: {name: revenue, to_position: $missed}
+      - reader: {subscription: rewound, name: revenue, with_types: [paid, refunded]}
+      - next: {subscription: rewound, wanted: 2, expected_events: [a, b]}
+
+  - name: empty_lists_are_rejected
+    doc: A list of types or subjects that is given but empty is rejected, and creates no reader.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a], types: [paid], subjects: [p]}
+    steps:
+      - read_filtered: {stream: s, with_subjects: [], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: is empty}
+      - read_filtered: {stream: s, with_subjects: [""], expected_error: INVALID_ARGUMENT}
+      - read_filtered: {stream: s, with_types: [], backwards: true, expected_error: INVALID_ARGUMENT}
+      - read_all: {stream: s, with_subjects: [], expected_error: INVALID_ARGUMENT}
+      - subscribe: {stream: s, with_subjects: [], expected_error: INVALID_ARGUMENT}
+      - follow: {prefix: s, with_subjects: [], expected_error: INVALID_ARGUMENT}
+      - reader: {name: r, with_types: [], expected_error: INVALID_ARGUMENT}
+      - list_readers: {expected_names: []}
+
+  - name: empty_stream_filters_are_rejected
+    doc: So is an empty prefix or list of classes, and an empty list in addition to another one.
+    steps:
+      - follow: {prefix: "", expected_error: INVALID_ARGUMENT, expected_error_detail_contains: is empty}
+      - reader: {name: r, prefix: "", expected_error: INVALID_ARGUMENT}
+      - follow: {data_classes: [], expected_error: INVALID_ARGUMENT}
+      - follow: {with_types: [paid], with_subjects: [], expected_error: INVALID_ARGUMENT}
+
   - name: rewind_reader
     doc: A rewound reader has its backlog again, and its previous owner cannot commit.
     setup:
@@ -1587,6 +1631,20 @@ scenarios:
       - list_readers: {expected_names: [billing], expected_lag_events: [1]}
       - cluster: {do: restart}
 
+  - name: failover_keeps_the_types_of_a_reader
+    backends: [cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], types: [refunded, paid]}
+      - reader: {name: revenue, with_types: [paid]}
+      - next: {expected_events: [b]}
+      - commit: {event: 0}
+      - close: {subscription: sub}
+    steps:
+      - cluster: {do: kill_leader}
+      - reader: {subscription: wider, name: revenue, with_types: [paid, refunded], expected_error: OFFSET_OUT_OF_RANGE, expected_error_reason: 18}
+      - cluster: {do: restart}
+
   - name: failover_keeps_event_ids_and_subjects
     doc: A new leader recognizes a new client's repeat, and checks conditions against earlier events.
     backends: [cluster]
@@ -2089,7 +2147,7 @@ scenarios:
       - create_stream: {name: s, data_class: NonPHI}
       - create_stream: {name: t, data_class: NonPHI}
       - append: {stream: s, events: [a, b, c]}
-      - consume: {name: g, partitions: 1, wanted: 3, fail_offsets: [0, 1], max_attempts: 1}
+      - consume: {name: g, partitions: 1, unordered_streams: true, wanted: 3, fail_offsets: [0, 1], max_attempts: 1}
     steps:
       - discard_parked: {name: g, stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
       - discard_parked: {name: g, stream: {name: t}, expected_events: 0}
@@ -2328,7 +2386,7 @@ scenarios:
       - create_stream: {name: s, data_class: NonPHI}
       - append: {stream: s, events: [a, b, c]}
     steps:
-      - consume: {name: g, wanted: 5, fail_offsets: [0, 0, 1, 1], max_attempts: 2, backoff_ms: 1, expected_offsets: [0, 0, 1, 1, 2]}
+      - consume: {name: g, unordered_streams: true, wanted: 5, fail_offsets: [0, 0, 1, 1], max_attempts: 2, backoff_ms: 1, expected_offsets: [0, 0, 1, 1, 2]}
       - discard_parked: {name: g, stream: s, offsets: [0], expected_events: 1}
       - replay_parked: {name: g, expected_events: 1}
       - consume: {name: g, expected_offsets: [1]}
@@ -2348,15 +2406,18 @@ scenarios:
       - consume: {name: g, wanted: 3, expected_offsets: [0, 1, 3]}
       - blocking_events: {name: g, expected_events: []}
 
-  - name: group_orders_streams_on_request
+  - name: group_keeps_a_stream_in_order
+    doc: Events without a subject wait behind a parked one of their stream, except in a job queue.
     setup:
       - create_stream: {name: s, data_class: NonPHI}
-      - append: {stream: s, events: [a, b]}
-      - append: {stream: s, events: [c], subjects: [p]}
+      - create_stream: {name: t, data_class: NonPHI}
+      - append: {stream: s, events: [a, b, c], subjects: [null, null, p]}
+      - append: {stream: t, events: [d]}
     steps:
-      - consume: {name: g, partitions: 1, ordered_streams: true, wanted: 2, fail_offsets: [0], max_attempts: 1, expected_offsets: [0, 2]}
-      - skip_event: {name: g, stream: s, offset: 0, expected_events: 1}
-      - consume: {name: g, ordered_streams: true, expected_offsets: [1]}
+      - consume: {name: g, partitions: 1, wanted: 3, fail_offsets: [0], max_attempts: 1, expected_offsets: [0, 2, 0]}
+      - replay_parked: {name: g, expected_events: 1}
+      - consume: {name: g, wanted: 2, expected_offsets: [0, 1]}
+      - consume: {name: jobs, partitions: 1, unordered_streams: true, wanted: 3, fail_offsets: [0], max_attempts: 1, expected_offsets: [0, 1, 2]}
 
   - name: group_obeys_signals
     doc: An outage does not count as an attempt, and a permanent failure is parked without a retry.
@@ -2392,6 +2453,18 @@ scenarios:
       - consume: {name: g, prefix: x-, expected_error: OFFSET_OUT_OF_RANGE}
       - append: {stream: x-b, events: [b1]}
       - consume: {name: g, prefix: x-, accept_gap: true, expected_offsets: [1]}
+
+  - name: group_rejects_an_added_type
+    doc: A type with passed events needs a rewind, or accept_gap. An empty list is no wider filter.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a, b], types: [refunded, paid]}
+    steps:
+      - consume: {name: g, with_types: [paid], partitions: 1, expected_offsets: [1]}
+      - consume: {name: g, with_types: [paid, refunded], expected_error: OFFSET_OUT_OF_RANGE, expected_error_reason: 18}
+      - consume: {name: g, with_subjects: [], expected_error: INVALID_ARGUMENT}
+      - append: {stream: s, events: [c], types: [refunded]}
+      - consume: {name: g, with_types: [paid, refunded], accept_gap: true, expected_offsets: [2]}
 
   - name: group_can_be_awaited
     setup:

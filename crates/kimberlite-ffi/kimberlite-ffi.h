@@ -753,14 +753,19 @@ struct ArrowArrayStream {
 #define KMB_SUBSCRIBE_REMOVAL_NOTICES 4
 
 /**
- * KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their
- * stream. Set it if each entity has its own stream.
+ * KmbSubscribeOptions flag: States the default, which is the opposite of unordered_streams.
  */
 #define KMB_SUBSCRIBE_ORDERED_STREAMS 512
 
 /**
- * KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has
- * passed in streams which its filter or grants did not include then. By default, it fails with
+ * KmbSubscribeOptions flag: Lets events without a subject overtake a parked one of their stream,
+ * as in a job queue. By default, they wait behind it.
+ */
+#define KMB_SUBSCRIBE_UNORDERED_STREAMS 2048
+
+/**
+ * KmbSubscribeOptions flag: Lets a named reader or group continue without the passed events of
+ * streams or types that its filter or grants did not include then. By default, it fails with
  * OFFSET_OUT_OF_RANGE.
  */
 #define KMB_SUBSCRIBE_ACCEPT_GAP 1024
@@ -2214,7 +2219,8 @@ typedef struct {
    */
   size_t text_len;
   /**
-   * The lengths of the types, then those of the subjects, in bytes.
+   * The lengths of the types, then those of the subjects, in bytes. It must be NULL if both
+   * counts are 0, so that a list which happens to be empty is rejected instead of matching all.
    */
   const uint32_t *lens;
   /**
@@ -2363,7 +2369,8 @@ typedef struct {
   /**
    * A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER,
    * KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW,
-   * KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ACCEPT_GAP, KMB_SUBSCRIBE_ORDERED_STREAMS.
+   * KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ACCEPT_GAP, KMB_SUBSCRIBE_ORDERED_STREAMS,
+   * KMB_SUBSCRIBE_UNORDERED_STREAMS.
    */
   uint32_t flags;
   /**

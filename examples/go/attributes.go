@@ -64,7 +64,7 @@ func cloudEvents(ctx context.Context, client *kimberlite.Client, visits kimberli
 
 func filter(ctx context.Context, client *kimberlite.Client, visits kimberlite.StreamID) error {
 	// cut-begin filter
-	patient := kimberlite.Filter{Subjects: []string{"patient/7"}}
+	patient := kimberlite.Filter{Subjects: kimberlite.Only("patient/7")}
 	params := kimberlite.ReadParams{Filter: &patient}
 	for event, err := range client.EventsWith(ctx, visits, params) {
 		if err != nil {

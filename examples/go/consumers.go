@@ -38,7 +38,7 @@ func idempotent(ctx context.Context, client *kimberlite.Client, ledger kimberlit
 
 func condition(ctx context.Context, client *kimberlite.Client, ledger kimberlite.StreamID) error {
 	// cut-begin condition
-	account := kimberlite.Filter{Subjects: []string{"account/7"}}
+	account := kimberlite.Filter{Subjects: kimberlite.Only("account/7")}
 	latest, err := client.ReadWith(ctx, ledger,
 		kimberlite.ReadParams{Filter: &account, Backwards: true, MaxEvents: 1})
 	if err != nil {

@@ -123,7 +123,8 @@ class Session:
         return None
 
     async def read(self, stream: str, subject: str | None) -> object:
-        page = await _result(self.client.read(stream, subjects=subject))
+        selection = {} if subject is None else {"subjects": subject}
+        page = await _result(self.client.read(stream, **selection))
         return [(event.offset, bytes(event.data)) for event in page]
 
     async def load(self, stream: str, subject: str | None) -> object:

@@ -15,7 +15,7 @@ import (
 	"github.com/kimberlitedb/kimberlite-go/kimberlitetest"
 )
 
-var parkAtOnce = kimberlite.ConsumeParams{MaxAttempts: 1}
+var parkAtOnce = kimberlite.ConsumeParams{MaxAttempts: 1, UnorderedStreams: true}
 
 func accept(context.Context, kimberlite.Event) error { return nil }
 
@@ -176,7 +176,7 @@ func returns(err error) func(context.Context) error {
 // Signals classify a failure, also when wrapped or during a stop. A cancellation is a failure.
 func TestHandlersClassifyFailures(t *testing.T) {
 	outage, reported := kimberlite.RetryLater(io.EOF), 0
-	params := kimberlite.ConsumeParams{MaxAttempts: 2}
+	params := kimberlite.ConsumeParams{MaxAttempts: 2, UnorderedStreams: true}
 	params.OnError = func(error, kimberlite.Event) error { reported++; return nil }
 	got := consumeScript(t, params,
 		returns(outage), returns(errors.Join(io.EOF, outage)), returns(kimberlite.RetryLater(nil)),
@@ -190,7 +190,7 @@ func TestHandlersClassifyFailures(t *testing.T) {
 
 // A signal from OnError classifies the failure, and the worker continues.
 func TestOnErrorClassifiesFailures(t *testing.T) {
-	params := kimberlite.ConsumeParams{MaxAttempts: 2}
+	params := kimberlite.ConsumeParams{MaxAttempts: 2, UnorderedStreams: true}
 	params.OnError = func(err error, _ kimberlite.Event) error {
 		if err == io.EOF {
 			return kimberlite.RetryLater(err)
@@ -206,7 +206,8 @@ func TestOnErrorClassifiesFailures(t *testing.T) {
 
 // The deadline cancels one call, and neither stops the worker nor discards a late success.
 func TestHandlerTimeoutCancelsOneCall(t *testing.T) {
-	params := kimberlite.ConsumeParams{MaxAttempts: 1, HandlerTimeout: 20100 * time.Microsecond}
+	params := parkAtOnce
+	params.HandlerTimeout = 20100 * time.Microsecond
 	var first time.Time
 	got := consumeScript(t, params, func(ctx context.Context) error {
 		first, _ = ctx.Deadline()
@@ -240,7 +241,7 @@ func TestTypedBatches(t *testing.T) {
 	ctx, stop := context.WithCancel(background)
 	defer stop()
 	var calls []string
-	params := kimberlite.ConsumeParams{MaxAttempts: 1, BatchSize: 3}
+	params := kimberlite.ConsumeParams{MaxAttempts: 1, BatchSize: 3, UnorderedStreams: true}
 	params.OnError = func(_ error, event kimberlite.Event) error {
 		calls = append(calls, fmt.Sprint("failed ", event.Offset))
 		return nil
@@ -317,7 +318,7 @@ func TestConsumeFilterIncludesUpcastTypes(t *testing.T) {
 		Types:     map[string]any{"billed": billed{}, "paid": paid{}},
 		Upcasters: map[string]kimberlite.Upcaster[any]{"v1": to(billed{}), "settled": to(paid{})},
 	}))
-	params := kimberlite.ConsumeParams{Filter: &kimberlite.Filter{Types: []string{"billed"}}}
+	params := kimberlite.ConsumeParams{Filter: &kimberlite.Filter{Types: kimberlite.Only("billed")}}
 	for _, group := range []string{"single", "batches"} {
 		ctx, stop := context.WithCancel(background)
 		var seen []string

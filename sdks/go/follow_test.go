@@ -11,7 +11,7 @@ import (
 	"github.com/kimberlitedb/kimberlite-go/kimberlitetest"
 )
 
-var yes = kimberlite.Filter{Types: []string{"yes"}}
+var yes = kimberlite.Filter{Types: kimberlite.Only("yes")}
 
 // mixed creates a stream whose events at the offsets 1, 3 and 4 of 6 have the type "yes".
 func mixed(t *testing.T, client *kimberlite.Client) kimberlite.StreamID {
@@ -99,19 +99,22 @@ func TestBadFiltersAndTransactions(t *testing.T) {
 	id := stream(t, client, "a")
 	second := func(_ any, err error) error { return err }
 	follow := func(o kimberlite.SubscribeParams) error { return second(client.FollowWith(ctx, o)) }
-	none, step := kimberlite.Filter{Types: []string{}}, kimberlite.AppendTo(id, batch("b"))
+	var panels map[string][]string
+	none := kimberlite.Filter{Types: kimberlite.Only[string]()}
+	nobody := kimberlite.Filter{Subjects: kimberlite.Only(panels["doctor"]...)}
+	step := kimberlite.AppendTo(id, batch("b"))
 	var iterated error
 	for _, err := range client.EventsWith(ctx, id, kimberlite.ReadParams{Filter: &none}) {
 		iterated = err
 	}
 	reader := must(client.ReaderWith(ctx, "r", kimberlite.SubscribeParams{}))
 	noTypes := kimberlite.SubscribeParams{Filter: &none}
-	noSubjects := kimberlite.SubscribeParams{Filter: &kimberlite.Filter{Subjects: []string{}}}
+	noSubjects := kimberlite.SubscribeParams{Filter: &nobody}
 	noKey := kimberlite.Key(kimberlite.AppendKey{})
 	within := kimberlite.SubscribeParams{From: kimberlite.Place{Offset: 1}}
 	last := kimberlite.AppendTo(id, batch("b"), kimberlite.ExpectedOffset(math.MaxUint64))
 	classes := func(list ...kimberlite.DataClass) kimberlite.SubscribeParams {
-		return kimberlite.SubscribeParams{DataClasses: append([]kimberlite.DataClass{}, list...)}
+		return kimberlite.SubscribeParams{DataClasses: kimberlite.Only(list...)}
 	}
 	for code, cases := range map[kimberlite.ErrorCode]map[string]error{
 		kimberlite.ErrInvalidArgument: {
@@ -119,6 +122,7 @@ func TestBadFiltersAndTransactions(t *testing.T) {
 			"Types is":        second(client.SubscribeWith(ctx, id, noTypes)),
 			"Types is empty":  iterated,
 			"Subjects":        follow(noSubjects),
+			"Prefix is empty": follow(kimberlite.SubscribeParams{Prefix: kimberlite.StartingWith("")}),
 			"DataClasses":     follow(classes()),
 			"From":            second(client.ReaderWith(ctx, "other", within)),
 			"source":          reader.Commit(ctx, kimberlite.Event{}),

@@ -14,10 +14,11 @@ type ConsumeParams struct {
 	_ keyed
 	// Filter selects events by type and subject; nil selects all.
 	Filter *Filter
-	// Prefix selects streams by the beginning of their names, ignoring ASCII case.
-	Prefix string
-	// DataClasses selects streams by class; nil selects all.
-	DataClasses []DataClass
+	// Prefix selects streams by the beginning of their names, ignoring ASCII case. It takes a
+	// string constant, or a variable through [StartingWith].
+	Prefix streamPrefix
+	// DataClasses selects streams by class. Set it with [Only].
+	DataClasses OneOf[DataClass]
 	// OnRemoval deletes the program's copies of removed events. It is retried until it succeeds.
 	OnRemoval func(context.Context, RemovalNotice) error
 	// OnError receives each failure of the handler or OnRemoval. If it returns an error, Consume
@@ -49,13 +50,15 @@ type ConsumeParams struct {
 	// FromNow starts after the existing events, in place of an offset or a place. An existing named
 	// reader or group resumes as usual.
 	FromNow bool
-	// AcceptGap lets a named reader or group continue without the events that it has passed in
-	// streams which its filter or grants did not include then. By default, it fails with
+	// AcceptGap lets a named reader or group continue without the passed events of streams or types
+	// that its filter or grants did not include then. By default, it fails with
 	// [ErrOffsetOutOfRange].
 	AcceptGap bool
-	// OrderedStreams makes events without a subject wait behind a parked one of their stream. Set
-	// it if each entity has its own stream.
+	// OrderedStreams states the default, which is the opposite of UnorderedStreams.
 	OrderedStreams bool
+	// UnorderedStreams lets events without a subject overtake a parked one of their stream, as in a
+	// job queue. By default, they wait behind it.
+	UnorderedStreams bool
 }
 
 // subscription adds the worker options to the library's struct, and returns the others.
@@ -82,6 +85,9 @@ func (p *ConsumeParams) subscription(options *native.SubscribeOptions) (Subscrib
 	params.AcceptGap = p.AcceptGap
 	if p.OrderedStreams {
 		options.Flags |= native.SubscribeOrderedStreams
+	}
+	if p.UnorderedStreams {
+		options.Flags |= native.SubscribeUnorderedStreams
 	}
 	return params, nil
 }

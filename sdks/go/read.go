@@ -97,7 +97,7 @@ func (p *ReadParams) request(stream streamArgument, defaultEvents int) (r readRe
 	}
 	p.pack(&r.options)
 	r.hasOrigins = p.Backwards || p.Filter != nil
-	r.filter, err = p.Filter.packed("", nil)
+	r.filter, err = p.Filter.packed("", OneOf[DataClass]{})
 	return r, err
 }
 

@@ -21,10 +21,11 @@ type SubscribeParams struct {
 	From Place
 	// Filter selects events by type and subject; nil selects all.
 	Filter *Filter
-	// Prefix selects streams by the beginning of their names, ignoring ASCII case.
-	Prefix string
-	// DataClasses selects streams by class; nil selects all, and an empty list is rejected.
-	DataClasses []DataClass
+	// Prefix selects streams by the beginning of their names, ignoring ASCII case. It takes a
+	// string constant, or a variable through [StartingWith].
+	Prefix streamPrefix
+	// DataClasses selects streams by class. Set it with [Only].
+	DataClasses OneOf[DataClass]
 
 	// generated: go_fields(subscribe_options)
 
@@ -46,8 +47,8 @@ type SubscribeParams struct {
 	// RemovalNotices also delivers a removal notice, in order with the events, whenever events of
 	// the selected streams are erased or expire.
 	RemovalNotices bool
-	// AcceptGap lets a named reader or group continue without the events that it has passed in
-	// streams which its filter or grants did not include then. By default, it fails with
+	// AcceptGap lets a named reader or group continue without the passed events of streams or types
+	// that its filter or grants did not include then. By default, it fails with
 	// [ErrOffsetOutOfRange].
 	AcceptGap bool
 
@@ -83,7 +84,7 @@ func (c *Client) SubscribeNamed(
 func (c *Client) subscribeTo(
 	ctx context.Context, stream streamArgument, params SubscribeParams,
 ) (*Subscription, error) {
-	if params.From != (Place{}) || params.Prefix != "" || params.DataClasses != nil {
+	if params.From != (Place{}) || params.Prefix != "" || params.DataClasses.isSet {
 		return nil, failed(ErrInvalidArgument,
 			"From, Prefix and DataClasses do not apply to one stream; use FromOffset or FollowWith")
 	}

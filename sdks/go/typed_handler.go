@@ -99,11 +99,13 @@ func (t *typedHandler) handleBatch(ctx context.Context, events []Event) error {
 // selecting adds all old types to a filter by type, because only an upcaster's result shows which
 // type it converts to. The handler skips the events that convert to another type.
 func (t *typedHandler) selecting(filter *Filter) (*Filter, BatchHandler) {
-	if filter == nil || len(filter.Types) == 0 {
+	if filter == nil || len(filter.Types.values) == 0 {
 		return filter, t.handleBatch
 	}
-	wider, types := *filter, slices.Clone(filter.Types)
-	wider.Types = slices.Compact(slices.Sorted(slices.Values(slices.Concat(types, t.oldTypes))))
+	types := filter.Types.values
+	withOldTypes := slices.Sorted(slices.Values(slices.Concat(types, t.oldTypes)))
+	wider := *filter
+	wider.Types = Only(slices.Compact(withOldTypes)...)
 	return &wider, func(ctx context.Context, events []Event) error {
 		return t.run(ctx, events, types)
 	}

@@ -17,7 +17,7 @@ var _ = []any{
 	k.Attributes{"", "", "", now, "", nil},
 	k.Column{"", ""},
 	k.Event{1, now, nil, nil},
-	k.Filter{nil, nil},
+	k.Filter{k.Only("a"), k.Only("b")},
 	k.NewEvent{nil, "", "", "", now, ""},
 	k.QueryOptions{k.Moment{}, 1, true, true},
 	k.ReadOptions{1, 2, 3, 4, true},

@@ -177,6 +177,7 @@ fn go(tree: &Tree<'_>) -> Result<(), String> {
     let replacement = format!("-replace=github.com/kimberlitedb/kimberlite-go={}", sdk.display());
     quiet(go::plain(&module, ["mod", "edit", &replacement]))?;
     for source in tree.examples("go", ".go")? {
+        upgrade_go_filters(&source)?;
         let program = source.with_extension("exe");
         let mut build = go::plain(&module, words!("build -mod=mod -o {program}"));
         // Linking is faster without debug information.
@@ -187,6 +188,16 @@ fn go(tree: &Tree<'_>) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Applies the upgrade step for `Filter`, whose lists no longer accept slices.
+fn upgrade_go_filters(source: &Path) -> Result<(), String> {
+    let mut text = files::read(source)?;
+    for subject in ["patient/7", "account/7"] {
+        let released = format!("Subjects: []string{{{subject:?}}}");
+        text = text.replace(&released, &format!("Subjects: kimberlite.Only({subject:?})"));
+    }
+    std::fs::write(source, text).map_err(files::named(source))
 }
 
 fn typescript(tree: &Tree<'_>) -> Result<(), String> {

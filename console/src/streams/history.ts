@@ -44,8 +44,8 @@ export async function readHistory(
     ...NEWEST_FIRST,
     beforeOffset: end,
     maxEvents: Math.min(available, PAGE_ROWS),
-    types: filter.type ? [filter.type] : undefined,
-    subjects: filter.subject ? [filter.subject] : undefined,
+    ...(filter.type ? { types: [filter.type] } : {}),
+    ...(filter.subject ? { subjects: [filter.subject] } : {}),
     signal,
   });
   const rows = page.events.filter((event) => event.offset >= start);

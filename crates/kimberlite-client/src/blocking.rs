@@ -3,12 +3,13 @@
 
 use std::time::Duration;
 
-use kimberlite_wire::{Error, EventBatch, EventFilter, Place, SubscriptionState, Value};
+use kimberlite_wire::{Error, EventBatch, Place, SubscriptionState, Value};
 
 use crate::append_options::AppendOptions;
 use crate::cancellation::Stop;
 use crate::config::{At, CallOptions, Config};
 use crate::connect_options::ConnectOptions;
+use crate::filter::EventFilter;
 use crate::query::result::QueryResult;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;

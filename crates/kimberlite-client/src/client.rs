@@ -7,10 +7,10 @@ use bytes::Bytes;
 use kimberlite_wire::{
     Actor, AppendKey, ChangeClusterRequest, ClusterChange, ClusterStatusRequest,
     ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest, DataClass,
-    DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode, EventBatch, EventFilter,
-    ListReadersRequest, ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place,
-    QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request, Response, StreamInfo,
-    StreamInfoRequest, StreamInfoResponse, Tagged, Value, VerifyResponse, tag,
+    DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode, EventBatch, ListReadersRequest,
+    ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place, QueryRequest,
+    ReadLogRequest, ReadLogResponse, ReaderInfo, Request, Response, StreamInfo, StreamInfoRequest,
+    StreamInfoResponse, Tagged, Value, VerifyResponse, tag,
 };
 
 use crate::append_options::AppendOptions;
@@ -19,6 +19,7 @@ use crate::backend::Backend;
 use crate::cancellation::Stop;
 use crate::config::{At, CallOptions, Config, ExpectedOffset};
 use crate::connect_options::ConnectOptions;
+use crate::filter::EventFilter;
 use crate::query::cursor::RowCursor;
 use crate::query::result::QueryResult;
 use crate::read::blocks::Blocks;

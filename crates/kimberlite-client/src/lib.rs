@@ -24,6 +24,7 @@ mod cloud_events;
 mod commit_times;
 mod config;
 mod connect_options;
+mod filter;
 mod flow_control;
 #[cfg(not(target_family = "wasm"))]
 mod generated_blocking;
@@ -66,16 +67,17 @@ pub use cloud_events::format::to_cloud_event;
 pub use cloud_events::parse::{from_cloud_event, from_cloud_events};
 pub use config::{At, CallOptions, Config, ExpectedOffset};
 pub use connect_options::ConnectOptions;
+pub use filter::EventFilter;
 pub use kimberlite_local::LogSubscriber;
 pub use kimberlite_wire::block::{BlockView, Hash};
 pub use kimberlite_wire::rows::{RowBatch, ValueRef};
 pub use kimberlite_wire::{
     AppendKey, AsEvent, Attribute, Attributes, BackupGeneration, BackupState, ClientOptions,
     ClusterChange, ClusterStatusResponse, Column, DataClass, DeliveryAction, Error, ErrorCode,
-    ErrorReason, EventBatch, EventFilter, HandlerOutcome, MemberStatus, MoveAction,
-    MoveTenantRequest, MoveTenantResponse, NewEvent, Place, ReaderInfo, RemovalRecord, Role,
-    StreamAppend, StreamInfo, StreamOffset, SubjectCondition, SubscriptionState, Value, ValueType,
-    VerifyResponse, constant, limit, sql_table, system_event_type,
+    ErrorReason, EventBatch, HandlerOutcome, MemberStatus, MoveAction, MoveTenantRequest,
+    MoveTenantResponse, NewEvent, Place, ReaderInfo, RemovalRecord, Role, StreamAppend, StreamInfo,
+    StreamOffset, SubjectCondition, SubscriptionState, Value, ValueType, VerifyResponse, constant,
+    limit, sql_table, system_event_type,
 };
 #[doc(hidden)]
 pub use portable_json::is_portable_json;

@@ -568,12 +568,15 @@ pub const KMB_SUBSCRIBE_UNTIL_NOW: u32 = 128;
 /// events of the selected streams are erased or expire.
 pub const KMB_SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
 
-/// KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their
-/// stream. Set it if each entity has its own stream.
+/// KmbSubscribeOptions flag: States the default, which is the opposite of unordered_streams.
 pub const KMB_SUBSCRIBE_ORDERED_STREAMS: u32 = 512;
 
-/// KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has
-/// passed in streams which its filter or grants did not include then. By default, it fails with
+/// KmbSubscribeOptions flag: Lets events without a subject overtake a parked one of their stream,
+/// as in a job queue. By default, they wait behind it.
+pub const KMB_SUBSCRIBE_UNORDERED_STREAMS: u32 = 2048;
+
+/// KmbSubscribeOptions flag: Lets a named reader or group continue without the passed events of
+/// streams or types that its filter or grants did not include then. By default, it fails with
 /// OFFSET_OUT_OF_RANGE.
 pub const KMB_SUBSCRIBE_ACCEPT_GAP: u32 = 1024;
 

@@ -289,7 +289,7 @@ fn consume(core: &Client, a: &Json) -> Result<Json, Error> {
         .handler_timeout_ms(a["handler_timeout_ms"].number())
         .batch_size(a["batch_size"].number())
         .accept_gap(a["accept_gap"] == true)
-        .ordered_streams(a["ordered_streams"] == true);
+        .unordered_streams(a["unordered_streams"] == true);
     let (consumer, mut left) = (Consumer::new(options), a["wanted"].number());
     let mut failing = a["fail_offsets"].items().to_vec();
     let [mut offsets, mut removed, mut batches, mut identities] = [(); 4].map(|()| Vec::new());

@@ -45,13 +45,22 @@ pub fn data_class(number: &Json) -> Result<DataClass, Error> {
 }
 
 pub fn filter(given: &Json) -> Result<EventFilter, Error> {
-    let texts = |key| given[key].items().iter().map(|text| text.text().to_string()).collect();
-    let (types, subjects) = (texts("types"), texts("subjects"));
-    let mut filter = EventFilter { types, subjects, ..EventFilter::default() };
-    for class in given["data_classes"].items() {
-        filter = filter.data_class(data_class(class)?);
+    let texts = |key| given[key].items().iter().map(|text| text.text());
+    let mut filter = EventFilter::default();
+    if !given["types"].is_null() {
+        filter = filter.event_types(texts("types"));
     }
-    Ok(filter.stream_prefix(given["prefix"].text()))
+    if !given["subjects"].is_null() {
+        filter = filter.subjects(texts("subjects"));
+    }
+    if !given["data_classes"].is_null() {
+        let classes = given["data_classes"].items().iter().map(data_class);
+        filter = filter.data_classes(classes.collect::<Result<Vec<_>, _>>()?);
+    }
+    if !given["prefix"].is_null() {
+        filter = filter.stream_prefix(given["prefix"].text());
+    }
+    Ok(filter)
 }
 
 pub fn hex(bytes: &[u8]) -> Json {

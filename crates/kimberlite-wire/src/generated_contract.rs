@@ -161,9 +161,11 @@ pub mod constant {
     pub const SUBSCRIBE_UNTIL_NOW: u32 = 128;
     /// KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire.
     pub const SUBSCRIBE_REMOVAL_NOTICES: u32 = 4;
-    /// KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream.
+    /// KmbSubscribeOptions flag: States the default, which is the opposite of unordered_streams.
     pub const SUBSCRIBE_ORDERED_STREAMS: u32 = 512;
-    /// KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has passed in streams which its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE.
+    /// KmbSubscribeOptions flag: Lets events without a subject overtake a parked one of their stream, as in a job queue. By default, they wait behind it.
+    pub const SUBSCRIBE_UNORDERED_STREAMS: u32 = 2048;
+    /// KmbSubscribeOptions flag: Lets a named reader or group continue without the passed events of streams or types that its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE.
     pub const SUBSCRIBE_ACCEPT_GAP: u32 = 1024;
     /// KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT.
     pub const APPEND_IDEMPOTENT: u32 = 2;

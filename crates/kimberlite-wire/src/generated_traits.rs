@@ -495,7 +495,7 @@ pub mod tag {
     pub const COPIES_ARE_EMPTY: Tag<bool> = Tag::new(49, false);
     /// The step needs a server that keeps protected events until the successor has confirmed the move. It has no other effect.
     pub const NEEDS_CONFIRMATION: Tag<bool> = Tag::new(50, true);
-    /// The reader may continue with a wider scope, although it has passed events of the added streams.
+    /// The reader may continue with a wider scope, although it has passed events of the added streams or types.
     pub const ACCEPT_GAP: Tag<bool> = Tag::new(51, false);
     /// The worker leaves while its handler has a batch, which counts as a crash.
     pub const ABANDONS_BATCH: Tag<bool> = Tag::new(52, false);

@@ -27,10 +27,11 @@ fn filter(arena: &mut Arena, input: &mut Input<'_>) -> Option<KmbFilter> {
     let prefix = word(["", "ORD"]);
     let values: Vec<_> = (0..type_count + subject_count).map(|_| word(["x", "y"])).collect();
     let text = [prefix, &values.concat()].concat();
+    let lens = arena.keep_words(values.iter().map(|value| value.len() as u32).collect());
     let made = KmbFilter {
         text: arena.keep(&text).cast(),
         text_len: text.len(),
-        lens: arena.keep_words(values.iter().map(|value| value.len() as u32).collect()),
+        lens: if values.is_empty() { std::ptr::null() } else { lens },
         prefix_len: prefix.len() as u32,
         type_count: type_count.into(),
         subject_count: subject_count.into(),
@@ -41,6 +42,7 @@ fn filter(arena: &mut Arena, input: &mut Input<'_>) -> Option<KmbFilter> {
         220..=239 => KmbFilter { data_classes: input.number() as u32, ..made },
         250 => KmbFilter { text: std::ptr::null(), ..made },
         251 => KmbFilter { lens: std::ptr::null(), ..made },
+        249 => KmbFilter { lens, ..made },
         252 => KmbFilter { text_len: ABSURD[input.below(ABSURD.len())], ..made },
         253 => KmbFilter { prefix_len: input.number() as u32, ..made },
         254 => KmbFilter { type_count: u32::MAX, ..made },

@@ -282,6 +282,7 @@ TEST_F(ConsumerTest, WorkerParksAnEventAndStops) {
   append(2);
   kimberlite::WorkerOptions options;
   options.max_attempts = 2;
+  options.unordered_streams = true;
   options.backoff_ms = 1;
   auto worker = client.worker("group", {}, options);
   std::vector<Offset> offsets;

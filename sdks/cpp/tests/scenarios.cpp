@@ -76,7 +76,7 @@ kimberlite::FollowOptions selection(const Json &a) {
   kimberlite::FollowOptions options;
   add_subscribe_options(a, options);
   const Json &given = a["filter"];
-  options.prefix = text(given["prefix"]);
+  if (given.contains("prefix")) options.prefix = text(given["prefix"]);
   if (given.contains("data_classes")) {
     options.data_classes = given["data_classes"].get<std::vector<kimberlite::DataClass>>();
   }
@@ -151,10 +151,10 @@ Json consume(Client &client, const Json &a) {
   kimberlite::FollowOptions options = selection(a);
   options.removal_notices = a["removals"].get<bool>();
   options.accept_gap = a["accept_gap"].get<bool>();
-  const kimberlite::WorkerOptions settings{
-      number(a["partitions"]),         number(a["max_attempts"]),       number(a["backoff_ms"]),
-      number(a["max_backoff_ms"]),     number(a["handler_timeout_ms"]), number(a["batch_size"]),
-      a["ordered_streams"].get<bool>()};
+  kimberlite::WorkerOptions settings{number(a["partitions"]),         number(a["max_attempts"]),
+                                     number(a["backoff_ms"]),         number(a["max_backoff_ms"]),
+                                     number(a["handler_timeout_ms"]), number(a["batch_size"])};
+  settings.unordered_streams = a["unordered_streams"].get<bool>();
   auto worker = client.worker(text(a["name"]), options, settings);
   auto failing = a["fail_offsets"].get<std::vector<kimberlite::Offset>>();
   Json offsets = row(), removed = row(), batches = row(), identities = row();

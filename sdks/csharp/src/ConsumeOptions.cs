@@ -1,4 +1,5 @@
 using System;
+using System.Diagnostics.CodeAnalysis;
 using System.Threading;
 using System.Threading.Tasks;
 
@@ -8,9 +9,16 @@ namespace Kimberlite.Client
     /// <see cref="KimberliteClient.ConsumeBatchesAsync"/>.</summary>
     public sealed partial class ConsumeOptions
     {
-        /// <summary>Selects streams and events; null selects all. All workers of a group need the
-        /// same filter.</summary>
-        public EventFilter? Filter { get; set; }
+        private EventFilter? selection;
+
+        /// <summary>Selects streams and events; by default all. It cannot be set to null. All
+        /// workers of a group need the same filter.</summary>
+        [DisallowNull]
+        public EventFilter? Filter
+        {
+            get => selection;
+            set => selection = EventFilter.Required(value);
+        }
 
         /// <summary>Deletes the program's copies of removed events. It is retried until it
         /// succeeds.</summary>
@@ -30,7 +38,7 @@ namespace Kimberlite.Client
 
         internal SubscribeOptions ToSubscribeOptions() => new()
         {
-            Filter = Filter,
+            Filter = Filter ?? EventFilter.All,
             OnState = OnState,
             RemovalNotices = OnRemoval != null,
             Worker = this,

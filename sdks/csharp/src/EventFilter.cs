@@ -58,11 +58,13 @@ namespace Kimberlite.Client
 
         /// <summary>The same filter for streams whose names begin so; only for following and named
         /// readers.</summary>
-        /// <param name="prefix">The beginning, whatever the case of ASCII letters; empty for any
-        /// name.</param>
+        /// <param name="prefix">The beginning, whatever the case of ASCII letters; it must not be
+        /// empty.</param>
         /// <returns>A new filter.</returns>
         public EventFilter WithPrefix(string prefix) =>
-            new EventFilter(Text.Utf8(prefix, nameof(prefix)), dataClasses, types, subjects);
+            prefix == ""
+                ? throw new InvalidArgumentException("prefix is empty; omit it to select all")
+                : new EventFilter(Text.Utf8(prefix, nameof(prefix)), dataClasses, types, subjects);
 
         /// <summary>The same filter for streams of one of these classes; only for following and
         /// named readers.</summary>
@@ -95,6 +97,11 @@ namespace Kimberlite.Client
             $"EventFilter({types.Length} types, {subjects.Length} subjects)";
 
         internal string[] Types() => Array.ConvertAll(types, Encoding.UTF8.GetString);
+
+        /// <summary>Rejects null, which a failed lookup would otherwise turn into all
+        /// events.</summary>
+        internal static EventFilter Required(EventFilter? filter) =>
+            filter ?? throw new InvalidArgumentException("filter is null; omit it to select all");
 
         internal static unsafe uint Lend(EventFilter? filter, Borrower borrower) =>
             filter == null ? borrower(null) : filter.Lend(borrower);

@@ -42,19 +42,27 @@ namespace Kimberlite.Client
 
         /// <summary>Delivers the events of all of the tenant's streams, also of those that are
         /// created later, in one order that is the same live and replayed.</summary>
-        /// <param name="filter">The wanted streams and events; null for all.</param>
+        /// <param name="filter">The wanted streams and events; not null.</param>
         /// <param name="from">Where to begin, such as <see cref="Place.Now"/> or the place of an
         /// earlier follower; by default at the start.</param>
         /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
         /// <returns>The subscription, which must be disposed.</returns>
         public Task<Subscription> FollowAsync(
-            EventFilter? filter = null,
+            EventFilter filter,
             Place from = default,
             CancellationToken cancellationToken = default) =>
             FollowWithAsync(
                 new SubscribeOptions { Filter = filter, From = from }, cancellationToken);
 
-        /// <summary><see cref="FollowAsync"/> with options.</summary>
+        /// <summary>Delivers the events of all the tenant's streams, without a filter.</summary>
+        /// <param name="from">Where to begin; by default at the start.</param>
+        /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
+        /// <returns>The subscription, which must be disposed.</returns>
+        public Task<Subscription> FollowAsync(
+            Place from = default, CancellationToken cancellationToken = default) =>
+            FollowAsync(EventFilter.All, from, cancellationToken);
+
+        /// <summary><c>FollowAsync</c> with options.</summary>
         /// <param name="options">The options; null for the defaults.</param>
         /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>
         /// <returns>The subscription, which must be disposed.</returns>
@@ -66,7 +74,7 @@ namespace Kimberlite.Client
         /// owner at a time: this waits until another has disposed it, or has been silent for some
         /// seconds.</summary>
         /// <param name="name">The reader's name.</param>
-        /// <param name="filter">The wanted streams and events; null for all.</param>
+        /// <param name="filter">The wanted streams and events; not null.</param>
         /// <param name="from">Where a new reader begins: at the start, <see cref="Place.Now"/> or
         /// <see cref="Place.Before"/>.</param>
         /// <param name="cancellationToken">Cancels the call, but not the reader.</param>
@@ -75,13 +83,22 @@ namespace Kimberlite.Client
         /// deadline.</exception>
         public Task<NamedReader> OpenReaderAsync(
             string name,
-            EventFilter? filter = null,
+            EventFilter filter,
             Place from = default,
             CancellationToken cancellationToken = default) =>
             OpenReaderWithAsync(
                 name, new SubscribeOptions { Filter = filter, From = from }, cancellationToken);
 
-        /// <summary><see cref="OpenReaderAsync"/> with options.</summary>
+        /// <summary>Opens a named reader of all the tenant's events.</summary>
+        /// <param name="name">The reader's name.</param>
+        /// <param name="from">Where a new reader begins; by default at the start.</param>
+        /// <param name="cancellationToken">Cancels the call, but not the reader.</param>
+        /// <returns>The reader, which must be disposed.</returns>
+        public Task<NamedReader> OpenReaderAsync(
+            string name, Place from = default, CancellationToken cancellationToken = default) =>
+            OpenReaderAsync(name, EventFilter.All, from, cancellationToken);
+
+        /// <summary><c>OpenReaderAsync</c> with options.</summary>
         /// <param name="name">The reader's name.</param>
         /// <param name="options">The options; null for the defaults.</param>
         /// <param name="cancellationToken">Cancels the call, but not the subscription.</param>

@@ -132,10 +132,10 @@ namespace Kimberlite.Client
         }
 
         private static ReadOptions Forwards(
-            long from, long? maxEvents = null, long maxBytes = 0, EventFilter? filter = null) =>
+            long from, long? maxEvents = null, long maxBytes = 0) =>
             new ReadOptions
             {
-                FromOffset = from, MaxEvents = maxEvents, MaxBytes = maxBytes, Filter = filter,
+                FromOffset = from, MaxEvents = maxEvents, MaxBytes = maxBytes,
             };
 
         private unsafe PageSource OpenPages(StreamArgument stream, ReadOptions read)

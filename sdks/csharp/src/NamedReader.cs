@@ -5,7 +5,7 @@ using System.Threading.Tasks;
 namespace Kimberlite.Client
 {
     /// <summary>A follower whose place the database keeps under a name. Open it with
-    /// <see cref="KimberliteClient.OpenReaderAsync"/>; disposing it releases the name.</summary>
+    /// <c>OpenReaderAsync</c>; disposing it releases the name.</summary>
     /// <remarks>The next owner continues after the last commit, so after a crash it gets the events
     /// since then again.</remarks>
     public sealed class NamedReader : Subscription

@@ -1,4 +1,5 @@
 using System;
+using System.Diagnostics.CodeAnalysis;
 
 namespace Kimberlite.Client
 {
@@ -6,6 +7,8 @@ namespace Kimberlite.Client
     /// page iterators.</summary>
     public sealed partial class ReadOptions
     {
+        private EventFilter? selection;
+
         internal unsafe delegate uint Borrower(KmbReadOptions* options);
 
         /// <summary>The offset of the first event. It must be 0 when reading backwards.</summary>
@@ -19,8 +22,14 @@ namespace Kimberlite.Client
         /// 16 MiB.</summary>
         public long MaxBytes { get; set; }
 
-        /// <summary>Selects events by type and subject; null selects all.</summary>
-        public EventFilter? Filter { get; set; }
+        /// <summary>Selects events by type and subject; by default all. It cannot be set to
+        /// null.</summary>
+        [DisallowNull]
+        public EventFilter? Filter
+        {
+            get => selection;
+            set => selection = EventFilter.Required(value);
+        }
 
         /// <summary>Iterators start later, and must not see changes made in the meantime.</summary>
         internal static ReadOptions Snapshot(ReadOptions? options) =>

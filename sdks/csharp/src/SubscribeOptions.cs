@@ -1,4 +1,5 @@
 using System;
+using System.Diagnostics.CodeAnalysis;
 
 namespace Kimberlite.Client
 {
@@ -7,6 +8,8 @@ namespace Kimberlite.Client
     /// <see cref="KimberliteClient.OpenReaderWithAsync"/>.</summary>
     public sealed partial class SubscribeOptions
     {
+        private EventFilter? selection;
+
         internal unsafe delegate uint Borrower(KmbSubscribeOptions* options);
 
         /// <summary>Where a subscription to one stream begins.</summary>
@@ -16,8 +19,14 @@ namespace Kimberlite.Client
         /// <see cref="Place.Now"/>.</summary>
         public Place From { get; set; }
 
-        /// <summary>Selects streams and events; null selects all.</summary>
-        public EventFilter? Filter { get; set; }
+        /// <summary>Selects streams and events; by default all. It cannot be set to
+        /// null.</summary>
+        [DisallowNull]
+        public EventFilter? Filter
+        {
+            get => selection;
+            set => selection = EventFilter.Required(value);
+        }
 
         /// <summary>Called when the subscription catches up, falls behind or is disconnected. It
         /// runs within the call or loop that waits for events, which throws any exception from

@@ -19,7 +19,7 @@ namespace Kimberlite.Client
         internal Subscription(SubscriptionBuffer buffer) => Buffer = buffer;
 
         /// <summary>The place after the last delivered event, even after disposal.
-        /// <see cref="KimberliteClient.FollowAsync"/> continues from there. It also moves past
+        /// <see cref="KimberliteClient.FollowWithAsync"/> continues from there. It also moves past
         /// events that the filter skips. For a subscription to one stream, only the offset
         /// applies.</summary>
         public Place Place => Buffer.Place;

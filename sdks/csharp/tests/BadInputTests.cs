@@ -130,6 +130,8 @@ namespace Kimberlite.Client.Tests
             Bad<InvalidArgumentException>("SubscribeWithAsync", "prefix",
                 (c, s) => c.SubscribeWithAsync(
                     s, new() { Filter = EventFilter.All.WithPrefix("s") })),
+            Bad<InvalidArgumentException>("FollowAsync", "filter is null",
+                (c, s) => c.FollowAsync((EventFilter)null!)),
             Bad<InvalidArgumentException>("FollowAsync", "types is empty",
                 (c, s) => c.FollowAsync(EventFilter.All.WithTypes())),
             Bad<InvalidArgumentException>("FollowAsync", "subjects is empty",

@@ -225,7 +225,7 @@ namespace Kimberlite.Client.Tests
                 await commit;
                 await Check.ThrowsAsync<ClosedException>(() => reader.NextPageAsync(Forever));
                 using var stop = new CancellationTokenSource();
-                Task<NamedReader> open = client.OpenReaderAsync("r", null, default, stop.Token);
+                Task<NamedReader> open = client.OpenReaderAsync("r", default(Place), stop.Token);
                 stop.Cancel();
                 if (!(await Task.WhenAny(open)).IsCanceled)
                 {

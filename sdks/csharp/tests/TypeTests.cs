@@ -12,7 +12,7 @@ namespace Kimberlite.Client.Tests
     public sealed class TypeTests
     {
         /// <summary>Rows, tasks and results have their types without casts, and nullable types are
-        /// distinguished. No overload makes <c>null</c> or <c>default</c> ambiguous.</summary>
+        /// distinguished. Optional arguments accept <c>null</c> or <c>default</c>.</summary>
         private const string Accepted = @"
             foreach (Visit visit in await client.QueryAsync<Visit>(""""))
             {
@@ -22,8 +22,8 @@ namespace Kimberlite.Client.Tests
             string text = (await client.ReadAsync(stream, default))[0].Text;
             await client.AppendAsync(stream, ""text"", default);
             await client.SubscribeAsync(stream, default, default);
-            await client.FollowAsync(null);
-            await client.OpenReaderAsync(""name"", null, default);
+            await client.FollowAsync(from: default);
+            await client.OpenReaderAsync(""name"", EventFilter.All, default);
             await client.TransactAsync(new StreamAppend[0], null);
             await client.CreateStreamAsync(""name"", default, default);
             await foreach (Event one in await client.SubscribeAsync(stream)) { text = one.Text; }
@@ -37,6 +37,7 @@ namespace Kimberlite.Client.Tests
             "await client.AppendAsync(stream, 7);",
             "await client.CreateStreamAsync(\"name\", 1);",
             "new KimberliteClient();",
+            "await client.FollowAsync(null);",
             "string type = (await client.ReadAsync(stream))[0].Type;",
             "string text = (await client.QueryAsync(\"\"))[0].GetString(0);",
             "Page page = await (await client.SubscribeAsync(stream)).NextPageAsync(default);",

@@ -10,7 +10,8 @@ namespace Kimberlite.Client.Tests
     /// <summary>How ConsumeAsync stops, and what it does with a handler's errors.</summary>
     public sealed class WorkerTests
     {
-        private static readonly ConsumeOptions Park = new ConsumeOptions { MaxAttempts = 1 };
+        private static readonly ConsumeOptions Park =
+            new ConsumeOptions { MaxAttempts = 1, UnorderedStreams = true };
 
         private static Task Accept(Event one, CancellationToken stop) => Task.CompletedTask;
 

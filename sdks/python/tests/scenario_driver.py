@@ -51,7 +51,7 @@ def keywords(a: Args, request: str, *more: str) -> Args:
         key: a[key] for key in (*OPTION_KEYS.get(request, ()), *more, "timeout_ms") if key in a
     }
     given.update({key: data_class(given[key]) for key in DATA_CLASS_KEYS if key in given})
-    given.update({key: value for key, value in a.get("filter", {}).items() if value != ""})
+    given.update(a.get("filter", {}))
     if "data_classes" in given:
         given["data_classes"] = list(map(data_class, given["data_classes"]))
     return given

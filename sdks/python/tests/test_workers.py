@@ -98,7 +98,9 @@ def test_failures_are_parked_with_their_type(client: Client, stream: StreamId) -
     def report(error: Exception, _: Event) -> None:
         errors.append(type(error))
 
-    client.consume("g", handle, codec=codec, on_error=report, max_attempts=1, stop=stop)
+    client.consume(
+        "g", handle, codec=codec, on_error=report, max_attempts=1, unordered_streams=True, stop=stop
+    )
     assert errors == [StopIteration, EventDecodeError]
     parked = [(one.offset, one.error_type) for one in client.group_status("g").parked]
     assert parked == [(1, "StopIteration"), (3, "EventDecodeError")]

@@ -102,7 +102,7 @@ const read: Call<Step> = async (client, { stream, subject, options }, response) 
   const wanted: ReadOptions = {
     ...(backwards ? { backwards } : { fromOffset }),
     ...Object.fromEntries(Object.entries(optional).filter(([, value]) => Boolean(value))),
-    subjects: subject === undefined ? undefined : [subject],
+    ...(subject === undefined ? {} : { subjects: [subject] }),
     skipExpired,
     timeoutMs: options.timeoutMs,
     signal: options.signal,

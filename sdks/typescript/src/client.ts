@@ -40,7 +40,7 @@ import { logByDefault } from './logging.js';
 import { withJson } from './json.js';
 import type { Connection, NativeAggregate, Started, StreamRecord, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
-import { checkKnown, checkObject, checkOptions, isLiteral } from './options.js';
+import { checkKnown, checkObject, isLiteral } from './options.js';
 import { type Page, pageOf } from './page.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
@@ -236,7 +236,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     options: CallOptions,
     known: readonly string[] = OPTIONS.call,
   ): Promise<T> {
-    checkOptions(options, known);
+    checkKnown(options, 'options', known);
     return this.#caller.run(name, target, start, decode, options);
   }
 
@@ -480,7 +480,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     stream: StreamId | string,
     options: SubscribeOptions = {},
   ): Promise<Subscription> {
-    checkOptions(options, OPTIONS.subscribe);
+    checkKnown(options, 'options', OPTIONS.subscribe);
     const offset = u64(options.fromOffset ?? 0, 'fromOffset');
     const streamName = typeof stream === 'string' ? text(stream, 'stream') : undefined;
     const streamId = typeof stream === 'string' ? 0 : u64(stream, 'streamId');
@@ -578,7 +578,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     at: readonly [number, U64],
     options: QueryOptions,
   ): Promise<QueryResult<R>> {
-    checkOptions(options, OPTIONS.query);
+    checkKnown(options, 'options', OPTIONS.query);
     const bigints = options.readBigInts ?? false;
     const decode = (answer: Answer): QueryResult<R> => resultOf<R>(answer, bigints);
     return this.#caller.run(
@@ -634,7 +634,7 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   async disconnect(options: Pick<CallOptions, 'timeoutMs'> = {}): Promise<void> {
     // As an event handler, such as for SIGTERM, it receives arguments that are not options.
     if (typeof options === 'number' || isLiteral(options)) {
-      checkOptions(options, ['timeoutMs']);
+      checkKnown(options, 'options', ['timeoutMs']);
     }
     await this.#caller.close(u64(options.timeoutMs ?? CLOSE_TIMEOUT_MS, 'timeoutMs'));
   }

@@ -4,7 +4,7 @@ import { checked } from './failures.js';
 import type { Position } from './ids.js';
 import { Consumer, FeedIterator } from './iterators.js';
 import type { U64 } from './native.js';
-import { checkOptions } from './options.js';
+import { checkKnown } from './options.js';
 import type { Buffer } from './platform.js';
 import { type Answer, queue, run } from './queue.js';
 import { Cells, columnsOf } from './rows.js';
@@ -48,7 +48,7 @@ export class Cursor<R> implements AsyncIterable<R>, AsyncDisposable {
 
   /** Returns the next rows, or undefined after the last. A cancelled call loses no rows. */
   async nextRows(options: Pick<CallOptions, 'signal'> = {}): Promise<readonly R[] | undefined> {
-    checkOptions(options, ['signal']);
+    checkKnown(options, 'options', ['signal']);
     return await this.#feed.whenReady(new Consumer(options.signal), () => this.#feed.takeRest());
   }
 

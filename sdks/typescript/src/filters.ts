@@ -10,41 +10,43 @@ import type { EventFilter, FollowOptions, Place, StreamFilter } from './types.js
 /** The library takes a set of data classes as the bits of a word. */
 const CLASS_BITS = 32;
 
-/** Converts one list. An empty one is refused, because the library would let all events pass. */
-function valuesOf<T>(
-  values: readonly T[] | undefined,
-  name: string,
-  convert: (value: T, name: string) => T,
-): T[] {
-  if (values === undefined) {
-    return [];
+/**
+ * Whether a filter has a condition. One that is present but empty is rejected, because the library
+ * would let all events pass.
+ */
+function has<Name extends keyof StreamFilter>(
+  filter: StreamFilter,
+  name: Name,
+): filter is Required<Pick<StreamFilter, Name>> {
+  if (!(name in filter)) {
+    return false;
   }
-  const converted = list(values, name, convert);
-  if (converted.length === 0) {
-    throw new InvalidArgumentError(`${name} is empty; give at least one, or omit it to get all`);
+  const value: unknown = filter[name];
+  if (value === undefined || value === '' || (Array.isArray(value) && value.length === 0)) {
+    const found = value === undefined ? 'undefined' : 'empty';
+    throw new InvalidArgumentError(`${name} is ${found}; omit it to select all`);
   }
-  return converted;
+  return true;
 }
 
 /** Converts the filter of a follower. @internal */
 export function streamFilterOf(filter: StreamFilter): NativeFilter {
-  const { prefix = '', dataClasses, types, subjects } = filter;
   const checked = (value: DataClass, name: string): DataClass =>
     dataClassOf(value, name, CLASS_BITS);
-  const classes = valuesOf(dataClasses, 'dataClasses', checked);
+  const classes = has(filter, 'dataClasses')
+    ? list(filter.dataClasses, 'dataClasses', checked)
+    : [];
   return {
-    prefix: text(prefix, 'prefix'),
+    prefix: has(filter, 'prefix') ? text(filter.prefix, 'prefix') : '',
     dataClasses: classes.reduce<number>((bits, value) => bits | (1 << value), 0) >>> 0,
-    types: valuesOf(types, 'types', text),
-    subjects: valuesOf(subjects, 'subjects', text),
+    types: has(filter, 'types') ? list(filter.types, 'types', text) : [],
+    subjects: has(filter, 'subjects') ? list(filter.subjects, 'subjects', text) : [],
   };
 }
 
 /** Converts the filter of one stream; undefined if there is none. @internal */
 export function eventFilterOf(options: EventFilter): NativeFilter | undefined {
-  const { types, subjects } = options;
-  const isPlain = types === undefined && subjects === undefined;
-  return isPlain ? undefined : streamFilterOf({ types, subjects });
+  return 'types' in options || 'subjects' in options ? streamFilterOf(options) : undefined;
 }
 
 /** Checks a place. @internal */

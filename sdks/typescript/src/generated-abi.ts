@@ -221,10 +221,13 @@ export const SUBSCRIBE_UNTIL_NOW = 128;
 /** KmbSubscribeOptions flag: Also delivers a removal notice, in order with the events, whenever events of the selected streams are erased or expire. */
 export const SUBSCRIBE_REMOVAL_NOTICES = 4;
 
-/** KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their stream. Set it if each entity has its own stream. */
+/** KmbSubscribeOptions flag: States the default, which is the opposite of unordered_streams. */
 export const SUBSCRIBE_ORDERED_STREAMS = 512;
 
-/** KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it has passed in streams which its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE. */
+/** KmbSubscribeOptions flag: Lets events without a subject overtake a parked one of their stream, as in a job queue. By default, they wait behind it. */
+export const SUBSCRIBE_UNORDERED_STREAMS = 2048;
+
+/** KmbSubscribeOptions flag: Lets a named reader or group continue without the passed events of streams or types that its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE. */
 export const SUBSCRIBE_ACCEPT_GAP = 1024;
 
 /** KmbAppendOptions flag: Deduplicates the write by event id, which every event must have. A repeat returns the first result, even in another process. The same id with other content fails with EVENT_ID_CONFLICT. */

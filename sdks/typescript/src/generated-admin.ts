@@ -3,7 +3,7 @@
 import type { Offset, Position, StreamId } from './ids.js';
 import { withJson } from './json.js';
 import { OPTIONS } from './option-names.js';
-import { checkKnown, checkOptions } from './options.js';
+import { checkKnown } from './options.js';
 import type { Buffer } from './platform.js';
 import { INVOKE, Invocation, type RecordReader } from './records.js';
 import { readReaderInfo, readStreamInfo, readVerification } from './results.js';
@@ -1694,7 +1694,7 @@ export abstract class AdminMethods {
     name: string,
     options: CallOptions = {},
   ): Promise<ReleaseHoldResult> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(8);
     call.text('name', name);
     const r = await this[INVOKE]('release_hold', call, options);
@@ -1727,7 +1727,7 @@ export abstract class AdminMethods {
     offset: number | bigint,
     options: CallOptions = {},
   ): Promise<string> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(2);
     call.stream('stream', stream);
     call.number('offset', offset);
@@ -1768,7 +1768,7 @@ export abstract class AdminMethods {
     publicKey: string,
     options: CallOptions = {},
   ): Promise<HistoryReport> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(3);
     call.text('checkpoint', checkpoint);
     call.text('public_key', publicKey, 'publicKey');
@@ -1786,7 +1786,7 @@ export abstract class AdminMethods {
     stream: StreamId | string,
     options: CallOptions = {},
   ): Promise<VerifiedStream> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(81);
     call.stream('stream', stream);
     const r = await this[INVOKE]('verify_cluster', call, options);
@@ -1921,7 +1921,7 @@ export abstract class AdminMethods {
     reason: string,
     options: CallOptions = {},
   ): Promise<ErasureSettlement> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(19);
     call.text('reference', reference);
     call.text('reason', reason);
@@ -2048,7 +2048,7 @@ export abstract class AdminMethods {
     reference: string,
     options: CallOptions = {},
   ): Promise<ErasureReaders> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(41);
     call.text('reference', reference);
     const r = await this[INVOKE]('pending_readers', call, options);
@@ -2064,7 +2064,7 @@ export abstract class AdminMethods {
     token: string,
     options: CallOptions = {},
   ): Promise<TokenIdentity> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(12);
     call.text('token', token);
     const r = await this[INVOKE]('set_token', call, options);
@@ -2077,7 +2077,7 @@ export abstract class AdminMethods {
   async clockStatus(
     options: CallOptions = {},
   ): Promise<ClockStatus> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(13);
     const r = await this[INVOKE]('clock_status', call, options);
     return readClockStatus(r);
@@ -2092,7 +2092,7 @@ export abstract class AdminMethods {
     date: string,
     options: CallOptions = {},
   ): Promise<ClockConfirmation> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(14);
     call.text('date', date);
     const r = await this[INVOKE]('confirm_clock', call, options);
@@ -2108,7 +2108,7 @@ export abstract class AdminMethods {
     name: string,
     options: CallOptions = {},
   ): Promise<GroupStatus> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(32);
     call.text('name', name);
     const r = await this[INVOKE]('group_status', call, options);
@@ -2186,7 +2186,7 @@ export abstract class AdminMethods {
     name: string,
     options: CallOptions = {},
   ): Promise<BlockingEvents> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(36);
     call.text('name', name);
     const r = await this[INVOKE]('blocking_events', call, options);
@@ -2206,7 +2206,7 @@ export abstract class AdminMethods {
     offset: number | bigint,
     options: CallOptions = {},
   ): Promise<ParkedResult> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(37);
     call.text('name', name);
     call.stream('stream', stream);
@@ -2227,7 +2227,7 @@ export abstract class AdminMethods {
     position: number,
     options: CallOptions = {},
   ): Promise<WaitResult> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(38);
     call.text('name', name);
     call.number('position', position);
@@ -2268,7 +2268,7 @@ export abstract class AdminMethods {
     name: string,
     options: CallOptions = {},
   ): Promise<DropViewResult> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(71);
     call.text('name', name);
     const r = await this[INVOKE]('drop_view', call, options);
@@ -2281,7 +2281,7 @@ export abstract class AdminMethods {
   async listViews(
     options: CallOptions = {},
   ): Promise<ViewList> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(72);
     const r = await this[INVOKE]('list_views', call, options);
     return readViewList(r);
@@ -2298,7 +2298,7 @@ export abstract class AdminMethods {
     path: string,
     options: CallOptions = {},
   ): Promise<IndexChange> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(75);
     call.text('streams', streams);
     call.text('path', path);
@@ -2316,7 +2316,7 @@ export abstract class AdminMethods {
     path: string,
     options: CallOptions = {},
   ): Promise<IndexChange> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(76);
     call.text('streams', streams);
     call.text('path', path);
@@ -2358,7 +2358,7 @@ export abstract class AdminMethods {
     quotaBytes: number,
     options: CallOptions = {},
   ): Promise<TenantUsage> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(73);
     call.number('tenant_id', tenantId, 'tenantId');
     call.number('quota_bytes', quotaBytes, 'quotaBytes');
@@ -2374,7 +2374,7 @@ export abstract class AdminMethods {
     tenantId: number | bigint,
     options: CallOptions = {},
   ): Promise<TenantUsage> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(74);
     call.number('tenant_id', tenantId, 'tenantId');
     const r = await this[INVOKE]('tenant_usage', call, options);
@@ -2389,7 +2389,7 @@ export abstract class AdminMethods {
     tenantId: number | bigint,
     options: CallOptions = {},
   ): Promise<boolean> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(50);
     call.number('tenant_id', tenantId, 'tenantId');
     const r = await this[INVOKE]('create_tenant', call, options);
@@ -2405,7 +2405,7 @@ export abstract class AdminMethods {
     tenantId: number | bigint,
     options: CallOptions = {},
   ): Promise<void> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(51);
     call.number('tenant_id', tenantId, 'tenantId');
     await this[INVOKE]('delete_tenant', call, options);
@@ -2417,7 +2417,7 @@ export abstract class AdminMethods {
   async tenants(
     options: CallOptions = {},
   ): Promise<(number | bigint)[]> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(52);
     const r = await this[INVOKE]('list_tenants', call, options);
     return r.elements((r) => r.exact());
@@ -2429,7 +2429,7 @@ export abstract class AdminMethods {
   async streams(
     options: CallOptions = {},
   ): Promise<StreamInfo[]> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(53);
     const r = await this[INVOKE]('list_streams', call, options);
     return r.elements((r) => readStreamInfo(r.nested()));
@@ -2441,7 +2441,7 @@ export abstract class AdminMethods {
   async readers(
     options: CallOptions = {},
   ): Promise<ReaderInfo[]> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(54);
     const r = await this[INVOKE]('list_readers', call, options);
     return r.elements((r) => readReaderInfo(r.nested()));
@@ -2455,7 +2455,7 @@ export abstract class AdminMethods {
     name: string,
     options: CallOptions = {},
   ): Promise<void> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(55);
     call.text('name', name);
     await this[INVOKE]('delete_reader', call, options);
@@ -2470,7 +2470,7 @@ export abstract class AdminMethods {
     streamId: StreamId | string,
     options: CallOptions = {},
   ): Promise<Verification> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(56, streamId);
     call.stream('stream_id', streamId, 'streamId');
     const r = await this[INVOKE]('verify', call, options);
@@ -2487,7 +2487,7 @@ export abstract class AdminMethods {
     streamId: StreamId | string,
     options: CallOptions = {},
   ): Promise<Verification> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(57, streamId);
     call.stream('stream_id', streamId, 'streamId');
     const r = await this[INVOKE]('verify_locally', call, options);
@@ -2502,7 +2502,7 @@ export abstract class AdminMethods {
   async openProducer(
     options: CallOptions = {},
   ): Promise<number | bigint> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const call = new Invocation(58);
     const r = await this[INVOKE]('open_producer', call, options);
     return r.exact();

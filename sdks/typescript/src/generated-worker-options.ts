@@ -5,6 +5,7 @@ import {
   SUBSCRIBE_FROM_NOW,
   SUBSCRIBE_ACCEPT_GAP,
   SUBSCRIBE_ORDERED_STREAMS,
+  SUBSCRIBE_UNORDERED_STREAMS,
   SUBSCRIBE_REMOVAL_NOTICES,
   SUBSCRIBE_WORKER,
 } from './generated-abi.js';
@@ -52,16 +53,19 @@ export interface WorkerOptions {
    */
   fromNow?: boolean | undefined;
   /**
-   * Lets a named reader or group continue without the events that it has passed in streams which
-   * its filter or grants did not include then. By default, it fails with {@link
-   * OffsetOutOfRangeError}.
+   * Lets a named reader or group continue without the passed events of streams or types that its
+   * filter or grants did not include then. By default, it fails with {@link OffsetOutOfRangeError}.
    */
   acceptGap?: boolean | undefined;
   /**
-   * Makes events without a subject wait behind a parked one of their stream. Set it if each entity
-   * has its own stream.
+   * States the default, which is the opposite of `unorderedStreams`.
    */
   orderedStreams?: boolean | undefined;
+  /**
+   * Lets events without a subject overtake a parked one of their stream, as in a job queue. By
+   * default, they wait behind it.
+   */
+  unorderedStreams?: boolean | undefined;
 }
 
 /** @internal */
@@ -76,6 +80,7 @@ export const WORKER_OPTIONS = [
   'fromNow',
   'acceptGap',
   'orderedStreams',
+  'unorderedStreams',
 ] as const;
 
 /** Checks the options and packs them for the library. @internal */
@@ -85,6 +90,7 @@ export function packWorker(options: WorkerOptions, notices: boolean): PackedOpti
   flags |= flag(options.fromNow, 'fromNow') ? SUBSCRIBE_FROM_NOW : 0;
   flags |= flag(options.acceptGap, 'acceptGap') ? SUBSCRIBE_ACCEPT_GAP : 0;
   flags |= flag(options.orderedStreams, 'orderedStreams') ? SUBSCRIBE_ORDERED_STREAMS : 0;
+  flags |= flag(options.unorderedStreams, 'unorderedStreams') ? SUBSCRIBE_UNORDERED_STREAMS : 0;
   const numbers = [
     u64(options.partitions ?? 0, 'partitions'),
     u64(options.maxAttempts ?? 0, 'maxAttempts'),

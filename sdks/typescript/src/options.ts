@@ -2,11 +2,6 @@
 
 import { wrongType } from './arguments.js';
 import { ALIASES, MISPLACED } from './option-names.js';
-import { warn } from './platform.js';
-
-/** Bounds the memory and the output if a program passes data as options. */
-const MAX_WARNINGS = 100;
-const warned = new Set<string>();
 
 const normalized = (name: string): string => name.toLowerCase().replace(/[-_]/g, '');
 
@@ -59,28 +54,5 @@ export function checkKnown(value: object, name: string, known: readonly string[]
       `${name} has the property ${unknown}, but takes only ${known.join(', ')}; ` +
         (remedyFor(unknown, known) ?? 'remove it'),
     );
-  }
-}
-
-/**
- * Rejects recognizable mistakes. Other unknown options only cause one warning, because programs
- * share option objects between calls.
- *
- * @internal
- */
-export function checkOptions(options: object, known: readonly string[]): void {
-  checkObject(options, 'options', known);
-  for (const name of Object.keys(options)) {
-    if (known.includes(name) || (options as Record<string, unknown>)[name] === undefined) {
-      continue;
-    }
-    const remedy = remedyFor(name, known);
-    if (remedy !== undefined) {
-      throw new TypeError(`${name} is not an option of this call; ${remedy}`);
-    }
-    if (!warned.has(name) && warned.size < MAX_WARNINGS) {
-      warned.add(name);
-      warn(`Kimberlite ignores the unknown option ${name}; this call takes ${known.join(', ')}`);
-    }
   }
 }

@@ -14,7 +14,7 @@ import type { StreamId } from './ids.js';
 import { FeedIterator } from './iterators.js';
 import type { NativeRead, Started, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
-import { checkOptions } from './options.js';
+import { checkKnown } from './options.js';
 import { type Page, type PageMemory, buffersOf, pageOf } from './page.js';
 import { type Answer, queue } from './queue.js';
 import type { PageOptions, RangeOptions } from './types.js';
@@ -49,7 +49,7 @@ class PageSource implements BatchSource<Page> {
 
   #open(): U64 {
     const { options } = this;
-    checkOptions(options, OPTIONS.pages);
+    checkKnown(options, 'options', OPTIONS.pages);
     const read = readOf(options, u64(options.pageEvents ?? PAGE_EVENTS, 'pageEvents'));
     const [stream, timeoutMs] = [targetStream(this.stream), deadline(options.timeoutMs)];
     return checked(

@@ -7,7 +7,7 @@ import type { SubscriptionState } from './generated.js';
 import { Consumer, FeedIterator } from './iterators.js';
 import type { NativeSubscription, PackedOptions, Started } from './native.js';
 import { OPTIONS } from './option-names.js';
-import { checkOptions } from './options.js';
+import { checkKnown } from './options.js';
 import { queue } from './queue.js';
 import { checkSignal } from './signals.js';
 import { SubscriptionFeed } from './subscription-feed.js';
@@ -104,7 +104,7 @@ export class Subscription<E extends StreamEvent = StreamEvent>
    * {@link Subscription.state} is `Closed`.
    */
   async nextEvents(options: NextOptions = {}): Promise<readonly E[]> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     const { timeoutMs, signal } = options;
     const waitMs = timeoutMs === undefined ? Infinity : Number(u64(timeoutMs, 'timeoutMs'));
     const feed = this.#feed;
@@ -152,7 +152,7 @@ export class NamedReader extends Subscription<FollowedEvent> {
    * {@link ReaderTakenError} if the reader has another owner by now, or was deleted.
    */
   async commit(handled: FollowedEvent | Place, options: CallOptions = {}): Promise<void> {
-    checkOptions(options, OPTIONS.call);
+    checkKnown(options, 'options', OPTIONS.call);
     if (typeof handled !== 'object' || (handled as unknown) === null) {
       throw wrongType('handled', 'an event of this reader or a Place', handled);
     }

@@ -211,22 +211,23 @@ export interface ActingOptions {
 }
 
 /**
- * Selects events; they must pass each test that is given. An empty list is refused. The events that
- * pass have gaps between their offsets, and each is a {@link FollowedEvent}.
+ * Selects events; they must pass each test that is given. A test may be omitted, but must not be
+ * empty or `undefined`. The events that pass have gaps between their offsets, and each is a
+ * {@link FollowedEvent}.
  */
 export interface EventFilter {
   /** Only events with one of these types. */
-  types?: readonly string[] | undefined;
+  types?: readonly string[];
   /** Only events about one of these subjects. */
-  subjects?: readonly string[] | undefined;
+  subjects?: readonly string[];
 }
 
 /** Selects streams, and events in them. */
 export interface StreamFilter extends EventFilter {
   /** Only streams whose names begin so, whatever the case of ASCII letters. */
-  prefix?: string | undefined;
+  prefix?: string;
   /** Only streams of one of these classes. */
-  dataClasses?: readonly DataClass[] | undefined;
+  dataClasses?: readonly DataClass[];
 }
 
 /**
@@ -281,9 +282,8 @@ export interface StateOptions extends CallOptions {
    */
   removalNotices?: boolean | undefined;
   /**
-   * Lets a named reader or group continue without the events that it has passed in streams which
-   * its filter or grants did not include then. By default, it fails with {@link
-   * OffsetOutOfRangeError}.
+   * Lets a named reader or group continue without the passed events of streams or types that its
+   * filter or grants did not include then. By default, it fails with {@link OffsetOutOfRangeError}.
    */
   acceptGap?: boolean | undefined;
   // /generated

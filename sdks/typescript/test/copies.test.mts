@@ -50,7 +50,7 @@ test("a worker obeys another copy's signals", async () => {
     if (failure) throw failure;
     stop.abort();
   };
-  const options = { maxAttempts: 2, backoffMs: 1, partitions: 1, signal: stop.signal };
+  const options = { maxAttempts: 2, backoffMs: 1, unorderedStreams: true, signal: stop.signal };
   await client.consume('g', handle, options);
   assert.deepEqual(offsets, [0, 0, 0, 0, 1]);
   assert.equal((await client.groupStatus('g')).parked[0]?.errorType, 'RangeError');

@@ -134,13 +134,17 @@ withEvents('a bad filter is refused, and never taken for none', async (client, s
   for (const call of calls) {
     for (const name of ['types', 'subjects']) {
       await assert.rejects(call({ [name]: [] } as never), { ...INVALID, message: /is empty/ });
+      const missing = { ...INVALID, message: /is undefined/ };
+      await assert.rejects(call({ [name]: undefined } as never), missing);
       await assert.rejects(call({ [name]: ['\ud800'] } as never), { code: 'INVALID_UTF8' });
       for (const value of ['x', null, [7], new Array(1)]) {
         await assert.rejects(call({ [name]: value } as never), TypeError);
       }
     }
   }
-  await assert.rejects(client.follow({ dataClasses: [] }), INVALID);
+  for (const options of [{ dataClasses: [] }, { dataClasses: undefined }, { prefix: undefined }]) {
+    await assert.rejects(client.follow(options as never), INVALID);
+  }
   for (const value of [-1, 3, 31, 32]) {
     const dataClasses = [value as DataClass];
     await assert.rejects(client.follow({ dataClasses }), { code: 'INVALID_DATA_CLASS' });
@@ -160,6 +164,7 @@ withEvents('a misplaced condition, filter, person or attribute is refused', asyn
     () => client.transact([{ ...part, expected_offset: 99 } as never]),
     () => client.transact([part], { unchanged: [{ ...part, expectedOffset: 5 }] }),
     () => client.read(s, { subject: 'p/7' } as never),
+    () => client.read(s, { comment: 'unknown' } as never),
     () => client.events(s, { type: 'a' } as never).next(),
     () => client.follow({ start: 'now' } as never),
     () => client.reader('r', { type: 'a' } as never),
@@ -170,7 +175,6 @@ withEvents('a misplaced condition, filter, person or attribute is refused', asyn
     await assert.rejects(call(), TypeError);
   }
   assert.throws(() => client.actingFor('lee', { reason: 'care' } as never), /takes only purpose/);
-  assert.equal((await client.read(s, { comment: 'ignored' } as never)).length, 5);
 });
 
 withEvents('a transaction takes any list of events, and refuses bad parts', async (client, s) => {

@@ -1,7 +1,6 @@
 /** No method ignores a mistake in its options. */
 
 import assert from 'node:assert/strict';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import './addon.mjs';
 import { Client, DataClass } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
@@ -106,15 +105,11 @@ test('a recognizable mistake is rejected with its remedy', async () => {
   assert.equal((await client.streamInfo('s')).nextOffset, 0);
 });
 
-test('any other unknown option causes one warning', async () => {
+test('every method rejects an unknown option, even without a value', async () => {
   await using client = await testClient();
-  const warnings: string[] = [];
-  const listen = ({ message }: Error): unknown => warnings.push(message);
-  process.on('warning', listen);
-  const options = { timeoutMs: 60_000, traceId: 'secret', limit: undefined };
-  await client.read(await client.createStream('s', DataClass.PHI, options), options);
-  await nextTurn();
-  process.off('warning', listen);
-  assert.equal(warnings.length, 1);
-  assert.match(warnings.join(), /^(?!.*secret).*unknown option traceId/);
+  for (const [name, call] of Object.entries(await callsOf(client))) {
+    for (const patients of ['secret', undefined]) {
+      await assert.rejects(call({ patients } as never), /^TypeError: (?!.*secret).*patients/, name);
+    }
+  }
 });

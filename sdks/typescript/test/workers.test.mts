@@ -20,6 +20,7 @@ import { EventCodec } from '@kimberlite/client/typed';
 import { test } from '../test/harness.mjs';
 
 const ignore = (): void => undefined;
+const JOBS = { partitions: 1, unorderedStreams: true };
 
 async function open(): Promise<Client> {
   const client = await testClient();
@@ -72,7 +73,7 @@ test('failures are parked with only their type', async () => {
       assert.equal(event.offset, 3);
       stop.abort();
     },
-    { codec, maxAttempts: 1, signal: stop.signal },
+    { ...JOBS, codec, maxAttempts: 1, signal: stop.signal },
   );
   const types = (await client.groupStatus('g')).parked.map((one) => one.errorType);
   assert.deepEqual(types, ['RangeError', 'EventDecodeError']);
@@ -139,7 +140,7 @@ for (const source of ['the handler throws', 'onError returns', 'onError throws']
       if (isDirect) return undefined;
       return source === 'onError returns' ? signalFor(error) : fail(signalFor(error));
     };
-    const options = { onError, maxAttempts: 2, backoffMs: 1, partitions: 1, signal: stop.signal };
+    const options = { ...JOBS, onError, maxAttempts: 2, backoffMs: 1, signal: stop.signal };
     await client.consume('g', handle, options);
     assert.deepEqual(offsets, [0, 0, 0, 0, 1]);
     assert.ok(seen[0] instanceof (isDirect ? RetryLater : RangeError));
@@ -162,7 +163,7 @@ test('a deadline aborts only its own call, which is awaited', async () => {
     // A late success still counts.
     if (offset === 0) await client.read('s', context);
   };
-  const options = { handlerTimeoutMs: 20, maxAttempts: 1, partitions: 1, signal: stop.signal };
+  const options = { ...JOBS, handlerTimeoutMs: 20, maxAttempts: 1, signal: stop.signal };
   await client.consume('g', handle, options);
   assert.deepEqual(log, ['0 false', 'TimeoutError', '1 false', 'TimeoutError', '2 false']);
   assert.deepEqual(await parkedIn(client), [[0, 'HandlerTimeout']]);
@@ -175,7 +176,7 @@ test('a cancellation inside a handler is a failure', async () => {
     if (offset === 0) await client.read('s', { signal: AbortSignal.abort() });
     stop.abort();
   };
-  await client.consume('g', handle, { maxAttempts: 1, signal: stop.signal });
+  await client.consume('g', handle, { ...JOBS, maxAttempts: 1, signal: stop.signal });
   assert.deepEqual(await parkedIn(client), [[0, CancelledError.name]]);
 });
 
@@ -191,7 +192,7 @@ test('a failed batch is delivered one by one, without ignored events', async () 
       if (batch.splice(0).some(([value]) => value.type === 'unknown')) throw new ParkEvent();
       if (batches.length === 4) stop.abort();
     },
-    { codec, signal: stop.signal, onError: (_, event) => failed.push(event.offset) },
+    { ...JOBS, codec, signal: stop.signal, onError: (_, event) => failed.push(event.offset) },
   );
   const all = ['paid 0', 'unknown 1', 'paid 3'];
   assert.deepEqual(batches, [all, ...all.map((one) => [one])]);

@@ -67,6 +67,16 @@ impl Case<'_> {
         self.scenario.steps.iter().any(|step| step.shape.name == operation)
     }
 
+    /// Whether a subscription has a condition that a KmbFilter cannot tell from an omitted one.
+    fn has_empty_stream_filter(&self) -> bool {
+        self.scenario.steps.iter().any(|step| {
+            let classes = step.get("data_classes").and_then(|list| list.as_sequence());
+            let is_empty = step.get("prefix").is_some_and(|prefix| prefix.as_str() == Some(""))
+                || classes.is_some_and(|classes| classes.is_empty());
+            is_empty && ["follow", "reader", "consume"].contains(&step.shape.name)
+        })
+    }
+
     /// The support for stream names that it needs.
     fn name_support(&self) -> NameSupport {
         let of = |step: &file::Step| {
@@ -87,6 +97,7 @@ impl Case<'_> {
         let is_native = self.backend == Backend::Embedded || self.uses("consume");
         (sdk.embeds() || !is_native)
             && (sdk.has_aggregates() || !self.uses("aggregate"))
+            && (sdk != Sdk::C || !self.has_empty_stream_filter())
             && sdk.name_support() >= self.name_support()
     }
 
@@ -95,7 +106,9 @@ impl Case<'_> {
         let group = [("consume", "/workers"), ("aggregate", "/aggregates")];
         let group = group.iter().filter(|(operation, _)| self.uses(operation));
         let names = (self.name_support() > NameSupport::Options).then_some("/names");
-        [self.backend.name()].into_iter().chain(group.map(|(_, name)| *name)).chain(names).collect()
+        let filters = self.has_empty_stream_filter().then_some("/filters");
+        let groups = group.map(|(_, name)| *name).chain(names).chain(filters);
+        [self.backend.name()].into_iter().chain(groups).collect()
     }
 }
 

@@ -65,7 +65,7 @@ pub fn normalize<'a>(operation: &'a str, args: &mut Json) -> Result<&'a str, Str
                 "max_backoff_ms": 0,
                 "handler_timeout_ms": 0,
                 "batch_size": 0,
-                "ordered_streams": false,
+                "unordered_streams": false,
                 "accept_gap": false,
                 "signal": "",
             });
@@ -123,8 +123,12 @@ fn filter(args: &Json, is_required: bool) -> Json {
     if !is_required && types.is_null() && subjects.is_null() {
         return Json::Null;
     }
-    let (classes, prefix) = (&args["data_classes"], args["prefix"].as_str().unwrap_or_default());
-    json!({ "types": types, "subjects": subjects, "data_classes": classes, "prefix": prefix })
+    json!({
+        "types": types,
+        "subjects": subjects,
+        "data_classes": args["data_classes"],
+        "prefix": args["prefix"],
+    })
 }
 
 /// Returns a range of the step's events. Copies without attributes remain one record.

@@ -22,8 +22,8 @@ pub(super) struct FilterOptions {
 impl FilterOptions {
     /// The checked filter; `None` if all events are wanted.
     pub(super) fn filter(&self) -> CliResult<Option<EventFilter>> {
-        let (types, subjects) = (self.types.clone(), self.subjects.clone());
-        let filter = EventFilter { types, subjects, ..EventFilter::default() };
+        let filter = self.types.iter().fold(EventFilter::default(), EventFilter::event_type);
+        let filter = self.subjects.iter().fold(filter, EventFilter::subject);
         filter.check(true).map_err(|e| Failure::from(e).during("--type and --subject"))?;
         Ok((filter != EventFilter::default()).then_some(filter))
     }

@@ -49,8 +49,8 @@ pub(crate) struct Args {
     #[arg(long)]
     skip_expired: bool,
 
-    /// Lets a --reader continue without the events that it has passed in streams which its filter
-    /// or grants did not include then
+    /// Lets a --reader continue without the passed events of streams or types that its filter or
+    /// grants did not include then
     #[arg(long, requires = "reader")]
     accept_gap: bool,
 
@@ -99,7 +99,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         _ => None,
     })?;
     let filter = args.filter.filter()?.unwrap_or_default();
-    let filter = filter.stream_prefix(args.prefix.clone().unwrap_or_default());
+    let filter = args.prefix.iter().fold(filter, EventFilter::stream_prefix);
     let filter = args.class.iter().fold(filter, |filter, class| filter.data_class((*class).into()));
     let work = async |client: Client| {
         let provenance = signals.interruptible(args.format.provenance(&client)).await?;

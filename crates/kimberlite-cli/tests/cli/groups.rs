@@ -18,7 +18,7 @@ fn parked_events_are_replayed_and_discarded() {
     home.ok(&words("append orders a b c --create non-phi"));
     home.ok(&words("follow --reader plain -l 1"));
     let options = SubscribeOptions::group("billing").partitions(2).max_attempts(1);
-    let worker = client.subscribe_with(options).unwrap();
+    let worker = client.subscribe_with(options.unordered_streams(true)).unwrap();
     let handle_until_parked = |count: usize, error_type: Option<&str>| {
         let mut handled = Vec::new();
         wait_until("the worker has settled the events", || {

@@ -5,7 +5,7 @@ use std::task::Poll;
 
 use kimberlite_wire::constant::AGGREGATE_SKIP_REMOVED;
 use kimberlite_wire::system_event_type::{ERASED, PLACEHOLDER};
-use kimberlite_wire::{Error, ErrorCode, ErrorReason, EventFilter, Value};
+use kimberlite_wire::{Error, ErrorCode, ErrorReason, Value};
 
 use super::calls::{Calls, Found};
 use super::numbering::{History, history, preceding};
@@ -13,6 +13,7 @@ use super::page_view::PageView;
 use super::progress::Progress;
 use super::scope::Scope;
 use crate::cancellation::{Stop, cancelled};
+use crate::filter::EventFilter;
 use crate::read::options::ReadOptions;
 use crate::types::StreamRef;
 
@@ -59,8 +60,7 @@ impl<C: Calls> Command<'_, C> {
     pub(super) async fn summary(&self, progress: Progress) -> Result<Option<C::Page>, Error> {
         let Some(summary_type) = &self.scope.append.summary_type else { return Ok(None) };
         let read = ReadOptions::backwards().max_events(1).skip_expired(true);
-        let mut filter = EventFilter::default();
-        filter.types.push(summary_type.clone());
+        let filter = EventFilter::default().event_type(summary_type);
         let page = self.read(progress, read.filter(filter).as_of(self.as_of())).await?;
         Ok(Some(page).filter(|page| page.count() > 0))
     }

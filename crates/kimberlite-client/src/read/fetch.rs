@@ -13,6 +13,7 @@ use super::run_assembler::RunAssembler;
 use crate::backend::Backend;
 use crate::commit_times::find_commit;
 use crate::config::CallOptions;
+use crate::filter::EventFilter;
 use crate::types::{StreamId, unexpected_response};
 
 /// How often one read continues after an expiry.
@@ -152,8 +153,8 @@ fn request(
 ) -> Result<Request, Error> {
     let ReadOptions { from_offset, max_events, max_bytes, .. } = *options;
     let CallOptions { min_position, stale, .. } = *call;
-    let filter = options.filter.clone().unwrap_or_default();
-    filter.check(true)?;
+    options.filter.iter().try_for_each(|filter| filter.check(true))?;
+    let filter = EventFilter::wire_of(options.filter.as_ref());
     // The last block may exceed the bound, and a response of runs is of no use without its end.
     let bound = (backend.options().max_response_bytes / 4).min(limit::READ_BYTES);
     let max_bytes = if max_bytes == 0 { bound } else { max_bytes.min(bound) };

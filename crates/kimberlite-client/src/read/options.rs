@@ -1,6 +1,6 @@
 //! The options of a read.
 
-use kimberlite_wire::EventFilter;
+use crate::filter::EventFilter;
 
 /// Selects the events of a read. The default is the first 1,000 events.
 #[derive(Clone, Debug, PartialEq)]

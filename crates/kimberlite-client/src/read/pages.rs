@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::{Error, EventFilter};
+use kimberlite_wire::Error;
 
 use super::fetch::fetch_page;
 use super::options::ReadOptions;
@@ -11,6 +11,7 @@ use super::page::Page;
 use super::read_ahead::{self, ReadAhead};
 use crate::backend::Backend;
 use crate::config::CallOptions;
+use crate::filter::EventFilter;
 use crate::types::StreamId;
 
 /// Reads a stream to its end, one page after the other. Each page is a read of its own, so the

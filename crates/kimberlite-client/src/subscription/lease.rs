@@ -101,7 +101,7 @@ impl LeaseGuard {
     ) -> Result<(LeaseGuard, Place), Error> {
         let SubscribeOptions { removal_notices, accept_gap: accepts_gap, .. } = *reader;
         let (owner, from_position) = (random().max(1), reader.from.position);
-        let filter = reader.filter.clone().unwrap_or_default();
+        let filter = reader.wire_filter();
         let claim = ClaimReaderRequest { name: name.clone(), owner, from_position, filter };
         let mut claim =
             Tagged::from(Request::ClaimReader(claim)).with(tag::REMOVAL_NOTICES, removal_notices);

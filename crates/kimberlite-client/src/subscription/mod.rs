@@ -81,7 +81,7 @@ impl Subscription {
         }
         let SubscribeOptions { stream, mut from, filter, name, skip_expired, .. } = options.clone();
         let is_plain = stream.is_some() && filter.is_none() && !options.removal_notices;
-        let (stream, filter) = (stream.unwrap_or(StreamId(0)), filter.unwrap_or_default());
+        let stream = stream.unwrap_or(StreamId(0));
         let mut guard = None;
         if let Some(name) = name {
             let (held, place) = LeaseGuard::claim(backend, name, &options, call).await?;
@@ -91,7 +91,7 @@ impl Subscription {
         let feed: Box<dyn Feed> = match is_plain {
             true => Box::new(BlockFeed::new(stream, from.offset, skip_expired)),
             false => Box::new(
-                RunFeed::new(stream.0, from, filter, skip_expired)
+                RunFeed::new(stream.0, from, options.wire_filter(), skip_expired)
                     .until(options.last_position())
                     .removal_notices(options.removal_notices),
             ),

@@ -1,8 +1,9 @@
 //! The options of a subscription.
 
 use kimberlite_wire::constant::FROM_NOW;
-use kimberlite_wire::{Error, EventFilter, Place};
+use kimberlite_wire::{Error, Place};
 
+use crate::filter::EventFilter;
 use crate::types::StreamId;
 
 /// Selects the events of a subscription.
@@ -34,6 +35,7 @@ pub(super) struct WorkerOptions {
     pub(super) handler_timeout_ms: u64,
     pub(super) batch_size: u64,
     pub(super) ordered_streams: bool,
+    pub(super) unordered_streams: bool,
 }
 
 impl SubscribeOptions {
@@ -118,8 +120,8 @@ impl SubscribeOptions {
         SubscribeOptions { removal_notices, ..self }
     }
 
-    /// Lets a named reader or group continue without the events that it has passed in streams which
-    /// its filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE.
+    /// Lets a named reader or group continue without the passed events of streams or types that its
+    /// filter or grants did not include then. By default, it fails with OFFSET_OUT_OF_RANGE.
     pub fn accept_gap(self, accept_gap: bool) -> SubscribeOptions {
         SubscribeOptions { accept_gap, ..self }
     }
@@ -178,8 +180,13 @@ impl SubscribeOptions {
         SubscribeOptions { worker: WorkerOptions { batch_size, ..self.worker }, ..self }
     }
 
-    /// Makes events without a subject wait behind a parked one of their stream. Set it if each
-    /// entity has its own stream.
+    /// Lets events without a subject overtake a parked one of their stream, as in a job queue. By
+    /// default, they wait behind it.
+    pub fn unordered_streams(self, unordered_streams: bool) -> SubscribeOptions {
+        SubscribeOptions { worker: WorkerOptions { unordered_streams, ..self.worker }, ..self }
+    }
+
+    /// States the default, which is the opposite of `unordered_streams`.
     pub fn ordered_streams(self, ordered_streams: bool) -> SubscribeOptions {
         SubscribeOptions { worker: WorkerOptions { ordered_streams, ..self.worker }, ..self }
     }
@@ -193,7 +200,12 @@ impl SubscribeOptions {
     /// The types of its filter, to which a typed consumer adds their earlier versions.
     #[doc(hidden)]
     pub fn types_mut(&mut self) -> Option<&mut Vec<String>> {
-        self.filter.as_mut().map(|filter| &mut filter.types)
+        self.filter.as_mut().map(EventFilter::types_mut)
+    }
+
+    /// The filter as a request has it.
+    pub(super) fn wire_filter(&self) -> kimberlite_wire::EventFilter {
+        EventFilter::wire_of(self.filter.as_ref())
     }
 
     pub(super) fn check(&self) -> Result<(), Error> {
@@ -201,6 +213,9 @@ impl SubscribeOptions {
             return Err(Error::invalid(
                 "options such as partitions and max_attempts require a worker",
             ));
+        }
+        if self.worker.ordered_streams && self.worker.unordered_streams {
+            return Err(Error::invalid("ordered_streams and unordered_streams are both set"));
         }
         let is_position = self.stream.is_none() && self.from == Place::before(self.from.position);
         if self.name.is_some() && !is_position {

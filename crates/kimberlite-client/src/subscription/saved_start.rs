@@ -37,7 +37,7 @@ pub(super) async fn check(
         return Ok(());
     }
     // A saved start may lie beyond events that did not match. A rollback can have replaced those.
-    let feed = RunFeed::new(stream_id, after_last, saved.filter.unwrap_or_default(), true);
+    let feed = RunFeed::new(stream_id, after_last, saved.wire_filter(), true);
     let call = remaining(backend, call, started_ms)?;
     let mut gap = SubscriptionReceiver::new(Arc::clone(backend), Box::new(feed), None, call);
     let first = within(call.timeout_ms.map(Duration::from_millis), |context| {

@@ -2,8 +2,8 @@
 
 use kimberlite_client::blocking::{Client, Subscription};
 use kimberlite_client::{
-    Config, DataClass, Error, ErrorCode, ErrorReason, EventFilter, ExpectedOffset,
-    RewindReaderOptions, StreamId, SubscribeOptions,
+    Config, DataClass, Error, ErrorCode, ErrorReason, EventBatch, EventFilter, ExpectedOffset,
+    NewEvent, RewindReaderOptions, StreamId, SubscribeOptions,
 };
 use kimberlite_server::{Server, ServerConfig, TokenHash};
 use kimberlite_testbed::{TIMEOUT, wait_for};
@@ -119,6 +119,93 @@ fn only_events_that_were_passed_unseen_are_a_gap() {
     });
 }
 
+fn add_typed(client: &Client, id: StreamId, name: &str) -> u64 {
+    let batch = EventBatch::from_events([NewEvent::new("").event_type(name)]).unwrap();
+    client.append(id, ExpectedOffset::Any, batch, &NONE).unwrap().position
+}
+
+fn of_types(options: &SubscribeOptions, types: &[&str]) -> SubscribeOptions {
+    options.clone().filter(EventFilter::default().event_types(types.iter().copied()))
+}
+
+/// The types survive a restart, and the error names the first missed event among many streams.
+#[test]
+fn an_added_type_fails_until_a_rewind() {
+    for_both(|options| {
+        let directory = tempfile::tempdir().unwrap();
+        let address = format!("embedded:{}", directory.path().display());
+        let client = Client::connect(Config::new([address.clone()])).unwrap();
+        let ids = Vec::from_iter((0..70).map(|n| stream(&client, &format!("order-{n}"))));
+        ids.iter().for_each(|id| _ = add_typed(&client, *id, "paid"));
+        let events = [(69, "refunded"), (3, "refunded"), (0, "paid")];
+        let positions = events.map(|(index, name)| add_typed(&client, ids[index], name));
+        catch_up(&client, of_types(&options, &["paid"]), positions[2]).unwrap();
+        client.close(10_000).unwrap();
+
+        let client = Client::connect(Config::new([address])).unwrap();
+        let wider = || catch_up(&client, of_types(&options, &["paid", "refunded"]), positions[2]);
+        assert_gap(&wider().unwrap_err(), positions[0]);
+        rewind(&client, positions[0]);
+        assert_eq!(wider().unwrap(), positions);
+    });
+}
+
+/// A new type is no gap, and a dropped type is one only from where it was dropped.
+#[test]
+fn only_types_that_were_passed_unseen_are_a_gap() {
+    for_both(|options| {
+        let client = memory();
+        let id = stream(&client, "s");
+        let run = |types: &[&str]| {
+            let last = add_typed(&client, id, types[0]);
+            catch_up(&client, of_types(&options, types), last).map(|positions| positions.len())
+        };
+        for types in [&["a"][..], &["b", "a"], &["a"], &["b", "a"], &["a"]] {
+            assert_eq!(run(types).unwrap(), 1, "{types:?}");
+        }
+        let missed = add_typed(&client, id, "b");
+        run(&["a"]).unwrap();
+        assert_gap(&run(&["a", "b"]).unwrap_err(), missed);
+    });
+}
+
+/// The check compares single events, also if the reader drops its list of types.
+#[test]
+fn later_events_of_a_passed_append_are_no_gap() {
+    let client = memory();
+    let id = stream(&client, "s");
+    let events = ["paid", "paid", "refunded"].map(|name| NewEvent::new("").event_type(name));
+    let batch = EventBatch::from_events(events).unwrap();
+    client.append(id, ExpectedOffset::Any, batch, &NONE).unwrap();
+    for (name, wider) in [("a", vec!["paid", "refunded"]), ("b", Vec::new())] {
+        let options = SubscribeOptions::reader(name, 0);
+        let reader = client.subscribe_with(of_types(&options, &["paid"]), &NONE).unwrap();
+        reader.commit(next(&reader).source(0).unwrap().next_place).unwrap();
+        drop(reader);
+        let options = if wider.is_empty() { options } else { of_types(&options, &wider) };
+        assert_eq!(next(&client.subscribe_with(options, &NONE).unwrap()).first_offset(), 1);
+    }
+}
+
+/// A type that is added while a stream is dropped does not hide that stream's events of the type.
+#[test]
+fn a_restored_stream_is_checked_for_added_types() {
+    for_both(|options| {
+        let client = memory();
+        let [a, b] = ["x-a", "x-b"].map(|name| stream(&client, name));
+        let missed = add_typed(&client, b, "new");
+        let run = |prefix: &str, types: &[&str]| {
+            let filter = EventFilter::default().event_types(types.iter().copied());
+            let options = options.clone().filter(filter.stream_prefix(prefix));
+            catch_up(&client, options, add_typed(&client, a, "old"))
+        };
+        run("x-", &["old"]).unwrap();
+        run("x-a", &["old"]).unwrap();
+        run("x-a", &["old", "new"]).unwrap();
+        assert_gap(&run("x-", &["old", "new"]).unwrap_err(), missed);
+    });
+}
+
 fn with_grants(grants: &str) -> ServerConfig {
     let hash = TokenHash::of("service").unwrap();
     let section = format!(
@@ -159,11 +246,7 @@ fn a_wait_ignores_events_of_other_types() {
     for_both(|options| {
         let client = memory();
         let id = stream(&client, "s");
-        let add = |name: &str| {
-            let event = kimberlite_client::NewEvent::new("").event_type(name);
-            let batch = kimberlite_client::EventBatch::from_events([event]).unwrap();
-            client.append(id, ExpectedOffset::Any, batch, &NONE).unwrap().position
-        };
+        let add = |name| add_typed(&client, id, name);
         let filter = EventFilter::default().event_type("wanted");
         let _reader = client.subscribe_with(options.filter(filter), &NONE).unwrap();
         let positions = ["other", "wanted", "other"].map(add);

@@ -53,7 +53,7 @@ fn every_subscription_detects_a_rollback() {
     let s = stream(&client, "s");
     append(&server, s, 0..1);
     let open = |options| client.subscribe_with(options, &NONE).unwrap();
-    let nothing = || EventFilter { types: vec!["absent".into()], ..Default::default() };
+    let nothing = || EventFilter::default().event_type("absent");
     let mut subscriptions = Vec::from(
         [
             SubscribeOptions::reader("committing", 0),

@@ -83,7 +83,10 @@ fn work(settings: &[&str]) {
     let mut journal = File::options().append(true).open(settings[1]).unwrap();
     let config = Config::new(settings[3..].iter().copied()).token(TOKEN);
     let client = wait_for("a connection", || Client::connect(config.clone()).ok());
-    let filter = EventFilter::default().stream_prefix(settings[2]);
+    let filter = match settings[2] {
+        "" => EventFilter::default(),
+        prefix => EventFilter::default().stream_prefix(prefix),
+    };
     let options = SubscribeOptions::group(GROUP).filter(filter).backoff_ms(5).max_attempts(2);
     let worker = client.subscribe_with(options, &NO_DEADLINE).unwrap();
     std::thread::scope(|scope| {

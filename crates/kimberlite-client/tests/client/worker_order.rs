@@ -340,19 +340,20 @@ fn a_wait_does_not_pass_expired_events() {
     assert_eq!(wait(), ErrorCode::Timeout);
 }
 
-/// Once a stream's events wait, even a worker without `ordered_streams` keeps their order.
+/// Once a stream's events wait, even a worker with `unordered_streams` keeps their order.
 #[test]
 fn a_queue_of_a_stream_binds_every_worker() {
     let (client, id) = database(0);
     let add = |range| client.append(id, ExpectedOffset::Any, events(range), &NONE).unwrap();
     add(0..2);
-    let worker = join(&client, group().max_attempts(1).ordered_streams(true));
+    let worker = join(&client, group().max_attempts(1));
     next(&worker);
     worker.settle(Some("Failure")).unwrap();
     wait_until_blocked(&client, &worker, (0, "parked", 1, 1));
     worker.leave(&NONE).unwrap();
     add(2..3);
-    wait_until_blocked(&client, &join(&client, group()), (0, "parked", 1, 2));
+    let job_worker = join(&client, group().unordered_streams(true));
+    wait_until_blocked(&client, &job_worker, (0, "parked", 1, 2));
 }
 
 /// Commits of five groups of four workers add less than twice what an event takes in the log.

@@ -91,6 +91,7 @@ macro_rules! stable_abi {
 }
 
 stable_abi! {
+    static _Py_EllipsisObject;
     static _Py_FalseStruct;
     static _Py_NoneStruct;
     static _Py_TrueStruct;

@@ -42,9 +42,11 @@ fn call_options(packed: &Object) -> Outcome<*const KmbCallOptions> {
     packed.optional().map_or(Ok(null()), |packed| Ok(packed.as_bytes()?.as_ptr().cast()))
 }
 
-/// Adds one string or a list of them to a filter, and returns their number.
+/// Adds one string or a list of them to a filter, and returns their number. `...` adds none.
 fn add_to_filter(values: &Object, text: &mut Vec<u8>, lens: &mut Vec<u32>) -> Outcome<u32> {
-    let Some(values) = values.optional() else { return Ok(0) };
+    if values.is(api::_Py_EllipsisObject()) {
+        return Ok(0);
+    }
     let mut add = |value: &Object| {
         let encoded = value.share().to_utf8()?;
         let value = encoded.as_bytes()?;

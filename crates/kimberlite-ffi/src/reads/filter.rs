@@ -2,7 +2,8 @@
 
 use std::ffi::c_char;
 
-use kimberlite_wire::{Error, EventFilter, Place, limit};
+use kimberlite_client::EventFilter;
+use kimberlite_wire::{Error, Place, limit};
 
 use crate::boundary::arguments::{bounded, null, slice, text};
 
@@ -16,7 +17,8 @@ pub struct KmbFilter {
     pub text: *const c_char,
     /// Bytes of text.
     pub text_len: usize,
-    /// The lengths of the types, then those of the subjects, in bytes.
+    /// The lengths of the types, then those of the subjects, in bytes. It must be NULL if both
+    /// counts are 0, so that a list which happens to be empty is rejected instead of matching all.
     pub lens: *const u32,
     /// The length of the prefix in bytes; 0 for any name.
     pub prefix_len: u32,
@@ -52,6 +54,11 @@ pub(super) unsafe fn read_filter(filter: *const KmbFilter) -> Result<EventFilter
     let (types, subjects) = (filter.type_count as usize, filter.subject_count as usize);
     bounded("the number of the filter's types", types, limit::FILTER_VALUES)?;
     bounded("the number of the filter's subjects", subjects, limit::FILTER_VALUES)?;
+    if types + subjects == 0 && !filter.lens.is_null() {
+        return Err(Error::invalid(
+            "the list at filter.lens is empty; set it to NULL to select all types and subjects",
+        ));
+    }
     // SAFETY: the caller's promise.
     let (mut rest, lens) = unsafe {
         (
@@ -65,13 +72,13 @@ pub(super) unsafe fn read_filter(filter: *const KmbFilter) -> Result<EventFilter
         (taken, rest) = rest.split_at_checked(*len as usize).ok_or_else(misfit)?;
         Ok::<String, Error>(taken.to_string())
     };
-    let filter = EventFilter {
+    let filter = kimberlite_wire::EventFilter {
         stream_prefix: take(&filter.prefix_len)?,
         data_classes: filter.data_classes,
         types: lens[..types].iter().map(&mut take).collect::<Result<_, _>>()?,
         subjects: lens[types..].iter().map(&mut take).collect::<Result<_, _>>()?,
     };
-    if rest.is_empty() { Ok(filter) } else { Err(misfit()) }
+    if rest.is_empty() { Ok(EventFilter::from_wire(filter)) } else { Err(misfit()) }
 }
 
 /// # Safety

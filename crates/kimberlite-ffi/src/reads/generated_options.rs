@@ -11,7 +11,8 @@ use super::filter::{KmbFilter, KmbPlace};
 use crate::generated::{
     KMB_READ_BACKWARDS, KMB_READ_BEFORE_OFFSET, KMB_READ_SKIP_EXPIRED, KMB_READ_WHOLE_HISTORY,
     KMB_SUBSCRIBE_ACCEPT_GAP, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_ORDERED_STREAMS,
-    KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_UNTIL_NOW,
+    KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_UNORDERED_STREAMS,
+    KMB_SUBSCRIBE_UNTIL_NOW,
 };
 
 /// Selects the events of a read. Zero the struct and set size and max_events. A NULL pointer
@@ -59,7 +60,8 @@ pub struct KmbSubscribeOptions {
     pub size: u32,
     /// A combination of KMB_SUBSCRIBE_ALL_STREAMS, KMB_SUBSCRIBE_WORKER,
     /// KMB_SUBSCRIBE_SKIP_EXPIRED, KMB_SUBSCRIBE_FROM_NOW, KMB_SUBSCRIBE_UNTIL_NOW,
-    /// KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ACCEPT_GAP, KMB_SUBSCRIBE_ORDERED_STREAMS.
+    /// KMB_SUBSCRIBE_REMOVAL_NOTICES, KMB_SUBSCRIBE_ACCEPT_GAP, KMB_SUBSCRIBE_ORDERED_STREAMS,
+    /// KMB_SUBSCRIBE_UNORDERED_STREAMS.
     pub flags: u32,
     /// For one stream: its id.
     pub stream_id: u64,
@@ -151,7 +153,8 @@ pub(super) const SUBSCRIBE_FLAGS: u32 = KMB_SUBSCRIBE_SKIP_EXPIRED
     | KMB_SUBSCRIBE_UNTIL_NOW
     | KMB_SUBSCRIBE_REMOVAL_NOTICES
     | KMB_SUBSCRIBE_ACCEPT_GAP
-    | KMB_SUBSCRIBE_ORDERED_STREAMS;
+    | KMB_SUBSCRIBE_ORDERED_STREAMS
+    | KMB_SUBSCRIBE_UNORDERED_STREAMS;
 
 impl KmbSubscribeOptions {
     /// For bindings: `numbers` has the contract's numeric options, in its order.
@@ -192,6 +195,7 @@ impl KmbSubscribeOptions {
         options = options.handler_timeout_ms(self.handler_timeout_ms);
         options = options.batch_size(self.batch_size);
         options = options.ordered_streams(self.flags & KMB_SUBSCRIBE_ORDERED_STREAMS != 0);
+        options = options.unordered_streams(self.flags & KMB_SUBSCRIBE_UNORDERED_STREAMS != 0);
         Ok(options)
     }
 }

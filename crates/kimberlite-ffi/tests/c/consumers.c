@@ -132,7 +132,8 @@ static void settle_with_outcomes(KmbClient *c) {
   append_some(c, stream_for(c, "outcomes"), 2);
   KmbFilter filter = with_prefix("outcomes");
   KmbSubscribeOptions o = {.size = sizeof o,
-                           .flags = KMB_SUBSCRIBE_ALL_STREAMS | KMB_SUBSCRIBE_WORKER,
+                           .flags = KMB_SUBSCRIBE_ALL_STREAMS | KMB_SUBSCRIBE_WORKER |
+                                    KMB_SUBSCRIBE_UNORDERED_STREAMS,
                            .filter = &filter,
                            .name = "group",
                            .name_len = 5,

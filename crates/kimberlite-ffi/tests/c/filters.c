@@ -112,6 +112,7 @@ static void bad_filters(Way w) {
       {KMB_ERR_INVALID_ARGUMENT, "filter.lens", {TEXT("xy"), ones, 0, 1, 0, 0}},
       {KMB_ERR_INVALID_ARGUMENT, "filter.lens", {TEXT("x"), ones, 0, 1, 1, 0}},
       {KMB_ERR_INVALID_ARGUMENT, "filter.lens", {TEXT("xy"), huge, 0, 2, 0, 0}},
+      {KMB_ERR_INVALID_ARGUMENT, "filter.lens is empty", {NULL, 0, ones, 0, 0, 0, 0}},
       /* Each length would end inside the one character. */
       {KMB_ERR_INVALID_ARGUMENT, "filter.lens", {TEXT("\xc3\xa4"), ones, 0, 1, 1, 0}},
       {KMB_ERR_INVALID_ARGUMENT, "filter.prefix_len", {TEXT("x"), NULL, UINT32_MAX, 0, 0, 0}},

@@ -104,7 +104,7 @@ static const KmbFilter *filter_of(const cJSON *a) {
   }
   filter->text = (const char *)texts.data;
   filter->text_len = texts.data_len;
-  filter->lens = texts.lens + 1;
+  if (argument(given, "types") || argument(given, "subjects")) filter->lens = texts.lens + 1;
   return filter;
 }
 

@@ -251,7 +251,7 @@ static KmbError op_consume(const cJSON *a, cJSON *result) {
   options.max_backoff_ms = number(a, "max_backoff_ms");
   options.handler_timeout_ms = number(a, "handler_timeout_ms");
   options.batch_size = number(a, "batch_size");
-  if (cJSON_IsTrue(argument(a, "ordered_streams"))) options.flags |= KMB_SUBSCRIBE_ORDERED_STREAMS;
+  options.flags |= flag(a, "unordered_streams", KMB_SUBSCRIBE_UNORDERED_STREAMS);
   if (cJSON_IsTrue(argument(a, "accept_gap"))) options.flags |= KMB_SUBSCRIBE_ACCEPT_GAP;
   TRY(kmb_subscription_open(client, &options, &call, &worker, &detail));
   cJSON *offsets = put_list(result), *removed = put_list(result), *batches = put_list(result);

@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use kimberlite_client::{
-    AppendOptions, At, CallOptions, Client, Event, EventSource, Executor, Page, ReadOptions, Stop,
-    ValueRef, bind_params,
+    AppendOptions, At, CallOptions, Client, Event, EventFilter, EventSource, Executor, Page,
+    ReadOptions, Stop, ValueRef, bind_params,
 };
 use kimberlite_wire::{
-    Attributes, DataClass, Error, EventBatch, EventFilter, ListStreamsRequest, NewEvent, Request,
-    Response, SubjectCondition,
+    Attributes, DataClass, Error, EventBatch, ListStreamsRequest, NewEvent, Request, Response,
+    SubjectCondition,
 };
 
 use super::fields::Fields;
@@ -152,17 +152,15 @@ fn new_event(fields: &mut Fields) -> Result<NewEvent, Error> {
 }
 
 /// The filter of types and subjects. Even an empty one makes events report their writers.
-pub(super) fn filter(fields: &mut Fields) -> Result<EventFilter, Error> {
-    let mut list = |name| fields.texts(name).map_or(Ok(Vec::new()), |list| non_empty(name, list));
-    Ok(EventFilter { types: list("types")?, subjects: list("subjects")?, ..EventFilter::default() })
-}
-
-/// An empty list would select everything, although a program that computed it expects nothing.
-pub(super) fn non_empty<T>(name: &str, list: Vec<T>) -> Result<Vec<T>, Error> {
-    match list.is_empty() {
-        true => Err(Error::invalid(format!("{name} is empty; omit it to select all"))),
-        false => Ok(list),
+pub(super) fn filter(fields: &mut Fields) -> EventFilter {
+    let mut filter = EventFilter::default();
+    if let Some(types) = fields.texts("types") {
+        filter = filter.event_types(types);
     }
+    if let Some(subjects) = fields.texts("subjects") {
+        filter = filter.subjects(subjects);
+    }
+    filter
 }
 
 fn take_freshness(options: &mut CallOptions, fields: &mut Fields) {
@@ -173,7 +171,7 @@ fn take_freshness(options: &mut CallOptions, fields: &mut Fields) {
 pub(super) fn read(mut call: Call, fields: &mut Fields) -> Result<Work, Error> {
     let stream = fields.text("stream").unwrap_or_default();
     take_freshness(&mut call.options, fields);
-    let mut read = ReadOptions::default().filter(filter(fields)?);
+    let mut read = ReadOptions::default().filter(filter(fields));
     read.from_offset = fields.number("from_offset").unwrap_or_default();
     read.before_offset = fields.number("before_offset");
     read.backwards = fields.flag("backwards").unwrap_or_default();

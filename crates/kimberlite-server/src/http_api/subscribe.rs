@@ -6,12 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use kimberlite_client::{Executor, Page, SubscribeOptions};
 use kimberlite_wire::system_event_type::REMOVAL;
-use kimberlite_wire::{
-    CheckHistoryRequest, Error, ErrorCode, EventFilter, Place, Request, Response,
-};
+use kimberlite_wire::{CheckHistoryRequest, Error, ErrorCode, Place, Request, Response};
 
 use super::fields::Fields;
-use super::handlers::{Call, filter, held_bytes, non_empty, write_event};
+use super::handlers::{Call, filter, held_bytes, write_event};
 use super::output::{Output, Work};
 
 /// A comment or a new id is sent after this time without events, so that proxies keep the
@@ -57,11 +55,12 @@ pub(super) fn subscribe(mut call: Call, fields: &mut Fields) -> Result<Work, Err
     let start = start.unwrap_or_default();
     let last_timestamp_ns = fields.timestamp("last_timestamp")?.unwrap_or_default();
     let timestamp_ns = resumed.map_or(last_timestamp_ns, |id| id.timestamp_ns);
-    let mut filter = filter(fields)?;
-    filter.stream_prefix = fields.text("stream_prefix").unwrap_or_default();
+    let mut filter = filter(fields);
+    if let Some(prefix) = fields.text("stream_prefix") {
+        filter = filter.stream_prefix(prefix);
+    }
     if let Some(classes) = fields.classes("data_classes") {
-        filter =
-            non_empty("data_classes", classes)?.into_iter().fold(filter, EventFilter::data_class);
+        filter = filter.data_classes(classes);
     }
     let options = match stream {
         Some(name) => {

@@ -18,7 +18,8 @@ fn an_asynchronous_handler_stops_its_worker() {
     let database = testing::database().unwrap();
     let stream = database.create_stream("numbers", DataClass::NonPhi).unwrap();
     database.append(stream, ["1", "two", "3", "4"]).unwrap();
-    let consumer = Consumer::new(SubscribeOptions::group("sum").max_attempts(1));
+    let jobs = SubscribeOptions::group("sum").unordered_streams(true);
+    let consumer = Consumer::new(jobs.max_attempts(1));
     let (client, mut sum) = (database.to_async(), 0);
     let handler = async |message: Message| {
         let Message::Event(event, ()) = message else { panic!("no notices were requested") };
@@ -49,7 +50,8 @@ fn closing_the_client_ends_the_worker() {
 fn a_panic_is_an_attempt() {
     let client = testing::database().unwrap();
     client.append(client.create_stream("numbers", DataClass::NonPhi).unwrap(), ["x", "1"]).unwrap();
-    let consumer = Consumer::new(SubscribeOptions::group("sum").max_attempts(2));
+    let jobs = SubscribeOptions::group("sum").unordered_streams(true);
+    let consumer = Consumer::new(jobs.max_attempts(2));
     let run = || {
         let handler = |message: Message| {
             let Message::Event(event, ()) = message else { panic!("no notices were requested") };

@@ -75,8 +75,9 @@ struct FollowOptions {
   /// Where to begin: by default the start; `{position}`, `Place::now()`, or, only for `follow`, any
   /// place. A named reader uses it only when it is new.
   Place from{};
-  /// How the names of the streams begin; the case of ASCII letters does not matter.
-  std::string prefix{};
+  /// How the names of the streams begin; the case of ASCII letters does not matter. Calls reject an
+  /// empty string.
+  std::optional<std::string> prefix{};
   /// The classes of the streams.
   OneOf<DataClass> data_classes = OneOf<DataClass>::any();
   /// The types of the events.
@@ -105,8 +106,8 @@ struct FollowOptions {
   /// Also delivers a removal notice, in order with the events, whenever events of the selected
   /// streams are erased or expire.
   bool removal_notices = false;
-  /// Lets a named reader or group continue without the events that it has passed in streams which
-  /// its filter or grants did not include then. By default, it fails with `OFFSET_OUT_OF_RANGE`.
+  /// Lets a named reader or group continue without the passed events of streams or types that its
+  /// filter or grants did not include then. By default, it fails with `OFFSET_OUT_OF_RANGE`.
   bool accept_gap = false;
   // /generated
 };
@@ -129,26 +130,27 @@ class PackedFilter {
   const KmbFilter *raw() noexcept {
     raw_.text = text_.data();
     raw_.text_len = text_.size();
-    raw_.lens = lengths_.data();
+    raw_.lens = lengths_.empty() ? nullptr : lengths_.data();
     return is_set_ ? &raw_ : nullptr;
   }
 
  private:
-  static Result<PackedFilter> of(const std::string &prefix, const OneOf<DataClass> &classes,
-                                 const OneOf<std::string> &types,
+  static Result<PackedFilter> of(const std::optional<std::string> &prefix,
+                                 const OneOf<DataClass> &classes, const OneOf<std::string> &types,
                                  const OneOf<std::string> &subjects) {
     for (const auto &[name, is_refused] :
-         {std::pair("data_classes", is_empty(classes)), std::pair("types", is_empty(types)),
+         {std::pair("prefix", prefix && prefix->empty()),
+          std::pair("data_classes", is_empty(classes)), std::pair("types", is_empty(types)),
           std::pair("subjects", is_empty(subjects))}) {
       if (is_refused) {
         return Error(ErrorCode::InvalidArgument,
-                     std::string(name) + " is empty; give at least one, or omit it to match all");
+                     std::string(name) + " is empty; omit it to select all");
       }
     }
     PackedFilter made;
     made.is_set_ = true;
-    made.text_ = prefix;
-    made.raw_.prefix_len = length_of(prefix);
+    made.text_ = prefix.value_or("");
+    made.raw_.prefix_len = length_of(made.text_);
     made.raw_.type_count = made.add(types);
     made.raw_.subject_count = made.add(subjects);
     // A number without a bit becomes the highest one, which the library refuses as unknown.

@@ -72,6 +72,7 @@ KmbSubscribeOptions pack_worker(KmbSubscribeOptions raw, const Options &options)
   raw.handler_timeout_ms = options.handler_timeout_ms;
   raw.batch_size = options.batch_size;
   raw.flags |= options.ordered_streams ? KMB_SUBSCRIBE_ORDERED_STREAMS : 0U;
+  raw.flags |= options.unordered_streams ? KMB_SUBSCRIBE_UNORDERED_STREAMS : 0U;
   return raw;
 }
 

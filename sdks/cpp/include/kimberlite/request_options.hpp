@@ -145,8 +145,8 @@ struct SubscribeOptions {
   /// Also delivers a removal notice, in order with the events, whenever events of the selected
   /// streams are erased or expire.
   bool removal_notices = false;
-  /// Lets a named reader or group continue without the events that it has passed in streams which
-  /// its filter or grants did not include then. By default, it fails with `OFFSET_OUT_OF_RANGE`.
+  /// Lets a named reader or group continue without the passed events of streams or types that its
+  /// filter or grants did not include then. By default, it fails with `OFFSET_OUT_OF_RANGE`.
   bool accept_gap = false;
   // /generated
 };
@@ -171,9 +171,11 @@ struct WorkerOptions {
   /// Limits the number of events in one call of a batch handler. A worker never waits to fill a
   /// batch.
   std::uint64_t batch_size = 0;
-  /// Makes events without a subject wait behind a parked one of their stream. Set it if each entity
-  /// has its own stream.
+  /// States the default, which is the opposite of `unordered_streams`.
   bool ordered_streams = false;
+  /// Lets events without a subject overtake a parked one of their stream, as in a job queue. By
+  /// default, they wait behind it.
+  bool unordered_streams = false;
   // /generated
 };
 

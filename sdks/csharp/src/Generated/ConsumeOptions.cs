@@ -39,14 +39,17 @@ namespace Kimberlite.Client
         /// named reader or group resumes as usual.</summary>
         public bool FromNow { get; set; }
 
-        /// <summary>Lets a named reader or group continue without the events that it has passed in
-        /// streams which its filter or grants did not include then. By default, it fails with
+        /// <summary>Lets a named reader or group continue without the passed events of streams or
+        /// types that its filter or grants did not include then. By default, it fails with
         /// <c>OffsetOutOfRangeException</c>.</summary>
         public bool AcceptGap { get; set; }
 
-        /// <summary>Makes events without a subject wait behind a parked one of their stream. Set it
-        /// if each entity has its own stream.</summary>
+        /// <summary>States the default, which is the opposite of <c>UnorderedStreams</c>.</summary>
         public bool OrderedStreams { get; set; }
+
+        /// <summary>Lets events without a subject overtake a parked one of their stream, as in a
+        /// job queue. By default, they wait behind it.</summary>
+        public bool UnorderedStreams { get; set; }
 
         internal void Pack(ref KmbSubscribeOptions options)
         {
@@ -55,6 +58,7 @@ namespace Kimberlite.Client
             options.Flags |= FromNow ? Abi.SubscribeFromNow : 0;
             options.Flags |= AcceptGap ? Abi.SubscribeAcceptGap : 0;
             options.Flags |= OrderedStreams ? Abi.SubscribeOrderedStreams : 0;
+            options.Flags |= UnorderedStreams ? Abi.SubscribeUnorderedStreams : 0;
             options.Partitions = Times.Count(Partitions, "partitions");
             options.MaxAttempts = Times.Count(MaxAttempts, "maxAttempts");
             options.BackoffMs = Milliseconds(Backoff, "backoff");

@@ -235,12 +235,16 @@ namespace Kimberlite.Client
         /// events, whenever events of the selected streams are erased or expire.</summary>
         internal const uint SubscribeRemovalNotices = 4;
 
-        /// <summary>KmbSubscribeOptions flag: Makes events without a subject wait behind a parked
-        /// one of their stream. Set it if each entity has its own stream.</summary>
+        /// <summary>KmbSubscribeOptions flag: States the default, which is the opposite of
+        /// unordered_streams.</summary>
         internal const uint SubscribeOrderedStreams = 512;
 
+        /// <summary>KmbSubscribeOptions flag: Lets events without a subject overtake a parked one
+        /// of their stream, as in a job queue. By default, they wait behind it.</summary>
+        internal const uint SubscribeUnorderedStreams = 2048;
+
         /// <summary>KmbSubscribeOptions flag: Lets a named reader or group continue without the
-        /// events that it has passed in streams which its filter or grants did not include then. By
+        /// passed events of streams or types that its filter or grants did not include then. By
         /// default, it fails with OFFSET_OUT_OF_RANGE.</summary>
         internal const uint SubscribeAcceptGap = 1024;
 

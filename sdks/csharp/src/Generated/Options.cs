@@ -150,8 +150,8 @@ namespace Kimberlite.Client
         /// the selected streams are erased or expire.</summary>
         public bool RemovalNotices { get; set; }
 
-        /// <summary>Lets a named reader or group continue without the events that it has passed in
-        /// streams which its filter or grants did not include then. By default, it fails with
+        /// <summary>Lets a named reader or group continue without the passed events of streams or
+        /// types that its filter or grants did not include then. By default, it fails with
         /// <c>OffsetOutOfRangeException</c>.</summary>
         public bool AcceptGap { get; set; }
 

@@ -75,7 +75,8 @@ namespace Kimberlite.Client.Tests.Scenarios
                 return null;
             }
             ScenarioArguments given = this["filter"];
-            EventFilter filter = EventFilter.All.WithPrefix(given.Text("prefix"));
+            EventFilter filter = EventFilter.All;
+            filter = given.Has("prefix") ? filter.WithPrefix(given.Text("prefix")) : filter;
             filter = given.Has("types") ? filter.WithTypes(given.Texts("types")) : filter;
             filter = given.Has("subjects") ? filter.WithSubjects(given.Texts("subjects")) : filter;
             return given.Has("data_classes")

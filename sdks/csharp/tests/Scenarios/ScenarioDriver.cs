@@ -174,7 +174,11 @@ namespace Kimberlite.Client.Tests.Scenarios
         private static async Task<Subscription> OpenAsync(
             KimberliteClient c, string op, ScenarioArguments a)
         {
-            var options = WithOptions(a, new SubscribeOptions { Filter = a.Filter() });
+            var options = WithOptions(a, new SubscribeOptions());
+            if (a.Filter() is { } filter)
+            {
+                options.Filter = filter;
+            }
             if (op == "subscribe")
             {
                 options.FromOffset = a.Number("from_offset");
@@ -187,13 +191,20 @@ namespace Kimberlite.Client.Tests.Scenarios
                 : await c.OpenReaderWithAsync(a.Text("name"), options);
         }
 
-        private static ReadOptions Read(ScenarioArguments a) => WithOptions(a, new ReadOptions
+        private static ReadOptions Read(ScenarioArguments a)
         {
-            FromOffset = a.Number("from_offset"),
-            MaxEvents = a.Number("max_events"),
-            MaxBytes = a.Number("max_bytes"),
-            Filter = a.Filter(),
-        });
+            var options = new ReadOptions
+            {
+                FromOffset = a.Number("from_offset"),
+                MaxEvents = a.Number("max_events"),
+                MaxBytes = a.Number("max_bytes"),
+            };
+            if (a.Filter() is { } filter)
+            {
+                options.Filter = filter;
+            }
+            return WithOptions(a, options);
+        }
 
         private static AppendOptions Write(ScenarioArguments a) => WithOptions(a, new AppendOptions
         {
@@ -359,7 +370,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             }
             var options = new ConsumeOptions
             {
-                Filter = a.Filter(),
+                Filter = a.Filter()!,
                 Partitions = a.Number("partitions"),
                 MaxAttempts = a.Number("max_attempts"),
                 Backoff = a.Duration("backoff_ms"),
@@ -367,7 +378,7 @@ namespace Kimberlite.Client.Tests.Scenarios
                 HandlerTimeout = a.Duration("handler_timeout_ms"),
                 BatchSize = a.Number("batch_size"),
                 AcceptGap = a.Flag("accept_gap"),
-                OrderedStreams = a.Flag("ordered_streams"),
+                UnorderedStreams = a.Flag("unordered_streams"),
                 OnRemoval = a.Flag("removals") ? Forget : null,
             };
             Task HandleOneAsync(Event one, CancellationToken token) =>

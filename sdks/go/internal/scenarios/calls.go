@@ -148,8 +148,15 @@ func (a arguments) filter() *kimberlite.Filter {
 	}
 	given := record(a["filter"])
 	return &kimberlite.Filter{
-		Types: listOf(given, "types", text), Subjects: listOf(given, "subjects", text),
+		Types: oneOf(given, "types", text), Subjects: oneOf(given, "subjects", text),
 	}
+}
+
+func oneOf[T any](given arguments, key string, convert func(any) T) kimberlite.OneOf[T] {
+	if !given.has(key) {
+		return kimberlite.OneOf[T]{}
+	}
+	return kimberlite.Only(listOf(given, key, convert)...)
 }
 
 func (a arguments) readParams() kimberlite.ReadParams {
@@ -171,8 +178,10 @@ func subscribe(
 		params.FromOffset = a.offset("from_offset")
 		return c.SubscribeWith(ctx, a.stream("stream"), params)
 	}
-	params.Prefix = record(a["filter"]).text("prefix")
-	params.DataClasses = listOf(record(a["filter"]), "data_classes", number[kimberlite.DataClass])
+	if given := record(a["filter"]); given.has("prefix") {
+		params.Prefix = kimberlite.StartingWith(given.text("prefix"))
+	}
+	params.DataClasses = oneOf(record(a["filter"]), "data_classes", number[kimberlite.DataClass])
 	params.From.Position = number[kimberlite.Position](a["from_position"])
 	params.From.StreamID, params.From.Offset = a.stream("from_stream"), a.offset("from_offset")
 	if a["from_now"] == true {
@@ -295,11 +304,14 @@ func consume(ctx context.Context, c *kimberlite.Client, a arguments) (any, error
 		}
 	}
 	params := kimberlite.ConsumeParams{
-		Prefix: record(a["filter"]).text("prefix"), Partitions: a.number("partitions"),
+		Filter: a.filter(), Partitions: a.number("partitions"),
 		MaxAttempts: a.number("max_attempts"), Backoff: a.duration("backoff_ms"),
 		MaxBackoff: a.duration("max_backoff_ms"), HandlerTimeout: a.duration("handler_timeout_ms"),
-		BatchSize: a.number("batch_size"), OrderedStreams: a["ordered_streams"] == true,
+		BatchSize: a.number("batch_size"), UnorderedStreams: a["unordered_streams"] == true,
 		AcceptGap: a["accept_gap"] == true,
+	}
+	if given := record(a["filter"]); given.has("prefix") {
+		params.Prefix = kimberlite.StartingWith(given.text("prefix"))
 	}
 	if a["removals"] == true {
 		params.OnRemoval = func(_ context.Context, notice kimberlite.RemovalNotice) error {

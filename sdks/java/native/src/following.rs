@@ -26,7 +26,7 @@ impl Filter {
         KmbFilter {
             text: self.text.as_ptr().cast(),
             text_len: self.text.len(),
-            lens: lens.as_ptr(),
+            lens: if lens.is_empty() { std::ptr::null() } else { lens.as_ptr() },
             prefix_len: numbers[0],
             type_count: numbers[1],
             subject_count: lens.len() as u32 - numbers[1],

@@ -146,7 +146,9 @@ class RelayedStep(Relay[tuple[bytes, Iterable[Event]]]):
 
     def _read(self, response: Reader) -> _Call:
         only_type, from_offset, max_events = response.text(), response.number(), response.number()
-        options: dict[str, Any] = {"subjects": self._subject, "skip_expired": response.flag()}
+        options: dict[str, Any] = {"skip_expired": response.flag()}
+        if self._subject is not None:
+            options["subjects"] = self._subject
         optional = {
             "types": only_type,
             "backwards": response.flag(),

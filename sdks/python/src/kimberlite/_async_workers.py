@@ -11,7 +11,7 @@ from kimberlite._async_runtime import AsyncCallbacks, run_until
 from kimberlite._async_subscriptions import AsyncSubscription, OnState
 from kimberlite._callback_results import HandlerSignal, outcome_of
 from kimberlite._error_base import KimberliteError
-from kimberlite._filters import Classes, Texts, packed_filter, with_old_types
+from kimberlite._filters import Classes, Prefix, Texts, packed_filter, with_old_types
 from kimberlite._generated import HandlerOutcome, InvalidArgumentError, SystemEventType
 from kimberlite._generated_abi import DEFAULT_BATCH_SIZE
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
         def is_set(self) -> bool: ...
 
     class _ConsumeOptions(WorkerOptions, total=False):
-        prefix: str
+        prefix: Prefix
         data_classes: Classes
         types: Texts
         subjects: Texts
@@ -123,10 +123,10 @@ class AsyncWorkerMethods:
         handler: Callable[[SourcedEvent], object],
         *,
         codec: None = None,
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         on_removal: Callable[[RemovalNotice], object] | None = None,
         on_error: Callable[[Exception, SourcedEvent], object] | None = None,
         on_state: OnState = None,
@@ -142,10 +142,10 @@ class AsyncWorkerMethods:
         handler: Callable[[E, SourcedEvent], object],
         *,
         codec: EventCodec[E],
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         on_removal: Callable[[RemovalNotice], object] | None = None,
         on_error: Callable[[Exception, SourcedEvent], object] | None = None,
         on_state: OnState = None,
@@ -160,10 +160,10 @@ class AsyncWorkerMethods:
         handler: Callable[..., object],
         *,
         codec: EventCodec[Any] | None = None,
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         on_removal: Callable[[RemovalNotice], object] | None = None,
         on_error: Callable[[Exception, SourcedEvent], object] | None = None,
         on_state: OnState = None,
@@ -249,10 +249,10 @@ class AsyncWorkerMethods:
         /,
         *,
         codec: EventCodec[Any] | None,
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         on_removal: Callable[[RemovalNotice], object] | None = None,
         on_error: Callable[[Exception, SourcedEvent], object] | None = None,
         on_state: OnState = None,

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import struct
 from collections.abc import Iterable
+from types import EllipsisType
 from typing import Optional, TypeVar, Union
 
 from kimberlite._generated import DataClass, InvalidArgumentError, InvalidDataClassError
@@ -13,42 +14,54 @@ from kimberlite._native import utf8
 
 T = TypeVar("T")
 
-Texts = Union[str, Iterable[str], None]
-"""One text, or several of which any may fit; None for no condition."""
+Texts = Union[str, Iterable[str], EllipsisType]
+"""One string, or several of which any may match. Only the default, ``...``, matches everything."""
 
-Classes = Union[DataClass, Iterable[DataClass], None]
+Classes = Union[DataClass, Iterable[DataClass], EllipsisType]
 """The same for data classes."""
+
+Prefix = Union[str, EllipsisType]
+"""The same for the start of stream names."""
 
 Filter = Optional[ctypes.Array[ctypes.c_char]]
 """A KmbFilter and the memory that it points to; None lets everything pass."""
 
 
 def packed_filter(
-    types: Texts, subjects: Texts, prefix: str = "", data_classes: Classes = None
+    types: Texts, subjects: Texts, prefix: Prefix = ..., data_classes: Classes = ...
 ) -> Filter:
     """Returns a filter; None if no argument sets a condition."""
-    if types is None and subjects is None and data_classes is None and prefix == "":
+    if types is ... and subjects is ... and data_classes is ... and prefix is ...:
         return None
-    start = utf8(prefix, "prefix")
+    start = b"" if prefix is ... else utf8(prefix, "prefix")
+    if prefix is not ... and not start:
+        raise _empty("prefix", "empty")
     type_texts, subject_texts = _encoded(types, "types"), _encoded(subjects, "subjects")
     texts = type_texts + subject_texts
     counts = len(start), len(type_texts), len(subject_texts), _class_bits(data_classes)
     lens, text = struct.pack(f"={len(texts)}I", *map(len, texts)), start + b"".join(texts)
     memory = ctypes.create_string_buffer(bytes(FILTER.size) + lens + text)
     lens_at = ctypes.addressof(memory) + FILTER.size
-    FILTER.pack_into(memory, 0, lens_at + len(lens), len(text), lens_at, *counts)
+    FILTER.pack_into(memory, 0, lens_at + len(lens), len(text), lens_at if lens else 0, *counts)
     return memory
 
 
 def with_old_types(types: Texts, codec: object) -> Texts:
     """Adds the old types that an EventCodec converts to these. Other decoders have none."""
     widen = getattr(codec, "_with_old_types", None)
-    return types if types is None or widen is None else widen(_listed(types, str, "types"))
+    return types if types is ... or widen is None else widen(_listed(types, str, "types"))
 
 
-def _listed(values: T | Iterable[T] | None, kind: type[T], name: str) -> list[T]:
-    if values is None:
+def _empty(name: str, found: str) -> InvalidArgumentError:
+    """The library would take such a value for no condition, and return everything."""
+    return InvalidArgumentError(f"{name} is {found}; omit it to select all")
+
+
+def _listed(values: T | Iterable[T] | EllipsisType | None, kind: type[T], name: str) -> list[T]:
+    if values is ...:
         return []
+    if values is None:
+        raise _empty(name, "None")
     if isinstance(values, kind):
         return [values]
     if isinstance(values, (str, bytes)) or not isinstance(values, Iterable):
@@ -56,8 +69,7 @@ def _listed(values: T | Iterable[T] | None, kind: type[T], name: str) -> list[T]
         raise TypeError(f"{name} must be a {kind.__name__} or a list of them, not {found}")
     listed: list[T] = list(values)  # pyright: ignore[reportUnknownArgumentType]
     if not listed:
-        # The library would take it for no condition, and show everything.
-        raise InvalidArgumentError(f"{name} is empty, so nothing can match; pass None for any")
+        raise _empty(name, "empty")
     return listed
 
 
@@ -76,4 +88,4 @@ def _class_bits(data_classes: Classes) -> int:
     return bits
 
 
-__all__ = ["Classes", "Filter", "Texts", "packed_filter", "with_old_types"]
+__all__ = ["Classes", "Filter", "Prefix", "Texts", "packed_filter", "with_old_types"]

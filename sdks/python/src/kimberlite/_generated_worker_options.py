@@ -35,12 +35,13 @@ class WorkerOptions(TypedDict, total=False):
     """Starts after the existing events, in place of an offset or a place. An existing named reader
     or group resumes as usual."""
     accept_gap: bool
-    """Lets a named reader or group continue without the events that it has passed in streams which
-    its filter or grants did not include then. By default, it fails with
-    ``OffsetOutOfRangeError``."""
+    """Lets a named reader or group continue without the passed events of streams or types that its
+    filter or grants did not include then. By default, it fails with ``OffsetOutOfRangeError``."""
     ordered_streams: bool
-    """Makes events without a subject wait behind a parked one of their stream. Set it if each
-    entity has its own stream."""
+    """States the default, which is the opposite of ``unordered_streams``."""
+    unordered_streams: bool
+    """Lets events without a subject overtake a parked one of their stream, as in a job queue. By
+    default, they wait behind it."""
 
 
 def pack_worker(options: WorkerOptions, notices: bool) -> tuple[int, ...]:
@@ -56,6 +57,8 @@ def pack_worker(options: WorkerOptions, notices: bool) -> tuple[int, ...]:
     flags |= flag(is_set, "accept_gap", abi.SUBSCRIBE_ACCEPT_GAP)
     is_set = options.get("ordered_streams", False)
     flags |= flag(is_set, "ordered_streams", abi.SUBSCRIBE_ORDERED_STREAMS)
+    is_set = options.get("unordered_streams", False)
+    flags |= flag(is_set, "unordered_streams", abi.SUBSCRIBE_UNORDERED_STREAMS)
     return (
         flags,
         *[0] * 2,

@@ -13,7 +13,7 @@ from kimberlite._runtime import Callbacks, run_until
 from kimberlite._generated_subscriptions import Subscription, OnState
 from kimberlite._callback_results import HandlerSignal, outcome_of
 from kimberlite._error_base import KimberliteError
-from kimberlite._filters import Classes, Texts, packed_filter, with_old_types
+from kimberlite._filters import Classes, Prefix, Texts, packed_filter, with_old_types
 from kimberlite._generated import HandlerOutcome, InvalidArgumentError, SystemEventType
 from kimberlite._generated_abi import DEFAULT_BATCH_SIZE
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
         def is_set(self) -> bool: ...
 
     class _ConsumeOptions(WorkerOptions, total=False):
-        prefix: str
+        prefix: Prefix
         data_classes: Classes
         types: Texts
         subjects: Texts
@@ -125,10 +125,10 @@ class WorkerMethods:
         handler: Callable[[SourcedEvent], object],
         *,
         codec: None = None,
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         on_removal: Callable[[RemovalNotice], object] | None = None,
         on_error: Callable[[Exception, SourcedEvent], object] | None = None,
         on_state: OnState = None,
@@ -144,10 +144,10 @@ class WorkerMethods:
         handler: Callable[[E, SourcedEvent], object],
         *,
         codec: EventCodec[E],
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         on_removal: Callable[[RemovalNotice], object] | None = None,
         on_error: Callable[[Exception, SourcedEvent], object] | None = None,
         on_state: OnState = None,
@@ -162,10 +162,10 @@ class WorkerMethods:
         handler: Callable[..., object],
         *,
         codec: EventCodec[Any] | None = None,
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         on_removal: Callable[[RemovalNotice], object] | None = None,
         on_error: Callable[[Exception, SourcedEvent], object] | None = None,
         on_state: OnState = None,
@@ -251,10 +251,10 @@ class WorkerMethods:
         /,
         *,
         codec: EventCodec[Any] | None,
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         on_removal: Callable[[RemovalNotice], object] | None = None,
         on_error: Callable[[Exception, SourcedEvent], object] | None = None,
         on_state: OnState = None,

@@ -57,8 +57,8 @@ class Selection:
         self,
         stream_id: int | str,
         from_offset: int,
-        types: Texts = None,
-        subjects: Texts = None,
+        types: Texts = ...,
+        subjects: Texts = ...,
         options: Options = READ_DEFAULTS,
     ) -> None:
         self.stream_id = stream_id
@@ -111,15 +111,15 @@ class Read(Operation[Page]):
         from_offset: int,
         max_events: int,
         call: bytes | None,
-        types: Texts = None,
-        subjects: Texts = None,
+        types: Texts = ...,
+        subjects: Texts = ...,
         options: Options = READ_DEFAULTS,
         max_bytes: int = 0,
     ) -> None:
         selection = from_offset, types, subjects, options
         self.function, self.target, self.known = stream_read, client, None
         self.arguments = stream, selection, max_events, max_bytes, call
-        is_plain = types is None and subjects is None and options[BACKWARDS_INDEX] is False
+        is_plain = types is ... and subjects is ... and options[BACKWARDS_INDEX] is False
         self._sourced = not is_plain
 
     def finish(self, completion: Completion) -> Page:

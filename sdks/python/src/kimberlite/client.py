@@ -28,7 +28,7 @@ from kimberlite._batches import BATCH_EVENTS
 from kimberlite._completions import discard_client
 from kimberlite._error_base import AppendKey
 from kimberlite._events import Event, Offset, Place, StreamId
-from kimberlite._filters import Classes, Texts, packed_filter
+from kimberlite._filters import Classes, Prefix, Texts, packed_filter
 from kimberlite._generated import DataClass
 from kimberlite._generated_abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._generated_admin_methods import AdminMethods
@@ -335,8 +335,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         from_offset: int = 0,
         max_events: int = READ_EVENTS,
         *,
-        types: Texts = None,
-        subjects: Texts = None,
+        types: Texts = ...,
+        subjects: Texts = ...,
         # generated: python_parameters(read_options)
         backwards: bool = False,
         before_offset: int | None = None,
@@ -359,7 +359,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         of 16 MiB), but at least one event. To read more than one page, use ``events`` or ``pages``.
         Raises OffsetOutOfRangeError if ``from_offset`` is beyond the end.
 
-        ``types`` and ``subjects``, each a string or a non-empty list, select only matching events.
+        ``types`` and ``subjects``, each a string or a list, select only matching events. ``None``
+        and an empty list are rejected; the default, ``...``, selects all.
         To continue, pass the page's ``resume_offset`` as ``from_offset``, or as ``before_offset``
         when reading backwards.
 
@@ -408,8 +409,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         stream_id: StreamId | str,
         from_offset: int = 0,
         *,
-        types: Texts = None,
-        subjects: Texts = None,
+        types: Texts = ...,
+        subjects: Texts = ...,
         # generated: python_parameters(read_options)
         backwards: bool = False,
         before_offset: int | None = None,
@@ -447,8 +448,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         stream_id: StreamId | str,
         from_offset: int = 0,
         *,
-        types: Texts = None,
-        subjects: Texts = None,
+        types: Texts = ...,
+        subjects: Texts = ...,
         # generated: python_parameters(read_options)
         backwards: bool = False,
         before_offset: int | None = None,
@@ -490,8 +491,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         stream_id: StreamId | str,
         from_offset: int = 0,
         *,
-        types: Texts = None,
-        subjects: Texts = None,
+        types: Texts = ...,
+        subjects: Texts = ...,
         # generated: python_parameters(read_options)
         backwards: bool = False,
         before_offset: int | None = None,
@@ -568,8 +569,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         stream_id: StreamId | str,
         from_offset: int = 0,
         *,
-        types: Texts = None,
-        subjects: Texts = None,
+        types: Texts = ...,
+        subjects: Texts = ...,
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
@@ -597,9 +598,9 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
               ``until_now``; 0 means unset. A future position is ``OffsetOutOfRangeError``.
             - ``removal_notices``: Also delivers a removal notice, in order with the events,
               whenever events of the selected streams are erased or expire.
-            - ``accept_gap``: Lets a named reader or group continue without the events that it has
-              passed in streams which its filter or grants did not include then. By default, it
-              fails with ``OffsetOutOfRangeError``.
+            - ``accept_gap``: Lets a named reader or group continue without the passed events of
+              streams or types that its filter or grants did not include then. By default, it fails
+              with ``OffsetOutOfRangeError``.
 
         ``types`` and ``subjects`` are as in ``read``. ``on_state`` is called with each new
         ``SubscriptionState``, from within the loop or ``next_page``::
@@ -640,10 +641,10 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         self,
         start: int | Place | Literal["now"] = 0,
         *,
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
@@ -689,10 +690,10 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         name: str,
         start: int | Literal["now"] = 0,
         *,
-        prefix: str = "",
-        data_classes: Classes = None,
-        types: Texts = None,
-        subjects: Texts = None,
+        prefix: Prefix = ...,
+        data_classes: Classes = ...,
+        types: Texts = ...,
+        subjects: Texts = ...,
         # generated: python_parameters(subscribe_options)
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,

@@ -28,7 +28,7 @@ pub fn with_filter<T>(filter: Option<Filter>, work: impl FnOnce(*const KmbFilter
     work(&KmbFilter {
         text: text.as_ptr().cast(),
         text_len: text.len(),
-        lens: lens.as_ptr(),
+        lens: if lens.is_empty() { std::ptr::null() } else { lens.as_ptr() },
         prefix_len: filter.prefix.len() as u32,
         type_count: filter.types.len() as u32,
         subject_count: filter.subjects.len() as u32,

@@ -244,7 +244,7 @@ async function consume(client: Client, a: Arguments): Promise<unknown> {
     handlerTimeoutMs: a.number('handler_timeout_ms'),
     batchSize: a.number('batch_size'),
     acceptGap: a.flag('accept_gap'),
-    orderedStreams: a.flag('ordered_streams'),
+    unorderedStreams: a.flag('unordered_streams'),
   };
   const handleOne = (event: ConsumedEvent): void => {
     handle([event]);

@@ -59,7 +59,7 @@ export class Arguments {
   options(key: string): object {
     const camel = (name: string): string =>
       name.replace(/_(\w)/g, (_, letter: string) => letter.toUpperCase());
-    const entries = Object.entries(this.all[key] ?? {}).filter(([, value]) => value !== '');
+    const entries = Object.entries(this.all[key] ?? {});
     return Object.fromEntries(entries.map(([name, value]) => [camel(name), value as unknown]));
   }
 

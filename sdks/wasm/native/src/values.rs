@@ -99,12 +99,12 @@ pub fn filter(a: &mut Arguments) -> Result<Option<EventFilter>, Error> {
     if a.number() == 0 {
         return Ok(None);
     }
-    Ok(Some(EventFilter {
+    Ok(Some(EventFilter::from_wire(kimberlite_wire::EventFilter {
         data_classes: a.number() as u32,
         stream_prefix: a.text()?,
         types: a.texts()?,
         subjects: a.texts()?,
-    }))
+    })))
 }
 
 /// The numbers of all parts and of appends; for each part a stream, an offset and a number of

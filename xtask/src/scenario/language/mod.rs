@@ -403,6 +403,8 @@ pub const OPERATIONS: &[Shape] = &[
         arguments: &[
             ("name", Text),
             ("prefix", Text),
+            ("with_types", TEXTS),
+            ("with_subjects", TEXTS),
             ("wanted", Number),
             ("fail_offsets", NUMBERS),
             ("removals", Bool),
@@ -412,7 +414,7 @@ pub const OPERATIONS: &[Shape] = &[
             ("max_backoff_ms", Number),
             ("handler_timeout_ms", Number),
             ("batch_size", Number),
-            ("ordered_streams", Bool),
+            ("unordered_streams", Bool),
             ("accept_gap", Bool),
             ("signal", Text),
         ],

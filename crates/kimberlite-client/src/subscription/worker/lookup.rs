@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use kimberlite_wire::system_event_type::{ERASED, PLACEHOLDER};
-use kimberlite_wire::{Error, ErrorCode, EventFilter, Place};
+use kimberlite_wire::{Error, ErrorCode, Place};
 
 use crate::backend::Backend;
 use crate::cloud_events::members::members_of;
 use crate::config::CallOptions;
+use crate::filter::EventFilter;
 use crate::read::fetch::fetch_page;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;

@@ -69,7 +69,7 @@ impl Membership {
         }
         let mut scheduler =
             Scheduler::new(RetryPolicy::new(options.worker)?, options.removal_notices);
-        scheduler.queues.orders_streams = options.worker.ordered_streams;
+        scheduler.queues.is_job_queue = options.worker.unordered_streams;
         let membership = Arc::new(Membership {
             backend: Arc::clone(backend),
             history: Arc::default(),
@@ -84,7 +84,7 @@ impl Membership {
             worker: random().max(1),
             partition_count: partitions as u32,
             from_position: options.from.position,
-            filter: options.filter.clone().unwrap_or_default(),
+            filter: options.wire_filter(),
             removal_notices: options.removal_notices,
             ..GroupHeartbeatRequest::default()
         };

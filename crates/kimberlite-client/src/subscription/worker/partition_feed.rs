@@ -32,7 +32,7 @@ impl PartitionFeed {
         tags.set_unless_default(tag::REMOVAL_NOTICES, options.removal_notices);
         tags.set(tag::PARTITION_COUNT, partition_count);
         tags.set(tag::PARTITIONS, partitions);
-        let filter = options.filter.clone().unwrap_or_default();
+        let filter = options.wire_filter();
         PartitionFeed { filter, tags, runs: RunAssembler::new(0, from) }
     }
 }

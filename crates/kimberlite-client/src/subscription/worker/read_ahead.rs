@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use kimberlite_wire::{EventFilter, Place};
+use kimberlite_wire::Place;
 
 use super::lookup::is_tombstone;
+use crate::filter::EventFilter;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 
@@ -39,7 +40,7 @@ impl ReadAhead {
     ) -> Option<ReadOptions> {
         let mut read = match subject {
             Some(subject) => {
-                let filter = EventFilter { types: types.to_vec(), ..EventFilter::default() };
+                let filter = types.iter().fold(EventFilter::default(), EventFilter::event_type);
                 ReadOptions::default().max_events(PAGE_EVENTS).filter(filter.subject(subject))
             }
             None => ReadOptions::default().max_events(consecutive).filter(EventFilter::default()),

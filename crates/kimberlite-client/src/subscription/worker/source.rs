@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kimberlite_wire::partition::partition_of;
 use kimberlite_wire::system_event_type::REMOVAL;
-use kimberlite_wire::{Error, ErrorCode, EventFilter, HandlerOutcome, Place, SubscriptionState};
+use kimberlite_wire::{Error, ErrorCode, HandlerOutcome, Place, SubscriptionState};
 
 use super::lookup::{event_at, is_tombstone, lists, read_event};
 use super::membership::Membership;
@@ -16,6 +16,7 @@ use super::read_ahead::ReadAhead;
 use super::scheduler::{FeedPlan, Offer, Scheduler};
 use crate::backend::Backend;
 use crate::config::CallOptions;
+use crate::filter::EventFilter;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::subscription::options::SubscribeOptions;
@@ -196,9 +197,10 @@ impl WorkerSource {
         let Some(cursor) = &mut self.notices else {
             // Without partitions, a feed has only notices. The type saves the server from reading
             // events.
-            let streams = self.options.filter.clone().unwrap_or_default();
-            let filter =
-                EventFilter { types: vec![REMOVAL.into()], subjects: Vec::new(), ..streams };
+            let mut filter = self.options.wire_filter();
+            filter.types = vec![REMOVAL.into()];
+            filter.subjects.clear();
+            let filter = EventFilter::from_wire(filter);
             let options = self.options.clone().filter(filter).skip_expired(true);
             self.notices =
                 Some(self.open(PartitionFeed::new(&options, search.from, 1, Vec::new())));

@@ -31,8 +31,8 @@ pub(super) struct SubjectQueue {
 
 #[derive(Default)]
 pub(super) struct SubjectQueues {
-    /// Whether a stream's events without a subject wait for each other.
-    pub(super) orders_streams: bool,
+    /// Whether events without a subject may overtake a parked one of their stream.
+    pub(super) is_job_queue: bool,
     queues: BTreeMap<Place, SubjectQueue>,
     /// The ids of each key's oldest and newest queue. Earlier releases parked several per subject.
     by_key: HashMap<Vec<u8>, (Place, Place)>,
@@ -72,7 +72,7 @@ impl SubjectQueues {
         if let Some(queue) = self.queues.get_mut(&id) {
             // If events already wait in it, another worker has ordered the stream.
             let is_ordered =
-                subject.is_some() || self.orders_streams || queue.key != Key::Unknown(id);
+                subject.is_some() || !self.is_job_queue || queue.key != Key::Unknown(id);
             let key = if is_ordered { Key::Known(key_of(subject, id).into()) } else { Key::Absent };
             (queue.key, queue.retry_ms) = (key, 0);
         }

@@ -259,6 +259,8 @@ fn nothing_is_ignored() {
     http.get(&format!("{EVENTS}?from_offset=1&from_offset=2")).invalid("twice");
     http.get(&format!("{EVENTS}?subjects=%FF")).problem(400, "INVALID_UTF8");
     http.post("read", r#"{"stream":"visits","subjects":[]}"#).invalid("subjects is empty");
+    http.post("subscribe", r#"{"stream_prefix":""}"#).invalid("stream_prefix is empty");
+    http.post("subscribe", r#"{"data_classes":[]}"#).invalid("data_classes is empty");
     http.post("read?max_events=1", r#"{"stream":"visits"}"#).invalid("URL parameter");
     http.call("GET", EVENTS, &[], b"{}").invalid("no body");
     http.get("/v1/tenants/x/streams").invalid("tenant");

@@ -2,15 +2,15 @@
 
 use kimberlite::core::{Stop, block_on};
 use kimberlite::{
-    AppendOptions, CallOptions, Client, DataClass, Error, Offset, Page, ReadOptions, StreamId,
-    SubjectCondition, SubscribeOptions, Transaction, blocking,
+    AppendOptions, CallOptions, Client, DataClass, Error, EventFilter, Offset, Page, ReadOptions,
+    StreamId, SubjectCondition, SubscribeOptions, Transaction, blocking,
 };
 use kimberlite_wire::attributes::check_name;
 use kimberlite_wire::block::hide_writer_number;
 use kimberlite_wire::run_batch::RunBatch;
 use kimberlite_wire::runs::{RawRun, RunView};
 use kimberlite_wire::session::NamedStream;
-use kimberlite_wire::{AppendKey, ErrorCode, EventBatch, EventFilter, Place, limit};
+use kimberlite_wire::{AppendKey, ErrorCode, EventBatch, EventFilter as WireFilter, Place, limit};
 
 use super::table::Table;
 
@@ -80,7 +80,7 @@ pub fn of_wire(t: &mut Table) {
         batch.split_by_counts(&[1, 2])
     });
     t.refused("EventFilter::check", "a prefix for one stream", INVALID, &["prefix"], || {
-        EventFilter::default().stream_prefix("a").check(true)
+        WireFilter::default().stream_prefix("a").check(true)
     });
     let subjects = vec!["a".to_string(); limit::FILTER_VALUES as usize + 1];
     t.refused(
@@ -88,10 +88,10 @@ pub fn of_wire(t: &mut Table) {
         "too many",
         ErrorCode::LimitExceeded,
         &["subjects", "256"],
-        || EventFilter { subjects, ..EventFilter::default() }.check(false),
+        || WireFilter { subjects, ..WireFilter::default() }.check(false),
     );
     t.holds("EventFilter::passes_stream", "a prefix that ends within a letter", || {
-        !EventFilter::default().stream_prefix("a").passes_stream("ä", kimberlite::DataClass::Phi)
+        !WireFilter::default().stream_prefix("a").passes_stream("ä", kimberlite::DataClass::Phi)
     });
     t.refused("attributes::check_name", "a line break", INVALID, &["user", "byte 1"], || {
         check_name("user", "a\n")
@@ -188,8 +188,28 @@ fn append_options(t: &mut Table) {
     }
 }
 
+fn filters(t: &mut Table) {
+    let all = EventFilter::default;
+    let with_class = WireFilter { data_classes: 1, ..WireFilter::default() };
+    for (function, filter, words) in [
+        ("stream_prefix", all().stream_prefix(""), "stream_prefix is empty"),
+        ("data_class", all().data_class(DataClass::Phi), "data classes"),
+        ("data_classes", all().data_classes([]), "data_classes is empty"),
+        ("event_type", all().event_type(""), "types[0]"),
+        ("event_types", all().event_types([""; 0]), "types is empty"),
+        ("subject", all().subject(""), "subjects[0]"),
+        ("subjects", all().event_type("a").subjects([""; 0]), "subjects is empty"),
+        ("check", all().stream_prefix("a"), "prefix"),
+        ("from_wire", EventFilter::from_wire(with_class), "data classes"),
+    ] {
+        let function = format!("EventFilter::{function}");
+        t.refused(&function, "a bad condition", INVALID, &[words], || filter.check(true));
+    }
+}
+
 pub fn of_client(t: &mut Table) {
     append_options(t);
+    filters(t);
     let friendly = blocking::Client::connect("memory:").expect("connects");
     let (c, s) = ((friendly.to_core().to_async(), friendly.to_core()), StreamId(2));
     t.refused("Client::acting_for", "nobody", INVALID, &["user"], || c.0.acting_for(" ", ""));
@@ -361,6 +381,12 @@ fn of_options(t: &mut Table, c: &(kimberlite::core::Client, kimberlite::core::bl
             SubscribeOptions::all_streams(0).ordered_streams(true),
             INVALID,
             "a worker",
+        ),
+        (
+            "unordered_streams",
+            SubscribeOptions::group("g").unordered_streams(true).ordered_streams(true),
+            INVALID,
+            "both set",
         ),
         ("reader", SubscribeOptions::reader("", 0), INVALID, "name"),
         ("stream_named", SubscribeOptions::stream_named("", 0_u64), INVALID, "name is empty"),

@@ -337,15 +337,20 @@ final class Abi {
     static final int SUBSCRIBE_REMOVAL_NOTICES = 4;
 
     /**
-     * KmbSubscribeOptions flag: Makes events without a subject wait behind a parked one of their
-     * stream. Set it if each entity has its own stream.
+     * KmbSubscribeOptions flag: States the default, which is the opposite of unordered_streams.
      */
     static final int SUBSCRIBE_ORDERED_STREAMS = 512;
 
     /**
-     * KmbSubscribeOptions flag: Lets a named reader or group continue without the events that it
-     * has passed in streams which its filter or grants did not include then. By default, it fails
-     * with OFFSET_OUT_OF_RANGE.
+     * KmbSubscribeOptions flag: Lets events without a subject overtake a parked one of their
+     * stream, as in a job queue. By default, they wait behind it.
+     */
+    static final int SUBSCRIBE_UNORDERED_STREAMS = 2048;
+
+    /**
+     * KmbSubscribeOptions flag: Lets a named reader or group continue without the passed events of
+     * streams or types that its filter or grants did not include then. By default, it fails with
+     * OFFSET_OUT_OF_RANGE.
      */
     static final int SUBSCRIBE_ACCEPT_GAP = 1024;
 

@@ -125,8 +125,8 @@ abstract class GeneratedConsumeOptions {
     }
 
     /**
-     * Lets a named reader or group continue without the events that it has passed in streams which
-     * its filter or grants did not include then. By default, it fails with {@link
+     * Lets a named reader or group continue without the passed events of streams or types that its
+     * filter or grants did not include then. By default, it fails with {@link
      * OffsetOutOfRangeException}.
      *
      * @param acceptGap whether to enable the option
@@ -137,8 +137,7 @@ abstract class GeneratedConsumeOptions {
     }
 
     /**
-     * Makes events without a subject wait behind a parked one of their stream. Set it if each
-     * entity has its own stream.
+     * States the default, which is the opposite of {@code withUnorderedStreams}.
      *
      * @param orderedStreams whether to enable the option
      * @return a copy with this option
@@ -146,5 +145,17 @@ abstract class GeneratedConsumeOptions {
     public ConsumeOptions withOrderedStreams(boolean orderedStreams) {
         long others = subscription.packed[0] & ~Abi.SUBSCRIBE_ORDERED_STREAMS;
         return withNumber(0, orderedStreams ? others | Abi.SUBSCRIBE_ORDERED_STREAMS : others, "orderedStreams");
+    }
+
+    /**
+     * Lets events without a subject overtake a parked one of their stream, as in a job queue. By
+     * default, they wait behind it.
+     *
+     * @param unorderedStreams whether to enable the option
+     * @return a copy with this option
+     */
+    public ConsumeOptions withUnorderedStreams(boolean unorderedStreams) {
+        long others = subscription.packed[0] & ~Abi.SUBSCRIBE_UNORDERED_STREAMS;
+        return withNumber(0, unorderedStreams ? others | Abi.SUBSCRIBE_UNORDERED_STREAMS : others, "unorderedStreams");
     }
 }

@@ -109,8 +109,8 @@ abstract class GeneratedSubscribeOptions {
     }
 
     /**
-     * Lets a named reader or group continue without the events that it has passed in streams which
-     * its filter or grants did not include then. By default, it fails with {@link
+     * Lets a named reader or group continue without the passed events of streams or types that its
+     * filter or grants did not include then. By default, it fails with {@link
      * OffsetOutOfRangeException}.
      *
      * @param acceptGap whether to enable the option

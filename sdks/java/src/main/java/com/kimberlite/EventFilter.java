@@ -75,11 +75,15 @@ public final class EventFilter {
     /**
      * The same filter for streams whose names begin so; only for following and named readers.
      *
-     * @param prefix the beginning, whatever the case of ASCII letters; empty for any name
+     * @param prefix the beginning, whatever the case of ASCII letters; it must not be empty
      * @return a new filter
      */
     public EventFilter withPrefix(String prefix) {
-        return new EventFilter(Text.utf8(prefix, "prefix"), dataClasses, types, subjects);
+        byte[] encoded = Text.utf8(prefix, "prefix");
+        if (encoded.length == 0) {
+            throw new InvalidArgumentException("prefix is empty; omit it to select all");
+        }
+        return new EventFilter(encoded, dataClasses, types, subjects);
     }
 
     /**

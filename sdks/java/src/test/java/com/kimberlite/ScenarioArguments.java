@@ -102,7 +102,10 @@ record ScenarioArguments(JsonObject json) {
 
     EventFilter filter() {
         ScenarioArguments given = object("filter");
-        EventFilter filter = EventFilter.ALL.withPrefix(given.text("prefix"));
+        EventFilter filter = EventFilter.ALL;
+        if (given.has("prefix")) {
+            filter = filter.withPrefix(given.text("prefix"));
+        }
         if (given.has("types")) {
             filter = filter.withTypes(given.list("types", JsonElement::getAsString));
         }

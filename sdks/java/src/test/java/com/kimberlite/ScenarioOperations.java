@@ -254,7 +254,7 @@ final class ScenarioOperations {
                         .withHandlerTimeout(a.duration("handler_timeout_ms"))
                         .withBatchSize(a.number("batch_size"))
                         .withAcceptGap(a.flag("accept_gap"))
-                        .withOrderedStreams(a.flag("ordered_streams"));
+                        .withUnorderedStreams(a.flag("unordered_streams"));
         if (a.flag("removals")) {
             options =
                     options.withOnRemoval(

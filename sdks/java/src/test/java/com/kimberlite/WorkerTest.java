@@ -25,9 +25,9 @@ import java.util.function.BiConsumer;
 
 /** How {@code consume} stops, and what it does with a handler's errors. */
 class WorkerTest {
-    private static final ConsumeOptions PARK = ConsumeOptions.DEFAULT.withMaxAttempts(1);
-    private static final ConsumeOptions QUICK =
-            ConsumeOptions.DEFAULT.withBackoff(Duration.ofMillis(1));
+    private static final ConsumeOptions JOBS = ConsumeOptions.DEFAULT.withUnorderedStreams(true);
+    private static final ConsumeOptions PARK = JOBS.withMaxAttempts(1);
+    private static final ConsumeOptions QUICK = JOBS.withBackoff(Duration.ofMillis(1));
     private static final ConsumeOptions TIMED = PARK.withHandlerTimeout(Duration.ofMillis(1));
     private static final EventCodec<Paid> CODEC =
             new EventCodec<Paid>(EventFormat.records((text, type) -> Map.of(), value -> "{}"))
