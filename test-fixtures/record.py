@@ -117,7 +117,8 @@ MOVE = [
     "rules set visits --require-subject --tenant 7",
     "sign --tenant 7 --output moved.checkpoint",
     "key new --signing moved.example moved.key",
-    "tenants move 7 moved --to moved.example:5432 --new-signing-key-file moved.key --yes --now",
+    "tenants move 7 moved --to moved.example:5432 --new-signing-key-file moved.key --yes",
+    "tenants finish-move 7 --new-address embedded:moved?signing_key_file=moved.key --yes",
     "compress features --after-hours 0",
 ]
 FEATURE_WIRE = [

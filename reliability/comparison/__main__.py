@@ -36,6 +36,7 @@ SECTIONS = {
     "sql": Section((("old", "prepare"), ("old", "observe"), ("new", "observe")), 0.5),
     "costs": Section(),
     "misreading": Section((("old", "prepare"), ("new", "use"), ("old", "reopen"))),
+    "backups": Section(),
     "codec": Section(min_accepted=0.15),
     "clients": Section(min_accepted=0.5),
 }

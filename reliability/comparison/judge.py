@@ -14,6 +14,7 @@ FLOORS = {
     "temporary bytes": 256 << 10,
     "entries replayed": 20,
     "audit records": 1,
+    "bucket requests": 10,
     "bytes transferred": 1 << 20,
     # A compaction during a copy can cost another round, depending on the moment.
     "bytes transferred during work": 128 << 20,

@@ -1,12 +1,15 @@
 //! Adds to a backup what its source has beyond it, once or continuously.
 
 use std::convert::Infallible;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use kimberlite_wire::{Error, ErrorCode};
 
+use crate::blocking::blocking;
 use crate::catalogue::Catalogue;
 use crate::copier::{Copier, check_encryption, check_history};
+use crate::directory::check_outside_database;
 use crate::erasures::ErasureObjects;
 use crate::generation::GenerationHeader;
 use crate::identity::find_name;
@@ -72,9 +75,10 @@ pub struct BackupReport {
 /// in an empty store. `progress` gets the position that has been read and the one to reach.
 ///
 /// OFFSET_MISMATCH if the store holds other files, another database, or another history of this
-/// one; CORRUPTION if the source or the backup is damaged; STORAGE if the store fails;
-/// KEY_UNAVAILABLE without the backup's key; INVALID_ARGUMENT if the source is encrypted and
-/// [`Store::with_encryption`] was not called.
+/// one, or is inside a data directory; CORRUPTION if the source or the backup is damaged; STORAGE if
+/// the store fails; KEY_UNAVAILABLE without the backup's key; INVALID_ARGUMENT if the source is
+/// encrypted and [`Store::with_encryption`] was not called. If the database cannot record the run,
+/// the call fails after it has stored the entries.
 pub async fn back_up(
     source: &mut Source,
     store: &Store,
@@ -146,7 +150,7 @@ async fn follow_until_recheck(
             run.copier.catch_up(source, &mut |_, _| {}).await?;
             stored(run.report());
         }
-        run.reporter.update(source, &run.copier, options.interval).await;
+        run.reporter.update(source, &run.copier, options.interval).await?;
     }
     // A new run would take a destination that has vanished for an empty one.
     Catalogue::check_present(store).await
@@ -178,6 +182,10 @@ impl BackupRun {
             )));
         }
         check_encryption(source, store)?;
+        if store.service().is_none() {
+            let destination = PathBuf::from(store.location());
+            blocking(move || check_outside_database(&destination)).await?;
+        }
         let inventory = list_and_compare(source, store).await?;
         let previous_position = inventory.longest().end();
         let (mut copier, mut previous) = open_copiers(source, inventory, options, progress).await?;
@@ -194,8 +202,8 @@ impl BackupRun {
         catalogue.check_sizes(options.object_bytes, |name| uploader.expected_bytes(name)).await?;
         let previous_bytes = previous.map_or(0, |previous| previous.uploader.written_bytes());
         let mut reporter = Reporter::default();
-        reporter.update(source, &copier, options.interval).await;
-        source.check_gap(copier.position())?;
+        let reported = reporter.update(source, &copier, options.interval).await;
+        source.check_gap(copier.position()).and(reported)?;
         Ok(BackupRun { copier, reporter, previous_position, previous_bytes })
     }
 

@@ -1,6 +1,7 @@
 //! Which objects a generation has, and reading them.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
@@ -11,6 +12,9 @@ use crate::generation::GenerationHeader;
 use crate::layout::{Generation, MARKER, MAX_MARKER_BYTES, ObjectName, Tier};
 use crate::object::{ALIGNMENT, MAX_OBJECT_BYTES, Object, remedies};
 use crate::store::Store;
+
+const RELIST_ATTEMPTS: u32 = 4;
+const RELIST_PAUSE: Duration = Duration::from_millis(250);
 
 /// The objects of a generation when it was listed.
 #[derive(Clone, Debug)]
@@ -99,6 +103,34 @@ impl Catalogue {
             end = starts.fold(end, |end, start: u64| end.max(start.saturating_sub(1)));
         }
         Ok(end)
+    }
+
+    /// Whether there are objects beyond those that were listed, because a larger one is missing.
+    /// Unlike [`Catalogue::proven_end`], this takes two requests at any age.
+    pub(crate) async fn has_hidden_objects(&self) -> Result<bool, Error> {
+        let listed_ends = [self.large_end, self.medium_end];
+        for (parent, end) in Tier::parents(self.generation).iter().zip(listed_ends) {
+            // The folder that was listed is named after the entry `end + 1`.
+            if self.store.has_folder_from(parent, &format!("{:020}", end + 2)).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Lists the generation again until it reaches a position, for about a second. A running backup
+    /// stores a removal record shortly before its entry.
+    pub(crate) async fn relist_until(&self, position: u64) -> Result<Catalogue, Error> {
+        let mut catalogue = Catalogue::list(&self.store, self.generation).await?;
+        for _ in 0..RELIST_ATTEMPTS {
+            if catalogue.end() >= position {
+                break;
+            }
+            tokio::time::sleep(RELIST_PAUSE).await;
+            catalogue = Catalogue::list(&self.store, self.generation).await?;
+        }
+        catalogue.header = self.header;
+        Ok(catalogue)
     }
 
     async fn add(&mut self, tier: Tier) -> Result<u64, Error> {

@@ -1,12 +1,12 @@
 //! A data directory, which may be encrypted.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Clock, Engine, EngineOptions, Storage};
-use kimberlite_log::{Disk, open_directory};
-use kimberlite_wire::Error;
+use kimberlite_log::{Disk, has_database_files, open_directory};
+use kimberlite_wire::{Error, ErrorCode};
 
 #[derive(Clone, Debug)]
 pub(crate) struct DataDirectory {
@@ -30,4 +30,22 @@ impl DataDirectory {
 pub(crate) fn inspect(disk: Arc<dyn Disk>) -> Result<Engine, Error> {
     let (storage, defaults) = (Storage::Disk(disk), EngineOptions::default());
     Engine::open(EngineOptions { storage, create: false, read_only: true, ..defaults })
+}
+
+/// The data directory that is or contains a path, which need not exist.
+pub fn enclosing_database(path: &Path) -> Option<PathBuf> {
+    let path = Path::new(".").join(path);
+    let existing = path.ancestors().find_map(|path| path.canonicalize().ok())?;
+    let is_database = |path: &&Path| path.read_dir().is_ok() && has_database_files(path);
+    existing.ancestors().find(is_database).map(Path::to_owned)
+}
+
+/// Examines the destination rather than the source, whose address may not reveal its directory.
+pub(crate) fn check_outside_database(destination: &Path) -> Result<(), Error> {
+    let Some(directory) = enclosing_database(destination) else { return Ok(()) };
+    let detail = format!(
+        "the destination is inside the data directory {directory:?}, and would be lost with it; \
+         use a destination outside that directory"
+    );
+    Err(Error::new(ErrorCode::OffsetMismatch, detail))
 }

@@ -108,6 +108,20 @@ pub(crate) async fn find_name(store: &Store, log_id: &LogId) -> Result<Option<St
     }
 }
 
+/// The name under which the backup in a store has last reported. A directory that was copied back
+/// to its path has no other name until its next run, and still has the same events.
+pub(crate) async fn recorded_name(store: &Store, log_id: &LogId) -> Result<Option<String>, Error> {
+    if store.service().is_some() {
+        return find_name(store, log_id).await;
+    }
+    let folder = records_folder(log_id);
+    let path = format!("{folder}/{}", store.highest_number(&folder).await?);
+    let record = store.get(&path, MAX_MARKER_BYTES).await?.unwrap_or_default();
+    let record = String::from_utf8_lossy(&record);
+    let location = full_location(store.location());
+    Ok(record.split_whitespace().next().map(|id| format!("{location}#{id}")))
+}
+
 async fn name_in(store: &Store, log_id: &LogId, number: u64) -> Result<Option<String>, Error> {
     let path = format!("{}/{number}", records_folder(log_id));
     let Some(record) = store.get(&path, MAX_MARKER_BYTES).await? else { return Ok(None) };

@@ -101,6 +101,25 @@ pub(crate) async fn all_generations(
     Ok([Generation { log_id, number: 0 }].into_iter().chain(later).collect())
 }
 
+/// The generations that have not been deleted completely, oldest first.
+pub(crate) async fn remaining_generations(
+    store: &Store,
+    log_id: LogId,
+) -> Result<Vec<Generation>, Error> {
+    let mut remaining = Vec::new();
+    for generation in all_generations(store, log_id).await? {
+        let names = store.list(&generation.root()).await?;
+        let has = |name: &str| names.contains_key(name);
+        // In generation 0, `large` may have only the guard against old releases.
+        if ["header", "medium", "small"].into_iter().any(has)
+            || (has("large") && Catalogue::list(store, generation).await?.end() > 0)
+        {
+            remaining.push(generation);
+        }
+    }
+    Ok(remaining)
+}
+
 /// The database whose backup is in the store; `None` if there is no backup.
 pub(crate) async fn find_log_id(store: &Store) -> Result<Option<LogId>, Error> {
     let marker = store.get(MARKER, MAX_MARKER_BYTES).await?;

@@ -64,7 +64,7 @@ impl Generation {
         if self.is_format_1() { FORMAT_VERSION } else { GENERATION_FORMAT }
     }
 
-    fn root(self) -> String {
+    pub(crate) fn root(self) -> String {
         match self.number {
             0 => hex(&self.log_id),
             number => format!("{}/{number:010}", Generation::parent(&self.log_id)),

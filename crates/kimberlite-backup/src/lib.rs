@@ -28,6 +28,7 @@ mod copier;
 mod directory;
 mod encryption;
 mod erasures;
+mod forget;
 mod generation;
 mod identity;
 mod inventory;
@@ -48,12 +49,14 @@ mod truncation;
 mod uploader;
 
 pub use backup::{BackupOptions, BackupReport, back_up, follow};
+pub use directory::enclosing_database;
 pub use encryption::Encryption;
 pub use erasures::decode_erasure_records;
+pub use forget::forget;
 pub use inventory::{GenerationInfo, GenerationState, list_generations};
 pub use kimberlite_engine::LaterRule;
 pub use repair::{RepairedSegment, repair, repair_with};
-pub use report::{forget, register};
+pub use report::register;
 pub use restore::{
     ExpectedEnd, MoveOptions, MoveProgress, MoveStage, MoveState, ReappliedRemoval, RestoreOptions,
     RestoreOutcome, RestorePoint, RestoreReport, cancel_move, describe_move, finish_move,

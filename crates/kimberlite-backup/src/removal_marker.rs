@@ -19,7 +19,7 @@ pub(crate) async fn mark_removals(store: &Store, log_id: LogId) -> Result<(), Er
 }
 
 /// A listing also shows an archived object.
-async fn has_marker(store: &Store, log_id: LogId) -> Result<bool, Error> {
+pub(crate) async fn has_marker(store: &Store, log_id: LogId) -> Result<bool, Error> {
     Ok(store.list(&hex(&log_id)).await?.contains_key(REMOVAL_MARKER))
 }
 

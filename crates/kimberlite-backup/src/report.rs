@@ -1,30 +1,15 @@
 //! Tells a database which generations and removal records its backup has, so that it can show which
 //! erasures are still incomplete.
 
-use std::collections::BTreeMap;
-
-use kimberlite::{CallOptions, Client};
 use kimberlite_wire::{BackupGeneration, BackupState, Error, ErrorCode};
 
+use crate::catalogue::Catalogue;
 use crate::copier::check_history;
-use crate::identity::{assign_name, full_location};
-use crate::inventory::{GenerationState, Inventory, list_generations, require_log_id};
+use crate::identity::assign_name;
+use crate::inventory::{Inventory, remaining_generations, require_log_id};
 use crate::layout::{Generation, hex};
 use crate::source::Source;
 use crate::store::Store;
-
-/// Tells a database that the backup at a location no longer exists. Returns whether the
-/// database knew of it.
-pub async fn forget(client: &Client, location: &str) -> Result<bool, Error> {
-    // The backup may have run on another machine, where paths resolve differently.
-    for location in [location.to_string(), full_location(location)] {
-        let backup = BackupState { location, ..BackupState::default() };
-        if client.as_core().report_backup(backup, &CallOptions::default()).await? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
 
 /// Tells a database about a backup whose runs could not, without updating it.
 ///
@@ -69,22 +54,36 @@ pub(crate) async fn clean_through(store: &Store, generation: Generation) -> Resu
 
 /// The report of a backup. It includes the generation that is being written, even if that is empty.
 /// `last_removal` is the backup's last entry, before which it has every removal.
+///
+/// This reads no object of an earlier generation, because a lifecycle rule may have archived it.
 pub(crate) async fn describe(
     store: &Store,
     written: Generation,
     last_removal: u64,
 ) -> Result<BackupState, Error> {
-    let mut ends = BTreeMap::new();
-    for listed in list_generations(store).await? {
-        let is_final = listed.state == GenerationState::Deletable;
-        ends.insert(listed.number, if is_final { listed.position } else { u64::MAX });
-    }
-    ends.insert(written.number, u64::MAX);
+    let mut all = remaining_generations(store, written.log_id).await?;
+    all.retain(|generation| *generation != written);
+    let has_others = !all.is_empty();
+    all.insert(all.partition_point(|generation| generation.number < written.number), written);
     let mut generations = Vec::new();
-    for (number, position) in ends {
-        let clean_through = clean_through(store, Generation { number, ..written }).await?;
-        generations.push(BackupGeneration { number, position, clean_through });
+    let mut later_end = None;
+    for generation in all.into_iter().rev() {
+        let mut position = u64::MAX;
+        if has_others {
+            let catalogue = Catalogue::list(store, generation).await?;
+            let end = Some(catalogue.end());
+            // No run extends a generation once a later one has caught up with it.
+            if generation != written && end <= later_end && !catalogue.has_hidden_objects().await? {
+                position = catalogue.end();
+            }
+            if catalogue.check_whole().is_ok() {
+                later_end = later_end.max(end);
+            }
+        }
+        let clean_through = clean_through(store, generation).await?;
+        generations.push(BackupGeneration { number: generation.number, position, clean_through });
     }
+    generations.reverse();
     let location = assign_name(store, &written.log_id).await?;
     Ok(BackupState { location, last_removal, generations })
 }

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use kimberlite_wire::{Error, ErrorCode};
+use kimberlite_wire::{BackupState, Error};
 
+use crate::catalogue::Catalogue;
 use crate::copier::Copier;
+use crate::layout::{Generation, hex};
 use crate::report::{describe, mark_clean};
 use crate::source::Source;
 
@@ -14,8 +16,10 @@ const REPORT_INTERVALS: u32 = 60;
 /// Reports for one run.
 #[derive(Default)]
 pub(crate) struct Reporter {
-    /// The position and the time of the last report; `None` while a report is due.
+    /// The position and the time of the last report; `None` before the first.
     reported: Option<(u64, Instant)>,
+    /// The last description, with the names that the backup's top directories had before it.
+    described: Option<(Vec<String>, BackupState)>,
 }
 
 impl Reporter {
@@ -26,13 +30,17 @@ impl Reporter {
         copier: &Copier,
         stored: u64,
     ) -> Result<(), Error> {
-        let catalogue = &copier.catalogue;
+        let Catalogue { store, generation, .. } = &copier.catalogue;
         // Lost objects may only be hidden, and still contain what was removed since.
-        if catalogue.end() == 0 && source.gap.is_none() {
-            let position = source.clean_through().await?;
-            mark_clean(&catalogue.store, catalogue.generation, position).await?;
+        if copier.catalogue.end() == 0 && source.gap.is_none() {
+            mark_clean(store, *generation, source.clean_through().await?).await?;
         }
-        Reporter::default().report(source, copier, stored).await;
+        // A database that cannot record anything needs its backup most, so the run stores its
+        // entries first. It fails if its next report fails too.
+        if let Err(error) = source.report(describe(store, *generation, stored)).await {
+            tracing::info!(%error, "cannot report the start of the run");
+            store.take_permanent_failure();
+        }
         Ok(())
     }
 
@@ -43,23 +51,34 @@ impl Reporter {
         source: &mut Source,
         copier: &Copier,
         interval: Duration,
-    ) {
+    ) -> Result<(), Error> {
         let is_outdated = |(position, at): (u64, Instant)| {
             copier.erasures.end().min(copier.position()) > position
                 || (copier.last_with_events > position
                     && at.elapsed() / REPORT_INTERVALS >= interval)
         };
-        if self.reported.is_none_or(is_outdated) {
-            self.report(source, copier, copier.position()).await;
+        if !self.reported.is_none_or(is_outdated) {
+            return Ok(());
         }
+        let position = copier.position();
+        self.reported = Some((position, Instant::now()));
+        let result = source.report(self.describe(&copier.catalogue, position)).await;
+        result.or_else(|error| source.tolerate_unreported(error, position))
     }
 
-    /// A failure must not stop the backup.
-    async fn report(&mut self, source: &mut Source, copier: &Copier, position: u64) {
-        self.reported = Some((position, Instant::now()));
-        let report = describe(&copier.catalogue.store, copier.catalogue.generation, position);
-        if let Err(error) = source.report(report).await {
-            self.reported.take_if(|_| error.is_retryable() || error.code == ErrorCode::Timeout);
+    /// Describes the generations again only after one was added or deleted, so that a periodic
+    /// report takes two requests.
+    async fn describe(&mut self, written: &Catalogue, position: u64) -> Result<BackupState, Error> {
+        let Catalogue { store, generation, .. } = written;
+        let mut names = Vec::new();
+        for path in [hex(&generation.log_id), Generation::parent(&generation.log_id)] {
+            names.extend(store.list(&path).await?.into_keys());
         }
+        let report = match self.described.take() {
+            Some((before, report)) if before == names => report,
+            _ => describe(store, *generation, position).await?,
+        };
+        self.described = Some((names, report.clone()));
+        Ok(BackupState { last_removal: position, ..report })
     }
 }

@@ -8,7 +8,7 @@ use kimberlite::{CallOptions, Client, CopyLogRequest, CopyLogResponse};
 use kimberlite_crypto::KeyRing;
 use kimberlite_engine::{Engine, leave_backup_report};
 use kimberlite_log::{CommittedEntries, Disk, LogEntry, ReadOnlyLog, Redactor};
-use kimberlite_wire::{BackupState, Error, ErrorCode, RemovalRecord};
+use kimberlite_wire::{BackupState, Error, ErrorCode, ErrorReason, RemovalRecord};
 
 use crate::blocking::blocking;
 use crate::catalogue::Catalogue;
@@ -34,7 +34,7 @@ pub struct Source {
     is_encrypted: bool,
     is_read_only: bool,
     on_unreported: fn(&Error),
-    /// Whether the latest report has failed.
+    /// Whether `on_unreported` has been called.
     is_unreported: bool,
     on_gap: Option<fn(&Error)>,
     /// The loss that the current run has found in its destination.
@@ -97,7 +97,8 @@ impl Source {
         Source { is_read_only, ..self }
     }
 
-    /// Replaces the warning that is logged when the database does not learn of a backup.
+    /// Replaces the warning that is logged when a read-only database does not learn of a backup.
+    /// Any other failure to report fails the run.
     #[must_use]
     pub fn on_unreported(self, on_unreported: fn(&Error)) -> Source {
         Source { on_unreported, ..self }
@@ -191,21 +192,38 @@ impl Source {
         &mut self,
         backup: impl Future<Output = Result<BackupState, Error>>,
     ) -> Result<(), Error> {
-        let result = match &self.kind {
+        match &self.kind {
             SourceKind::Backup(_) => Ok(()),
             SourceKind::Folder(_) if self.is_read_only => {
-                Err(Error::new(ErrorCode::PermissionDenied, "the source is read-only"))
+                let error = Error::new(ErrorCode::PermissionDenied, "the source is read-only");
+                Err(error.with_reason(ErrorReason::ReadOnly))
             }
-            SourceKind::Folder(folder) => async { folder.report(backup.await?).await }.await,
+            SourceKind::Folder(folder) => folder.report(backup.await?).await,
             SourceKind::Server(server, _) => {
-                let (client, call) = (server.client.as_core(), CallOptions::default());
-                async { client.report_backup(backup.await?, &call).await.map(drop) }.await
+                let client = server.client.as_core();
+                client.report_backup(backup.await?, &CallOptions::default()).await.map(drop)
             }
-        };
-        match std::mem::replace(&mut self.is_unreported, result.is_err()) {
-            true => result,
-            false => result.inspect_err(self.on_unreported),
         }
+    }
+
+    /// Fails a run whose report has failed, unless its operator has made the database read-only.
+    pub(crate) fn tolerate_unreported(&mut self, error: Error, position: u64) -> Result<(), Error> {
+        if error.reason() == ErrorReason::ReadOnly {
+            if !std::mem::replace(&mut self.is_unreported, true) {
+                (self.on_unreported)(&error);
+            }
+            return Ok(());
+        }
+        let advice = match self.kind {
+            SourceKind::Folder(_) => ", or pass --read-only if the directory cannot be written",
+            _ => "",
+        };
+        let detail = format!(
+            "the backup has reached position {position}, but the database has not recorded that, \
+             so its erasure requests may not wait for this backup: {}. Run the backup again{advice}",
+            error.detail
+        );
+        Err(error.with_detail(detail))
     }
 
     /// The id of its database.

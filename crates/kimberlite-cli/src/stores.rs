@@ -6,7 +6,6 @@ use std::time::Duration;
 use kimberlite::{Client, Error, ErrorCode};
 use kimberlite_backup::{MemberAccess, RetryOptions, Source, Store, StoreOptions};
 use kimberlite_crypto::{KeyRing, KeySource};
-use kimberlite_log::has_database_files;
 
 use crate::connect::{ConnectionOptions, DatabaseMode, check_exists};
 use crate::failure::{CliResult, Failure, exit, needs_actor};
@@ -48,17 +47,6 @@ pub(crate) fn check_no_key(location: &str, option: &str) -> CliResult<()> {
         return Err(Failure::usage(format!("a location takes no parameters; use {option}")));
     }
     Ok(())
-}
-
-/// Examines the destination rather than the address, which does not reveal a server's directory.
-pub(crate) fn warn_if_inside_database(destination: &Path) {
-    let destination = Path::new(".").join(destination);
-    let existing = destination.ancestors().find_map(|path| path.canonicalize().ok());
-    let is_database = |path: &&Path| path.read_dir().is_ok() && has_database_files(path);
-    if let Some(directory) = existing.iter().flat_map(|path| path.ancestors()).find(is_database) {
-        note(&format!("warning: the destination is inside the data directory {directory:?}"));
-        note("  losing or deleting that directory would also lose this copy");
-    }
 }
 
 /// Errors about backups say what to do; hints about tokens and streams would mislead.

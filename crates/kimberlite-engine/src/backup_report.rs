@@ -73,6 +73,11 @@ pub(crate) async fn report_backup(
     if is_query {
         let mut response = TaggedResponse::new(respond(known.get(&report.location).is_some()));
         response.tags.set(tag::BACKUP_POSITION, known.position(&report.location));
+        let ledgers = path.ledgers.clone();
+        let ancestors = task.run(move |_| ledgers.ancestors()).await?;
+        let log_ids = ancestors.iter().map(|old| old.log_id).chain([path.ledgers.log_id]);
+        let log_ids = log_ids.map(|id| format!("{:032x}", u128::from_be_bytes(id)));
+        response.tags.set(tag::LOG_IDS, Vec::from_iter(log_ids));
         return Ok(response);
     }
     let forgets = report.generations.is_empty();

@@ -305,7 +305,8 @@ pub(crate) fn format_seconds(timestamp_ns: u64) -> String {
 }
 
 /// A time in UTC, such as `2026-12-21T09:30:00Z`, with as many digits of the second as it needs.
-pub(crate) fn format_utc(timestamp_ns: u64) -> String {
+#[doc(hidden)]
+pub fn format_utc(timestamp_ns: u64) -> String {
     let time = DateTime::UNIX_EPOCH + Duration::from_nanos(timestamp_ns);
     time.to_rfc3339_opts(SecondsFormat::AutoSi, true)
 }

@@ -171,6 +171,7 @@ impl Engine {
             reads: reads.clone(),
             writes: writes.clone(),
             log_id,
+            disk: options.storage.disk(),
             is_read_only: options.read_only,
             keys: Mutex::default(),
         });

@@ -158,15 +158,6 @@ impl Engine {
         self.writes().applied.catalogue().moves.get(tenant_id).map(|moving| moving.record.clone())
     }
 
-    /// Whether a tenant has a hold or a retention period, even one that has ended for all events.
-    #[doc(hidden)]
-    pub fn has_protection(&self, tenant_id: u64) -> bool {
-        self.writes().applied.catalogue().tenant(tenant_id).is_some_and(|tenant| {
-            let has_period = tenant.retention.policies.values().any(|it| it.keep_for_ms > 0);
-            has_period || !tenant.retention.holds.is_empty()
-        })
-    }
-
     /// The tenants that a move keeps from serving their clients: first those that are not released
     /// yet, then those that are released, but neither deleted nor activated in this database.
     #[doc(hidden)]

@@ -61,7 +61,7 @@ pub use audit::{AdminAct, AuditedToken, TrailGap};
 pub use audited_options::AuditedOption;
 pub use blocks::{Damage, DamagedPlace};
 pub use caller::{Caller, LOCAL_PRINCIPAL};
-pub use clock::{Clock, PLAUSIBLE_GAP_NS, SystemClock};
+pub use clock::{Clock, PLAUSIBLE_GAP_NS, SystemClock, format_utc};
 pub use engine::{Engine, check_folder, database_for_indexer, make_folder};
 pub use engine_clock::ClockStats;
 pub use engine_maintenance::CompressionSettings;

@@ -149,7 +149,7 @@ pub use index::state_machine::{Database, StateMachine};
 pub use index::{BlockPage, LogIndex};
 pub use integrity::{LogIntegrity, PossibleLoss};
 pub use kimberlite_crypto::KeyRing;
-pub use lineage::Ancestor;
+pub use lineage::{Ancestor, Lineage};
 pub use maintenance::job::{JobKind, JobStatus, JobStep};
 pub use maintenance::scheduler::{Job, JobDriver, JobTurn, Scheduler};
 #[doc(hidden)]

@@ -32,8 +32,9 @@ pub struct Ancestor {
     pub position: u64,
 }
 
+/// The ids of a log that was restored or truncated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Lineage {
+pub struct Lineage {
     /// The id in the headers of the log's files.
     pub file_id: [u8; 16],
     /// The id that clients, backups and signed checkpoints use.
@@ -47,14 +48,25 @@ impl Lineage {
         Lineage { file_id, log_id: file_id, ancestors: Vec::new() }
     }
 
+    /// Reads the file without opening the log. It is never encrypted, so this needs no keys.
+    /// Returns `None` if it is missing or damaged.
+    pub fn read(disk: &dyn Disk) -> Result<Option<Lineage>, Error> {
+        match read_file(disk) {
+            Ok(bytes) => Ok(Lineage::decode_either_copy(&bytes)),
+            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(e) => {
+                Err(storage(format_args!("read the file {LINEAGE} in {}", disk.description()), &e))
+            }
+        }
+    }
+
     /// CORRUPTION if the file is damaged or belongs to other segments.
     pub(crate) fn load(disk: &dyn Disk, file_id: [u8; 16]) -> Result<Lineage, Error> {
         let bytes = match read_file(disk) {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(Lineage::original(file_id)),
             read => read.map_err(|e| storage(format_args!("read the file {LINEAGE}"), &e))?,
         };
-        let (first, second) = bytes.split_at(bytes.len() / 2);
-        let found = Lineage::decode(first).or_else(|| Lineage::decode(second));
+        let found = Lineage::decode_either_copy(&bytes);
         found.filter(|lineage| lineage.file_id == file_id).ok_or_else(|| {
             let detail = format!(
                 "the file {LINEAGE} in {} is damaged or belongs to another database; take it from \
@@ -97,6 +109,11 @@ impl Lineage {
         copy[..4].copy_from_slice(&crc.to_le_bytes());
         let written = write_atomically(disk, LINEAGE, &copy.repeat(2), &mut unthrottled);
         written.map(drop).map_err(|e| storage(format_args!("write the file {LINEAGE}"), &e))
+    }
+
+    fn decode_either_copy(bytes: &[u8]) -> Option<Lineage> {
+        let (first, second) = bytes.split_at(bytes.len() / 2);
+        Lineage::decode(first).or_else(|| Lineage::decode(second))
     }
 
     fn decode(copy: &[u8]) -> Option<Lineage> {

@@ -447,6 +447,8 @@ pub mod tag {
     pub const QUERIES_BACKUP: Tag<bool> = Tag::new(38, true);
     /// The `last_removal` in the location's latest report; 0 if it is unknown or forgotten.
     pub const BACKUP_POSITION: Tag<u64> = Tag::new(39, false);
+    /// With `queries_backup`: the id of this database and those of the databases that it was restored from, in hexadecimal.
+    pub const LOG_IDS: Tag<Vec<String>> = Tag::new(66, false);
     /// The entries contain no events that were removed at or before this position.
     pub const COMPACTED_THROUGH: Tag<u64> = Tag::new(19, false);
     /// The stream of an OFFSET_MISMATCH or EVENT_ID_CONFLICT.
@@ -493,7 +495,7 @@ pub mod tag {
     pub const COPIES: Tag<Vec<String>> = Tag::new(48, false);
     /// For Check: the `copies` have no events yet, so earlier erasures do not wait for them.
     pub const COPIES_ARE_EMPTY: Tag<bool> = Tag::new(49, false);
-    /// The step needs a server that keeps protected events until the successor has confirmed the move. It has no other effect.
+    /// The step needs a server that can confirm a move. It has no other effect.
     pub const NEEDS_CONFIRMATION: Tag<bool> = Tag::new(50, true);
     /// The reader may continue with a wider scope, although it has passed events of the added streams.
     pub const ACCEPT_GAP: Tag<bool> = Tag::new(51, false);
@@ -639,6 +641,12 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::BACKUP_POSITION.number,
         requests: &[],
         is_valid: |bytes| is_valid(tag::BACKUP_POSITION, bytes),
+    },
+    TaggedField {
+        name: "log_ids",
+        number: tag::LOG_IDS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::LOG_IDS, bytes),
     },
     TaggedField {
         name: "compacted_through",

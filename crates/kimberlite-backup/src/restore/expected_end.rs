@@ -11,7 +11,7 @@ use crate::catalogue::Catalogue;
 /// What a backup must contain, whichever point is restored. The default expects nothing.
 #[derive(Clone, Debug, Default)]
 pub struct ExpectedEnd {
-    position: u64,
+    pub(super) position: u64,
     /// Each with its tenant.
     checkpoints: Vec<(u64, Checkpoint)>,
 }

@@ -24,8 +24,7 @@ pub(super) struct LaterLog {
     pub changes: LaterChanges,
     /// The backup that is being restored.
     pub source: BackupState,
-    /// The positions that no generation could supply. They fail a restore only if they may hide
-    /// an erasure, because an earlier target is the way to recover from a damaged backup.
+    /// The positions that no generation could supply.
     pub unreadable: Vec<RangeInclusive<u64>>,
     /// The time of the newest readable entry; 0 if there is none.
     pub newest_ns: u64,
@@ -50,6 +49,12 @@ impl LaterLog {
                 let catalogue = Catalogue::list(store, other).await?;
                 end = end.max(catalogue.end());
                 readers.push(GenerationReader::new(catalogue));
+            }
+        }
+        if readers.iter().all(|reader| reader.catalogue.end() < end) {
+            let relisted = restored.relist_until(end).await?;
+            if relisted.end() > restored.end() {
+                readers[0] = GenerationReader::new(relisted);
             }
         }
         let all = Vec::from_iter(readers.iter().map(|reader| &reader.catalogue));

@@ -1,6 +1,7 @@
 //! Restores a database from a backup, or only verifies the backup. A move restores one tenant from
 //! its running database.
 
+mod completeness;
 mod expected_end;
 mod fetcher;
 mod history;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use kimberlite_engine::Clock;
 use kimberlite_wire::{Error, ErrorCode};
 
+use self::completeness::{RestoreTarget, loss};
 pub use self::expected_end::ExpectedEnd;
 use self::fetcher::ObjectFetcher;
 use self::history::VerifiedHistory;
@@ -62,10 +64,14 @@ pub struct RestoreOptions {
 /// Erasures, holds and locked policies after the point are reapplied; [`restore_with`] lists them.
 /// REMOVED if the backup lacks events that expired later.
 ///
-/// CORRUPTION if the part of the backup that is needed is damaged or missing; OFFSET_OUT_OF_RANGE
-/// if there is no backup, or it lacks the point or has no streams there; OFFSET_MISMATCH if the
-/// folder has files; STORAGE if the store or the disk fails. The folder is unchanged after an
-/// error. After a store error or a cancellation, the next call resumes from `FOLDER.restoring`.
+/// CORRUPTION if any part of the backup is damaged or missing. To accept the loss of entries after
+/// the point, name the last intact position: as the point, or for an earlier point, in
+/// [`RestoreOptions::expected_end`].
+///
+/// OFFSET_OUT_OF_RANGE if there is no backup, or it ends before the point or has no streams there;
+/// OFFSET_MISMATCH if the folder has files; STORAGE if the store or the disk fails. The folder is
+/// unchanged after an error. After a store error or a cancellation, the next call resumes from
+/// `FOLDER.restoring`.
 pub async fn restore(
     store: &Store,
     folder: &Path,
@@ -113,14 +119,18 @@ pub async fn restore_with(
     let reached = options.expected_end.check(&catalogue, rest.intact_end(), &rest.changes);
     reached.inspect_err(|_| writer.abandon())?;
     let clock = options.clock.clone();
-    blocking(move || writer.finish(end, catalogue.generation.log_id, later, rest, clock)).await
+    let location = store.location().to_string();
+    let target =
+        RestoreTarget { location, point, expected_position: options.expected_end.position };
+    let original = catalogue.generation.log_id;
+    blocking(move || writer.finish(end, original, later, rest, &target, clock)).await
 }
 
 /// Reads every object that a restore needs, and checks its SHA-256, all checksums and all hash
 /// chains. Nothing is written. `progress` and the errors are those of [`restore`].
 ///
-/// The report's `backup_position` exceeds its `position` if removal records prove that the log went
-/// further. Either the newest objects are lost, or a backup run has not finished.
+/// CORRUPTION also if removal records prove that the log went further than the backup's last entry.
+/// Either the newest objects are lost, or a backup run has not finished.
 pub async fn verify(
     store: &Store,
     progress: &mut dyn FnMut(u64, u64),
@@ -146,5 +156,16 @@ pub async fn verify_with(
     let copied_end = verify_copies(&objects.catalogue, history.chains.last_removal()).await?;
     let later = LaterRemovals::load(&objects.catalogue, RestorePoint::Latest, None, None).await?;
     later.check_recorded(&mut history.chains)?;
-    Ok(history.report(objects.end.max(copied_end)))
+    let position = history.position();
+    // A generation that was selected by its number need not have the records of later ones.
+    let proven_end = match store.generation {
+        Some(_) => copied_end,
+        None if later.lacks_all_removals(&history.chains) => position + 1,
+        None => later.copied_end,
+    };
+    if proven_end > position && objects.catalogue.relist_until(proven_end).await?.end() < proven_end
+    {
+        return Err(loss(store.location(), &[position + 1..=proven_end], position));
+    }
+    Ok(history.report(position))
 }

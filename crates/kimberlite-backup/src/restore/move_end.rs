@@ -9,7 +9,8 @@ use super::tenant_move::{ask, describe_move, forget_copy, sign_with};
 use crate::server::MemberAccess;
 
 /// Removes a released tenant from its source, despite holds and retention periods, once the
-/// database at the recorded addresses has proved that it serves the tenant.
+/// database at the recorded addresses has proved that it serves the tenant. `addresses` replaces
+/// those if they are wrong or unreachable from here; the successor must have the recorded key.
 ///
 /// Returns `true` if the events have also left the source's files; the successor's erasure requests
 /// then stop waiting for them. Otherwise, call this again after the source's compaction.
@@ -21,6 +22,7 @@ pub async fn finish_move(
     source: &Client,
     tenant_id: u64,
     successor: &MemberAccess,
+    addresses: Option<&str>,
 ) -> Result<bool, Error> {
     let state = describe_move(source, tenant_id).await?;
     let record = state.record.filter(|it| it.step == MoveStep::Released).ok_or_else(|| {
@@ -29,11 +31,12 @@ pub async fn finish_move(
              database, and run `kimberlite tenants move` first"
         ))
     })?;
+    let addresses = addresses.unwrap_or(&record.addresses);
     let at_successor = |error: Error| {
-        let detail = format!("the successor at {}: {}", record.addresses, error.detail);
+        let detail = format!("the successor at {addresses}: {}", error.detail);
         error.with_detail(detail)
     };
-    let config = Config { addresses: vec![record.addresses.clone()], ..successor.config.clone() };
+    let config = Config { addresses: vec![addresses.to_string()], ..successor.config.clone() };
     let connected = successor.connect(config.tenant(tenant_id)).await.map_err(at_successor)?;
     let finished = finish(source, &connected, (tenant_id, &record), &at_successor).await;
     connected.close().await.and(finished)

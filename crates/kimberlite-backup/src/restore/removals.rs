@@ -16,7 +16,7 @@ use crate::erasures::ErasureObjects;
 use crate::generation::unusable_header;
 use crate::inventory::{self, all_generations};
 use crate::layout::Generation;
-use crate::removal_marker::shows_removals;
+use crate::removal_marker::{has_marker, shows_removals};
 
 /// What was restored, and which later changes were applied to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct RestoreOutcome {
     pub skipped_unreadable: bool,
     /// The later holds and policies. Check those that have an obstacle.
     pub later_rules: Vec<LaterRule>,
-    /// The later positions that could not be read. Their holds and policies are unknown.
+    /// The later positions whose loss the caller has accepted. Their holds and policies are unknown.
     pub unreadable: Vec<RangeInclusive<u64>>,
     /// The time of the records that the restore added, if the clock was implausibly far ahead.
     pub backdated_to_ns: Option<u64>,
@@ -66,6 +66,8 @@ pub(super) struct LaterRemovals {
     pub copied_end: u64,
     /// Whether the backup shows removals even without their records.
     is_marked: bool,
+    /// Whether it has the marker that precedes the first record, which is certain evidence.
+    has_marker: bool,
     pub records: Vec<RemovalRecord>,
     /// The number of skipped erasure records, by tenant.
     skipped: BTreeMap<u64, u64>,
@@ -95,6 +97,7 @@ impl LaterRemovals {
             seen,
             copied_end: 0,
             is_marked: shows_removals(&restored.store, restored.generation.log_id).await?,
+            has_marker: has_marker(&restored.store, restored.generation.log_id).await?,
             records,
             skipped,
             skipped_unreadable,
@@ -154,6 +157,10 @@ impl LaterRemovals {
         restored: &ChainCheck,
     ) -> Result<(), Error> {
         let mut missing = log.changes.take_removals();
+        if missing.is_empty() && log.unreadable.is_empty() && self.lacks_all_removals(restored) {
+            let next = log.intact_end() + 1;
+            log.unreadable.push(next..=next);
+        }
         let has_removals = self.is_marked
             || self.copied_end > 0
             || restored.last_removal() > 0
@@ -175,6 +182,13 @@ impl LaterRemovals {
             self.skipped_unreadable = true;
         }
         missing.into_iter().try_for_each(|record| self.add(record))
+    }
+
+    /// Whether only the marker shows that the database has removed events, so that the log went
+    /// further. One tenant's entries cannot show that, because the removal may be another's.
+    pub(super) fn lacks_all_removals(&self, restored: &ChainCheck) -> bool {
+        let has_evidence = self.copied_end > 0 || restored.last_removal() > 0;
+        self.has_marker && !has_evidence && self.tenant_id.is_none()
     }
 
     fn add(&mut self, record: RemovalRecord) -> Result<(), Error> {

@@ -53,7 +53,7 @@ impl Staging {
             }
             _ => failed(&target, &e),
         })?;
-        let own = tenant_id.map_or("database".to_string(), |id| format!("tenant-{id}"));
+        let own = log_name(tenant_id);
         for other in names.iter().filter(|name| is_log(name) && **name != own) {
             fs::remove_dir_all(folder.join(other)).map_err(|e| failed(&target, &e))?;
         }
@@ -96,6 +96,11 @@ impl Drop for Staging {
             let _ = fs::remove_dir(&self.folder);
         }
     }
+}
+
+/// The name of the log's directory within `NAME.restoring`.
+pub(super) fn log_name(tenant_id: Option<u64>) -> String {
+    tenant_id.map_or("database".to_string(), |id| format!("tenant-{id}"))
 }
 
 /// Fails now where renaming would fail after all the work.

@@ -7,9 +7,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use kimberlite::core::move_step;
-use kimberlite::{CallOptions, Client, ExpireOptions};
+use kimberlite::{CallOptions, Client};
 use kimberlite_crypto::KeySource;
 use kimberlite_engine::{Engine, LOCAL_PRINCIPAL, SystemClock, has_database_files};
+use kimberlite_log::{FsDisk, Lineage};
 use kimberlite_proof::{Checkpoint, Move, MoveStep, Signer};
 use kimberlite_wire::{
     Error, ErrorCode, MoveAction, MoveEndAction, MoveTenantRequest, MoveTenantResponse, Request,
@@ -17,9 +18,10 @@ use kimberlite_wire::{
 };
 
 use super::history::RestorePoint;
+use super::staging::log_name;
 use super::writer::RestoreWriter;
 use crate::blocking::blocking;
-use crate::directory::{DataDirectory, inspect};
+use crate::directory::{DataDirectory, check_outside_database, inspect};
 use crate::encryption::Encryption;
 use crate::identity::{directory_instance, full_location};
 use crate::layout::{LogId, hex};
@@ -29,7 +31,7 @@ use crate::source::Source;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct MoveOptions {
-    /// The tenant. The client must be connected to another, whose trail records the removal.
+    /// The tenant. The client must be connected to another, whose trail records the steps.
     pub tenant_id: u64,
     /// The client addresses of the new database, separated by commas.
     pub addresses: String,
@@ -50,7 +52,7 @@ impl MoveOptions {
             addresses,
             signing_keys,
             encryption,
-            stop_after: MoveStage::Removed,
+            stop_after: MoveStage::Activated,
         }
     }
 }
@@ -68,9 +70,6 @@ pub enum MoveStage {
     Released,
     /// The directory is writable and closed, so its server can start.
     Activated,
-    /// The source has deleted the tenant and its events, which compaction then takes from its files.
-    /// Protected events reach this stage only through [`finish_move`](super::finish_move).
-    Removed,
 }
 
 /// What [`move_tenant`] reports.
@@ -114,19 +113,54 @@ pub async fn cancel_move(client: &Client, tenant_id: u64) -> Result<MoveState, E
 /// States that one of a tenant's [copies](MoveState::copies) has been deleted, so that erasure
 /// requests stop waiting for it. That is audited. The name may omit its `#ID` if it is unique, and
 /// an unknown name changes nothing.
+///
+/// OFFSET_MISMATCH if this machine still has that copy; STORAGE if its directory is unreadable.
 pub async fn forget_copy(client: &Client, tenant_id: u64, name: &str) -> Result<MoveState, Error> {
+    let mut named = describe_move(client, tenant_id).await?.copies;
+    named.retain(|it| it == name || it.rsplit_once('#').is_some_and(|(path, _)| path == name));
+    // The database rejects an ambiguous name.
+    if let Ok([copy]) = <[String; 1]>::try_from(named) {
+        blocking(move || check_deleted(&copy, tenant_id)).await?;
+    }
     let action = MoveEndAction::Forget.number();
     let body = MoveTenantRequest { tenant_id, action, ..MoveTenantRequest::default() };
     send(client, Tagged { body, tags: Tags::default() }.with(tag::COPIES, vec![name.to_string()]))
         .await
 }
 
-/// Copies a tenant into a new directory while it is in use, freezes it for the remainder, makes the
-/// directory writable in its place, and removes it from the source. Returns the last stage. After
-/// an error or a cancellation, the tenant may be frozen: call this again, or [`cancel_move`].
+/// Recognizes a copy by its log id, because another database may have taken its path.
+fn check_deleted(copy: &str, tenant_id: u64) -> Result<(), Error> {
+    let (path, id) = copy.split_at(copy.rfind('#').unwrap_or(0));
+    if !Path::new(path).is_absolute() {
+        return Ok(());
+    }
+    let is_copy = |directory: &Path| {
+        let lineage = Lineage::read(&FsDisk::new(directory))?;
+        Ok::<_, Error>(lineage.map(|lineage| copy_id(&lineage.file_id) == id))
+    };
+    let staging = format!("{path}.restoring");
+    let unfinished = Path::new(&staging).join(log_name(Some(tenant_id)));
+    // Release 0.1.1 recorded the id only in a complete copy.
+    let remaining = if is_copy(&unfinished)?.unwrap_or_else(|| has_database_files(&unfinished)) {
+        &staging
+    } else if is_copy(Path::new(path))? == Some(true) {
+        path
+    } else {
+        return Ok(());
+    };
+    let detail = format!(
+        "the copy {copy} was not forgotten, because {remaining:?} still has its events. Delete \
+         that directory first, unless the move has activated it"
+    );
+    Err(Error::new(ErrorCode::OffsetMismatch, detail))
+}
+
+/// Copies a tenant into a new directory while it is in use, freezes it for the remainder, and makes
+/// the directory writable in its place. Returns the last stage. After an error or a cancellation,
+/// the tenant may be frozen: call this again, or [`cancel_move`].
 ///
-/// If a hold or a retention period protects events, the source's configuration must list the
-/// successor, and the call ends at [`MoveStage::Activated`].
+/// The source keeps the tenant's events until [`finish_move`](super::finish_move). If a hold or a
+/// retention period protects any, the source's configuration must list the successor.
 ///
 /// The client must be an admin of all tenants with `allow_removal`, and the source must have a
 /// signing key. OFFSET_MISMATCH if the directory has anything but this move's copy.
@@ -152,13 +186,21 @@ pub async fn move_tenant(
         )));
     }
     if !is_released {
+        check_outside_database(folder.parent().unwrap_or(folder))?;
         mover.check(Vec::new(), false).await?;
     }
     let mut stage = match has_database_files(folder) {
         true => mover.stage_of_copy(state).await?,
         false if !is_released => mover.copy().await?,
-        // The active directory may be on its own server by now.
-        false if state.is_deleted => MoveStage::Activated,
+        false if state.is_deleted => {
+            let detail = format!(
+                "tenant {tenant_id} has moved and is deleted here, but {folder:?} has no database. \
+                 If the new database is lost and has no backup, use a backup of this one from \
+                 before the deletion, and {}",
+                restore_advice(tenant_id, &state)
+            );
+            return Err(Error::new(ErrorCode::OffsetMismatch, detail));
+        }
         false => {
             let detail = format!(
                 "tenant {tenant_id} was released to a copy, but {folder:?} has none. If that copy \
@@ -171,14 +213,6 @@ pub async fn move_tenant(
     };
     if stage == MoveStage::Verified && stage < options.stop_after {
         stage = mover.hand_over(&private_keys).await?;
-    }
-    if stage < options.stop_after {
-        match client.delete_tenant(tenant_id).await {
-            Err(error) if error.code == ErrorCode::Retained => return Ok(stage),
-            result => result?,
-        };
-        client.expire(&ExpireOptions::default().deleted_tenant(tenant_id)).await?;
-        stage = mover.reach(MoveStage::Removed);
     }
     Ok(stage)
 }
@@ -254,6 +288,7 @@ impl Mover<'_> {
         let (DataDirectory { path, keys }, latest) = (&self.directory, RestorePoint::Latest);
         let mut writer =
             RestoreWriter::open(path, keys.as_ref(), source, latest, Some(tenant_id)).await?;
+        writer = blocking(move || writer.record_id().map(|()| writer)).await?;
         let name = |log_id| full_location(&path.to_string_lossy()) + &copy_id(&log_id);
         let listed =
             self.check(vec![name(writer.log_id())], writer.history.position() == 0).await?;
@@ -320,9 +355,9 @@ impl Mover<'_> {
         let release =
             MoveTenantRequest { successor_checkpoint, ..request(tenant_id, MoveAction::Release) };
         // A repeated release keeps the first checkpoint, which other keys may have signed too.
-        // The tag makes a server reject the step if it would let protected events be deleted.
+        // The tag makes a server reject the step if it cannot finish a move.
         let release = Tagged { body: release, tags: Tags::default() };
-        let release = release.with(tag::NEEDS_CONFIRMATION, copy.has_protection(tenant_id));
+        let release = release.with(tag::NEEDS_CONFIRMATION, true);
         let mut source = send(self.client, release).await?;
         let successor_checkpoint = source.record.clone().unwrap_or_default().successor_checkpoint;
         // A stored checkpoint of an earlier release may not name the directory.

@@ -11,6 +11,7 @@ use kimberlite_log::{Ancestor, EntryKind, LogEntry, RestoredLog};
 use kimberlite_proof::Move;
 use kimberlite_wire::{Error, ErrorCode, Request, Response, Role};
 
+use super::completeness::RestoreTarget;
 use super::history::{RestorePoint, Scope, VerifiedHistory};
 use super::known_backups;
 use super::later_log::LaterLog;
@@ -115,6 +116,11 @@ impl RestoreWriter {
         self.log.log_id()
     }
 
+    /// Stores the log's id where it can be read without keys, which identifies an unfinished copy.
+    pub(super) fn record_id(&mut self) -> Result<(), Error> {
+        self.log.set_ancestors(&[])
+    }
+
     /// The id of an earlier restore's log that this one has deleted instead of resuming it.
     pub(super) fn replaced_log_id(&self) -> Option<LogId> {
         self.staging.found_log_id.filter(|id| *id != self.log_id())
@@ -199,6 +205,7 @@ impl RestoreWriter {
         original: LogId,
         mut later: LaterRemovals,
         mut rest: LaterLog,
+        target: &RestoreTarget,
         clock: Option<Arc<dyn Clock>>,
     ) -> Result<RestoreOutcome, Error> {
         self.abandon();
@@ -213,6 +220,7 @@ impl RestoreWriter {
         }
         later.complete_from(&mut rest, &self.history.chains)?;
         later.check_recorded(&mut self.history.chains)?;
+        target.check(&self.history, &rest)?;
         rest.changes.writer_names.extend(self.history.filter.iter().flat_map(TenantFilter::names));
         self.tenant_id.into_iter().for_each(|tenant_id| rest.changes.report_source_of(tenant_id));
         let parent = Ancestor { log_id: original, position: report.position };

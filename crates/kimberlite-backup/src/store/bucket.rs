@@ -1,6 +1,7 @@
 //! Objects in a bucket of S3, Azure or Google.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -62,6 +63,23 @@ impl Bucket {
         // Web consoles represent a directory by an empty object with the directory's own path.
         let children = children.filter(|(child, _)| child != path);
         Ok(children.filter_map(|(child, len)| Some((child.filename()?.to_owned(), len))).collect())
+    }
+
+    /// Whether any object under a directory sorts after a name in it.
+    pub(super) async fn has_object_after(
+        &self,
+        path: &str,
+        name: &str,
+        place: &str,
+    ) -> Result<bool, Error> {
+        let offset = self.path(&format!("{path}/{name}"));
+        let path = self.path(path);
+        let request = || async {
+            let mut objects = self.store.list_with_offset(Some(&path), &offset);
+            let first = poll_fn(|context| objects.as_mut().poll_next(context)).await;
+            first.transpose().map(|object| object.is_some())
+        };
+        self.retrier.run(&format!("list {place}"), request).await
     }
 
     pub(super) async fn get(

@@ -29,6 +29,16 @@ pub(super) fn list(path: &Path) -> Result<BTreeMap<String, u64>, Error> {
     }
 }
 
+/// `first` is padded with zeros, like the names.
+pub(super) fn has_number_from(path: &Path, first: &str) -> Result<bool, Error> {
+    let is_later = |name: &String| name.parse::<u64>().is_ok() && name.as_str() >= first;
+    match FsDisk::new(path).list() {
+        Ok(names) => Ok(names.iter().any(is_later)),
+        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(e) => Err(failed("list", path, &e)),
+    }
+}
+
 pub(super) fn get(
     path: &Path,
     check_len: impl FnOnce(u64) -> Result<(), Error>,

@@ -123,6 +123,19 @@ impl Store {
         }
     }
 
+    /// Whether a directory has a subdirectory with this number or a higher one. A bucket returns
+    /// none of the lower ones.
+    pub(crate) async fn has_folder_from(&self, path: &str, first: &str) -> Result<bool, Error> {
+        let place = self.place(path);
+        match &self.bucket {
+            Some(bucket) => bucket.has_object_after(path, first, &place).await,
+            None => {
+                let first = first.to_owned();
+                blocking(move || folder::has_number_from(place.as_ref(), &first)).await
+            }
+        }
+    }
+
     /// The highest number among the names in a directory, or 0.
     pub(crate) async fn highest_number(&self, path: &str) -> Result<u64, Error> {
         let names = self.list(path).await?;

@@ -180,3 +180,29 @@ fn a_continuous_backup_changes_generations() {
         assert!(place.restored(Latest).unwrap() == entries(&place.path("db")));
     }
 }
+
+/// A generation blocks the erasure of all that it may contain, however little of it can be listed.
+#[test]
+fn a_partly_deleted_generation_keeps_requests_open() {
+    let place = Place::new();
+    let database = Database::open(&place.path("db"));
+    database.append(1, 60_000).visit(&["ann"]);
+    place.back_up("db").unwrap();
+    database.erase("ann").compact();
+    drop(database);
+    place.back_up_to(&renewing(place.store())).unwrap();
+    let blocking_backups = || {
+        place.back_up("db").unwrap();
+        let client = embedded(&place.path("db"));
+        let found = client.query("SELECT 1 FROM _erasures WHERE blocker = 'backup'", ()).unwrap();
+        client.close().unwrap();
+        found.row_count()
+    };
+    let header = place.generation(1, "header").remove(0);
+    let old = header.parent().unwrap();
+    std::fs::remove_dir_all(old.join("large")).unwrap();
+    std::fs::remove_file(&header).unwrap();
+    assert_eq!(blocking_backups(), 1);
+    std::fs::remove_dir_all(old).unwrap();
+    assert_eq!(blocking_backups(), 0);
+}

@@ -3,15 +3,15 @@
 use std::fs;
 use std::sync::Arc;
 
-use kimberlite::ErrorCode::Corruption;
-use kimberlite_backup::RestorePoint::{Latest, Position};
+use kimberlite::ErrorCode::{Corruption, OffsetOutOfRange};
+use kimberlite_backup::RestorePoint::{Latest, Position, Time};
 use kimberlite_backup::{RestoreOptions, restore_with};
 use kimberlite_engine::{Clock, EngineOptions, SystemClock};
 use kimberlite_wire::{Request, SetPolicyRequest};
 
 use crate::common::*;
 use crate::ledger::{KEY, signing};
-use crate::removal::{restore_new, subjects};
+use crate::removal::{restore_accepting, restore_new, subjects};
 
 /// An erasure whose copy and entry are both unreadable stops the restore, also in the backup of a
 /// release that wrote no marker.
@@ -61,24 +61,53 @@ fn a_damaged_source_copies_no_erased_event() {
     assert!(!place.path("backup").exists() || !contains(&place.path("backup"), "annabel"));
 }
 
-/// A copied record reveals that the newest entries are missing.
+/// A copied record reveals that the newest entries are missing. No target is restored without them,
+/// until the caller names the position after which they are lost.
 #[test]
-fn a_lost_end_is_reported() {
+fn a_proven_loss_must_be_accepted() {
     let place = Place::new();
     let database = Database::open(&place.path("db"));
-    let target = database.visit(&["ann", "bob"]);
-    place.back_up("db").unwrap();
+    let earlier = database.visit(&["ann", "bob"]);
+    let intact = database.visit(&["cy"]);
+    let time = place.back_up("db").unwrap().timestamp_ns;
     database.hold("case", 0, "bob");
     let end = database.erase("ann").0.last_removal();
     place.back_up("db").unwrap();
     fs::remove_file(place.objects("small").pop().unwrap()).unwrap();
-    let report = place.verify().unwrap();
-    assert_eq!((report.position, report.backup_position), (target, end));
-    for point in [Latest, Position(target)] {
-        let outcome = restore_new(&place, &place.store(), point, None).unwrap();
-        let lost = target + 1..=end;
-        assert_eq!(outcome.unreadable, [lost]);
+
+    let restore = |point| restore_new(&place, &place.store(), point, None);
+    let lost = intact + 1..=end;
+    let missing = format!("the entries {} to {end} are missing", intact + 1);
+    assert_refused(place.verify(), Corruption, &missing);
+    for point in [Latest, Time(time), Position(earlier)] {
+        assert_refused(restore(point), Corruption, &missing);
+        assert_refused(restore_accepting(&place, point, earlier), Corruption, &missing);
     }
+    let advice = format!("with --at-position {intact}");
+    assert_refused(restore_accepting(&place, Latest, intact), Corruption, &advice);
+    assert_eq!(restore(Position(intact)).unwrap().unreadable, [lost]);
+    assert_eq!(subjects(&place.path("new")), ["-", "bob", "cy"]);
+    let advice = format!("with --at-position {earlier} --expect-position {intact}");
+    assert_refused(restore(Position(earlier)), Corruption, &advice);
+    restore_accepting(&place, Position(earlier), intact).unwrap();
+    assert_eq!(subjects(&place.path("new")), ["-", "bob"]);
+
+    // The marker alone still shows that an erasure followed.
+    fs::remove_file(place.objects("erasures").pop().unwrap()).unwrap();
+    assert_refused(place.verify(), Corruption, "is incomplete");
+    assert_refused(restore(Latest), Corruption, "cannot rule out later erasures");
+}
+
+/// A time after the last entry is rejected, unless it is in that entry's millisecond.
+#[test]
+fn a_backup_must_reach_the_time() {
+    let place = Place::new();
+    Database::open(&place.path("db")).visit(&["ann"]);
+    let end = place.back_up("db").unwrap();
+    let next_ms = (end.timestamp_ns / 1_000_000 + 1) * 1_000_000;
+    let advice = format!("--at-position {}", end.position);
+    assert_refused(place.restored(Time(next_ms)), OffsetOutOfRange, &advice);
+    assert_eq!(place.restored(Time(next_ms - 1)).unwrap().len() as u64, end.position);
 }
 
 /// An expiry that completed a request is reapplied unless it is skipped. The next one is undone.

@@ -90,6 +90,18 @@ pub fn restore_new(
         .inspect_err(|_| assert!(!folder.exists()))
 }
 
+/// The same as [`restore_new`], but accepts the loss of the entries after `intact_end`.
+pub fn restore_accepting(
+    place: &Place,
+    point: RestorePoint,
+    intact_end: u64,
+) -> Result<RestoreOutcome, Error> {
+    let (mut options, folder) = (RestoreOptions::default(), place.path("new"));
+    options.expected_end = ExpectedEnd::position(intact_end);
+    let _ = std::fs::remove_dir_all(&folder);
+    block_on(restore_with(&place.store(), &folder, point, &options, &mut |_, _| {}))
+}
+
 /// The subjects of a valid database's events, with `-` for an erased one.
 pub fn subjects(folder: &Path) -> Vec<String> {
     verified(folder);
@@ -214,12 +226,12 @@ fn unreadable_records_are_never_ignored() {
 fn records_count_before_their_entries_arrive() {
     let place = Place::new();
     Database::open(&place.path("db")).visit(&["ann", "bob"]);
-    place.back_up("db").unwrap();
+    let end = Position(place.back_up("db").unwrap().position);
     place.copy("db", "outdated");
     Database::open(&place.path("db")).erase("ann");
     place.back_up("db").unwrap();
     std::fs::remove_file(place.objects("small").pop().unwrap()).unwrap();
-    assert_eq!(restore_new(&place, &place.store(), Latest, None).unwrap().reapplied.len(), 1);
+    assert_eq!(restore_new(&place, &place.store(), end, None).unwrap().reapplied.len(), 1);
     assert_eq!(subjects(&place.path("new")), ["-", "bob"]);
     assert_refused(place.back_up("outdated"), OffsetMismatch, "lacks the removal");
     place.back_up("db").unwrap();

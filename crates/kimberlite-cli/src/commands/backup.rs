@@ -1,6 +1,5 @@
 //! The command `kimberlite backup`: copies the log to a folder or a bucket.
 
-use std::path::Path;
 use std::time::Duration;
 
 use indicatif::HumanBytes;
@@ -19,7 +18,7 @@ use crate::failure::{CliResult, Failure, exit};
 use crate::output::{Output, escape, note, progress};
 use crate::rows::RowFormat;
 use crate::signals::Signals;
-use crate::stores::{BucketOptions, failure, warn_if_inside_database, with_source};
+use crate::stores::{BucketOptions, failure, with_source};
 use crate::time;
 
 /// Creates or incrementally updates a backup of the whole database
@@ -103,9 +102,6 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let store = args.bucket.open(&args.to)?;
     if args.list {
         return signals.interruptible(generations::list(&store, args.format)).await;
-    }
-    if !args.to.contains("://") {
-        warn_if_inside_database(Path::new(&args.to));
     }
     let (keys, data_keys) =
         (args.keys.backup_keys(Some(args.to.as_ref()))?, args.connection.data_keys.load()?);

@@ -1,6 +1,6 @@
 //! The command `kimberlite removals`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Subcommand;
 use clap::builder::NonEmptyStringValueParser;
@@ -19,7 +19,7 @@ use super::removal_progress::{
 use crate::backup_keys::{BackupKeyOptions, encryption};
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::{Output, note};
+use crate::output::Output;
 use crate::rows::RowFormat;
 use crate::signals::Signals;
 use crate::stores::{BucketOptions, failure, with_source};
@@ -104,11 +104,14 @@ enum Action {
     AddBackup(AddBackupArgs),
     /// Stops listing the generations of a backup that you have deleted
     ///
-    /// Needs the admin role on all tenants. It does not change the backup.
+    /// Needs the admin role on all tenants. It fails if this machine can still see the backup, in a
+    /// directory or, with credentials in the environment, in a bucket.
     ForgetBackup {
         /// The destination of `kimberlite backup`, or the location as `kimberlite removals open`
         /// shows it
         location: String,
+        #[command(flatten)]
+        bucket: BucketOptions,
         #[command(flatten)]
         connection: ConnectionOptions,
     },
@@ -177,9 +180,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         Some(Action::List(list)) => list.print(list_sql, signals).await,
         Some(Action::Open(list)) => list.print(open_sql, signals).await,
         Some(Action::AddBackup(args)) => add_backup(args, signals).await,
-        Some(Action::ForgetBackup { location, connection }) => {
-            let work =
-                async |client: Client| signals.interruptible(forget(&client, location)).await;
+        Some(Action::ForgetBackup { location, bucket, connection }) => {
+            let work = async |client: Client| {
+                signals.interruptible(forget(&client, location, bucket)).await
+            };
             connection.with_client(DatabaseMode::MustExist, signals, work).await
         }
         Some(Action::Resolve(args)) => resolve(args, signals).await,
@@ -228,18 +232,15 @@ async fn add_backup(args: &AddBackupArgs, signals: &Signals) -> CliResult<()> {
     let store = args.bucket.open(&args.location)?.with_encryption(encryption(keys, false));
     let is_read_only = args.connection.config()?.is_read_only();
     let work = async |database: Source| {
-        let mut database = database.read_only(is_read_only).on_unreported(|_| {});
+        let mut database = database.read_only(is_read_only);
         register(&mut database, &store).await.map_err(failure)
     };
     with_source(&args.connection, data_keys.as_ref(), signals, work).await
 }
 
-async fn forget(client: &Client, location: &str) -> CliResult<()> {
-    if kimberlite_backup::forget(client, location).await? {
-        if Path::new(location).read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
-            note(&format!("warning: {location:?} still exists, and may contain erased events"));
-            note("  delete it, or undo this with `kimberlite removals add-backup`");
-        }
+async fn forget(client: &Client, location: &str, bucket: &BucketOptions) -> CliResult<()> {
+    let open = |location: &str| bucket.open(location).ok();
+    if kimberlite_backup::forget(client, location, open).await.map_err(failure)? {
         return Ok(());
     }
     Err(Failure::failed(format!("no backup has reported the location {location:?}"))

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use indicatif::HumanBytes;
 use kimberlite_backup::{
     ExpectedEnd, LaterRule, ReappliedRemoval, RestoreOptions, RestoreOutcome, RestorePoint,
-    RestoreReport, Store, restore_with, verify_with,
+    RestoreReport, Store, enclosing_database, restore_with, verify_with,
 };
 
 use super::verify_signed::trusted_keys;
@@ -15,7 +15,7 @@ use crate::key_options::DataKeyOptions;
 use crate::output::{Output, escape, note, progress};
 use crate::proof_files::read_text;
 use crate::signals::Signals;
-use crate::stores::{BucketOptions, check_no_key, failure, warn_if_inside_database};
+use crate::stores::{BucketOptions, check_no_key, failure};
 use crate::time;
 
 /// Creates a new database from a backup
@@ -26,8 +26,9 @@ use crate::time;
 /// again.
 ///
 /// Erasures, legal holds and locked policies that the backup knows of are reapplied, even if they
-/// came after the restored state. A backup that has lost its newest objects looks like an older
-/// one; to detect that, pass --expect-position or --signed-checkpoint.
+/// came after the restored state. If the backup shows that it lacks entries, the restore fails and
+/// names the options that restore the rest. A backup that has lost all of its last run looks like
+/// an older one; to detect that, pass --expect-position or --signed-checkpoint.
 ///
 /// The new database is encrypted with the backup's first key, unless --data-key-file,
 /// --data-key-command or --plaintext is given.
@@ -59,7 +60,7 @@ pub(crate) struct Args {
     at_position: Option<u64>,
 
     /// Restores the state at this time: RFC 3339, a date, or Unix seconds. A time without a zone is
-    /// in UTC
+    /// in UTC. The backup must reach that time
     #[arg(long, value_name = "TIME", value_parser = time::parse_inclusive)]
     at_time: Option<u64>,
 
@@ -134,9 +135,10 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
         return out.line(&end_line).and_then(|()| out.finish());
     };
     check_no_key(&folder.to_string_lossy(), "--data-key-file")?;
-    // A destination that is itself a database gets an error instead.
-    if let Some(parent) = folder.parent() {
-        warn_if_inside_database(parent);
+    // A volume that is mounted as the data directory may leave no other place to restore to.
+    if let Some(directory) = folder.parent().and_then(enclosing_database) {
+        note(&format!("warning: the destination is inside the data directory {directory:?}"));
+        note("  move the restored database out of it before you delete that directory");
     }
     let mut options = RestoreOptions::default();
     let data_keys = args.data_keys.load()?.or(keys).filter(|_| !args.plaintext);
@@ -158,10 +160,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let report = signals.interruptible(work).await;
     progress::end(&bar);
     let outcome = report?;
-    let RestoreReport { position, timestamp_ns, backup_position, bytes } = outcome.report;
-    if args.at_time.is_some_and(|time| time > timestamp_ns) && position == backup_position {
-        note("the backup ends before --at-time, so it may lack changes up to that time");
-    }
+    let RestoreReport { position, timestamp_ns, bytes, .. } = outcome.report;
     let (time, size) = (time::rfc3339(timestamp_ns), HumanBytes(bytes));
     let mut out = Output::stdout();
     let state =
@@ -253,18 +252,9 @@ pub(super) async fn verify_backup(
     let work = async { verify_with(store, expected, &mut show).await.map_err(failure) };
     let report = signals.interruptible(work).await;
     progress::end(&bar);
-    let RestoreReport { position, timestamp_ns, bytes, backup_position } = report?;
+    let RestoreReport { position, timestamp_ns, bytes, .. } = report?;
     let (time, size) = (time::rfc3339(timestamp_ns), HumanBytes(bytes));
     let mut out = Output::stdout();
     out.line(&format!("verified the backup up to position {position} ({time}): {size}"))?;
-    out.flush()?;
-    if backup_position > position {
-        note(&format!(
-            "warning: positions {} to {backup_position} are missing, with any legal holds and \
-             policies in them. A backup run has not finished, or objects were lost; run the \
-             backup again",
-            position + 1
-        ));
-    }
-    Ok(())
+    out.flush()
 }

@@ -13,7 +13,7 @@ use kimberlite_crypto::KeySource;
 use kimberlite_proof::MoveStep;
 use kimberlite_server::ServerConfig;
 
-use super::removal_progress::{conclude, status};
+use super::removal_progress::status;
 use crate::backup_keys::encryption;
 use crate::connect::{ConnectionOptions, DatabaseMode};
 use crate::failure::{CliResult, Failure, exit};
@@ -21,7 +21,7 @@ use crate::key_options::{load, parse_command};
 use crate::output::confirm::confirm;
 use crate::output::{Output, escape, note, progress};
 use crate::signals::Signals;
-use crate::stores::{check_no_key, failure, warn_if_inside_database};
+use crate::stores::{check_no_key, failure};
 
 /// Moves a tenant to its own database; needs the admin role on all tenants
 #[derive(Debug, clap::Args)]
@@ -40,10 +40,10 @@ pub(crate) struct Args {
 enum Action {
     /// Moves a tenant into a new data directory, with all of its history and evidence
     ///
-    /// Copies the tenant while it is in use, and freezes it only for the remainder. Then removes its
-    /// events from this database, unless a hold or a retention period protects any: such a tenant
-    /// needs a [[successor]] in the configuration, and stays until finish-move. Needs allow_removal,
-    /// and a signing key on both sides. To resume an interrupted move, run the command again.
+    /// Copies the tenant while it is in use, and freezes it only for the remainder. This database
+    /// keeps the events until finish-move. If a hold or a retention period protects any, the
+    /// configuration needs a [[successor]]. Needs allow_removal, and a signing key on both sides.
+    /// To resume an interrupted move, run the command again.
     Move(Box<MoveArgs>),
     /// Removes a moved tenant from this database, once the new one proves that it is serving
     ///
@@ -56,6 +56,8 @@ enum Action {
     /// Lets a frozen tenant continue in this database, unless it has been released
     CancelMove(Target),
     /// States that a move's copy was deleted, so that erasure requests stop waiting for it
+    ///
+    /// Fails if this machine still has that copy, in DIRECTORY or DIRECTORY.restoring.
     ForgetCopy {
         #[command(flatten)]
         target: Target,
@@ -68,8 +70,13 @@ enum Action {
 #[derive(Debug, clap::Args)]
 struct FinishArgs {
     /// Reads the token for the new database from this file; it needs the admin role on all tenants
-    #[arg(long, value_name = "FILE")]
-    new_token_file: PathBuf,
+    #[arg(long, value_name = "FILE", required_unless_present = "new_address")]
+    new_token_file: Option<PathBuf>,
+
+    /// Connects to the new database here instead, if the recorded addresses are wrong or it is
+    /// embedded. It must still have the signing key that the move has recorded
+    #[arg(long, value_name = "ADDRESS")]
+    new_address: Option<String>,
 
     /// A PEM file with the new database's CA certificates, instead of --tls-ca
     #[arg(long, value_name = "FILE")]
@@ -139,10 +146,6 @@ struct MoveArgs {
     #[arg(long, value_name = "STEP", value_enum)]
     stop_after: Option<Stop>,
 
-    /// Waits until compaction has taken the tenant's events from this database's files
-    #[arg(long)]
-    now: bool,
-
     /// Moves without asking
     #[arg(long)]
     yes: bool,
@@ -183,7 +186,7 @@ async fn run_move(args: &MoveArgs, client: &Client) -> CliResult<()> {
     let (tenant, options) = (args.moving, options(args)?);
     if options.stop_after > MoveStage::Copied {
         let question =
-            format!("Freeze tenant {tenant}, and remove it here once its copy is complete?");
+            format!("Freeze tenant {tenant}, and hand it over once its copy is complete?");
         confirm(&question, args.yes).await?;
     }
     let (bar, mut frozen_at) = (progress::entries_bar("copying"), None);
@@ -204,24 +207,14 @@ async fn run_move(args: &MoveArgs, client: &Client) -> CliResult<()> {
     if !matches!(result, Ok(MoveStage::Copied))
         && let Ok(state) = describe_move(client, tenant).await
         && state.record.as_ref().is_some_and(|record| record.is_frozen())
-        && !matches!(result, Ok(MoveStage::Activated | MoveStage::Removed))
+        && !matches!(result, Ok(MoveStage::Activated))
     {
         note(&describe(tenant, &state));
     }
     match result.map_err(failure)? {
-        MoveStage::Removed => {
-            if !args.directory.exists() {
-                note(&format!(
-                    "warning: {:?} does not exist, and tenant {tenant} had already been removed \
-                     here. Unless you have transferred that directory, restore the tenant from a \
-                     backup",
-                    args.directory
-                ));
-            }
-            conclude(client, None, args.now).await
-        }
+        MoveStage::Activated if describe_move(client, tenant).await?.is_deleted => Ok(()),
         MoveStage::Activated => print(&format!(
-            "kept the events of tenant {tenant} in the old database, because some are protected\n\
+            "kept the events of tenant {tenant} in the old database\n\
              next: once the new server is running, run `kimberlite tenants finish-move {tenant}`"
         )),
         MoveStage::Copied => print("next: run the command again without --stop-after"),
@@ -233,8 +226,12 @@ async fn finish(args: &FinishArgs, client: &Client) -> CliResult<()> {
     let Target { moving: tenant, connection: old } = &args.target;
     check_stays(old, *tenant)?;
     // The old database's token must not go to addresses that another admin has recorded.
+    let is_embedded = args.new_address.as_ref().is_some_and(|it| it.starts_with("embedded:"));
+    if args.new_token_file.is_none() && !is_embedded {
+        return Err(Failure::usage("a new database on a server needs --new-token-file"));
+    }
     let mut new = old.clone();
-    (new.token, new.token_file) = (None, Some(args.new_token_file.clone()));
+    (new.token, new.token_file) = (None, args.new_token_file.clone());
     (new.tls_ca, new.tls_server_name) = (args.new_tls_ca.clone().or(new.tls_ca), None);
     let successor = MemberAccess { config: new.config()?, actor: new.actor()? };
     let state = describe_move(client, *tenant).await?;
@@ -242,7 +239,7 @@ async fn finish(args: &FinishArgs, client: &Client) -> CliResult<()> {
         let question = format!("Remove tenant {tenant} here? Back up its new database first.");
         confirm(&question, args.yes).await?;
     }
-    while !finish_move(client, *tenant, &successor).await? {
+    while !finish_move(client, *tenant, &successor, args.new_address.as_deref()).await? {
         status(client, None, true).await?;
     }
     print(&format!(
@@ -285,14 +282,13 @@ fn new_keys(args: &MoveArgs) -> CliResult<(KeySource, Option<KeySource>)> {
 fn options(args: &MoveArgs) -> CliResult<MoveOptions> {
     check_stays(&args.connection, args.moving)?;
     check_no_key(&args.directory.to_string_lossy(), "--new-data-key-file")?;
-    args.directory.parent().into_iter().for_each(warn_if_inside_database);
     let (signing_keys, data_keys) = new_keys(args)?;
     let mut options = MoveOptions::new(args.moving, &args.to.join(","), signing_keys);
     options.encryption = encryption(load(data_keys, Some(&args.directory))?, args.plaintext);
     options.stop_after = match args.stop_after {
         Some(Stop::Copy) => MoveStage::Copied,
         Some(Stop::Verify) => MoveStage::Verified,
-        None => MoveStage::Removed,
+        None => MoveStage::Activated,
     };
     Ok(options)
 }
@@ -315,12 +311,6 @@ fn stage_line(stage: MoveStage, args: &MoveArgs, frozen_at: Option<Instant>) -> 
                 frozen_at.map(after).unwrap_or_default()
             )
         }
-        MoveStage::Removed => {
-            format!(
-                "removed the events of tenant {tenant} from the old database; erasure requests in the \
-             new one stay open until `kimberlite tenants finish-move {tenant}`"
-            )
-        }
     }
 }
 
@@ -340,7 +330,7 @@ async fn cancel(client: &Client, tenant: u64) -> CliResult<()> {
 
 async fn forget(client: &Client, tenant: u64, copy: &str) -> CliResult<()> {
     let before = describe_move(client, tenant).await?.copies;
-    let after = forget_copy(client, tenant, copy).await?.copies;
+    let after = forget_copy(client, tenant, copy).await.map_err(failure)?.copies;
     let Some(forgotten) = before.iter().find(|name| !after.contains(name)) else {
         let message = format!("this database knows no copy {copy:?} of tenant {tenant}");
         return Err(Failure::new(exit::NOT_FOUND, message)
@@ -385,8 +375,7 @@ fn describe(tenant: u64, state: &MoveState) -> String {
         ),
         (Some(MoveStep::Released), true) => format!(
             "tenant {tenant} has moved to {to}, and is deleted here\nit was frozen at position \
-             {position}; if `kimberlite tenants move` or `finish-move` did not finish, run it \
-             again"
+             {position}; if `kimberlite tenants finish-move` did not finish, run it again"
         ),
         (_, true) => format!("tenant {tenant} is deleted"),
         (Some(MoveStep::Activated), _) => format!("tenant {tenant} has moved here, and is in use"),

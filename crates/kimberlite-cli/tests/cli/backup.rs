@@ -9,7 +9,9 @@ use kimberlite_server::{ClusterConfig, Server, ServerConfig};
 use kimberlite_testbed::{reserve_address, wait_until, wait_until_free};
 use rustix::process::Signal;
 
-use crate::common::{Home, TOKEN, client, exists, failed, has_residue, server, signal, words};
+use crate::common::{
+    BINARY, Home, TOKEN, client, exists, failed, has_residue, server, signal, words,
+};
 
 fn kill_after(mut child: Child, ms: u64) {
     std::thread::sleep(Duration::from_millis(ms));
@@ -55,19 +57,39 @@ fn killed_backups_and_restores_go_on() {
     }
 }
 
-/// A destination inside a data directory gets a warning, however its path is written.
+/// A backup into a data directory is rejected, however its path is written.
 #[test]
-fn a_copy_inside_the_database_warns() {
+fn a_backup_into_the_database_is_rejected() {
     let home = Home::new();
     home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
     std::os::unix::fs::symlink("db", home.path("link")).unwrap();
-    for (to, is_inside) in [("db/a/b", true), ("link/c", true), ("db/../d", false), ("db2", false)]
-    {
-        for args in [&["backup", to][..], &["restore", to, &format!("{to}-restored")]] {
-            let ran = home.run(args);
-            let warned = ran.err.contains("inside the data directory");
-            assert_eq!((ran.code, warned), (0, is_inside), "{args:?}: {ran:?}");
-        }
+    for to in ["db/a/b", "link/c"] {
+        failed(&home.run(&["backup", to]), 6, &["inside the data directory"]);
+        assert!(!exists(home.path(to)));
+    }
+    for to in ["db/../d", "db2"] {
+        home.ok(&["backup", to]);
+    }
+    let restored = home.run(&["restore", "db2", "db/restored"]);
+    assert!(restored.code == 0 && restored.err.contains("inside the data"), "{restored:?}");
+}
+
+/// Nobody but the owner can read a backup or a restored directory, whatever the umask.
+#[test]
+fn backups_and_restored_directories_are_private() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let home = Home::new();
+    home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
+    let script = "umask 0 && mkdir empty && \"$0\" backup out/backup --address embedded:db && \
+                  \"$0\" restore out/backup out/new/restored && \"$0\" restore out/backup empty";
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-c", script, BINARY]).current_dir(home.path(""));
+    assert!(shell.output().unwrap().status.success());
+    let mut pending = vec![home.path("out"), home.path("empty")];
+    while let Some(path) = pending.pop() {
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0, "{path:?}");
+        pending.extend(path.read_dir().into_iter().flatten().map(|child| child.unwrap().path()));
     }
 }
 
@@ -91,7 +113,7 @@ fn repairs_and_exit_codes() {
     let other = server();
     let other = other.local_addr().to_string();
     let rows: [(&[&str], i32, &str); 11] = [
-        (&["backup", "db"], 6, "other files"),
+        (&["backup", "db"], 6, "inside the data directory"),
         (&["backup", "backup", "--address", &other], 6, "contains a backup of"),
         (&["backup", "backup", "--address", &other, "--token", "wrong"], 4, "token"),
         (&["backup", "backup", "--follow", "--every", "30000ms"], 2, "--timeout-ms"),
@@ -119,10 +141,8 @@ fn verification_and_restore_targets() {
     }
     for (folder, time) in [("a", "2400-03-01T12:00"), ("b", "2400-03-01T13:00:00+01:00")] {
         let ran = home.run(&["restore", "backup", folder, "--at-time", time]);
-        assert!(
-            ran.code == 0 && ran.err.contains("2400-03-01T12:00:00.000000000Z (UTC)"),
-            "{ran:?}"
-        );
+        let target = "2400-03-01T12:00:00.000000000Z (UTC)";
+        failed(&ran, 3, &[target, "before the requested time", "--at-position"]);
     }
     let is_auxiliary = |path: &PathBuf| ["copy-ids", "header"].iter().any(|it| path.ends_with(it));
     let mut oldest = home.path("backup");

@@ -319,6 +319,7 @@ fn open_erasures_outlast_the_leader() {
     run(&home, "backup kept --plaintext");
     assert_eq!(blockers(&home)[1], 1);
     let retired = home.path("retired").canonicalize().unwrap();
+    std::fs::remove_dir_all(&retired).unwrap();
     let forget = || home.run(&["removals", "forget-backup", retired.to_str().unwrap()]).code;
     assert_eq!((forget(), forget(), blockers(&home)[1]), (0, 1, 0));
     dev.stop();
@@ -370,6 +371,7 @@ fn backups_of_member_directories_block_requests() {
     };
     assert_eq!(backups(), 3);
     for n in 1..=3 {
+        std::fs::remove_dir_all(home.path(&format!("copy-{n}"))).unwrap();
         wait_until("the backup is forgotten", || {
             home.run(&words(&format!("removals forget-backup copy-{n}")));
             backups() == 3 - n

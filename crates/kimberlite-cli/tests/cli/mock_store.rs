@@ -27,6 +27,10 @@ pub struct MockState {
     pub faults: VecDeque<(&'static str, Fault)>,
     /// The request line and headers of each request.
     pub requests: Vec<String>,
+    /// Objects whose names contain this are listed, but cannot be read.
+    pub archived: Option<&'static str>,
+    /// The number of names that listings have returned.
+    pub listed_names: usize,
 }
 
 /// Serves the bucket or container `backups`, and Azure tokens at `/identity`.
@@ -118,11 +122,16 @@ impl MockState {
         if path == "/identity" {
             return (200, br#"{"access_token":"issued","expires_on":"9000000000"}"#.into());
         }
-        if let Some(prefix) = query.split('&').find_map(|pair| pair.strip_prefix("prefix=")) {
-            return (200, self.list(prefix, is_azure).into());
+        let parameter = |name| query.split('&').find_map(|pair| pair.strip_prefix(name));
+        if let Some(prefix) = parameter("prefix=") {
+            let after = parameter("start-after=").or(parameter("startFrom=")).unwrap_or("");
+            return (200, self.list(prefix, after, is_azure).into());
         }
         let key = path.strip_prefix("/backups/").unwrap();
         match (is_put, self.objects.get(key)) {
+            (false, Some(_)) if self.archived.is_some_and(|part| key.contains(part)) => {
+                error(403, "InvalidObjectState")
+            }
             (false, Some(object)) => (200, object.clone()),
             (false, None) => error(404, "NoSuchKey"),
             (true, Some(_)) if is_azure => error(403, "UnauthorizedBlobOverwrite"),
@@ -134,7 +143,7 @@ impl MockState {
         }
     }
 
-    fn list(&self, prefix: &str, is_azure: bool) -> String {
+    fn list(&mut self, prefix: &str, after: &str, is_azure: bool) -> String {
         let element = |(key, object): (&String, &Vec<u8>)| {
             let child = key.strip_prefix(prefix)?.find('/').map(|at| &key[..=prefix.len() + at]);
             let len = object.len();
@@ -153,7 +162,13 @@ impl MockState {
                 ),
             })
         };
-        let elements: BTreeSet<String> = self.objects.iter().filter_map(element).collect();
+        let elements: BTreeSet<String> = self
+            .objects
+            .iter()
+            .filter(|(key, _)| key.as_str() > after)
+            .filter_map(element)
+            .collect();
+        self.listed_names += elements.len();
         let elements = String::from_iter(elements);
         match is_azure {
             true => format!("<EnumerationResults><Blobs>{elements}</Blobs></EnumerationResults>"),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kimberlite_testbed::wait_until;
 
 use crate::backup::visits;
-use crate::common::{CommandResult, Home, dead_address, failed, ran};
+use crate::common::{CommandResult, Home, client, dead_address, failed, ran, server, words};
 use crate::mock_store::{Fault, MockStore};
 
 const S3: &str = "s3://backups/clinic";
@@ -71,6 +71,7 @@ fn succeeded(result: &CommandResult) {
 #[test]
 fn only_a_known_backup_has_a_gap() {
     let fixture = Fixture::new();
+    fixture.home.ok(&words("append visits x --create non-phi --quiet --address embedded:other"));
     let back_up = || fixture.run(&["backup", S3], &[]);
     let lose_entries = || fixture.store.state().objects.retain(|name, _| !name.contains("/small/"));
     succeeded(&back_up());
@@ -79,8 +80,90 @@ fn only_a_known_backup_has_a_gap() {
     lose_entries();
     failed(&back_up(), 7, &["has lost objects"]);
     lose_entries();
-    succeeded(&fixture.run(&["removals", "forget-backup", S3], &[]));
+    let forget = ["removals", "forget-backup", S3];
+    failed(&fixture.run(&forget, &[]), 6, &["still contains it"]);
+    let objects = std::mem::take(&mut fixture.store.state().objects);
+    succeeded(&fixture.run(&["backup", S3, "--address", "embedded:other"], &[]));
+    succeeded(&fixture.run(&forget, &[]));
+    fixture.store.state().objects = objects;
     succeeded(&back_up());
+}
+
+/// Reports continue after an earlier generation was archived, so a later loss is still detected.
+#[test]
+fn an_archived_generation_stops_no_report() {
+    let fixture = Fixture::new();
+    for _ in 0..2 {
+        succeeded(&fixture.run(&["backup", S3, "--renew", "now"], &[]));
+    }
+    fixture.store.state().archived = Some("/generations/0000000001/");
+    let before = fixture.store.state().objects.clone();
+    fixture.home.ok(&["append", "visits", "second", "--quiet"]);
+    let result = fixture.run(&["backup", S3], &[]);
+    assert_eq!((result.code, &*result.err), (0, ""));
+    fixture.store.state().objects = before;
+    failed(&fixture.run(&["backup", S3], &[]), 7, &["has lost objects"]);
+}
+
+/// A run that cannot report stores its entries, and then fails.
+#[test]
+fn an_unreported_run_fails() {
+    let fixture = Fixture::new();
+    succeeded(&fixture.run(&["backup", S3], &[]));
+    fixture.home.ok(&["append", "visits", "second", "--quiet"]);
+    let denied = [("clean", Fault::Error(403, "AccessDenied")); 2];
+    failed(&fixture.run_with_faults(&["backup", S3], &denied), 4, &["has not recorded"]);
+    succeeded(&fixture.run(&["restore", S3, "new"], &[]));
+    assert_eq!(visits(&fixture.home, "embedded:new"), visits(&fixture.home, "embedded:db"));
+}
+
+/// A run lists none of the directories that larger objects have replaced, in any generation, and a
+/// periodic report lists only the top directories.
+#[test] // slow
+fn requests_do_not_grow_with_the_age_of_the_backup() {
+    let server = server();
+    let fixture = Fixture { home: Home::of(&server), store: MockStore::start() };
+    fixture.home.write("empty.pem", "");
+    let client = client(&server);
+    let stream = client.create_stream("visits", kimberlite::DataClass::NonPhi).unwrap();
+    (0..600).for_each(|_| _ = client.append(stream, ["event"]).unwrap());
+    for _ in 0..2 {
+        succeeded(&fixture.run(&["backup", S3, "--renew", "now"], &[]));
+    }
+    let names_listed = || {
+        fixture.store.state().listed_names = 0;
+        succeeded(&fixture.run(&["backup", S3], &[]));
+        fixture.store.state().listed_names
+    };
+    let young = names_listed();
+    let mut state = fixture.store.state();
+    let roots =
+        state.objects.keys().filter_map(|key| Some(key.strip_suffix("/header")?.to_owned()));
+    for root in Vec::from_iter(roots) {
+        let superseded = |start| (format!("{root}/small/{start:020}/object"), Vec::new());
+        state.objects.extend((2..500).map(superseded));
+    }
+    drop(state);
+    // Each run adds an object, which the next one lists a few times.
+    let old = names_listed();
+    assert!(old <= young + 10, "{young} names before, and {old} after 996 more directories");
+
+    let mut command = fixture.command(&["backup", S3, "--follow", "--every", "10ms"]);
+    let mut follower = command.stdout(Stdio::piped()).spawn().unwrap();
+    follower.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+    let name = format!("{S3}#{}", fixture.store.url.trim_start_matches("http://"));
+    let await_report = || {
+        let position = client.append(stream, ["event"]).unwrap().position;
+        wait_until("a report", || server.engine().backup_position(&name).unwrap() >= position);
+    };
+    // The first report can be that of the follower's start.
+    await_report();
+    fixture.store.state().requests.clear();
+    await_report();
+    follower.kill().unwrap();
+    follower.wait().unwrap();
+    let state = fixture.store.state();
+    assert_eq!(state.requests.iter().filter(|request| request.contains("prefix=")).count(), 2);
 }
 
 /// Transient errors are retried, including a write that was stored but not acknowledged. A

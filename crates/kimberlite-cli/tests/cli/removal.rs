@@ -118,10 +118,24 @@ fn backups_of_a_directory_block_requests() {
     std::fs::rename(home.path("bk"), home.path("disk-a")).unwrap();
     succeeds(&home, "backup bk");
     assert_eq!(blocking_backups(&home), 2);
-    failed(&home.run(&words("removals forget-backup bk")), 2, &["several backups"]);
+    for location in ["bk", "./old/bk/"] {
+        failed(&home.run(&["removals", "forget-backup", location]), 6, &["still contains it"]);
+    }
     std::fs::remove_dir_all(home.path("old")).unwrap();
     succeeds(&home, "removals forget-backup ./old/bk/");
     assert_eq!(blocking_backups(&home), 1);
+
+    // The blocker names the backup that has left the path, so the one there is no obstacle.
+    let open = succeeds(&home, "removals open -f csv");
+    let id = &open[open.find("bk#").unwrap()..][..11];
+    std::fs::rename(home.path("bk"), home.path("disk-b")).unwrap();
+    failed(&home.run(&words("removals forget-backup bk")), 2, &["several backups"]);
+    std::fs::rename(home.path("disk-a"), home.path("bk")).unwrap();
+    failed(&home.run(&["removals", "forget-backup", id]), 6, &["still contains it"]);
+    std::fs::remove_dir_all(home.path("bk")).unwrap();
+    std::fs::rename(home.path("disk-b"), home.path("bk")).unwrap();
+    home.ok(&["removals", "forget-backup", id]);
+    assert_eq!(blocking_backups(&home), 0);
 }
 
 fn delete_old_generations(home: &Home, backup: &str) {
@@ -219,6 +233,7 @@ fn a_restore_waits_for_unlisted_backups() {
         home.address = format!("embedded:db-{round}?allow_removal=true");
         succeeds(&home, &format!("erase --subject {subject} --reference r1 --yes"));
         assert_eq!(blocking_backups(&home), 2);
+        std::fs::remove_dir_all(home.path(&format!("nightly-{round}"))).unwrap();
         succeeds(&home, &format!("removals forget-backup nightly-{round}"));
         assert!(succeeds(&home, "removals status r1").contains("forget-backup unlisted-backups"));
         succeeds(&home, "removals forget-backup unlisted-backups");
@@ -244,8 +259,12 @@ fn restores_know_the_backups() {
     home.address = "embedded:new".into();
     for (left, name) in [(3, "unlisted-backups"), (2, "source"), (1, "other"), (0, "clean")] {
         assert_eq!(blocking_backups(&home), left);
-        let ran = home.run(&["removals", "forget-backup", name]);
-        assert_eq!((ran.code, ran.err.contains("still exists")), (0, exists(home.path(name))));
+        let forget = ["removals", "forget-backup", name];
+        if exists(home.path(name)) {
+            failed(&home.run(&forget), 6, &["still contains it"]);
+            std::fs::remove_dir_all(home.path(name)).unwrap();
+        }
+        home.ok(&forget);
     }
 }
 

@@ -53,18 +53,21 @@ fn a_move_is_guided() {
     assert!(cancelled.out.starts_with("cancelled the move") && cancelled.err.contains("new#"));
     home.ok(&words("append visits fracture --tenant 7"));
     failed(&run(&format!("{keyed} --yes")), 6, &["cancelled move"]);
-    std::fs::remove_dir_all(home.path("new")).unwrap();
     let copy = cancelled.err.lines().last().unwrap().trim();
+    failed(&home.run(&["tenants", "forget-copy", "7", copy]), 6, &["still has its events"]);
+    std::fs::remove_dir_all(home.path("new")).unwrap();
     assert!(home.ok(&["tenants", "forget-copy", "7", copy]).starts_with("forgot the copy"));
     failed(&home.run(&["tenants", "forget-copy", "7", copy]), 3, &["tenants status 7"]);
 
     home.ok(&words("backup backup --plaintext"));
-    let moved = home.ok(&words(&format!("{keyed} --yes --now")));
+    let moved = home.ok(&words(&format!("{keyed} --yes")));
     let steps = Vec::from_iter(moved.lines().flat_map(|line| line.split(' ').next()));
-    assert_eq!(
-        steps.join(" "),
-        "copied froze verified released activated next: removed compaction"
-    );
+    assert_eq!(steps.join(" "), "copied froze verified released activated next: kept next:");
+    let finish = "tenants finish-move 7 --yes --new-address";
+    failed(&run(&format!("{finish} localhost:1")), 2, &["--new-token-file"]);
+    let finished =
+        run(&format!("{finish} embedded:new?key_file=new.keys&signing_key_file=new.key"));
+    assert!(finished.code == 0 && finished.out.contains("have left"), "{finished:?}");
     assert!(run("tenants status 7").out.starts_with("tenant 7 has moved to db7.example:5432"));
     failed(&run("tenants cancel-move 7"), 3, &["cannot be cancelled"]);
     failed(&run("read visits --tenant 7"), 3, &["has moved to db7.example:5432"]);
@@ -251,7 +254,7 @@ fn a_busy_tenant_moves_between_clusters() {
     }
     // The directory is in use by now.
     old.start_all().unwrap();
-    assert!(succeeds(&format!("{command} --now")).ends_with("finish-move 7`\n"));
+    assert!(succeeds(&command).ends_with("finish-move 7`\n"));
     assert!(old.members.iter().all(|member| has_residue(&member.folder.join("data"), "secret-")));
     let copies = || home.run(&words(&format!("tenants status 7 --tenant 7 --address {to}"))).err;
     assert!(copies().contains("old-database#"));

@@ -25,4 +25,4 @@ mod views;
 pub use generated_methods::*;
 pub use generated_types::*;
 #[doc(hidden)]
-pub use removal::move_step;
+pub use removal::{move_step, query_backup};

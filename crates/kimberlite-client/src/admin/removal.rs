@@ -5,7 +5,8 @@ use kimberlite_wire::{
     BackupState, CopyRemovalsRequest, DeleteStreamRequest, Error, ExpireRequest,
     GiveUpBlockRequest, GiveUpBlockResponse, ListStreamsRequest, MemberCompaction,
     MoveTenantRequest, MoveTenantResponse, OffsetRange, RemovalRecord, RemovalStatusRequest,
-    ReportBackupRequest, Request, Response, SettleErasureRequest, Tagged, Tags, tag,
+    ReportBackupRequest, ReportBackupResponse, Request, Response, SettleErasureRequest, Tagged,
+    Tags, tag,
 };
 
 use super::generated_types::{
@@ -41,6 +42,22 @@ pub async fn move_step(
     }
 }
 
+/// Asks what the database knows of the backup at a location, without changing anything.
+pub async fn query_backup(
+    client: &Client,
+    location: &str,
+    call: &CallOptions,
+) -> Result<Tagged<ReportBackupResponse>, Error> {
+    let backup = BackupState { location: location.into(), ..BackupState::default() };
+    let request = Tagged::from(Request::ReportBackup(ReportBackupRequest { backup }));
+    let request = request.with(tag::QUERIES_BACKUP, true);
+    let answer = client.backend.call(request, Bytes::new(), call, None).await?;
+    match answer.body {
+        Response::ReportBackup(body) => Ok(Tagged { body, tags: answer.tags }),
+        other => Err(unexpected_response(&other)),
+    }
+}
+
 impl Client {
     /// Records a backup's generations or, without any, forgets the backup. Returns whether it was
     /// recorded before. Needs the admin role on all tenants.
@@ -58,11 +75,7 @@ impl Client {
     /// The position in the latest report of the backup at a location, or 0. Needs the admin role on
     /// all tenants.
     pub async fn backup_position(&self, location: &str, call: &CallOptions) -> Result<u64, Error> {
-        let backup = BackupState { location: location.into(), ..BackupState::default() };
-        let request = Tagged::from(Request::ReportBackup(ReportBackupRequest { backup }));
-        let request = request.with(tag::QUERIES_BACKUP, true);
-        let answer = self.backend.call(request, Bytes::new(), call, None).await?;
-        Ok(answer.tags.or_default(tag::BACKUP_POSITION))
+        Ok(query_backup(self, location, call).await?.tags.or_default(tag::BACKUP_POSITION))
     }
 
     /// Takes one step of a tenant's move to another database. Needs the admin role on all tenants.

@@ -169,9 +169,14 @@ impl CommitGroup<'_> {
         if let Some(position) = deleted {
             return Ok(Response::DeleteTenant(DeleteTenantResponse { position }));
         }
-        if self.catalogue.moves.step(tenant_id) != Some(MoveStep::Released) {
-            self.catalogue.check_not_frozen(tenant_id)?;
+        if self.catalogue.moves.step(tenant_id) == Some(MoveStep::Released) {
+            let detail = format!(
+                "tenant {tenant_id} was not deleted: its move has not ended. Start its successor, \
+                 and run `kimberlite tenants finish-move`"
+            );
+            return Err(Error::new(ErrorCode::Retained, detail));
         }
+        self.catalogue.check_not_frozen(tenant_id)?;
         self.check_deletable(tenant_id)?;
         let position = self.log_deletion(caller, tenant_id)?;
         Ok(Response::DeleteTenant(DeleteTenantResponse { position }))

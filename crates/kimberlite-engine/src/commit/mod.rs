@@ -45,7 +45,7 @@ mod write_path;
 
 pub(crate) use self::committer::Committer;
 pub(crate) use self::decider::Decider;
-pub(crate) use self::moves::{released_ledger, streams_hash};
+pub(crate) use self::moves::{frozen_state, released_ledger, streams_hash};
 pub(crate) use self::retention::change_retention;
 pub(crate) use self::salts::discard_unused_salts;
 pub(crate) use self::views::name_taken;

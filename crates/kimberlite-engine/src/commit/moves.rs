@@ -3,8 +3,8 @@
 //! Invariant: at most one database serves the tenant. Only the source can cancel, and only before
 //! its release. A release names one copy by its log id, and only that copy can be activated.
 //!
-//! Holds and retention periods bind the source until a successor that its configuration lists has
-//! proved that it serves the tenant.
+//! The source keeps the tenant until a successor has proved that it serves it. If a hold or a
+//! retention period protects an event, the source's configuration must list that successor.
 
 use kimberlite_proof::tree::{Frontier, leaf_hash};
 use kimberlite_proof::{Checkpoint, Hash, Move, MoveStep, verify_checkpoint};
@@ -14,7 +14,9 @@ use serde_json::{Value, json};
 
 use super::sequencer::CommitGroup;
 use crate::queue::{MoveKind, MoveRequest, ReaderChange, RemovalChange, WriteOperation};
-use crate::state::{Command, SOURCE_COPY, Tenant, TenantMove, challenge_prefix, response_line};
+use crate::state::{
+    Catalogue, Command, FrozenState, SOURCE_COPY, Tenant, TenantMove, response_line,
+};
 
 /// The audit records without which no event or audit record is returned.
 const ACCESS_RECORDS: [&str; 5] =
@@ -110,15 +112,6 @@ impl CommitGroup<'_> {
     fn check_listed(&mut self, step: &MoveRequest, terms: &Move) -> Result<(), Error> {
         let tenant_id = step.request.tenant_id;
         let Some(reason) = self.protection(tenant_id) else { return Ok(()) };
-        // Only this database can confirm the previous move, and only while it serves the tenant.
-        let copies = self.catalogue.removals.backups.copies(tenant_id);
-        if terms.step == MoveStep::Frozen && copies.iter().any(|it| it.starts_with(SOURCE_COPY)) {
-            let detail = format!(
-                "tenant {tenant_id} cannot move again before its previous move has ended, because \
-                 {reason}. Run `kimberlite tenants finish-move` on the database that it came from"
-            );
-            return Err(Error::new(ErrorCode::Retained, detail));
-        }
         let listed = step.successors.as_deref();
         if listed.is_none_or(|all| all.iter().any(|it| it.covers(tenant_id, terms))) {
             return Ok(());
@@ -140,7 +133,7 @@ impl CommitGroup<'_> {
         if self.catalogue.tenant(tenant_id).is_none() {
             return Ok(());
         }
-        check_response(step, moving)?;
+        check_response(step, moving, &frozen_state(&self.catalogue, tenant_id)?)?;
         let record = moving.record.clone();
         self.check_listed(step, &record)?;
         self.check_space()?;
@@ -164,6 +157,16 @@ impl CommitGroup<'_> {
             return Ok(None);
         }
         self.catalogue.check_not_frozen(request.tenant_id)?;
+        // Only this database can confirm the previous move, and only while it serves the tenant.
+        let copies = self.catalogue.removals.backups.copies(request.tenant_id);
+        if copies.iter().any(|name| name.starts_with(SOURCE_COPY)) {
+            let detail = format!(
+                "tenant {} cannot move again before its previous move has ended. Run `kimberlite \
+                 tenants finish-move` on the database that it came from",
+                request.tenant_id
+            );
+            return Err(Error::new(ErrorCode::Retained, detail));
+        }
         let mut record = Move::default();
         (record.source_log_id, record.source_key) = (*log_id, keys.join("\n"));
         record.successor_key.clone_from(&request.successor_key);
@@ -241,13 +244,16 @@ fn activate(step: &MoveRequest, current: Option<&TenantMove>) -> Result<Option<M
 }
 
 /// Checks that the successor has signed a challenge that this database has issued recently.
-fn check_response(step: &MoveRequest, moving: &TenantMove) -> Result<(), Error> {
+fn check_response(
+    step: &MoveRequest,
+    moving: &TenantMove,
+    state: &FrozenState,
+) -> Result<(), Error> {
     let (request, TenantMove { record, frozen_ledger }) = (&step.request, moving);
     let (tenant_id, challenge) = (request.tenant_id, &request.source_checkpoint);
     let own = check_signed("source", challenge, &step.keys.join("\n"), frozen_ledger)?;
-    let line = Checkpoint::extension(challenge)?;
-    let signed_ns = line.strip_prefix(&challenge_prefix(&record.streams_hash));
-    let signed_ns = signed_ns.and_then(|digits| digits.parse::<u64>().ok());
+    let signed = FrozenState::parse(&Checkpoint::extension(challenge)?);
+    let signed_ns = signed.filter(|(signed, _)| signed == state).map(|(_, signed_ns)| signed_ns);
     if !own.is_from(&step.log_id, tenant_id)
         || signed_ns.is_none_or(|ns| ns.abs_diff(step.now_ns) > CHALLENGE_NS)
     {
@@ -279,6 +285,14 @@ pub(crate) fn released_ledger(frozen: &Frontier, release: &Move) -> Frontier {
     let mut ledger = frozen.clone();
     ledger.push(leaf_hash(&release.encode()));
     ledger
+}
+
+/// The state that the successor of a released tenant must have.
+pub(crate) fn frozen_state(catalogue: &Catalogue, tenant_id: u64) -> Result<FrozenState, Error> {
+    let record = &catalogue.moves.released(tenant_id)?.record;
+    let last_removal = catalogue.removals.last_of(tenant_id).any;
+    let protection = catalogue.tenant(tenant_id).map(|tenant| (&*tenant.retention, last_removal));
+    Ok(FrozenState::new(&record.streams_hash, protection))
 }
 
 /// See [`Move::streams_hash`].

@@ -352,9 +352,7 @@ impl CommitGroup<'_> {
     /// RETAINED if the tenant has a [protection](Self::protection).
     pub(super) fn check_deletable(&mut self, tenant_id: u64) -> Result<(), Error> {
         let Some(reason) = self.protection(tenant_id) else { return Ok(()) };
-        let advice = if self.catalogue.moves.check(tenant_id).is_err() {
-            ". Start its successor, and run `kimberlite tenants finish-move`"
-        } else if !self.retention(tenant_id).holds.is_empty() {
+        let advice = if !self.retention(tenant_id).holds.is_empty() {
             ". Release all holds listed in _holds first"
         } else {
             ""

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kimberlite_log::Ancestor;
+use kimberlite_log::{Ancestor, Disk, Lineage};
 use kimberlite_proof::{Checkpoint, Signer, origin};
 use kimberlite_wire::block::Hash;
 use kimberlite_wire::{Error, ErrorCode, ErrorReason};
@@ -18,6 +18,7 @@ pub(crate) struct LedgerPath {
     pub(crate) reads: Arc<ReadPath>,
     pub(crate) writes: Arc<WritePath>,
     pub(crate) log_id: [u8; 16],
+    pub(crate) disk: Arc<dyn Disk>,
     pub(crate) is_read_only: bool,
     pub(crate) keys: Mutex<Arc<[Signer]>>,
     /// See [`crate::Engine::set_successors`].
@@ -44,6 +45,11 @@ impl LedgerPath {
     /// Whether this engine has a signing key.
     pub(crate) fn signs(&self) -> bool {
         !lock(&self.keys).is_empty()
+    }
+
+    /// The logs that this one continues. It blocks.
+    pub(crate) fn ancestors(&self) -> Result<Vec<Ancestor>, Error> {
+        Ok(Lineage::read(&*self.disk)?.map(|lineage| lineage.ancestors).unwrap_or_default())
     }
 
     pub(super) fn signer(&self, tenant_id: u64) -> Result<TenantSigner, Error> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kimberlite_log::Ancestor;
 use kimberlite_proof::{Checkpoint, MoveStep, PublicKey, tree};
 use kimberlite_wire::MoveAction::{Check, Freeze, Release, Sign};
 use kimberlite_wire::MoveEndAction::{Challenge, Confirm, Respond};
@@ -13,12 +14,12 @@ use kimberlite_wire::{
 use super::ledger_path::LedgerPath;
 use super::tree::TreeReader;
 use crate::caller::Caller;
-use crate::commit::{released_ledger, streams_hash};
+use crate::commit::{frozen_state, released_ledger, streams_hash};
 use crate::permissions;
 use crate::queue::MoveKind::{self, End, Step};
 use crate::queue::{Deadline, MoveRequest, WriteOperation};
 use crate::response::OperationResult;
-use crate::state::{TenantMove, challenge_prefix, response_line};
+use crate::state::{FrozenState, TenantMove, response_line};
 use crate::sync::lock;
 
 /// Every rejected call repeats the addresses.
@@ -145,17 +146,17 @@ fn sign(path: &LedgerPath, tenant_id: u64) -> Result<String, Error> {
 fn sign_challenge(path: &LedgerPath, tenant_id: u64, now_ns: u64) -> Result<String, Error> {
     let signer = path.signer(tenant_id)?;
     let catalogue = path.reads.applied.catalogue();
-    let TenantMove { record, frozen_ledger } = catalogue.moves.released(tenant_id)?;
-    let line = format!("{}{now_ns}", challenge_prefix(&record.streams_hash));
+    let frozen_ledger = &catalogue.moves.released(tenant_id)?.frozen_ledger;
+    let line = frozen_state(&catalogue, tenant_id)?.challenge_line(now_ns);
     Ok(signer.sign_extended(frozen_ledger.size(), frozen_ledger.root(), &line))
 }
 
 /// Signs a challenge if this database serves the tenant, and continues the frozen ledger.
 ///
 /// The replacement for a lost successor is restored from before the freeze, so it lacks that
-/// record. It must still have exactly the frozen streams instead.
+/// record. It must have the frozen streams, holds, policies and removals instead.
 async fn respond(
-    path: &LedgerPath,
+    path: &Arc<LedgerPath>,
     caller: &Caller,
     tenant_id: u64,
     challenge: String,
@@ -163,28 +164,61 @@ async fn respond(
     let (reads, signer) = (&path.reads, path.signer(tenant_id)?);
     let frozen = Checkpoint::parse_unverified(&challenge)?;
     frozen.check_tenant(tenant_id)?;
-    let own_streams = {
+    let own = {
         let catalogue = reads.applied.catalogue();
         catalogue.check_not_frozen(tenant_id)?;
-        challenge_prefix(&streams_hash(catalogue.live(tenant_id)?))
+        let tenant = catalogue.live(tenant_id)?;
+        FrozenState::new(&streams_hash(tenant), Some((&tenant.retention, 0)))
     };
-    let has_streams = Checkpoint::extension(&challenge)?.starts_with(&own_streams);
-    let other = move || {
-        let detail = format!(
-            "the database at the recorded address has another history of tenant {tenant_id}, or \
-             was restored from before the freeze and written to since"
-        );
-        Error::new(ErrorCode::ProofInvalid, detail)
-    };
-    let ledger = path.ledger(tenant_id).ok_or_else(other)?;
+    let wanted = FrozenState::parse(&Checkpoint::extension(&challenge)?).map(|(state, _)| state);
+    let ledger = path.ledger(tenant_id).ok_or_else(|| other_history(tenant_id))?;
     let (size, loader) = (path.tree_size(&ledger, 0)?, reads.loader.clone());
+    let path = path.clone();
     let signed = reads.on_pool(caller, move |_| {
         let mut hashes = TreeReader::new(&loader, &ledger);
         let mut root = |size| tree::root(size, |level, index| hashes.subtree(level, index));
-        if has_streams || ((1..=size).contains(&frozen.size) && root(frozen.size)? == frozen.root) {
-            return Ok(signer.sign_extended(size, root(size)?, &response_line(&challenge)));
+        if !(1..=size).contains(&frozen.size) || root(frozen.size)? != frozen.root {
+            let wanted = wanted.ok_or_else(|| other_history(tenant_id))?;
+            let is_source = |old: &&Ancestor| frozen.is_from(&old.log_id, tenant_id);
+            let restored_at = path.ancestors()?.iter().find(is_source).map(|old| old.position);
+            check_replacement(tenant_id, &own, &wanted, restored_at.unwrap_or(0))?;
         }
-        Err(other())
+        Ok(signer.sign_extended(size, root(size)?, &response_line(&challenge)))
     });
     signed.await
+}
+
+/// `restored_at` is the last position that this database shares with the source. Removals are
+/// compared by position, because a replacement continues an interrupted erasure by itself.
+fn check_replacement(
+    tenant_id: u64,
+    own: &FrozenState,
+    frozen: &FrozenState,
+    restored_at: u64,
+) -> Result<(), Error> {
+    if own.streams_hash != frozen.streams_hash {
+        return Err(other_history(tenant_id));
+    }
+    let (Some(own), Some(frozen)) = (&own.protection, &frozen.protection) else { return Ok(()) };
+    let difference = if own.rules_hash != frozen.rules_hash {
+        "has other legal holds or policies than were frozen".to_string()
+    } else if restored_at < frozen.last_removal {
+        format!("was restored from before the removal at position {}", frozen.last_removal)
+    } else {
+        return Ok(());
+    };
+    let detail = format!(
+        "tenant {tenant_id} in the database at the recorded address {difference}. Back up the old \
+         database, and restore the tenant again at the position before the freeze, which \
+         `kimberlite tenants status` shows"
+    );
+    Err(Error::new(ErrorCode::ProofInvalid, detail))
+}
+
+fn other_history(tenant_id: u64) -> Error {
+    let detail = format!(
+        "the database at the recorded address has another history of tenant {tenant_id}, or was \
+         restored from before the freeze and written to since"
+    );
+    Error::new(ErrorCode::ProofInvalid, detail)
 }

@@ -90,7 +90,7 @@ pub(crate) use self::history_gaps::GapMarks;
 pub(crate) use self::ledger::{DELETION_TYPE, Ledger, REMOVAL_TYPE, RecordKey, decode_record};
 pub(crate) use self::ledger_tree::{TILE_LEAVES, TILE_LEVEL};
 pub(crate) use self::machine::{EngineStateMachine, EntryToApply};
-pub(crate) use self::moves::{SOURCE_COPY, TenantMove, challenge_prefix, response_line};
+pub(crate) use self::moves::{FrozenState, SOURCE_COPY, TenantMove, response_line};
 pub use self::moves::{Successor, source_copy_name};
 pub(crate) use self::name_words::NameWords;
 pub(crate) use self::named_reader::{NamedReader, ReaderRecord, reader_not_found};

@@ -9,6 +9,8 @@ use kimberlite_wire::block::content_hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 use kimberlite_wire::{Error, ErrorCode};
 
+use super::retention::Retention;
+
 /// A database to which the operator lets a tenant move despite its holds and retention periods.
 #[doc(hidden)]
 #[derive(Clone, Debug)]
@@ -43,9 +45,78 @@ pub fn source_copy_name(record: &Move) -> String {
     format!("{SOURCE_COPY}{}", hex(&record.source_log_id[..4]))
 }
 
-/// The start of a challenge's extension line, which ends with the time in nanoseconds.
-pub(crate) fn challenge_prefix(streams_hash: &Hash) -> String {
-    format!("move-challenge {} ", hex(streams_hash))
+/// What a challenge says about the frozen tenant. A successor that lacks the frozen ledger must
+/// match it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct FrozenState {
+    pub(crate) streams_hash: String,
+    /// `None` once the source has deleted the tenant, and from a source of release 0.1.1.
+    pub(crate) protection: Option<FrozenProtection>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct FrozenProtection {
+    /// The hash of the holds and policies.
+    pub(crate) rules_hash: String,
+    /// The position of the newest erasure or expiry.
+    pub(crate) last_removal: u64,
+}
+
+impl FrozenState {
+    pub(crate) fn new(streams_hash: &Hash, protection: Option<(&Retention, u64)>) -> FrozenState {
+        let protection = protection.map(|(rules, last_removal)| FrozenProtection {
+            rules_hash: hex(&rules_hash(rules)),
+            last_removal,
+        });
+        FrozenState { streams_hash: hex(streams_hash), protection }
+    }
+
+    /// The extension line of a challenge. A successor of release 0.1.1 compares only the streams,
+    /// so the longer form has a name that it does not recognize.
+    pub(crate) fn challenge_line(&self, now_ns: u64) -> String {
+        let streams_hash = &self.streams_hash;
+        match &self.protection {
+            None => format!("move-challenge {streams_hash} {now_ns}"),
+            Some(FrozenProtection { rules_hash, last_removal }) => {
+                format!("move-challenge-2 {streams_hash} {rules_hash} {last_removal} {now_ns}")
+            }
+        }
+    }
+
+    /// Returns the state and the time in a [`FrozenState::challenge_line`].
+    pub(crate) fn parse(line: &str) -> Option<(FrozenState, u64)> {
+        let (streams_hash, protection, time) = match Vec::from_iter(line.split(' '))[..] {
+            ["move-challenge", streams_hash, time] => (streams_hash, None, time),
+            ["move-challenge-2", streams_hash, rules_hash, last_removal, time] => {
+                let last_removal = last_removal.parse().ok()?;
+                let protection = FrozenProtection { rules_hash: rules_hash.into(), last_removal };
+                (streams_hash, Some(protection), time)
+            }
+            _ => return None,
+        };
+        Some((FrozenState { streams_hash: streams_hash.into(), protection }, time.parse().ok()?))
+    }
+}
+
+/// The hash omits who placed a hold and when, because a restore changes both as it carries one over.
+fn rules_hash(rules: &Retention) -> Hash {
+    let mut bytes = Vec::new();
+    (rules.holds.len() as u64).put(&mut bytes);
+    for (name, hold) in &rules.holds {
+        name.put(&mut bytes);
+        hold.stream_id.put(&mut bytes);
+        hold.subject.put(&mut bytes);
+    }
+    for (scope, policy) in &rules.policies {
+        scope.stream_id.put(&mut bytes);
+        scope.prefix.put(&mut bytes);
+        policy.keep_for_ms.put(&mut bytes);
+        policy.expire_after_ms.put(&mut bytes);
+        for flag in [policy.locked, policy.whole_stream, policy.pack_blocks, policy.delete_empty] {
+            flag.put(&mut bytes);
+        }
+    }
+    content_hash(&bytes)
 }
 
 /// The extension line of the response to a signed challenge.

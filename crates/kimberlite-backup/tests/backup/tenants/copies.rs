@@ -44,11 +44,21 @@ fn a_copy_is_forgotten() {
     erase(&site.client(MOVING), "late").unwrap();
     let name = copies(site.old()).remove(0);
     assert_eq!(forget_a_copy(site.old(), "unknown").unwrap().copies, [&*name]);
-    assert!(forget_a_copy(site.old(), name.split_once('#').unwrap().0).unwrap().copies.is_empty());
+    let path = name.split_once('#').unwrap().0;
+    for given in [path, &name] {
+        let forgotten = forget_a_copy(site.old(), given);
+        assert_refused(forgotten, ErrorCode::OffsetMismatch, "new.restoring\" still has");
+    }
+    let [staging, aside] = ["new.restoring", "aside"].map(|name| site.place.path(name));
+    std::fs::rename(&staging, &aside).unwrap();
+    assert!(forget_a_copy(site.old(), path).unwrap().copies.is_empty());
+    std::fs::rename(&aside, &staging).unwrap();
     site.move_to("new", MoveStage::Verified).unwrap();
     site.cancel().unwrap();
     assert_waits(attest(site.old(), "late"), "new#");
 
+    let name = copies(site.old()).remove(0);
+    assert_refused(forget_a_copy(site.old(), &name), ErrorCode::OffsetMismatch, "new\" still has");
     std::fs::remove_dir_all(site.place.path("new")).unwrap();
     forget_a_copy(site.old(), &name).unwrap();
     attest(site.old(), "late").unwrap();
@@ -63,8 +73,7 @@ fn the_successor_waits_for_the_other_copies() {
     visit(&site.client(MOVING), "ann").unwrap();
     site.move_to("new", MoveStage::Verified).unwrap();
     site.move_to("rival", MoveStage::Verified).unwrap();
-    site.move_to("new", MoveStage::Removed).unwrap();
-    assert!(copies(site.old()).is_empty());
+    site.move_to("new", MoveStage::Activated).unwrap();
 
     let server = site.serve_at_address("new");
     let client = connect(&server, MOVING, "operator").unwrap();
@@ -73,12 +82,35 @@ fn the_successor_waits_for_the_other_copies() {
     let names = copies(&server);
     assert!(names.len() == 2 && names[0].contains("rival#"), "{names:?}");
     assert_waits(attest(&server, "ann"), "rival#");
+    std::fs::remove_dir_all(site.place.path("rival")).unwrap();
     forget_a_copy(&server, &names[0]).unwrap();
     for is_finished in [false, true] {
         assert_waits(attest(&server, "ann"), "old-database#");
         assert_eq!(site.finish(), Ok(is_finished));
     }
     attest(&server, "ann").unwrap();
+    assert!(copies(site.old()).is_empty());
+}
+
+/// A copy is recognized by its id, even without its keys, so a later one at its path is no obstacle.
+#[test]
+fn another_copy_at_the_same_path_is_no_obstacle() {
+    let site = Site::new();
+    visit(&site.client(MOVING), "ann").unwrap();
+    let copy_until = |stage| {
+        let (client, mut options) = (site.client(1).to_async(), site.options(stage));
+        options.encryption = Encryption::Keys(keys("1"));
+        block_on(move_tenant(&client, &site.place.path("new"), &options, &mut |_| {})).unwrap();
+    };
+    for stage in [MoveStage::Copied, MoveStage::Verified] {
+        copy_until(MoveStage::Copied);
+        let first = copies(site.old()).remove(0);
+        std::fs::remove_dir_all(site.place.path("new.restoring")).unwrap();
+        copy_until(stage);
+        let second = forget_a_copy(site.old(), &first).unwrap().copies.remove(0);
+        assert_ne!(first, second);
+        assert_refused(forget_a_copy(site.old(), &second), ErrorCode::OffsetMismatch, "still has");
+    }
 }
 
 /// The command of an earlier release names no copy, but the source counts one.

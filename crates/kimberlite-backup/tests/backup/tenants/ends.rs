@@ -1,4 +1,5 @@
-//! Holds and retention periods bind the old database until a listed successor is serving.
+//! The old database keeps a tenant until a successor is serving, which holds and retention periods
+//! require to be listed.
 
 use std::time::Duration;
 
@@ -43,7 +44,7 @@ fn a_protected_tenant_needs_a_listed_successor() {
         let mut site = protected(by_hold);
         let address = site.address.clone();
         let is_refused = |site: &Site| {
-            let result = site.move_to("new", MoveStage::Removed);
+            let result = site.move_to("new", MoveStage::Activated);
             assert_refused(result, ErrorCode::Retained, "[[successor]]");
             assert!(!site.place.path("new.restoring").exists() && copies(site.old()).is_empty());
             visit(&site.client(MOVING), "still-served").unwrap();
@@ -63,7 +64,7 @@ fn a_protected_tenant_needs_a_listed_successor() {
         site.address += ",other:1";
         is_refused(&site);
         site.address = address;
-        assert_eq!(site.move_to("new", MoveStage::Removed), Ok(MoveStage::Activated));
+        assert_eq!(site.move_to("new", MoveStage::Activated), Ok(MoveStage::Activated));
         let sql =
             "SELECT 1 FROM _audit WHERE event = 'option_changed' AND text LIKE '%successors%'";
         assert_eq!(site.client(1).query(sql, ()).unwrap().row_count(), 4);
@@ -75,7 +76,7 @@ fn a_protected_tenant_needs_a_listed_successor() {
 fn the_list_is_checked_at_every_step() {
     let mut site = Site::new();
     let (address, retained) = (site.address.clone(), ErrorCode::Retained);
-    let (client, options) = (site.client(1).to_async(), site.options(MoveStage::Removed));
+    let (client, options) = (site.client(1).to_async(), site.options(MoveStage::Activated));
     visit(&site.client(MOVING), "held").unwrap();
     let mut hold = |progress| {
         if progress == MoveProgress::Reached(MoveStage::Copied) {
@@ -92,7 +93,7 @@ fn the_list_is_checked_at_every_step() {
         site.move_to("new", stage).unwrap();
         site.list(MOVING, &address, "other");
         let result = match stage {
-            MoveStage::Verified => site.move_to("new", MoveStage::Removed).map(drop),
+            MoveStage::Verified => site.move_to("new", MoveStage::Activated).map(drop),
             _ => (site.serve_at_address("new"), site.finish().map(drop)).1,
         };
         assert_refused(result, retained, "[[successor]]");
@@ -110,7 +111,7 @@ fn events_stay_until_the_successor_serves() {
         let frozen = site.serve_at_address("new");
         assert_refused(site.finish(), ErrorCode::TenantMoved, "the successor at");
         drop(frozen);
-        assert_eq!(site.move_to("new", MoveStage::Removed), Ok(MoveStage::Activated));
+        assert_eq!(site.move_to("new", MoveStage::Activated), Ok(MoveStage::Activated));
         site.restart();
 
         let operator = site.client(1);
@@ -180,7 +181,7 @@ fn a_lost_successor_is_replaced() {
     let site = protected(true).listed();
     let before_last = site.old().engine().position();
     visit(&site.client(MOVING), "last").unwrap();
-    site.move_to("new", MoveStage::Removed).unwrap();
+    site.move_to("new", MoveStage::Activated).unwrap();
     std::fs::remove_dir_all(site.place.path("new")).unwrap();
     site.place.back_up("db").unwrap();
 
@@ -199,11 +200,68 @@ fn a_lost_successor_is_replaced() {
     assert_eq!(subjects(&connect(&whole, MOVING, "operator").unwrap()), ["held", "last"]);
 }
 
+/// A replacement with the frozen streams must not lack a hold, a policy or a removal either.
+#[test]
+fn a_replacement_needs_the_frozen_rules_and_removals() {
+    const RULES: &str = "other legal holds or policies";
+    let changes: [(fn(&Client), _); 3] = [
+        (
+            |it| _ = it.place_hold("new", &PlaceHoldOptions::default().subject("ann")).unwrap(),
+            RULES,
+        ),
+        (
+            |it| {
+                let policy = SetPolicyOptions::default().keep_for(Duration::from_secs(86_400));
+                it.set_policy(&policy).unwrap();
+            },
+            RULES,
+        ),
+        // The hold keeps the event, so this request changes no stream.
+        (|it| erase(it, "held").unwrap(), "before the removal at position"),
+    ];
+    for (change, words) in changes {
+        let site = protected(true).listed();
+        let client = site.client(MOVING);
+        visit(&client, "ann").and_then(|_| client.signed_checkpoint(&Default::default())).unwrap();
+        site.place.back_up("db").unwrap();
+        change(&client);
+        site.move_to("new", MoveStage::Activated).unwrap();
+        site.restore("outdated", RestorePoint::Latest, Some(MOVING)).unwrap();
+        let outdated = site.serve_at_address("outdated");
+        assert_refused(site.finish(), ErrorCode::ProofInvalid, words);
+        assert!(site.keeps(HELD));
+        drop(outdated);
+
+        site.place.back_up("db").unwrap();
+        let freeze = site.old().engine().last_move(MOVING).unwrap().position;
+        site.restore("current", RestorePoint::Position(freeze - 1), Some(MOVING)).unwrap();
+        site.finish_with("current");
+        assert!(!site.keeps(HELD));
+    }
+}
+
+/// Even without protection, nothing but a serving successor removes the tenant from its source.
+#[test]
+fn an_unprotected_tenant_stays_until_the_end() {
+    let site = Site::new();
+    visit(&site.client(MOVING), "ann").unwrap();
+    site.move_to("new", MoveStage::Activated).unwrap();
+    assert_refused(site.finish(), ErrorCode::ConnectionFailed, "the successor at");
+    assert_refused(site.client(1).delete_tenant(MOVING), ErrorCode::Retained, "finish-move");
+    assert!(site.keeps("secret-ann"));
+
+    let elsewhere = site.serve("new");
+    let access = MemberAccess { config: Config::new(["unused:1"]).token("operator"), actor: None };
+    let address = elsewhere.local_addr().to_string();
+    block_on(finish_move(&site.client(1).to_async(), MOVING, &access, Some(&address))).unwrap();
+    assert!(!site.keeps("secret-ann"));
+}
+
 /// A restored copy of the source cannot vouch for the files of the original.
 #[test]
 fn a_restored_source_leaves_the_original_listed() {
     let mut site = protected(true).listed();
-    site.move_to("new", MoveStage::Removed).unwrap();
+    site.move_to("new", MoveStage::Activated).unwrap();
     let successor = site.serve_at_address("new");
     site.place.back_up("db").unwrap();
     site.restore("restored", RestorePoint::Latest, None).unwrap();
@@ -223,7 +281,7 @@ fn a_restored_source_leaves_the_original_listed() {
 #[test]
 fn a_second_move_waits_for_the_end_of_the_first() {
     let site = protected(true).listed();
-    site.move_to("new", MoveStage::Removed).unwrap();
+    site.move_to("new", MoveStage::Activated).unwrap();
     let successor = site.serve_at_address("new");
     let (addresses, successor_key) = (site.address.clone(), public_key("new"));
     let (tenant_id, action) = (MOVING, MoveAction::Freeze.number());
@@ -241,6 +299,6 @@ fn the_addresses_of_a_release_stay() {
     visit(&site.client(MOVING), "ann").unwrap();
     site.move_to("new", MoveStage::Activated).unwrap();
     site.address = "127.0.0.1:9".into();
-    let repeated = site.move_to("new", MoveStage::Removed);
+    let repeated = site.move_to("new", MoveStage::Activated);
     assert_refused(repeated, ErrorCode::InvalidArgument, "can no longer change");
 }

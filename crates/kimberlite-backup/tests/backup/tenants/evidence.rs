@@ -47,7 +47,7 @@ fn only_one_copy_is_activated() {
     site.cancel().unwrap();
     assert_refused(step(old, Release, [&of_stale, ""]), ErrorCode::InvalidArgument, "not frozen");
     assert_refused(
-        site.move_to("stale", MoveStage::Removed),
+        site.move_to("stale", MoveStage::Activated),
         ErrorCode::OffsetMismatch,
         "cancelled",
     );
@@ -112,7 +112,11 @@ fn a_replaced_signing_key_prevents_the_release() {
     site.move_to("new", MoveStage::Verified).unwrap();
     std::fs::write(site.place.path("db.key"), key_file("rotated")).unwrap();
     site.restart();
-    assert_refused(site.move_to("new", MoveStage::Removed), ErrorCode::KeyUnavailable, "replaced");
+    assert_refused(
+        site.move_to("new", MoveStage::Activated),
+        ErrorCode::KeyUnavailable,
+        "replaced",
+    );
     site.cancel().unwrap();
     visit(&site.client(MOVING), "ann").unwrap();
 }

@@ -120,8 +120,14 @@ impl Site {
             if std::net::TcpStream::connect(&self.address).is_ok() { 30_000 } else { 300 };
         let config = Config::new(["unused:1"]).token("operator").connect_timeout_ms(timeout_ms);
         let (source, successor) = (self.client(1).to_async(), MemberAccess { config, actor: None });
-        let finished = block_on(finish_move(&source, MOVING, &successor))?;
+        let finished = block_on(finish_move(&source, MOVING, &successor, None))?;
         self.old().engine().compact_now().map(|()| finished)
+    }
+
+    /// Starts the successor in a directory just long enough to end the move.
+    fn finish_with(&self, folder: &str) {
+        let _successor = self.serve_at_address(folder);
+        self.finish().unwrap();
     }
 
     /// Whether any file of the old database has this text, after a compaction.
@@ -196,7 +202,7 @@ fn subjects(client: &Client) -> Vec<String> {
 /// Signs the erasure of a subject, after doing all that only this database can do for it.
 fn attest(server: &Server, subject: &str) -> Result<(), Error> {
     let client = connect(server, MOVING, "operator")?;
-    block_on(forget(&client.to_async(), "unlisted-backups"))?;
+    block_on(forget(&client.to_async(), "unlisted-backups", |_| None))?;
     server.engine().compact_now()?;
     let sql = "SELECT id FROM _attestations WHERE erasure = ?";
     client.query(sql, (format!("r-{subject}"),)).map(drop)

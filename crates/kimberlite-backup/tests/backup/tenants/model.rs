@@ -10,9 +10,9 @@ use kimberlite_testbed::seeds;
 
 use super::*;
 
-const STAGES: [MoveStage; 6] = {
+const STAGES: [MoveStage; 5] = {
     use MoveStage::*;
-    [Copied, Frozen, Verified, Released, Activated, Removed]
+    [Copied, Frozen, Verified, Released, Activated]
 };
 const FOLDERS: [&str; 2] = ["new", "rival"];
 /// The subject of the first event, which is never erased.
@@ -58,15 +58,6 @@ impl Run {
 
     fn step(&self) -> Option<MoveStep> {
         self.site.old().engine().last_move(MOVING).map(|record| record.step)
-    }
-
-    /// The stage that a command reaches.
-    fn limit(&self, stage: MoveStage) -> MoveStage {
-        if self.is_protected && !self.is_confirmed {
-            stage.min(MoveStage::Activated)
-        } else {
-            stage
-        }
     }
 
     /// Writes to a database, and returns whether it has accepted that.
@@ -121,9 +112,9 @@ impl Run {
         self.history.erased.iter().filter(is_open).count()
     }
 
-    /// No admin can remove the held event before the confirmation.
+    /// No admin can remove a held event or a released tenant before the confirmation.
     fn check_protection(&self) {
-        if self.is_protected && !self.is_confirmed {
+        if (self.is_protected || self.step() == Some(MoveStep::Released)) && !self.is_confirmed {
             assert!(self.site.client(1).delete_tenant(MOVING).is_err());
             assert!(self.site.keeps(&format!("secret-{FIRST}")));
         }
@@ -132,7 +123,7 @@ impl Run {
     /// Drops the move at any point at which it waits, as killing its process would.
     fn interrupt(&mut self) {
         let (client, folder) = (self.site.client(1).to_async(), self.site.place.path(self.folder));
-        let (options, mut polls) = (self.site.options(MoveStage::Removed), self.random.u32(..40));
+        let (options, mut polls) = (self.site.options(MoveStage::Activated), self.random.u32(..40));
         block_on(async {
             let progress = &mut |_| {};
             let mut work = std::pin::pin!(move_tenant(&client, &folder, &options, progress));
@@ -165,8 +156,7 @@ impl Run {
             let run = |folder| scope.spawn(move || site.move_to(folder, MoveStage::Activated));
             FOLDERS.map(run).map(|command| command.join().unwrap())
         });
-        // After the deletion, a command takes a missing directory for the one that is in use.
-        let has_won = |at: &usize| results[*at].is_ok() && site.place.path(FOLDERS[*at]).exists();
+        let has_won = |at: &usize| results[*at].is_ok();
         let winners = Vec::from_iter((0..2).filter(has_won).map(|at| FOLDERS[at]));
         assert!(winners.len() == 1 && (!was_released || winners == [self.folder]), "{results:?}");
         self.folder = winners[0];
@@ -207,6 +197,7 @@ impl Run {
         self.write_to_all();
         self.delete(self.folder);
         if self.random.bool() {
+            FOLDERS.iter().for_each(|folder| self.delete(folder));
             copies.iter().for_each(|name| _ = forget_a_copy(self.site.old(), name).unwrap());
             assert_eq!(self.check_statements(self.site.old()), 0);
         }
@@ -240,7 +231,7 @@ impl Run {
 
     fn finish(self) {
         let (site, folder) = (&self.site, self.folder);
-        assert_eq!(site.move_to(folder, MoveStage::Removed), Ok(self.limit(MoveStage::Removed)));
+        assert_eq!(site.move_to(folder, MoveStage::Activated), Ok(MoveStage::Activated));
         let server = site.serve_at_address(folder);
         let moved = connect(&server, MOVING, "operator").unwrap();
         assert_eq!(subjects(&moved), self.history.subjects);
@@ -276,7 +267,7 @@ fn no_series_of_steps_loses_or_revives_events() {
                 4 | 5 => run.interrupt(),
                 6 => {
                     let stage = STAGES[run.random.usize(..STAGES.len())];
-                    assert!(run.site.move_to(run.folder, stage).unwrap() >= run.limit(stage));
+                    assert!(run.site.move_to(run.folder, stage).unwrap() >= stage);
                 }
                 7 => run.cancel(),
                 8 => run.restart(),

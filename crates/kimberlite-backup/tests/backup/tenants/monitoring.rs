@@ -54,6 +54,6 @@ fn an_unfinished_move_is_reported() {
 
     site.move_to("new", MoveStage::Activated).unwrap();
     assert_eq!((report_of_source(&mut site), report(&site, "new")), ([0, 1, 0], [0, 0, 1]));
-    site.move_to("new", MoveStage::Removed).unwrap();
+    site.finish_with("new");
     assert_eq!(report_of_source(&mut site), [0, 0, 0]);
 }

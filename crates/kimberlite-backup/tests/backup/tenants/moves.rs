@@ -91,7 +91,7 @@ fn a_tenant_moves_with_its_evidence() {
     site.move_to("new", MoveStage::Copied).unwrap();
     erase(&client, "own-late").unwrap();
     let (before, old_trail) = (inventory(&client), trail(&client));
-    assert_eq!(site.move_to("new", MoveStage::Removed), Ok(MoveStage::Activated));
+    assert_eq!(site.move_to("new", MoveStage::Activated), Ok(MoveStage::Activated));
     assert!(!contains(&site.place.path("new"), "stranger"));
     assert!(contains(&site.place.path("new"), "own-event"));
 
@@ -189,7 +189,7 @@ fn a_frozen_tenant_accepts_only_retries() {
         let mut source = Source::server(client.to_async()).await.unwrap();
         back_up(&mut source, &site.place.store(), small(), &mut |_, _| {}).await.unwrap();
     });
-    site.move_to("new", MoveStage::Removed).unwrap();
+    site.move_to("new", MoveStage::Activated).unwrap();
     let server = site.serve("new");
     let moved = connect(&server, MOVING, "operator").unwrap();
     assert_eq!(moved.append_with(stream, ["once"], &AppendOptions::default().key(key)), Ok(first));
@@ -204,8 +204,11 @@ fn every_call_names_the_successor() {
     let stream = visits(&client).unwrap();
     let event = || [NewEvent::new("new").event_id("once").subject("ann")];
     let once = kimberlite::AppendOptions::default().idempotent();
-    for stage in [MoveStage::Frozen, MoveStage::Released, MoveStage::Removed] {
+    for stage in [MoveStage::Frozen, MoveStage::Released, MoveStage::Activated] {
         site.move_to("new", stage).unwrap();
+        if stage == MoveStage::Activated {
+            site.finish_with("new");
+        }
         assert_moved(client.append(stream, ["new"]));
         let transaction = || Transaction::new().append(stream, event());
         assert_moved(client.append_with(stream, event(), &once));
@@ -230,7 +233,8 @@ fn a_subscription_ends_with_the_move() {
     visit(&client, "ann").unwrap();
     let subscription = client.subscribe(visits(&client).unwrap(), Offset(0)).unwrap();
     subscription.next(Some(kimberlite_testbed::TIMEOUT)).unwrap().unwrap();
-    site.move_to("new", MoveStage::Removed).unwrap();
+    site.move_to("new", MoveStage::Activated).unwrap();
+    site.finish_with("new");
     let end = wait_for("its end", || subscription.try_next().err());
     assert!(end.code == ErrorCode::TenantMoved && end.detail.contains(&site.address), "{end}");
     let server = site.serve("new");
@@ -257,12 +261,18 @@ fn obstacles_are_found_before_the_copy() {
         change(&mut settings);
         site.server = None;
         site.server = Some(Server::start(settings).unwrap());
-        assert_refused(site.move_to("new", MoveStage::Removed), code, words);
+        assert_refused(site.move_to("new", MoveStage::Activated), code, words);
         assert!(!site.place.path("new.restoring").exists());
     }
     site.restart();
+    let inside = site.move_to("db/new", MoveStage::Activated);
+    assert_refused(inside, ErrorCode::OffsetMismatch, "inside the data directory");
     Database::open(&site.place.path("taken"));
-    assert_refused(site.move_to("taken", MoveStage::Removed), ErrorCode::OffsetMismatch, "another");
+    assert_refused(
+        site.move_to("taken", MoveStage::Activated),
+        ErrorCode::OffsetMismatch,
+        "another",
+    );
     visit(&site.client(MOVING), "ann").unwrap();
 }
 
@@ -280,10 +290,14 @@ fn a_duplicate_or_lost_directory_is_explained() {
     site.move_to("new", MoveStage::Released).unwrap();
     site.place.copy("new", "duplicate");
     let (mismatch, advice) = (ErrorCode::OffsetMismatch, "--at-position");
-    assert_refused(site.move_to("lost", MoveStage::Removed), mismatch, advice);
-    for stage in [MoveStage::Released, MoveStage::Activated, MoveStage::Removed] {
+    assert_refused(site.move_to("lost", MoveStage::Activated), mismatch, advice);
+    for stage in [MoveStage::Released, MoveStage::Activated] {
         site.move_to("new", stage).unwrap();
-        assert_refused(site.move_to("duplicate", MoveStage::Removed), mismatch, advice);
+        assert_refused(site.move_to("duplicate", MoveStage::Activated), mismatch, advice);
+    }
+    site.finish_with("new");
+    for folder in ["duplicate", "lost"] {
+        assert_refused(site.move_to(folder, MoveStage::Activated), mismatch, advice);
     }
     let duplicate = site.serve("duplicate");
     let visited = connect(&duplicate, MOVING, "operator").and_then(|it| visit(&it, "bob"));

@@ -113,7 +113,8 @@ fn the_old_database_is_restored_around_a_move() {
     let frozen = site.place.back_up("db").unwrap().position;
     site.cancel().unwrap();
     erase(&client, "ann").unwrap();
-    site.move_to("new", MoveStage::Removed).unwrap();
+    site.move_to("new", MoveStage::Activated).unwrap();
+    site.finish_with("new");
     site.place.back_up("db").unwrap();
 
     let outcome = site.restore("before", Position(before), None).unwrap();

@@ -222,6 +222,9 @@ fn streams_and_tenants(t: &mut Table, f: &Clients<'_>) {
             kimberlite_wire::Tagged { body: Default::default(), tags: Default::default() };
         block_on(kimberlite::core::move_step(f.client, request, &NONE))
     });
+    t.refused("query_backup", "no time", ErrorCode::InvalidArgument, &["0"], || {
+        block_on(kimberlite::core::query_backup(f.client, "", &NO_TIME))
+    });
     refused!(t, f, copy_removals(0, &NO_TIME), "no time", InvalidArgument, ["timeout_ms is 0"]);
     let nobody = kimberlite_client::ExpireOptions::default().deleted_tenant(0_u64);
     refused!(t, f, expire(&nobody, &NO_TIME), "tenant 0", InvalidArgument, ["deleted_tenant"]);
