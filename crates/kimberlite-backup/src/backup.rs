@@ -75,10 +75,10 @@ pub struct BackupReport {
 /// in an empty store. `progress` gets the position that has been read and the one to reach.
 ///
 /// OFFSET_MISMATCH if the store holds other files, another database, or another history of this
-/// one, or is inside a data directory; CORRUPTION if the source or the backup is damaged; STORAGE if
-/// the store fails; KEY_UNAVAILABLE without the backup's key; INVALID_ARGUMENT if the source is
-/// encrypted and [`Store::with_encryption`] was not called. If the database cannot record the run,
-/// the call fails after it has stored the entries.
+/// one, or is inside a data directory; CORRUPTION if the source or the backup is damaged; STORAGE
+/// if the store fails; KEY_UNAVAILABLE without the backup's key; INVALID_ARGUMENT if the source is
+/// encrypted and [`Store::with_encryption`] was not called. If the backup had lost objects, or the
+/// database cannot record the run, the call fails after it has stored the entries.
 pub async fn back_up(
     source: &mut Source,
     store: &Store,

@@ -9,7 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use crate::blocking::blocking;
 use crate::codec::ObjectCodec;
 use crate::generation::GenerationHeader;
-use crate::layout::{Generation, MARKER, MAX_MARKER_BYTES, ObjectName, Tier};
+use crate::layout::{Generation, MARKER, MAX_MARKER_BYTES, ObjectName, Tier, parse_range};
 use crate::object::{ALIGNMENT, MAX_OBJECT_BYTES, Object, remedies};
 use crate::store::Store;
 
@@ -102,7 +102,10 @@ impl Catalogue {
             let starts = names.keys().filter(|name| name.len() == 20).flat_map(|name| name.parse());
             end = starts.fold(end, |end, start: u64| end.max(start.saturating_sub(1)));
         }
-        Ok(end)
+        // A size record may precede its own object, but not the one before that.
+        let records = store.list(&generation.sizes_folder()).await?;
+        let ranges = records.keys().filter_map(|name| parse_range(name.rsplit_once('-')?.0));
+        Ok(ranges.fold(end, |end, (first, _)| end.max(first - 1)))
     }
 
     /// Whether there are objects beyond those that were listed, because a larger one is missing.

@@ -25,9 +25,9 @@ pub async fn forget(
     for store in paths.filter_map(open) {
         if is_in(client, location, &store).await? {
             let detail = format!(
-                "the backup was not forgotten, because {} still contains it. Delete it first, or if \
-                 you mean an earlier backup at that path, add the #ID that `kimberlite removals \
-                 open` shows",
+                "the backup was not forgotten, because {} still contains it. Delete it first, or \
+                 if you mean an earlier backup at that path, add the #ID that `kimberlite \
+                 removals open` shows",
                 store.location()
             );
             return Err(Error::new(ErrorCode::OffsetMismatch, detail));

@@ -36,7 +36,7 @@ pub struct Source {
     on_unreported: fn(&Error),
     /// Whether `on_unreported` has been called.
     is_unreported: bool,
-    on_gap: Option<fn(&Error)>,
+    on_gap: fn(&Error),
     /// The loss that the current run has found in its destination.
     pub(crate) gap: Option<Error>,
 }
@@ -68,7 +68,7 @@ impl Source {
             is_read_only: false,
             on_unreported,
             is_unreported: false,
-            on_gap: None,
+            on_gap: |error| tracing::warn!(%error, "refilling the backup"),
             gap: None,
         }
     }
@@ -104,23 +104,23 @@ impl Source {
         Source { on_unreported, ..self }
     }
 
-    /// Makes a run fail with CORRUPTION after it has refilled a backup that had lost its newest
-    /// objects. `on_gap` is called first, in case the run is killed. By default, it only logs.
+    /// Replaces the warning that is logged when a run finds that its backup has lost objects. The
+    /// run refills them and then fails with CORRUPTION, but may be killed before that.
     #[must_use]
-    pub fn failing_on_gaps(self, on_gap: fn(&Error)) -> Source {
-        Source { on_gap: Some(on_gap), ..self }
+    pub fn on_gap(self, on_gap: fn(&Error)) -> Source {
+        Source { on_gap, ..self }
     }
 
     /// Announces that the backup in a store lacks something that it once had.
     pub(crate) fn note_gap(&mut self, store: &Store, loss: &str) {
         let detail = format!("the backup in {} has lost objects: {loss}", store.location());
         let error = self.gap.insert(Error::new(ErrorCode::Corruption, detail));
-        self.on_gap.unwrap_or(|error| tracing::warn!(%error, "refilling the backup"))(error);
+        (self.on_gap)(error);
     }
 
     /// Ends a run that has reached a position, and has thereby refilled any gap.
     pub(crate) fn check_gap(&mut self, position: u64) -> Result<(), Error> {
-        let Some(gap) = self.gap.take().filter(|_| self.on_gap.is_some()) else { return Ok(()) };
+        let Some(gap) = self.gap.take() else { return Ok(()) };
         let detail = format!(
             "{}. This run has refilled it up to position {position}; find out what deleted them",
             gap.detail
@@ -216,11 +216,12 @@ impl Source {
         }
         let advice = match self.kind {
             SourceKind::Folder(_) => ", or pass --read-only if the directory cannot be written",
+            _ if error.code == ErrorCode::TenantMoved => " with --tenant for a tenant that stays",
             _ => "",
         };
         let detail = format!(
             "the backup has reached position {position}, but the database has not recorded that, \
-             so its erasure requests may not wait for this backup: {}. Run the backup again{advice}",
+             so its erasure requests may not wait for it: {}. Run the backup again{advice}",
             error.detail
         );
         Err(error.with_detail(detail))

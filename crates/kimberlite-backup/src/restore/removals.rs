@@ -32,7 +32,7 @@ pub struct RestoreOutcome {
     pub skipped_unreadable: bool,
     /// The later holds and policies. Check those that have an obstacle.
     pub later_rules: Vec<LaterRule>,
-    /// The later positions whose loss the caller has accepted. Their holds and policies are unknown.
+    /// The later positions whose loss the caller has accepted, with any holds and policies.
     pub unreadable: Vec<RangeInclusive<u64>>,
     /// The time of the records that the restore added, if the clock was implausibly far ahead.
     pub backdated_to_ns: Option<u64>,

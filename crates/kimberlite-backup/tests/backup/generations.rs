@@ -78,6 +78,9 @@ fn an_interrupted_renewal_loses_nothing() {
     let (large, headers) = (place.generation(2, "large"), place.objects("header"));
     for kept in 0..=large.len() {
         large[kept..].iter().for_each(|object| std::fs::remove_file(object).unwrap());
+        // A size record can precede its object.
+        let sizes = place.generation(2, "sizes");
+        sizes.iter().skip(kept + 1).for_each(|record| std::fs::remove_file(record).unwrap());
         std::fs::remove_dir_all(headers[1].with_file_name("small")).unwrap();
         assert_eq!(place.states(), [(1, Needed), (2, Incomplete)]);
         assert!(place.restored_from(&store, Latest).unwrap() == all);

@@ -71,14 +71,6 @@ fn is_record(object: &&PathBuf) -> bool {
     object.iter().any(|part| part == "erasures")
 }
 
-/// A run that fails after a gap, as those of the CLI do.
-fn strict_run(place: &Place, store: &Store) -> Result<BackupReport, Error> {
-    block_on(async {
-        let mut source = Source::folder(&place.path("db")).await?.failing_on_gaps(|_| {});
-        back_up(&mut source, store, small(), &mut |_, _| {}).await
-    })
-}
-
 /// At every target, a restore that expects the backup's end either reapplies the erasure or fails.
 /// The loss may be that of a whole generation, of the entries alone, or of the records alone.
 #[test] // slow
@@ -107,8 +99,8 @@ fn a_short_backup_is_not_restored() {
         check(true, true);
         lose(newest.iter().filter(|it| lost == "all" || is_record(it) == (lost == "records")));
         check(lost == "records", false);
-        assert_refused(strict_run(&place, &store), Corruption, "has refilled it");
-        strict_run(&place, &store).unwrap();
+        assert_refused(place.back_up_to(&store), Corruption, "has refilled it");
+        place.back_up_to(&store).unwrap();
         check(true, true);
     }
 }
@@ -148,7 +140,7 @@ fn checkpoints_are_checked_one_by_one() {
 }
 
 /// A checkpoint also covers the ledger records that an interrupted restore has written. Damage
-/// after the target fails a restore only if it precedes the expected end.
+/// after the target fails a restore, wherever the expected end is.
 #[test]
 fn resumed_and_damaged_restores_are_checked() {
     let place = Place::new();
@@ -160,7 +152,7 @@ fn resumed_and_damaged_restores_are_checked() {
     let object = &place.objects("large")[3];
     fs::rename(object, place.path("aside")).unwrap();
     let restore = |point, expected| restore_expecting((&place, &store), (point, None), &expected);
-    restore(Position(target), expecting(&[&early])).unwrap();
+    assert_refused(restore(Position(target), expecting(&[&early])), Corruption, "is incomplete");
     assert_refused(
         restore(Position(target), ExpectedEnd::position(end)),
         Corruption,
@@ -188,7 +180,7 @@ fn only_a_loss_is_a_gap() {
         });
     };
     let interrupted_renewal = || {
-        let (added, _) = added_by(&place, || strict_run(&place, &renewing(place.store())).unwrap());
+        let (added, _) = added_by(&place, || place.back_up_to(&renewing(place.store())).unwrap());
         let of_new = place.generation(2, "small");
         lose(added.iter().filter(|object| of_new.contains(object)));
     };
@@ -202,11 +194,11 @@ fn only_a_loss_is_a_gap() {
     for step in steps {
         database.append(1, 10);
         step();
-        let before = strict_run(&place, &store).unwrap().position;
+        let before = place.back_up_to(&store).unwrap().position;
         let end = database.append(1, 10).0.position();
-        lose(&added_by(&place, || strict_run(&place, &store).unwrap()).0);
+        lose(&added_by(&place, || place.back_up_to(&store).unwrap()).0);
         let loss = format!("it had reached position {end}, but ended at {before}");
-        assert_refused(strict_run(&place, &store), Corruption, &loss);
+        assert_refused(place.back_up_to(&store), Corruption, &loss);
     }
 }
 
@@ -215,10 +207,10 @@ fn only_a_loss_is_a_gap() {
 fn a_refilled_generation_keeps_a_request_open() {
     let place = Place::new();
     Database::open(&place.path("db")).visit(&["ann", "bob"]);
-    strict_run(&place, &place.keyed("1")).unwrap();
+    place.back_up_to(&place.keyed("1")).unwrap();
     Database::open(&place.path("db")).erase("ann").compact();
     lose(&place.objects("small"));
-    assert_refused(strict_run(&place, &place.keyed("1")), Corruption, "ended at 0");
+    assert_refused(place.back_up_to(&place.keyed("1")), Corruption, "ended at 0");
     let client = embedded(&place.path("db"));
     let blockers = client.query_as::<(String,)>("SELECT blocker FROM _erasures", ());
     assert_eq!(blockers.unwrap(), [("backup".into(),)]);
@@ -237,7 +229,7 @@ fn a_continuous_backup_reports_its_position() {
     let connect = async || {
         let config = Config::new([server.local_addr().to_string()]).token("secret");
         let client = Client::connect(config).await.unwrap();
-        (client.clone(), Source::server(client).await.unwrap().failing_on_gaps(|_| {}))
+        (client.clone(), Source::server(client).await.unwrap())
     };
     let before = block_on(async {
         let (client, mut source) = connect().await;
@@ -272,4 +264,18 @@ fn a_continuous_backup_reports_its_position() {
                    FROM _audit WHERE event = 'backup_reported'";
         assert_eq!(client.query_as::<(i64, i64)>(sql, ()).await.unwrap(), [(2, 1)]);
     });
+}
+
+/// Size records show the loss of large objects, except for the one that a run may still be writing.
+#[test]
+fn size_records_prove_a_loss() {
+    let place = Place::new();
+    Database::open(&place.path("db")).append(4, 60_000);
+    place.back_up("db").unwrap();
+    lose(&place.objects("small"));
+    lose(&place.objects("large").pop());
+    place.verify().unwrap();
+    lose(&place.objects("large").pop());
+    assert_refused(place.verify(), Corruption, "lacks the object");
+    assert_refused(place.restored(Latest), Corruption, "--at-position");
 }

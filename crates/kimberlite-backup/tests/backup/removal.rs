@@ -209,7 +209,7 @@ fn unreadable_records_are_never_ignored() {
     let objects = place.objects("erasures");
     std::fs::remove_file(&objects[1]).unwrap();
     assert_refused(block_on(verify(&store, &mut |_, _| {})), Corruption, "erasures");
-    place.back_up_to(&store).unwrap();
+    assert_refused(place.back_up_to(&store), Corruption, "has refilled it");
     change(&objects[0], |bytes| bytes[100] ^= 1);
     assert_refused(restore(&store, None), Corruption, "--skip-erasures-after");
     std::fs::remove_file(&objects[0]).unwrap();
@@ -234,7 +234,7 @@ fn records_count_before_their_entries_arrive() {
     assert_eq!(restore_new(&place, &place.store(), end, None).unwrap().reapplied.len(), 1);
     assert_eq!(subjects(&place.path("new")), ["-", "bob"]);
     assert_refused(place.back_up("outdated"), OffsetMismatch, "lacks the removal");
-    place.back_up("db").unwrap();
+    assert_refused(place.back_up("db"), Corruption, "has refilled it");
 }
 
 /// Only a generation with the expired bytes restores earlier positions, and only until an erasure

@@ -120,7 +120,7 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
     let work = async |source: Source| {
         let source = source.read_only(is_read_only).on_unreported(warn_of_unreported_run);
         let mut source =
-            source.failing_on_gaps(|gap| note(&format!("warning: {}", escape::text(&gap.detail))));
+            source.on_gap(|gap| note(&format!("warning: {}", escape::text(&gap.detail))));
         let bar = progress::entries_bar("backing up");
         let mut show = |position, goal| {
             bar.set_length(goal);

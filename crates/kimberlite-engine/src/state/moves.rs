@@ -98,7 +98,7 @@ impl FrozenState {
     }
 }
 
-/// The hash omits who placed a hold and when, because a restore changes both as it carries one over.
+/// The hash omits who placed a hold and when, because a restore that repeats it changes both.
 fn rules_hash(rules: &Retention) -> Hash {
     let mut bytes = Vec::new();
     (rules.holds.len() as u64).put(&mut bytes);

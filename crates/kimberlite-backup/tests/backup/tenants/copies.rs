@@ -92,7 +92,7 @@ fn the_successor_waits_for_the_other_copies() {
     assert!(copies(site.old()).is_empty());
 }
 
-/// A copy is recognized by its id, even without its keys, so a later one at its path is no obstacle.
+/// A copy is recognized by its id, even without its keys, and not by its path.
 #[test]
 fn another_copy_at_the_same_path_is_no_obstacle() {
     let site = Site::new();

@@ -185,10 +185,14 @@ fn a_frozen_tenant_accepts_only_retries() {
 
     // The other tenant and backups of the whole log go on.
     visit(&site.client(1), "stays").unwrap();
-    block_on(async {
-        let mut source = Source::server(client.to_async()).await.unwrap();
-        back_up(&mut source, &site.place.store(), small(), &mut |_, _| {}).await.unwrap();
-    });
+    let back_up_through = |client: &Client| {
+        block_on(async {
+            let mut source = Source::server(client.to_async()).await?;
+            back_up(&mut source, &site.place.store(), small(), &mut |_, _| {}).await
+        })
+    };
+    assert_refused(back_up_through(&client), ErrorCode::TenantMoved, "a tenant that stays");
+    back_up_through(&site.client(1)).unwrap();
     site.move_to("new", MoveStage::Activated).unwrap();
     let server = site.serve("new");
     let moved = connect(&server, MOVING, "operator").unwrap();
