@@ -90,6 +90,12 @@ fn a_backup_goes_on_after_any_object() {
     let objects = objects.concat();
     for kept in 0..objects.len() {
         objects[kept..].iter().for_each(|object| std::fs::remove_file(object).unwrap());
+        // Only the next object's size record can precede it, and a killed run has not reported.
+        let is_report = |file: &std::path::PathBuf| file.to_string_lossy().contains(".backup-");
+        let reports = files(&place.path("db")).into_iter().filter(is_report);
+        for file in place.objects("sizes").into_iter().skip(kept + 1).chain(reports) {
+            std::fs::remove_file(file).unwrap();
+        }
         let half = objects[kept].with_file_name(".unfinished-1");
         std::fs::write(&half, "half").unwrap();
         // The folders of later objects do not exist yet either; one that is in use stays.
