@@ -63,6 +63,9 @@ fn engine() {
             EngineOptions::default().with_keys(Some(&keys))
         },
     );
+    table.holds("format_utc", "the last time", || {
+        kimberlite_engine::format_utc(u64::MAX).starts_with("2554-")
+    });
     table.finish(&[
         ("TaggedResponse::new", "takes any response"),
         ("TaggedResponse::streaming", "takes any response and any payload"),

@@ -25,6 +25,9 @@ fn log() {
     table.refused("check_folder", "other files", ErrorCode::Storage, &["Cargo.toml"], || {
         check_folder(&FsDisk::new(env!("CARGO_MANIFEST_DIR")), &options)
     });
+    table.holds("Lineage::read", "no log", || {
+        kimberlite_log::Lineage::read(&MemoryDisk::new()) == Ok(None)
+    });
     table.refused("ReadOnlyLog::open", "no log", ErrorCode::Storage, &["no database"], || {
         ReadOnlyLog::open(Arc::new(MemoryDisk::new()))
     });
