@@ -1,6 +1,7 @@
 //! Which objects a generation has, and reading them.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use kimberlite_log::LogEntry;
 use kimberlite_wire::{Error, ErrorCode};
@@ -8,9 +9,12 @@ use kimberlite_wire::{Error, ErrorCode};
 use crate::blocking::blocking;
 use crate::codec::ObjectCodec;
 use crate::generation::GenerationHeader;
-use crate::layout::{Generation, MARKER, MAX_MARKER_BYTES, ObjectName, Tier};
+use crate::layout::{Generation, MARKER, MAX_MARKER_BYTES, ObjectName, Tier, parse_range};
 use crate::object::{ALIGNMENT, MAX_OBJECT_BYTES, Object, remedies};
 use crate::store::Store;
+
+const RELIST_ATTEMPTS: u32 = 4;
+const RELIST_PAUSE: Duration = Duration::from_millis(250);
 
 /// The objects of a generation when it was listed.
 #[derive(Clone, Debug)]
@@ -98,7 +102,38 @@ impl Catalogue {
             let starts = names.keys().filter(|name| name.len() == 20).flat_map(|name| name.parse());
             end = starts.fold(end, |end, start: u64| end.max(start.saturating_sub(1)));
         }
-        Ok(end)
+        // A size record may precede its own object, but not the one before that.
+        let records = store.list(&generation.sizes_folder()).await?;
+        let ranges = records.keys().filter_map(|name| parse_range(name.rsplit_once('-')?.0));
+        Ok(ranges.fold(end, |end, (first, _)| end.max(first - 1)))
+    }
+
+    /// Whether there are objects beyond those that were listed, because a larger one is missing.
+    /// Unlike [`Catalogue::proven_end`], this takes two requests at any age.
+    pub(crate) async fn has_hidden_objects(&self) -> Result<bool, Error> {
+        let listed_ends = [self.large_end, self.medium_end];
+        for (parent, end) in Tier::parents(self.generation).iter().zip(listed_ends) {
+            // The folder that was listed is named after the entry `end + 1`.
+            if self.store.has_folder_from(parent, &format!("{:020}", end + 2)).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Lists the generation again until it reaches a position, for about a second. A running backup
+    /// stores a removal record shortly before its entry.
+    pub(crate) async fn relist_until(&self, position: u64) -> Result<Catalogue, Error> {
+        let mut catalogue = Catalogue::list(&self.store, self.generation).await?;
+        for _ in 0..RELIST_ATTEMPTS {
+            if catalogue.end() >= position {
+                break;
+            }
+            tokio::time::sleep(RELIST_PAUSE).await;
+            catalogue = Catalogue::list(&self.store, self.generation).await?;
+        }
+        catalogue.header = self.header;
+        Ok(catalogue)
     }
 
     async fn add(&mut self, tier: Tier) -> Result<u64, Error> {

@@ -90,6 +90,18 @@ pub fn restore_new(
         .inspect_err(|_| assert!(!folder.exists()))
 }
 
+/// The same as [`restore_new`], but accepts the loss of the entries after `intact_end`.
+pub fn restore_accepting(
+    place: &Place,
+    point: RestorePoint,
+    intact_end: u64,
+) -> Result<RestoreOutcome, Error> {
+    let (mut options, folder) = (RestoreOptions::default(), place.path("new"));
+    options.expected_end = ExpectedEnd::position(intact_end);
+    let _ = std::fs::remove_dir_all(&folder);
+    block_on(restore_with(&place.store(), &folder, point, &options, &mut |_, _| {}))
+}
+
 /// The subjects of a valid database's events, with `-` for an erased one.
 pub fn subjects(folder: &Path) -> Vec<String> {
     verified(folder);
@@ -197,7 +209,7 @@ fn unreadable_records_are_never_ignored() {
     let objects = place.objects("erasures");
     std::fs::remove_file(&objects[1]).unwrap();
     assert_refused(block_on(verify(&store, &mut |_, _| {})), Corruption, "erasures");
-    place.back_up_to(&store).unwrap();
+    assert_refused(place.back_up_to(&store), Corruption, "has refilled it");
     change(&objects[0], |bytes| bytes[100] ^= 1);
     assert_refused(restore(&store, None), Corruption, "--skip-erasures-after");
     std::fs::remove_file(&objects[0]).unwrap();
@@ -214,15 +226,15 @@ fn unreadable_records_are_never_ignored() {
 fn records_count_before_their_entries_arrive() {
     let place = Place::new();
     Database::open(&place.path("db")).visit(&["ann", "bob"]);
-    place.back_up("db").unwrap();
+    let end = Position(place.back_up("db").unwrap().position);
     place.copy("db", "outdated");
     Database::open(&place.path("db")).erase("ann");
     place.back_up("db").unwrap();
     std::fs::remove_file(place.objects("small").pop().unwrap()).unwrap();
-    assert_eq!(restore_new(&place, &place.store(), Latest, None).unwrap().reapplied.len(), 1);
+    assert_eq!(restore_new(&place, &place.store(), end, None).unwrap().reapplied.len(), 1);
     assert_eq!(subjects(&place.path("new")), ["-", "bob"]);
     assert_refused(place.back_up("outdated"), OffsetMismatch, "lacks the removal");
-    place.back_up("db").unwrap();
+    assert_refused(place.back_up("db"), Corruption, "has refilled it");
 }
 
 /// Only a generation with the expired bytes restores earlier positions, and only until an erasure
