@@ -18,12 +18,22 @@ scenarios:
       - create_stream: {name: orders, data_class: PHI, expected_error: STREAM_EXISTS, expected_error_detail_contains: NonPHI, expected_error_retryable: false}
       - stream_info: {name: orders, expected_data_class: NonPHI}
 
-  - name: stream_names_are_case_folded
+  - name: stream_names_need_their_case
+    doc: A name in another case is rejected, and only SQL ignores the case.
     steps:
       - create_stream: {name: Orders, data_class: PHI, save_stream_id: id}
-      - create_stream: {name: ORDERS, data_class: PHI, expected_stream_id: $id}
-      - create_stream: {name: orders, data_class: Deidentified, expected_error: STREAM_EXISTS}
-      - stream_info: {name: oRDERs, expected_stream_id: $id, expected_name: Orders}
+      - create_stream: {name: ORDERS, data_class: PHI, expected_error: STREAM_EXISTS, expected_error_reason: 23, expected_error_detail_contains: Orders}
+      - create_stream: {name: orders, data_class: Deidentified, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - stream_info: {name: oRDERs, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - stream_info: {name: Orders, expected_stream_id: $id}
+      - append: {stream: orders, events: [y], create_stream: PHI, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - erase_subject: {reference: r, subject: p, stream: {name: orders}, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - place_hold: {name: case, stream: {name: orders}, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - set_policy: {stream: {name: orders}, keep_for_ms: 1000, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - set_append_rule: {streams: Orders, require_subject: true, expected_changed: true}
+      - set_append_rule: {streams: orders, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - set_append_rule: {streams: Orders, expected_changed: true}
+      - create_index: {streams: orders, path: mrn, expected_error: STREAM_EXISTS, expected_error_reason: 23}
       - append: {stream: Orders, events: [x]}
       - query: {sql: "SELECT COUNT(*) FROM oRdErS", expected_values: [[1]]}
       - list_streams: {expected_names: [Orders]}
@@ -114,12 +124,34 @@ scenarios:
       - create_stream: {name: mole, data_class: NonPHI}
       - list_streams: {expected_count: 3, expected_names: [zebra, ant, mole]}
 
+  - name: writes_by_name_need_their_case
+    doc: A cached id does not serve another spelling, and a rejected write appends nothing.
+    setup:
+      - create_stream: {name: account-aB3x, data_class: NonPHI}
+      - create_stream: {name: other, data_class: NonPHI}
+      - append: {stream: {name: account-aB3x}, events: [a]}
+    steps:
+      - append: {stream: {name: account-Ab3X}, events: [x], expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - transact: {streams: [{name: other}, {name: account-Ab3X}], counts: [1, 1], events: [x, x], expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - verify: {stream: {name: account-Ab3X}, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - erase_stream: {reference: r, stream: {name: account-Ab3X}, expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - list_streams: {expected_next_offsets: [1, 0]}
+
+  - name: conditions_by_name_need_their_case
+    setup:
+      - create_stream: {name: account-aB3x, data_class: NonPHI}
+      - create_stream: {name: other, data_class: NonPHI}
+    steps:
+      - transact: {streams: [other], counts: [1], events: [x], unchanged_streams: [{name: account-Ab3X}], unchanged_offsets: [0], expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - append: {stream: other, events: [x], condition_subjects: [p], condition_offsets: [0], condition_streams: [{name: account-Ab3X}], expected_error: STREAM_EXISTS, expected_error_reason: 23}
+      - list_streams: {expected_next_offsets: [0, 0]}
+
   - name: exact_stream_name
     setup: [{create_stream: {name: patient-aB3, data_class: NonPHI, exact_name: true, save_stream_id: s}}]
     steps:
       - create_stream: {name: patient-aB3, data_class: NonPHI, exact_name: true, expected_stream_id: $s}
       - create_stream: {name: patient-Ab3, data_class: NonPHI, exact_name: true, expected_error: STREAM_EXISTS, expected_error_detail_contains: patient-aB3}
-      - create_stream: {name: patient-Ab3, data_class: NonPHI, expected_stream_id: $s}
+      - create_stream: {name: patient-Ab3, data_class: NonPHI, expected_error: STREAM_EXISTS}
 
   # --- Append ---------------------------------------------------------------------------------------
   - name: append_tells_where_and_when
@@ -710,7 +742,7 @@ scenarios:
       - append: {stream: s, events: [a], create_stream: PHI, expected_offset: 0, expected_first_offset: 0}
       - append: {stream: s, events: [x], create_stream: NonPHI, expected_error: STREAM_EXISTS}
       - append: {client: other, stream: s, events: [x], create_stream: NonPHI, expected_error: STREAM_EXISTS}
-      - append: {client: other, stream: S, events: [b], event_ids: [e1], idempotent: true, create_stream: PHI, expected_first_offset: 1}
+      - append: {client: other, stream: s, events: [b], event_ids: [e1], idempotent: true, create_stream: PHI, expected_first_offset: 1}
       - stream_info: {name: s, expected_data_class: PHI, save_stream_id: id}
       - append: {stream: $id, events: [x], create_stream: PHI, expected_error: INVALID_ARGUMENT}
       - read: {stream: $id, expected_events: [a, b]}
@@ -1446,6 +1478,32 @@ scenarios:
       - connect: {client: bad, addresses: ["memory:", "127.0.0.1:5432"], expected_error: INVALID_ARGUMENT}
       - connect: {client: bad, addresses: ["127.0.0.1:notaport"], expected_error: INVALID_ARGUMENT}
 
+  - name: addresses_without_a_scheme_use_tls
+    doc: TLS options are read for a remote host, and rejected for tcp:// and loopback. Nothing is dialled.
+    backends: [embedded]
+    steps:
+      - connect: {client: a, addresses: ["db.invalid:5432"], options: {connect_on_first_use: true, tls_ca_file: missing.pem}, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: cannot be used}
+      - connect: {client: a, addresses: ["tcp://db.invalid:5432"], options: {connect_on_first_use: true, tls_ca_file: missing.pem}, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: no address uses TLS}
+      - connect: {client: a, addresses: ["localhost:1"], options: {connect_on_first_use: true, tls_ca_file: missing.pem}, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: no address uses TLS}
+
+  - name: tcp_opts_out_of_tls
+    doc: A failed handshake never falls back to plaintext, and its error names the way to opt out.
+    backends: [server]
+    steps:
+      - connect: {client: secure, addresses: ["tls://SERVER"], options: {connect_timeout_ms: 3000}, expected_error: CONNECTION_FAILED, expected_error_detail_contains: "tcp://"}
+      - connect: {client: plain, addresses: ["tcp://SERVER"]}
+      - create_stream: {client: plain, name: s, data_class: NonPHI}
+
+  - name: secrets_in_addresses_are_hidden
+    steps:
+      - connect: {client: a, addresses: [q7Zr2LwX9fKd-4TnB8vYc1HsM6pJ3aGe5UoN0xRiWtE], options: {connect_on_first_use: true}, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: 'address "[hidden]" looks like a token'}
+      - connect: {client: a, addresses: ["postgres://ann:pass,word@localhost:1"], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: 'address "postgres://...@localhost:1" has'}
+
+  - name: secrets_in_place_of_files_are_hidden
+    backends: [embedded]
+    steps:
+      - connect: {client: a, addresses: ["tls://localhost:1"], options: {connect_on_first_use: true, tls_ca_file: "-----BEGIN PRIVATE KEY----- AQID -----END PRIVATE KEY-----"}, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: 'tls_ca_file "[hidden] (it looks like a key'}
+
   - name: bad_options
     steps:
       - connect: {client: bad, options: {timeout_ms: 0}, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: timeout_ms}
@@ -1631,7 +1689,7 @@ scenarios:
       - append: {stream: s, events: ['{"mrn": "a"}', '{"mrn": "b"}', '{}'], save_position: p}
     steps:
       - create_index: {streams: s, path: mrn, expected_changed: true, expected_position_at_least: $p+1}
-      - create_index: {streams: S, path: mrn, expected_changed: false}
+      - create_index: {streams: s, path: mrn, expected_changed: false}
       - query: {sql: "SELECT streams, ready FROM _indexes", expected_values: [[s, 1]]}
       - query: {sql: "SELECT id FROM s WHERE data ->> 'mrn' = 'b'", expected_values: [[1]]}
       - create_index: {streams: missing, path: mrn, expected_error: STREAM_NOT_FOUND}
@@ -1647,7 +1705,7 @@ scenarios:
       - append: {stream: s, events: [old], save_position: p}
     steps:
       - set_append_rule: {streams: s, require_json: true, require_subject: true, expected_changed: true, expected_position_at_least: $p+1}
-      - set_append_rule: {streams: S, require_json: true, require_subject: true, expected_changed: false}
+      - set_append_rule: {streams: s, require_json: true, require_subject: true, expected_changed: false}
       - query: {sql: "SELECT streams, require_json, require_subject FROM _append_rules", expected_values: [[s, 1, 1]]}
       - append: {stream: s, events: ['{}', '{'], subjects: [ann, ann], expected_error: INVALID_ARGUMENT, expected_error_reason: 17, expected_error_detail_contains: event 1 is not valid JSON}
       - transact: {streams: [t, s], counts: [1, 1], events: [x, '{}'], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: require_subject}
@@ -2031,7 +2089,7 @@ scenarios:
       - append: {stream: first, events: [a, b, c], subjects: [p, q, r]}
       - append: {stream: "1", events: [a, b, c, d], subjects: [p, q, r, p]}
     steps:
-      - set_policy: {stream: {name: FIRST}, keep_for_ms: 1000, dry_run: true, expected_streams: 1}
+      - set_policy: {stream: {name: first}, keep_for_ms: 1000, dry_run: true, expected_streams: 1}
       - place_hold: {name: counted, stream: {name: "1"}, expected_events: 4}
       - release_hold: {name: counted}
       - place_hold: {name: case, stream: {name: first}, expected_created: true}
@@ -2104,7 +2162,7 @@ scenarios:
       - verify: {stream: s, save_head: head}
       - signed_checkpoint: {}
     steps:
-      - verify: {stream: {name: S}, expected_count: 3, expected_head: $head}
+      - verify: {stream: {name: s}, expected_count: 3, expected_head: $head}
       - verify_locally: {stream: {name: s}, expected_valid: true, expected_head: $head}
       - verify_cluster: {stream: {name: s}, expected_count: 3}
       - verify: {stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
@@ -2153,7 +2211,7 @@ scenarios:
       - create_stream: {client: other, name: b, data_class: NonPHI, save_stream_id: b}
       - create_stream: {client: other, name: c, data_class: NonPHI}
     steps:
-      - transact: {streams: [{name: A}, c, {name: b}], counts: [1, 1, 2], events: [a, c, b, b], expected_first_offsets: [0, 0, 0]}
+      - transact: {streams: [{name: a}, c, {name: b}], counts: [1, 1, 2], events: [a, c, b, b], expected_first_offsets: [0, 0, 0]}
       - transact: {streams: [{name: b}], counts: [1], offsets: [0], events: [x], expected_error: OFFSET_MISMATCH, expected_error_stream_id: $b}
       - transact: {streams: [{name: a}, {name: missing}], counts: [1, 1], events: [x, x], expected_error: STREAM_NOT_FOUND}
       - transact: {streams: [{name: a}, {name: ""}], counts: [1, 1], events: [x, x], expected_error: INVALID_ARGUMENT}

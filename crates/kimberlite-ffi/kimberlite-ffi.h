@@ -235,6 +235,12 @@ struct ArrowArrayStream {
 #define KMB_REASON_SUBJECT_WITHOUT_EVENTS 20
 
 /**
+ * STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+ * effect.
+ */
+#define KMB_REASON_NAME_CASE_MISMATCH 23
+
+/**
  * The handler succeeded.
  */
 #define KMB_HANDLER_HANDLED 0
@@ -515,7 +521,8 @@ struct ArrowArrayStream {
 #define KMB_POLL_BUFFERED 1
 
 /**
- * kmb_stream_create flag: rejects an existing stream whose name differs in case.
+ * kmb_stream_create flag: makes a server of 0.1.1 reject a name that differs in case, as later
+ * ones always do.
  */
 #define KMB_CREATE_EXACT_NAME 1
 
@@ -3850,10 +3857,10 @@ KmbError kmb_stream_by_name(KmbClient *client,
 
 /**
  * Creates a stream, or returns the one with the same name and data class. STREAM_EXISTS if that
- * stream has another class. Names ignore ASCII case; a match that differs in case logs a warning.
+ * stream has another class, or if its name differs in ASCII case.
  *
  * name: UTF-8 of name_len bytes. data_class: `KMB_DATA_CLASS_*`. flags: KMB_CREATE_EXACT_NAME
- * turns the warning into STREAM_EXISTS. stream_id_out: receives the stream's id.
+ * also checks the case on a server of 0.1.1. stream_id_out: receives the stream's id.
  */
 KmbError kmb_stream_create(KmbClient *client,
                            const char *name,

@@ -369,7 +369,7 @@ func TestOptionsAreChecked(t *testing.T) {
 func TestStreamsAreDescribed(t *testing.T) {
 	client := kimberlitetest.Open(t)
 	id := stream(t, client, "abc")
-	info, err := client.StreamByName(background, "EVENTS")
+	info, err := client.StreamByName(background, "events")
 	if err != nil || info.ID != id || info.Name != "events" ||
 		info.NextOffset != 1 || info.DataBytes != 3 {
 		t.Errorf("%+v %v", info, err)

@@ -113,6 +113,9 @@ const (
 	// value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
 	// exists.
 	ErrorReasonSubjectWithoutEvents ErrorReason = 20
+	// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+	// effect.
+	ErrorReasonNameCaseMismatch ErrorReason = 23
 )
 
 // String returns the value's name, which is the same in every language.
@@ -160,6 +163,8 @@ func (v ErrorReason) String() string {
 		return "HistoryChanged"
 	case ErrorReasonSubjectWithoutEvents:
 		return "SubjectWithoutEvents"
+	case ErrorReasonNameCaseMismatch:
+		return "NameCaseMismatch"
 	}
 	return unknown("ErrorReason", uint64(v))
 }
@@ -488,7 +493,7 @@ type Config struct {
 	// The initial delay before retrying an address. It doubles, with jitter, up to 40 times this
 	// value. Default: 50ms.
 	ReconnectBackoff time.Duration
-	// A PEM file of CA certificates for `tls://` addresses; defaults to the system's.
+	// A PEM file of CA certificates for TLS connections; defaults to the system's.
 	TLSCAFile string
 	// A PEM file with the client's certificate chain, for servers that require one.
 	TLSClientCertFile string

@@ -38,8 +38,8 @@ func (c *Client) CreateStream(ctx context.Context, name string, class DataClass)
 // StreamParams are the options of [Client.CreateStreamWith].
 type StreamParams struct {
 	_ keyed
-	// ExactName returns [ErrStreamExists] if an existing stream's name differs only in case. By
-	// default, that stream is returned and a warning is logged.
+	// ExactName checks the case of an existing stream's name on a server of 0.1.1 too. Later
+	// databases always reject another case with [ErrStreamExists].
 	ExactName bool
 }
 

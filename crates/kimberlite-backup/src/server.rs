@@ -67,8 +67,7 @@ impl MemberAccess {
         address: &str,
         request: &CopyLogRequest,
     ) -> Result<(CopyLogResponse, Vec<u8>), Error> {
-        let config = Config { addresses: vec![self.safe_address(address)?], ..self.config.clone() };
-        let client = self.connect(config).await?;
+        let client = self.connect(self.config.for_member(address)?).await?;
         let read = client.copy_packed_log(&CopyLogRequest { wait_ms: 0, ..*request }).await;
         client.close().await.and(read)
     }
@@ -79,32 +78,5 @@ impl MemberAccess {
             Some((user, purpose)) => client.acting_for(user, purpose),
             None => Ok(client),
         }
-    }
-
-    /// Connecting sends the token. A member's address therefore inherits TLS, and is used without
-    /// TLS only if its host is configured.
-    fn safe_address(&self, address: &str) -> Result<String, Error> {
-        let member = AddressParts::of(address);
-        let configured = self.config.addresses.iter().flat_map(|list| list.split(','));
-        let mut configured = configured.map(AddressParts::of);
-        let is_tls = member.is_tls || configured.clone().any(|other| other.is_tls);
-        if address.contains(',') || !(is_tls || configured.any(|other| other.host == member.host)) {
-            return Err(Error::invalid(format!("{address} neither uses TLS nor is configured")));
-        }
-        Ok(format!("{}://{}", if is_tls { "tls" } else { "tcp" }, member.authority))
-    }
-}
-
-struct AddressParts<'a> {
-    is_tls: bool,
-    authority: &'a str,
-    host: &'a str,
-}
-
-impl AddressParts<'_> {
-    fn of(address: &str) -> AddressParts<'_> {
-        let (scheme, authority) = address.trim().split_once("://").unwrap_or(("", address.trim()));
-        let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
-        AddressParts { is_tls: scheme.eq_ignore_ascii_case("tls"), authority, host }
     }
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, Config, ConnectOptions, StreamInfo};
-use kimberlite_crypto::{KeySource, read_small_file};
+use kimberlite_crypto::{KeySource, read_small_file, shown_path};
 use kimberlite_log::{ReadOnlyLog, has_database_files, open_directory};
 
 use crate::failure::{CliResult, Failure, exit};
@@ -31,9 +31,10 @@ const MAX_TIMEOUT_MS: u64 = 86_400_000;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectionOptions {
-    /// The database address: host:port, tls://host:port, or embedded:DIRECTORY to open a data
-    /// directory without a server; repeat for alternative addresses of the same database [env:
-    /// KIMBERLITE_ADDRESS, comma-separated] [default: localhost:5432]
+    /// The database address: host:port, which uses TLS except on loopback, tls://host:port,
+    /// tcp://host:port for no TLS, or embedded:DIRECTORY to open a data directory without a
+    /// server; repeat for alternative addresses of the same database [env: KIMBERLITE_ADDRESS,
+    /// comma-separated] [default: localhost:5432]
     #[arg(short, long, value_name = "ADDRESS")]
     pub(crate) address: Vec<String>,
 
@@ -71,7 +72,7 @@ pub(crate) struct ConnectionOptions {
     #[arg(long, value_name = "TEXT")]
     pub(crate) purpose: Option<String>,
 
-    /// A PEM file with CA certificates for tls:// addresses, instead of the system's
+    /// A PEM file with CA certificates for TLS connections, instead of the system's
     #[arg(long, value_name = "FILE")]
     pub(crate) tls_ca: Option<PathBuf>,
 
@@ -176,6 +177,7 @@ impl ConnectionOptions {
         }
         let Some(text) = env_variable(TENANT_VARIABLE)? else { return Ok(1) };
         text.parse().ok().filter(|tenant| *tenant > 0).ok_or_else(|| {
+            let text = kimberlite_wire::secrets::mask(&text);
             Failure::usage(format!("{TENANT_VARIABLE} is {text:?}; it must be a number from 1"))
         })
     }
@@ -230,7 +232,7 @@ async fn connect(
         show_warnings();
     }
     let with_token = config.auth_token.is_some();
-    let with_tls = config.addresses.iter().any(|address| address.contains("tls://"));
+    let with_tls = config.uses_tls();
     let (data, signing) = (connection.data_keys.source(), connection.signing_key_command.clone());
     if (data.is_some() || signing.is_some()) && config.folder()?.is_none() {
         return Err(Failure::usage("data and signing keys require --address embedded:DIRECTORY")
@@ -296,7 +298,7 @@ const MAX_TOKEN_FILE_BYTES: usize = 128 << 10;
 /// Reads a token from a file, without surrounding white space such as a final line end.
 pub(crate) fn read_token_file(file: &Path) -> CliResult<String> {
     let bytes = read_small_file(file, MAX_TOKEN_FILE_BYTES)
-        .map_err(|e| Failure::file(file, &e).during("--token-file"))?;
+        .map_err(|e| Failure::file(shown_path(file).as_ref(), &e).during("--token-file"))?;
     let text = decode_text(bytes.to_vec())
         .map_err(|e| Failure::usage(format!("--token-file {} {e}", file.display())))?;
     match text.trim() {
@@ -362,7 +364,7 @@ pub(crate) async fn find_stream(client: &Client, name: &str) -> CliResult<Stream
     }
     client.stream_by_name(name).await.map_err(|error| match error.code {
         // This error already names the stream.
-        kimberlite::ErrorCode::StreamNotFound => Failure::from(error),
+        kimberlite::ErrorCode::StreamNotFound | kimberlite::ErrorCode::StreamExists => error.into(),
         _ => Failure::from(error).during(format!("stream {name:?}")),
     })
 }

@@ -193,6 +193,7 @@ fn hint_of(error: &Error) -> Option<&'static str> {
         ErrorReason::ReadOnly
         | ErrorReason::RemovalDisabled
         | ErrorReason::RemovalNotAllowed
+        | ErrorReason::NameCaseMismatch
         | ErrorReason::QueryTimeLimit => None,
         _ => hint_of_code(error.code),
     }

@@ -83,7 +83,13 @@ fn finish(log: Option<LogOutput>, outcome: CliResult<()>) -> ExitCode {
 
 /// Prints help, the version, or an error about the arguments. A closed pipe is not an error.
 fn print_clap_error(error: &clap::Error) -> ExitCode {
-    let _ = error.print();
+    let text = error.to_string();
+    // The parser quotes an argument that it rejects, which may be a key or a token.
+    if error.use_stderr() && kimberlite_wire::secrets::may_be_secret(&text) {
+        output::note(kimberlite_wire::secrets::mask(&text).trim_end());
+    } else {
+        let _ = error.print();
+    }
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(failure::exit::USAGE))
 }
 

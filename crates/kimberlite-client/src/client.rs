@@ -128,8 +128,8 @@ impl Client {
         self.create_stream_with(name, class, false, options).await
     }
 
-    /// Like [`Client::create_or_find_stream`]. If the existing stream's name differs in case, this
-    /// fails with STREAM_EXISTS if `exact_name` is set, and logs a warning otherwise.
+    /// Like [`Client::create_or_find_stream`]. With `exact_name`, a name that differs in case from
+    /// the existing stream's fails on a server of 0.1.1 too. Later databases always reject it.
     pub async fn create_stream_with(
         &self,
         name: &str,
@@ -147,18 +147,9 @@ impl Client {
             Response::CreateStream(body) => StreamId(body.stream_id),
             other => return Err(unexpected_response(&other)),
         };
-        let options = CallOptions::timeout_ms(deadline_ms.saturating_sub(now_ms()).max(1));
-        match self.stream_info(stream, &options).await {
-            Ok(StreamInfo { name: found, .. }) if found != name => {
-                let detail =
-                    format!("stream names ignore case, so {name:?} is the existing {found:?}");
-                if exact_name {
-                    return Err(Error::new(ErrorCode::StreamExists, detail));
-                }
-                tracing::warn!("{detail}; set exact_name to reject this");
-            }
-            Err(error) if exact_name => return Err(error),
-            _ => {}
+        if exact_name {
+            let options = CallOptions::timeout_ms(deadline_ms.saturating_sub(now_ms()).max(1));
+            self.stream_by_name(name, &options).await?;
         }
         Ok((stream, false))
     }

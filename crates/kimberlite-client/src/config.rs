@@ -69,7 +69,7 @@ impl Config {
         self
     }
 
-    /// Names a PEM file of certificate authorities for `tls://` addresses.
+    /// Names a PEM file of certificate authorities for TLS connections.
     pub fn tls_ca_file(mut self, path: impl Into<String>) -> Config {
         self.options.tls_ca_file = path.into();
         self
@@ -122,6 +122,21 @@ impl Config {
         matches!(target, Ok(Target::Embedded(_, parameters)) if parameters.allow_removal)
     }
 
+    /// Whether any address is a server that is reached over TLS.
+    #[doc(hidden)]
+    pub fn uses_tls(&self) -> bool {
+        let target = address::parse(&self.addresses);
+        matches!(target, Ok(Target::Servers(servers)) if servers.iter().any(|server| server.tls))
+    }
+
+    /// This configuration for only the member whose `client_address` is `named`. It never has less
+    /// protection: INVALID_ARGUMENT for a member without TLS whose host is not configured.
+    #[doc(hidden)]
+    pub fn for_member(&self, named: &str) -> Result<Config, Error> {
+        let addresses = vec![address::member_address(&self.addresses, named)?];
+        Ok(Config { addresses, ..self.clone() })
+    }
+
     /// INVALID_ARGUMENT or LIMIT_EXCEEDED for values that no database accepts.
     pub(crate) fn check(&self) -> Result<(), Error> {
         if self.tenant_id == 0 {
@@ -166,7 +181,8 @@ impl Config {
         match given.iter().find(|(_, value)| !value.is_empty()) {
             None => Ok(()),
             Some((name, _)) => Err(Error::invalid(format!(
-                "{name} is given, but no address begins with tls://, so nothing would be encrypted"
+                "{name} is given, but no address uses TLS; put tls:// before the address, or \
+                 remove the option"
             ))),
         }
     }

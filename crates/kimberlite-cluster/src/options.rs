@@ -78,7 +78,8 @@ pub fn check_address(address: &str) -> Result<&str, Error> {
         }
     });
     host.filter(|_| address.len() <= MAX_ADDRESS_BYTES).ok_or_else(|| {
-        let shown: String = address.chars().take(MAX_ADDRESS_BYTES).collect();
+        let shown = kimberlite_wire::secrets::mask(address.rsplit('@').next().unwrap_or(address));
+        let shown: String = shown.chars().take(MAX_ADDRESS_BYTES).collect();
         Error::invalid(format!(
             "{shown:?} is not the address of a member; write host:port, such as db1.internal:5433"
         ))

@@ -12,6 +12,7 @@ mod file_key;
 mod key_ring;
 mod object;
 mod secret_text;
+mod shown_path;
 mod small_file;
 mod source;
 
@@ -19,6 +20,8 @@ pub use file_key::{FileKey, NONCE_BYTES, Nonces, SEAL_BYTES, fill_random};
 pub use key_ring::{Fingerprint, KeyRing, PLAINTEXT_LINE};
 pub use object::{decrypt_object, encrypt_object, encrypted_object_len, is_encrypted_object};
 pub use secret_text::SecretText;
+#[doc(hidden)]
+pub use shown_path::shown_path;
 #[doc(hidden)]
 pub use small_file::{MAX_PEM_BYTES, read_small_file};
 pub use source::KeySource;

@@ -7,9 +7,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use kimberlite_wire::Error;
+use kimberlite_wire::secrets::mask_blocks;
 
 use crate::errors::unavailable;
 use crate::secret_text::SecretText;
+use crate::shown_path::shown_path;
 use crate::small_file::{self, Secret, TIMEOUT, in_background, timed_out};
 
 const MAX_BYTES: usize = 64 << 10;
@@ -73,20 +75,11 @@ impl KeySource {
 impl fmt::Display for KeySource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            KeySource::File(path) => {
-                let path = path.to_string_lossy();
-                // A key is easily given in place of its file's name.
-                let is_key = path.contains("PRIVATE+KEY+")
-                    || (path.len() >= 44 && path.ends_with('='))
-                    || path.bytes().rev().take_while(u8::is_ascii_hexdigit).count() >= 64;
-                match is_key {
-                    true => f.write_str("the key file, whose name looks like a key itself"),
-                    false => write!(f, "the key file {path}"),
-                }
-            }
+            KeySource::File(path) => write!(f, "the key file {}", shown_path(path)),
             KeySource::Command(command) => {
                 let program = command.first().and_then(|first| first.split_whitespace().next());
-                write!(f, "the output of the key command `{}`", program.unwrap_or_default())
+                let program = shown_path(Path::new(program.unwrap_or_default()));
+                write!(f, "the output of the key command `{program}`")
             }
         }
     }
@@ -151,7 +144,7 @@ fn collect(child: &mut Child, timeout: Duration) -> io::Result<Secret> {
 /// keeps both ends, because the reason may follow warnings or a stack trace.
 fn excerpt(messages: &[u8]) -> String {
     const WORDS_PER_END: usize = 40;
-    let text = SecretText::decode(messages);
+    let text = SecretText::from(mask_blocks(&SecretText::decode(messages)));
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|w| !w.is_empty());
     let shown: Vec<&str> =
         words.map(|word| if may_be_secret(word) { "[…]" } else { word }).collect();

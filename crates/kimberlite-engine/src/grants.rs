@@ -169,7 +169,7 @@ impl Grant {
         self.actions & action as u8 != 0 && self.classes & (1 << class.number()) != 0
     }
 
-    /// Like stream names, grants ignore the case of ASCII letters.
+    /// Grants ignore the case of ASCII letters.
     fn matches(&self, name: &str) -> bool {
         let length = if self.is_prefix { self.name.len() } else { name.len() };
         name.as_bytes().get(..length).is_some_and(|n| n.eq_ignore_ascii_case(self.name.as_bytes()))

@@ -225,6 +225,10 @@ pub const KMB_REASON_HISTORY_CHANGED: u32 = 19;
 /// is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
 pub const KMB_REASON_SUBJECT_WITHOUT_EVENTS: u32 = 20;
 
+/// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+/// effect.
+pub const KMB_REASON_NAME_CASE_MISMATCH: u32 = 23;
+
 /// The handler succeeded.
 pub const KMB_HANDLER_HANDLED: u32 = 0;
 
@@ -395,7 +399,8 @@ pub const KMB_HANDLER_STOPPED: u32 = 64;
 /// kmb_subscription_poll flag: the caller still has undelivered events.
 pub const KMB_POLL_BUFFERED: u32 = 1;
 
-/// kmb_stream_create flag: rejects an existing stream whose name differs in case.
+/// kmb_stream_create flag: makes a server of 0.1.1 reject a name that differs in case, as later
+/// ones always do.
 pub const KMB_CREATE_EXACT_NAME: u32 = 1;
 
 /// The size of a hash in bytes.

@@ -121,7 +121,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) cluster_address: Option<String>,
 
-    /// The address advertised to clients, host:port or tls://host:port.
+    /// The address advertised to clients: host:port, optionally after tls:// or tcp://.
     #[arg(long, value_name = "ADDRESS")]
     pub(crate) cluster_client_address: Option<String>,
 

@@ -11,6 +11,7 @@ use kimberlite_cluster::{
     Founding, LinkTls, Member, MemberOptions, MemberThread, Role, WriteRelay, check_address,
 };
 use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, TaggedResponse};
+use kimberlite_wire::endpoint::Endpoint;
 use kimberlite_wire::{Error, ErrorCode, Request, Response, Tagged};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -216,13 +217,51 @@ fn with_token_digests(mut response: TaggedResponse, member: &Member) -> TaggedRe
     response
 }
 
+/// The address that this member advertises. Clients take one without a scheme for TLS, so a member
+/// that accepts plaintext there says `tcp://`. A client that already uses TLS ignores that.
 fn client_address(config: &ServerConfig, clients: SocketAddr) -> Result<String, Error> {
     let cluster = &config.cluster;
-    if !cluster.client_address.is_empty() {
-        return Ok(cluster.client_address.clone());
+    let has_tls = config.tls.is_some();
+    if cluster.client_address.is_empty() {
+        check_address(&cluster.address)?;
+        let host = cluster.address.rsplit_once(':').map_or("", |(host, _)| host);
+        let name = format!("{host}:{}", clients.port());
+        return Ok(Endpoint { is_tls: has_tls, name: &name }.to_string());
     }
-    check_address(&cluster.address)?;
-    let host = cluster.address.rsplit_once(':').map_or("", |(host, _)| host);
-    let scheme = if config.tls.is_some() { "tls://" } else { "" };
-    Ok(format!("{scheme}{host}:{}", clients.port()))
+    let name = &cluster.client_address;
+    if name.contains("://") || (has_tls && !config.allow_plaintext) {
+        return Ok(name.clone());
+    }
+    Ok(Endpoint { is_tls: false, name }.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A configuration without schemes still leads clients to the transport that the member has.
+    #[test]
+    fn members_advertise_their_transport() {
+        let tls = crate::TlsConfig {
+            certificate_file: "server.pem".into(),
+            key_file: "server.key".into(),
+            client_ca_file: None,
+        };
+        for (configured, has_tls, allow_plaintext, expected) in [
+            ("", false, false, "tcp://db1:5432"),
+            ("", true, true, "tls://db1:5432"),
+            ("front:1", false, false, "tcp://front:1"),
+            ("front:1", true, true, "tcp://front:1"),
+            ("front:1", true, false, "front:1"),
+            ("tls://front:1", false, false, "tls://front:1"),
+            ("127.0.0.1:1", false, false, "127.0.0.1:1"),
+        ] {
+            let tls = has_tls.then(|| tls.clone());
+            let mut config = ServerConfig { tls, allow_plaintext, ..ServerConfig::default() };
+            config.cluster.address = "db1:5433".to_string();
+            config.cluster.client_address = configured.to_string();
+            let clients = SocketAddr::from(([0, 0, 0, 0], 5432));
+            assert_eq!(client_address(&config, clients).unwrap(), expected);
+        }
+    }
 }

@@ -141,8 +141,8 @@ async fn open(shared: &Arc<SharedState>, mut tcp: TcpStream) -> Result<Transport
             tcp.write_all(&TLS_ALERT).await?;
             linger(shared, &mut Transport::Plain(tcp)).await;
             Err(HandshakeError::Refused(Error::protocol(
-                "the client uses TLS, but this server has no TLS at this address; remove tls:// \
-                 from the client's address, or configure [tls] on the server",
+                "the client uses TLS, but this server has no TLS at this address; configure \
+                 [tls] on the server, or begin the client's address with tcp://",
             )))
         }
         // HTTP gets an HTTP response later.

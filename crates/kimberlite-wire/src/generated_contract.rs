@@ -29,7 +29,7 @@ pub mod constant {
     pub const HANDLER_STOPPED: u32 = 64;
     /// kmb_subscription_poll flag: the caller still has undelivered events.
     pub const POLL_BUFFERED: u32 = 1;
-    /// kmb_stream_create flag: rejects an existing stream whose name differs in case.
+    /// kmb_stream_create flag: makes a server of 0.1.1 reject a name that differs in case, as later ones always do.
     pub const CREATE_EXACT_NAME: u32 = 1;
     /// The size of a hash in bytes.
     pub const HASH_BYTES: usize = 32;
@@ -696,11 +696,13 @@ pub enum ErrorReason {
     HistoryChanged = 19,
     /// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
     SubjectWithoutEvents = 20,
+    /// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no effect.
+    NameCaseMismatch = 23,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 21] = [
+    pub const ALL: [ErrorReason; 22] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -722,6 +724,7 @@ impl ErrorReason {
         ErrorReason::ScopeWidened,
         ErrorReason::HistoryChanged,
         ErrorReason::SubjectWithoutEvents,
+        ErrorReason::NameCaseMismatch,
     ];
 
     /// The value with this number, if there is one.
@@ -748,6 +751,7 @@ impl ErrorReason {
             18 => Some(ErrorReason::ScopeWidened),
             19 => Some(ErrorReason::HistoryChanged),
             20 => Some(ErrorReason::SubjectWithoutEvents),
+            23 => Some(ErrorReason::NameCaseMismatch),
             _ => None,
         }
     }
@@ -781,6 +785,7 @@ impl ErrorReason {
             ErrorReason::ScopeWidened => "ScopeWidened",
             ErrorReason::HistoryChanged => "HistoryChanged",
             ErrorReason::SubjectWithoutEvents => "SubjectWithoutEvents",
+            ErrorReason::NameCaseMismatch => "NameCaseMismatch",
         }
     }
 }

@@ -2179,7 +2179,7 @@ impl ListStreamsResponse {
 pub struct StreamInfoRequest {
     /// The stream, or 0 to look it up by name.
     pub stream_id: u64,
-    /// The stream's name, used if the id is 0.
+    /// The stream's name in its exact case, used if the id is 0.
     pub name: String,
 }
 

@@ -19,7 +19,7 @@ pub struct ClientOptions {
     pub keepalive_ms: u64,
     /// The initial delay before retrying an address. It doubles, with jitter, up to 40 times this value. In ms.
     pub reconnect_backoff_ms: u64,
-    /// A PEM file of CA certificates for `tls://` addresses; defaults to the system's.
+    /// A PEM file of CA certificates for TLS connections; defaults to the system's.
     pub tls_ca_file: String,
     /// A PEM file with the client's certificate chain, for servers that require one.
     pub tls_client_cert_file: String,

@@ -11,6 +11,8 @@ pub mod attributes;
 pub mod block;
 mod checksum;
 pub mod codec;
+#[doc(hidden)]
+pub mod endpoint;
 mod error;
 pub mod events;
 mod field_tag;
@@ -29,8 +31,12 @@ pub mod producer;
 pub mod rows;
 pub mod run_batch;
 pub mod runs;
+#[doc(hidden)]
+pub mod secrets;
 pub mod session;
 pub mod sha256;
+#[doc(hidden)]
+pub mod spelling;
 #[doc(hidden)]
 pub mod sql_text;
 pub mod stored_block;

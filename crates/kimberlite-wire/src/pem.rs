@@ -11,7 +11,7 @@ const ENCRYPTED: [&str; 2] = ["-----BEGIN ENCRYPTED PRIVATE KEY-----", "\nProc-T
 pub fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
     let found: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(plain_text(file).as_bytes()).collect();
-    match found.map_err(|e| e.to_string())? {
+    match found.map_err(|error| describe(&error))? {
         none if none.is_empty() => Err("it contains no certificate".to_string()),
         found => Ok(found),
     }
@@ -28,8 +28,22 @@ pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, String> {
                 .to_string()
         }
         PemError::NoItemsFound => "it contains no private key".to_string(),
-        error => error.to_string(),
+        error => describe(&error),
     })
+}
+
+/// The parser's own messages quote the offending line, which may be the whole key.
+fn describe(error: &PemError) -> String {
+    let problem = match error {
+        PemError::IllegalSectionStart { .. } => {
+            "its BEGIN line is malformed; the file may have lost its line breaks"
+        }
+        PemError::MissingSectionEnd { .. } => {
+            "it has no matching END line; the file may be truncated or have lost its line breaks"
+        }
+        _ => "it is not valid PEM",
+    };
+    problem.to_string()
 }
 
 /// The text as the parser needs it, which silently skips a certificate whose first line begins with
@@ -78,6 +92,33 @@ mod tests {
         let commented = format!("{bare}\n#{}", bare.replace('\n', "\n#"));
         assert_eq!(certificates(commented.as_bytes()).unwrap().len(), 1);
         assert!(private_key(&utf16(u16::to_le_bytes, KEY)).is_ok());
+    }
+
+    /// No error depends on the key, however it is damaged.
+    #[test]
+    fn errors_are_fixed() {
+        let errors = |body: &str| {
+            let key = KEY.replace("AQID", body);
+            let damaged = [
+                key.replace('\n', " "),
+                key.replace('\n', ""),
+                key.replace('\n', "\\n"),
+                key.replacen('\n', "", 1),
+                key[..key.len() - 20].to_string(),
+                key.replace("END PRIVATE", "END PUBLIC"),
+                key.replace("PRIVATE", "SECRET"),
+                key.replace(body, &format!("{body}!")),
+            ];
+            let encodings = |text: &String| {
+                let marked = format!("\u{feff}{text}");
+                [utf16(u16::to_le_bytes, &marked), marked.into_bytes(), text.clone().into_bytes()]
+            };
+            let parse = |file: Vec<u8>| [private_key(&file).err(), certificates(&file).err()];
+            Vec::from_iter(damaged.iter().flat_map(encodings).flat_map(parse))
+        };
+        let first = errors("c2VjcmV0IG9uZSEh");
+        assert!(first.iter().all(Option::is_some), "{first:?}");
+        assert_eq!(first, errors("YW5vdGhlciBrZXkgdGhhdCBpcyBsb25nZXIh"));
     }
 
     /// An encrypted key is named so, in both of OpenSSL's formats, with the command that decrypts

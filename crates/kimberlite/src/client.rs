@@ -74,8 +74,8 @@ impl Client {
         self.core.create_stream(name, class, &self.options).await
     }
 
-    /// Like [`Client::create_stream`], but also fails with STREAM_EXISTS if the existing stream's
-    /// name differs in case.
+    /// Like [`Client::create_stream`]. A name that differs in case from the existing stream's fails
+    /// on a server of 0.1.1 too; later databases always reject it.
     pub async fn create_stream_exact(
         &self,
         name: &str,

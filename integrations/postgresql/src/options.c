@@ -2,6 +2,8 @@
 
 #include "kimberlite_fdw.h"
 
+#include <ctype.h>
+
 #include "access/table.h"
 #include "catalog/pg_attribute.h"
 #include "catalog/pg_foreign_server.h"
@@ -118,18 +120,20 @@ static RemoteType parse_remote_type(const char *name) {
                   "blob or other."));
 }
 
-// Returns the addresses with a network scheme, so that the library cannot take them for a local
-// database. Addresses without a scheme inherit that of the first.
-static char *network_addresses(const char *addresses) {
+// Rejects addresses that the library could take for a local database. The library ignores leading
+// spaces and quotes, so the first host must begin with a letter, a digit or a bracket.
+static void check_network_addresses(const char *addresses) {
   bool has_scheme = strncmp(addresses, "tls://", 6) == 0 || strncmp(addresses, "tcp://", 6) == 0;
-  const char *hosts = addresses + (has_scheme ? 6 : 0);
-  if (hosts[0] == '\0' || strpbrk(addresses, "?#@\\") || pg_strncasecmp(hosts, "memory:", 7) == 0 ||
-      pg_strncasecmp(hosts, "embedded:", 9) == 0 || strchr("/.~:", hosts[0])) {
+  const char *hosts = addresses + (has_scheme ? 6 : strspn(addresses, " \t\r\n"));
+  unsigned char first = (unsigned char)hosts[0];
+  bool is_host = first == '[' || (!IS_HIGHBIT_SET(first) && isalnum(first));
+  if (!is_host || strpbrk(addresses, "?#@\\") || pg_strncasecmp(hosts, "memory:", 7) == 0 ||
+      pg_strncasecmp(hosts, "embedded:", 9) == 0) {
     ereport(ERROR, errcode(ERRCODE_INVALID_PARAMETER_VALUE),
             errmsg("addresses must name Kimberlite servers"),
-            errhint("Write host:port or tls://host:port, and separate members with commas."));
+            errhint("Write host:port, or tcp://host:port for a server without TLS. Separate "
+                    "members with commas."));
   }
-  return psprintf("%s%s", has_scheme ? "" : "tcp://", addresses);
 }
 
 static const Option *find_option(const char *name, Oid catalog) {
@@ -153,7 +157,7 @@ void kfdw_validate_options(List *options, Oid catalog) {
     OptionKind kind = find_option(option->defname, catalog)->kind;
     if (kind == NUMBER) kfdw_parse_number(option->defname, value);
     if (kind == BOOLEAN) defGetBoolean(option);
-    if (kind == ADDRESSES) network_addresses(value);
+    if (kind == ADDRESSES) check_network_addresses(value);
     if (kind == TYPE_NAME) parse_remote_type(value);
     if (kind == LOCAL_FILE && !superuser()) {
       ereport(ERROR, errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
@@ -190,11 +194,10 @@ List *kfdw_client_options(Oid server_id, Oid user) {
     }
   }
   foreach (cell, server->options) {
-    DefElem *option = lfirst_node(DefElem, cell);
-    if (find_option(option->defname, ForeignServerRelationId)->kind == ADDRESSES) {
-      option->arg = (Node *)makeString(network_addresses(addresses));
-    }
+    // This rejects an option that the validator has not seen.
+    find_option(lfirst_node(DefElem, cell)->defname, ForeignServerRelationId);
   }
+  check_network_addresses(addresses);
   return list_concat(server->options, mapping);
 }
 

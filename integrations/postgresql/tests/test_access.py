@@ -139,6 +139,7 @@ def test_addresses_cannot_name_local_databases_or_files(box: Sandbox) -> None:
     own, directory = box.server.addresses[0], box.postgres.directory / "embedded"
     local = [f"embedded:{directory}", f" EMBEDDED:{directory}", "memory:", ":memory:", "Memory:1"]
     local += [f"{own}?token_file={directory}", f"{own},embedded:{directory}", f"file://{directory}"]
+    local += [f'"embedded:{directory}"', f"\u00a0embedded:{directory}", "\fmemory:"]
     for addresses in [*local, str(directory), ""]:
         change = f"ALTER SERVER kimberlite OPTIONS (SET addresses '{addresses}')"
         with pytest.raises(psycopg.Error, match=r"must name Kimberlite|INVALID_ARGUMENT"):

@@ -8,6 +8,7 @@ mod output;
 mod ports;
 mod relay;
 mod residue;
+pub mod secrets;
 mod signal;
 mod size;
 mod wait;

@@ -88,7 +88,7 @@ TEST_F(OptionsTest, AdministrativeCallsHaveMemberPointers) {
 TEST_F(OptionsTest, NamesSelectStreams) {
   kimberlite::WriteOptions first;
   first.expected_offset = 0;
-  client.append_named("S", {"a"}, first);
+  client.append_named("s", {"a"}, first);
   EXPECT_THROW(client.append_named("s", {"a"}, first), kimberlite::OffsetMismatchError);
   EXPECT_EQ(async.append_named("s", {"b", "c"}).get().first_offset, 1U);
   EXPECT_EQ(client.read(stream).size(), 3U);
@@ -109,8 +109,8 @@ TEST_F(OptionsTest, NamesSelectStreams) {
 
 // Braced lists select the intended overload and members.
 TEST_F(OptionsTest, BracedOptionsCompile) {
-  EXPECT_EQ(client.create_stream("S", kimberlite::DataClass::NonPHI, {1min}), stream);
-  EXPECT_EQ(async.create_stream("S", kimberlite::DataClass::NonPHI, {}).get(), stream);
+  EXPECT_EQ(client.create_stream("s", kimberlite::DataClass::NonPHI, {1min}), stream);
+  EXPECT_EQ(async.create_stream("s", kimberlite::DataClass::NonPHI, {}).get(), stream);
   client.append(stream, {"a"}, {0});
   client.append(stream, {"b"}, {});
   client.transact({{stream, {"c"}}}, {}, {std::nullopt});

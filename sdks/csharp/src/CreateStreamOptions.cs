@@ -5,8 +5,8 @@ namespace Kimberlite.Client
     /// <summary>The options of <see cref="KimberliteClient.CreateStreamWithAsync"/>.</summary>
     public sealed class CreateStreamOptions
     {
-        /// <summary>Throws <see cref="StreamExistsException"/> if an existing stream's name differs
-        /// only in case. By default, that stream is returned and a warning is logged.</summary>
+        /// <summary>Checks the case of an existing stream's name on a server of 0.1.1 too.
+        /// Later databases always throw <see cref="StreamExistsException"/>.</summary>
         public bool ExactName { get; set; }
     }
 }

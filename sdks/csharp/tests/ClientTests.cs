@@ -296,7 +296,7 @@ namespace Kimberlite.Client.Tests
             AppendResult first = await client.AppendWithAsync(stream, "once", new() { Key = key });
             AppendResult again = await client.AppendWithAsync(stream, "once", new() { Key = key });
             Check.Equal(first.FirstOffset, again.FirstOffset);
-            Check.Equal(1L, (await client.GetStreamAsync("EVENTS")).NextOffset);
+            Check.Equal(1L, (await client.GetStreamAsync("events")).NextOffset);
         }
 
         /// <summary>The test helper creates a database for each test, which several clients can

@@ -12,7 +12,7 @@ namespace Kimberlite.Client.Tests
             await using KimberliteClient client = await KimberliteClient.ConnectAsync("memory:");
             StreamId stream = await client.CreateStreamAsync("café", DataClass.NonPhi);
             var first = new AppendOptions { ExpectedOffset = 0 };
-            await client.AppendNamedAsync("Café", new[] { "a", "b", "c" }, first);
+            await client.AppendNamedAsync("café", new[] { "a", "b", "c" }, first);
             await Check.ThrowsAsync<OffsetMismatchException>(
                 () => client.AppendNamedAsync("café", "a", first));
             Check.Equal(3, (await client.ReadAsync(stream)).Count);

@@ -3,6 +3,7 @@ package kimberlitesql
 import (
 	"net/url"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -70,6 +71,8 @@ func parseDSN(dsn string) (source dataSource, err error) {
 	return source, nil
 }
 
+var hasScheme = regexp.MustCompile(`(?i)://|^:?memory:|^embedded:`)
+
 func addresses(host string, options url.Values) ([]string, error) {
 	all := options["address"]
 	if host != "" {
@@ -78,18 +81,19 @@ func addresses(host string, options url.Values) ([]string, error) {
 	if len(all) == 0 {
 		return nil, invalid("the URL needs a host, or an option such as address=embedded:./data")
 	}
-	if options.Get("tls") == "true" {
-		for i, address := range all {
-			all[i] = "tls://" + strings.TrimPrefix(address, "tls://")
-		}
+	if !options.Has("tls") {
 		return all, nil
 	}
-	if options.Has("tls") && options.Get("tls") != "false" {
-		return nil, invalid("the option tls must be true or false")
-	}
-	for name := range options {
-		if strings.HasPrefix(name, "tls_") {
-			return nil, invalid("the option %s requires tls=true", name)
+	for i, address := range all {
+		switch options.Get("tls") {
+		case "true":
+			all[i] = "tls://" + strings.TrimPrefix(address, "tls://")
+		case "false":
+			if !hasScheme.MatchString(address) {
+				all[i] = "tcp://" + address
+			}
+		default:
+			return nil, invalid("the option tls must be true or false")
 		}
 	}
 	return all, nil

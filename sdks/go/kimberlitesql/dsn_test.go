@@ -24,11 +24,25 @@ func TestURL(t *testing.T) {
 	}
 }
 
+// Only tls=false opts out of TLS. Without the option, the library decides.
+func TestURLWithoutTLS(t *testing.T) {
+	for rest, want := range map[string][]string{
+		"h:1?tls_ca_file=ca.pem":          {"h:1"},
+		"h:1?tls=false&address=tls://b":   {"tcp://h:1", "tls://b"},
+		"?tls=false&address=embedded:./d": {"embedded:./d"},
+	} {
+		got, err := parseDSN("kimberlite://" + rest)
+		if err != nil || !reflect.DeepEqual(got.config.Addresses, want) {
+			t.Errorf("%s: %v, %v", rest, got.config.Addresses, err)
+		}
+	}
+}
+
 // A mistake is never ignored, and its error does not reveal the token.
 func TestBadURLs(t *testing.T) {
 	for _, rest := range []string{
 		"", "secret@h", ":secret%@h", ":secret/x@h", ":1?secret@h", "h/0", "h/x", "h#x",
-		"h?tls=yes", "h?tls=true&tls=false", "h?tls_ca_file=x", "h?timeout=5", "h?timeout_ms=0",
+		"h?tls=yes", "h?tls=true&tls=false", "h?timeout=5", "h?timeout_ms=0",
 		"h?timeout_ms=5s", "h?auth_token=secret", "h?tenant_id=2", "h?as_of=2026-01-01", "h?a;b",
 		"h?purpose=secret", "h?acting_for=", "h?if_missing=",
 	} {

@@ -347,7 +347,7 @@ def test_streams_and_info(client: Client, stream: StreamId) -> None:
     """Streams can be listed, and looked up by id and by name."""
     client.append(stream, [b"abc"])
     (info,) = client.streams()
-    assert info == client.stream_info(stream) == client.stream_info("EVENTS")
+    assert info == client.stream_info(stream) == client.stream_info("events")
     assert (info.name, info.data_class, info.next_offset) == ("events", DataClass.NON_PHI, 1)
     assert info.data_bytes == 3
     assert info.created.tzinfo is not None

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from conftest import LONG, run_python
+from library_warning import CAUSE_WARNING
 from test_server import TOKEN, Server
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
@@ -276,15 +277,15 @@ with connect() as client:
 def test_a_child_forwards_its_log_at_the_inherited_level(server: Server) -> None:
     run(
         server,
-        """
+        CAUSE_WARNING
+        + """
 import logging, logging.handlers, queue
 records = queue.SimpleQueue()
 logging.getLogger("kimberlite").addHandler(logging.handlers.QueueHandler(records))
 
 def warn(name):
     with connect() as client:
-        for spelling in name, name.upper():
-            client.create_stream(spelling, DataClass.NON_PHI)
+        cause_warning(client, name.upper())
 
 def hear(name):
     warn(name)
@@ -312,7 +313,8 @@ def test_a_fork_waits_for_the_message_that_is_being_written(server: Server) -> N
     """Otherwise the child would inherit the lock of the handler's stream."""
     run(
         server,
-        """
+        CAUSE_WARNING
+        + """
 import logging
 from kimberlite import _logging
 _logging._FORK_WAIT_S = 100
@@ -328,8 +330,7 @@ logging.getLogger("kimberlite").addHandler(Slow())
 sys.setswitchinterval(100)
 os.register_at_fork(before=forking.set)
 with connect() as client:
-    for name in "s", "S":
-        client.create_stream(name, DataClass.NON_PHI)
+    cause_warning(client, "s")
     entered.wait()
     in_child(lambda: os._exit(stream.locked()))
 """,

@@ -27,8 +27,7 @@ def run(code):
 """,
 }
 
-# The second name causes a warning, which arrives on a thread of the library.
-WORK = """
+WORK = f"""{CAUSE_WARNING}
 import asyncio, gc
 from kimberlite import AsyncClient, Client, DataClass
 
@@ -40,10 +39,10 @@ async def main():
         assert page[0].data == b"1"
 
 with Client.connect(["memory:"], 1) as client:
-    for name in "visits", "VISITS":
-        stream = client.create_stream(name, DataClass.PHI)
+    cause_warning(client, "VISITS-1")
+    stream = client.create_stream("visits", DataClass.PHI)
     for offset in range(50):
-        assert client.append(stream, [b"{}"]) == offset
+        assert client.append(stream, [b"1"]) == offset
     assert [event.offset for event in client.events(stream)] == list(range(50))
     assert client.query("SELECT count(*) FROM visits")[0][0] == 50
 asyncio.run(main())

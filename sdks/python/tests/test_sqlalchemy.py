@@ -234,6 +234,16 @@ def test_urls() -> None:
     }
 
 
+def test_only_tls_false_opts_out_of_tls() -> None:
+    for rest, addresses in [
+        ("h:1?tls_ca_file=ca.pem", ["h:1"]),
+        ("h:1?tls=false&address=tls://b", ["tcp://h:1", "tls://b"]),
+        ("?tls=false&address=embedded:./d", ["embedded:./d"]),
+    ]:
+        url = sa.make_url(f"kimberlite://{rest}")
+        assert KimberliteDialect().create_connect_args(url)[1]["addresses"] == addresses
+
+
 @pytest.mark.parametrize(
     "rest",
     [
@@ -241,7 +251,6 @@ def test_urls() -> None:
         ":a@secret@h",
         "h/x",
         "h?tls=yes",
-        "h?tls_ca_file=x",
         "h?timeout_ms=5s",
         "h?auth_token=secret",
         "h?as_of=2026-01-01",

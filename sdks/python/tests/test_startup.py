@@ -7,19 +7,18 @@ import pytest
 from conftest import run_python
 from kimberlite import VersionMismatchError, _native
 from kimberlite._generated_abi import PROTOTYPES
+from library_warning import CAUSE_WARNING
 
-PROGRAM = """
+PROGRAM = CAUSE_WARNING + """
 import io, sys, time
 sys.modules.pop("logging", None)
-from kimberlite import Client, DataClass, enable_logging
+from kimberlite import Client, enable_logging
 sys.stderr = io.StringIO()
 {before}
 with Client.connect(["memory:"], 1) as client:
-    for name in "first", "FIRST":
-        client.create_stream(name, DataClass.PHI)
+    cause_warning(client, "FIRST")
     {between}
-    for name in "second", "SECOND":
-        client.create_stream(name, DataClass.PHI)
+    cause_warning(client, "SECOND")
     while "SECOND" not in sys.stderr.getvalue():
         time.sleep(0.01)
 print(sys.stderr.getvalue(), "logging" in sys.modules)

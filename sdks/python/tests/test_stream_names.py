@@ -24,10 +24,10 @@ from test_aio import run
 
 
 def test_every_form_takes_a_name(client: Client, stream: StreamId) -> None:
-    """Conditions and keys apply to the named stream, whatever the case of the name."""
+    """Conditions and keys apply to the named stream."""
     assert client.append("events", [NewEvent(b"a", subject="s")], expected_offset=0) == 0
     key = AppendKey(client.open_producer(), 1)
-    assert client.append_result("EVENTS", [b"b"], key=key).first_offset == 1
+    assert client.append_result("events", [b"b"], key=key).first_offset == 1
     assert client.append(stream, [b"b"], key=key) == 1
     with pytest.raises(OffsetMismatchError):
         client.append("events", [b"c"], conditions=[SubjectCondition("s", 0)])

@@ -71,7 +71,7 @@ export const HANDLER_STOPPED = 64;
 /** kmb_subscription_poll flag: the caller still has undelivered events. */
 export const POLL_BUFFERED = 1;
 
-/** kmb_stream_create flag: rejects an existing stream whose name differs in case. */
+/** kmb_stream_create flag: makes a server of 0.1.1 reject a name that differs in case, as later ones always do. */
 export const CREATE_EXACT_NAME = 1;
 
 /** The size of a hash in bytes. */

@@ -44,6 +44,8 @@ export const ErrorReason = {
   HistoryChanged: 19,
   /** INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists. */
   SubjectWithoutEvents: 20,
+  /** STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no effect. */
+  NameCaseMismatch: 23,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

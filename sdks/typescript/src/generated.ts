@@ -899,7 +899,7 @@ export interface ClientOptions {
   keepaliveMs?: number | undefined;
   /** The initial delay before retrying an address. It doubles, with jitter, up to 40 times this value. In ms. Default: 50. */
   reconnectBackoffMs?: number | undefined;
-  /** A PEM file of CA certificates for `tls://` addresses; defaults to the system's. Default: "". */
+  /** A PEM file of CA certificates for TLS connections; defaults to the system's. Default: "". */
   tlsCaFile?: string | undefined;
   /** A PEM file with the client's certificate chain, for servers that require one. Default: "". */
   tlsClientCertFile?: string | undefined;

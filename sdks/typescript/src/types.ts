@@ -86,8 +86,8 @@ export interface ConsistencyOptions extends CallOptions {
 /** The options of {@link Client.createStream}. */
 export interface CreateStreamOptions extends CallOptions {
   /**
-   * Throws {@link StreamExistsError} if an existing stream's name differs only in case. By default,
-   * that stream is returned and a warning is logged.
+   * Checks the case of an existing stream's name on a server of 0.1.1 too. Later databases always
+   * reject another case with {@link StreamExistsError}.
    */
   exactName?: boolean | undefined;
 }

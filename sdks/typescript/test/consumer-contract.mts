@@ -342,7 +342,7 @@ for (const seed of range(process.env['KIMBERLITE_LONG'] === '1' ? 20 : 2)) {
 
 test('reads and appends take a name in place of an id', async (client, s, { sdk }) => {
   const event = { data: 'a', subject: 'é' };
-  const appends = ['s', s, 'S'].map((stream) => client.append(stream, [event]));
+  const appends = ['s', s, 's'].map((stream) => client.append(stream, [event]));
   assert.deepEqual(await Promise.all(appends), range(3));
   const conditions = [{ subject: 'é', sinceOffset: 2 }];
   await assert.rejects(client.append('s', [event], { conditions }), { streamId: s });

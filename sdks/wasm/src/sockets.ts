@@ -9,9 +9,10 @@ export interface SocketListener {
   disconnected(socket: number, why: string): void;
 }
 
+/** The module has decided on TLS, and writes `tls://` before every address that uses it. */
 function urlOf(address: string): string {
   const [, secure] = /^tls:\/\/(.*)/.exec(address) ?? [];
-  return secure === undefined ? `ws://${address}` : `wss://${secure}`;
+  return secure === undefined ? `ws://${address.replace(/^tcp:\/\//, '')}` : `wss://${secure}`;
 }
 
 /**
@@ -27,7 +28,8 @@ export function withoutPath(address: string, paths: Map<string, string>): string
     throw new TypeError('each needs its own host or port');
   }
   paths.set(origin, pathname);
-  return protocol === 'wss:' ? `tls://${hostname}:${port || 443}` : `${hostname}:${port || 80}`;
+  const isSecure = protocol === 'wss:';
+  return isSecure ? `tls://${hostname}:${port || 443}` : `tcp://${hostname}:${port || 80}`;
 }
 
 /** The maximum number of unsent bytes in a socket: more at once would block the page. */
@@ -62,9 +64,11 @@ export class Sockets {
 
   dial(socket: number, address: string): void {
     let url = urlOf(address);
+    // Browsers do not report why a handshake failed.
+    let advice = url.startsWith('wss:') ? '; if the server has no TLS, write tcp://host:port' : '';
     const gone = (why: string): void => {
       if (this.#forget(socket)) {
-        this.#listener.disconnected(socket, `${url}: ${why}`);
+        this.#listener.disconnected(socket, `${url}: ${why}${advice}`);
       }
     };
     try {
@@ -73,6 +77,7 @@ export class Sockets {
       this.#open.set(socket, { socket: made, waiting: [] });
       made.binaryType = 'arraybuffer';
       made.onopen = () => {
+        advice = '';
         this.#listener.connected(socket);
       };
       made.onmessage = ({ data }: MessageEvent<ArrayBuffer | string>) => {

@@ -207,6 +207,8 @@ impl Interpreter<'_> {
         for address in args["addresses"].as_array_mut().into_iter().flatten() {
             if let Some(role @ ("leader" | "follower")) = address.as_str() {
                 *address = self.cluster()?.address_of(role == "leader")?.into();
+            } else if let Some(scheme) = address.as_str().and_then(|it| it.strip_suffix("SERVER")) {
+                *address = format!("{scheme}{}", self.addresses()?.join(",")).into();
             }
         }
         if let Some(name) = args["addresses"][0].as_str().and_then(|a| a.strip_prefix("later:")) {

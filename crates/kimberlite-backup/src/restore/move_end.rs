@@ -15,8 +15,8 @@ use crate::server::MemberAccess;
 /// then stop waiting for them. Otherwise, call this again after the source's compaction.
 /// RETAINED if the source is a restored copy, because the original may still have the events.
 ///
-/// `successor` has the token and the TLS settings of an admin of all its tenants. Its addresses and
-/// tenant are ignored.
+/// `successor` has the token and the TLS settings of an admin of all its tenants. Its tenant is
+/// ignored, and so are its addresses, unless one is the recorded address with `tcp://` before it.
 pub async fn finish_move(
     source: &Client,
     tenant_id: u64,
@@ -33,7 +33,11 @@ pub async fn finish_move(
         let detail = format!("the successor at {}: {}", record.addresses, error.detail);
         error.with_detail(detail)
     };
-    let config = Config { addresses: vec![record.addresses.clone()], ..successor.config.clone() };
+    // The ledger's addresses cannot change, so the caller must be able to opt out of TLS.
+    let plain = format!("tcp://{}", record.addresses);
+    let is_plain = successor.config.addresses.contains(&plain);
+    let addresses = vec![if is_plain { plain } else { record.addresses.clone() }];
+    let config = Config { addresses, ..successor.config.clone() };
     let connected = successor.connect(config.tenant(tenant_id)).await.map_err(at_successor)?;
     let finished = finish(source, &connected, (tenant_id, &record), &at_successor).await;
     connected.close().await.and(finished)

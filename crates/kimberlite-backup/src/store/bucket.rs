@@ -39,6 +39,12 @@ impl Bucket {
                  underscores; credentials and the server's address are environment variables"
             )));
         }
+        // A signed URL would otherwise become a path, which every message shows.
+        let query = prefix.split_once('?').map_or("", |(_, query)| query).to_ascii_lowercase();
+        if ["sig=", "signature=", "secret", "token="].iter().any(|word| query.contains(word)) {
+            let detail = "a bucket's location takes no credentials; set environment variables";
+            return Err(Error::invalid(detail));
+        }
         let prefix = Path::parse(prefix)
             .map_err(|e| Error::invalid(format!("the path in the bucket is invalid: {e}")))?;
         let (store, service) = (connect(scheme, name, options)?, options.service(scheme).into());

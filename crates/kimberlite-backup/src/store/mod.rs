@@ -50,8 +50,8 @@ impl Store {
             && ["s3", "az", "gs", "embedded"].iter().any(|s| s.eq_ignore_ascii_case(scheme))
         {
             return Err(Error::invalid(format!(
-                "the backup location is {location:?}; write a bucket as s3://BUCKET/PATH, with \
-                 two slashes, or put ./ before a directory of this name"
+                "the backup location begins with {scheme}:; write a bucket as s3://BUCKET/PATH, \
+                 with two slashes, or put ./ before a directory of this name"
             )));
         }
         let bucket = url.map(|(scheme, rest)| Bucket::open(scheme, rest, options)).transpose()?;

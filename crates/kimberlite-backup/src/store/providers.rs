@@ -202,6 +202,24 @@ fn build<S: ObjectStore>(
             "cannot use TLS for the bucket: no CA certificates were found. Install the \
              ca-certificates package, or set SSL_CERT_FILE to a PEM bundle",
         )),
-        Err(cause) => Err(Error::invalid(format!("the bucket's settings are invalid: {cause}"))),
+        Err(cause) => {
+            let problem = without_credentials(&cause);
+            Err(Error::invalid(format!("the bucket's settings are invalid: {problem}")))
+        }
+    }
+}
+
+/// The parsers of a provider's credentials quote what they reject: a line of a private key, a JSON
+/// string, or a whole key that was given as a path.
+fn without_credentials(cause: &str) -> String {
+    let has = |words: &[&str]| words.iter().any(|word| cause.contains(word));
+    if has(&["Unable to open service account file"]) {
+        "cannot open the service account file; its variable must contain a path".to_string()
+    } else if has(&["Unable to decode service account file"]) {
+        "cannot decode the service account file; it must be the key's JSON in UTF-8".to_string()
+    } else if has(&["pem", "PEM", "RSA"]) {
+        "the service account's private_key is not an RSA key in PEM".to_string()
+    } else {
+        kimberlite_wire::secrets::mask(cause)
     }
 }

@@ -12,6 +12,10 @@ pub(super) fn validate(name: &str, value: &str) -> Result<(), Error> {
         return Ok(());
     } else if has(&["ENDPOINT", "_URL", "FULL_URI", "AUTHORITY_HOST"]) {
         (is_http_url(value), "be a URL such as https://storage.example.com:9000")
+    } else if has(&["TOKEN_FILE"]) {
+        // The file is read for each request, whose errors quote its path.
+        let is_path = kimberlite_crypto::shown_path(value.as_ref()) == value;
+        (is_path && !value.contains(char::is_control), "be the path of a file, not a token")
     } else if has(&["RELATIVE_URI"]) {
         (value.starts_with('/') && consists_of(value, URL_PUNCTUATION), "be the path of a URL")
     } else if has(&["REGION", "ACCOUNT_NAME", "TENANT_ID", "AUTHORITY_ID"]) {

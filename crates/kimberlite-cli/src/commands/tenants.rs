@@ -75,6 +75,10 @@ struct FinishArgs {
     #[arg(long, value_name = "FILE")]
     new_tls_ca: Option<PathBuf>,
 
+    /// For a new database without TLS: the move's --to address with tcp:// before it
+    #[arg(long, value_name = "ADDRESS", conflicts_with = "new_tls_ca")]
+    new_address: Option<String>,
+
     /// Removes the events without asking
     #[arg(long)]
     yes: bool,
@@ -236,8 +240,17 @@ async fn finish(args: &FinishArgs, client: &Client) -> CliResult<()> {
     let mut new = old.clone();
     (new.token, new.token_file) = (None, Some(args.new_token_file.clone()));
     (new.tls_ca, new.tls_server_name) = (args.new_tls_ca.clone().or(new.tls_ca), None);
-    let successor = MemberAccess { config: new.config()?, actor: new.actor()? };
     let state = describe_move(client, *tenant).await?;
+    if let Some(address) = &args.new_address {
+        let recorded = state.record.as_ref().map_or("", |record| &record.addresses);
+        if address.strip_prefix("tcp://") != Some(recorded) {
+            let message = format!("--new-address must be tcp:// and the recorded {recorded:?}");
+            return Err(Failure::usage(message));
+        }
+        new.address = vec![address.clone()];
+        (new.tls_ca, new.tls_cert, new.tls_key) = (None, None, None);
+    }
+    let successor = MemberAccess { config: new.config()?, actor: new.actor()? };
     if state.step() == Some(MoveStep::Released) && !state.is_deleted {
         let question = format!("Remove tenant {tenant} here? Back up its new database first.");
         confirm(&question, args.yes).await?;

@@ -143,9 +143,8 @@ fn from_arguments(args: &Args, template: &NewEvent) -> CliResult<NamedTransactio
     Ok(named)
 }
 
-/// Names are compared as the database does.
 fn append_to<'a>(named: &'a mut NamedTransaction, stream: &str) -> Option<&'a mut NamedAppend> {
-    named.appends.iter_mut().find(|append| append.stream.eq_ignore_ascii_case(stream))
+    named.appends.iter_mut().find(|append| append.stream == stream)
 }
 
 fn add_conditions(args: &Args, named: &mut NamedTransaction) -> CliResult<()> {
@@ -179,7 +178,7 @@ fn check(named: &NamedTransaction) -> CliResult<()> {
             return Err(Failure::usage(format!("the append to {stream:?} has no events"))
                 .hint("give at least one, or make it a condition in unchanged"));
         }
-        if appends[..index].iter().any(|earlier| earlier.stream.eq_ignore_ascii_case(stream)) {
+        if appends[..index].iter().any(|earlier| earlier.stream == *stream) {
             let message = format!("stream {stream:?} has two appends; merge them");
             return Err(Failure::usage(message));
         }

@@ -111,7 +111,7 @@ pub(super) async fn skip(
         if event.offset == offset
             && event.state != "notice"
             && let Value::String(shown) = stream_name(client, &mut names, event.stream).await?
-            && shown.eq_ignore_ascii_case(stream)
+            && shown == stream
         {
             confirm("The group will never handle this event. Skip it?", yes).await?;
             return Ok(format!(

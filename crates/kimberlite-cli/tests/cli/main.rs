@@ -47,6 +47,7 @@ mod removal;
 mod resume;
 mod retention;
 mod rules;
+mod secrets;
 mod subject_request;
 mod tables;
 #[cfg(unix)]

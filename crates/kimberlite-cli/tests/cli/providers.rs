@@ -211,3 +211,38 @@ fn only_stalled_transfers_time_out() {
     succeeded(&run(["restore", S3, "restored"], marker, 90));
     failed(&run(["restore", S3, "--verify"], marker, 600_000), 1, &["timed out"]);
 }
+
+/// Damaged Google credentials are rejected without being quoted, before any request.
+#[test]
+fn damaged_credentials_are_not_quoted() {
+    use kimberlite_testbed::secrets::{assert_hidden, damaged};
+    let fixture = Fixture::new();
+    // It is no RSA key, so no form of it is accepted.
+    let key = rcgen::KeyPair::generate().unwrap().serialize_pem();
+    for content in damaged(&key) {
+        let text = String::from_utf8_lossy(&content);
+        let account = serde_json::json!({
+            "type": "service_account",
+            "private_key": text,
+            "private_key_id": "a",
+            "client_email": "a@example.com",
+            "gcs_base_url": fixture.store.url,
+        });
+        // Templates often encode the JSON a second time.
+        for value in [account.to_string(), serde_json::json!(account.to_string()).to_string()] {
+            fixture.home.write("account.json", &value);
+            for (name, value) in [
+                ("GOOGLE_SERVICE_ACCOUNT_KEY", &*value),
+                ("GOOGLE_SERVICE_ACCOUNT", &value),
+                ("GOOGLE_APPLICATION_CREDENTIALS", &value),
+                ("GOOGLE_APPLICATION_CREDENTIALS", "account.json"),
+            ] {
+                let mut command = fixture.home.command(&["backup", "gs://b/p"]);
+                fixture.home.environment(command.env_clear());
+                let result = ran(command.env(name, value).output().unwrap());
+                failed(&result, 2, &["settings are invalid"]);
+                assert_hidden(&key, &result.err, name);
+            }
+        }
+    }
+}

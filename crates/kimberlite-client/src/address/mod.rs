@@ -9,6 +9,8 @@ mod text;
 use std::net::Ipv6Addr;
 
 pub(crate) use kimberlite_local::{EmbeddedAddress, EmbeddedParameters};
+use kimberlite_wire::endpoint::Endpoint;
+use kimberlite_wire::secrets::may_be_secret;
 use kimberlite_wire::{DEFAULT_PORT, Error, limit};
 
 use self::embedded::parse_embedded;
@@ -35,14 +37,14 @@ pub(crate) struct ServerAddress {
 
 impl std::fmt::Display for ServerAddress {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let scheme = if self.tls { "tls://" } else { "" };
         let (open, close) = if self.host.contains(':') { ("[", "]") } else { ("", "") };
-        write!(f, "{scheme}{open}{}{close}:{}", self.host, self.port)
+        let name = format!("{open}{}{close}:{}", self.host, self.port);
+        Endpoint { is_tls: self.tls, name: &name }.fmt(f)
     }
 }
 
 /// The form of a server's address, for errors.
-const FORMS: &str = "write host:port, or tls://host:port for TLS";
+const FORMS: &str = "write host:port, tls://host:port, or tcp://host:port for a server without TLS";
 
 /// Parses the addresses of a configuration. INVALID_ARGUMENT names the one that is wrong, and the
 /// right form.
@@ -83,6 +85,10 @@ fn check_count(count: usize) -> Result<(), Error> {
 /// that of the first: whoever writes `tls://a,b` wants TLS for both.
 fn parse_list(text: &str, servers: &mut Vec<ServerAddress>) -> Result<(), Error> {
     let whole = trimmed(text);
+    // A password may contain commas, so no part of such a text can be shown by itself.
+    if whole.contains('@') {
+        return parse_server(whole).map(drop);
+    }
     let named = whole.split(',').map(str::trim).filter(|part| !part.is_empty());
     let parts: Vec<&str> = named.collect();
     let Some(first) = parts.first() else {
@@ -99,12 +105,12 @@ fn parse_list(text: &str, servers: &mut Vec<ServerAddress>) -> Result<(), Error>
     Ok(())
 }
 
-/// Parses `host`, `host:port` and `[v6]:port`, with or without `tls://`.
+/// Parses `host`, `host:port` and `[v6]:port`, with `tls://`, `tcp://` or no scheme.
 pub(crate) fn parse_server(address: &str) -> Result<ServerAddress, Error> {
-    let (tls, rest) = match address.split_once("://") {
-        None => (false, address),
-        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tls") => (true, rest),
-        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("tcp") => (false, rest),
+    let is_known = |scheme: &str| ["tls", "tcp"].iter().any(|it| it.eq_ignore_ascii_case(scheme));
+    let rest = match address.split_once("://") {
+        None => address,
+        Some((scheme, rest)) if is_known(scheme) => rest,
         Some(_) => return Err(invalid(address, &format!("has an unknown scheme; {FORMS}"))),
     };
     if rest.contains('@') {
@@ -124,11 +130,34 @@ pub(crate) fn parse_server(address: &str) -> Result<ServerAddress, Error> {
         return Err(invalid(address, &format!("{why} {FORMS}")));
     }
     let (host, port) = split_port(address, rest)?;
-    let plain = |c: char| c.is_ascii_graphic() && !matches!(c, '[' | ']' | '"' | '\'' | '\\');
+    let plain = |c: char| c.is_ascii_alphanumeric() || ".-_:%".contains(c);
     if host.is_empty() || !host.chars().all(plain) {
         return Err(invalid(address, &format!("has no valid host; {FORMS}")));
     }
+    // Resolving a token would send it to a name server. A JSON Web Token begins with `eyJ`.
+    if host == address && may_be_secret(host) && (!host.contains('.') || host.starts_with("eyJ")) {
+        let why = "looks like a token; pass it as the option auth_token, or add the host's port";
+        return Err(invalid(address, why));
+    }
+    let tls = Endpoint::of(address.trim_end_matches('/')).is_tls;
     Ok(ServerAddress { tls, host: host.to_string(), port })
+}
+
+/// The address for a connection of its own to a member that the cluster calls `named`. Connecting
+/// sends the token, so it inherits TLS, and does without TLS only if its host is configured so.
+pub(crate) fn member_address(configured: &[String], named: &str) -> Result<String, Error> {
+    let Target::Servers(configured) = parse(configured)? else {
+        return Err(Error::invalid("an embedded database has no members"));
+    };
+    let mut member = parse_server(named)?;
+    if Endpoint::states_tls(named) || configured.iter().any(|server| server.tls) {
+        member.tls = true;
+    } else if configured.iter().any(|server| server.host == member.host) {
+        member.tls = false;
+    } else if !member.tls {
+        return Err(invalid(named, "neither uses TLS nor is configured"));
+    }
+    Ok(member.to_string())
 }
 
 fn split_port<'a>(address: &str, rest: &'a str) -> Result<(&'a str, u16), Error> {
@@ -186,20 +215,21 @@ mod tests {
     #[test]
     fn parses_servers() {
         for (address, tls, host, port) in [
-            ("db.example:7000", false, "db.example", 7000),
-            ("db.example", false, "db.example", DEFAULT_PORT),
+            ("db.example:7000", true, "db.example", 7000),
+            ("db.example", true, "db.example", DEFAULT_PORT),
+            ("localhost/", false, "localhost", DEFAULT_PORT),
             ("127.0.0.1:1", false, "127.0.0.1", 1),
             ("[::1]:5432", false, "::1", 5432),
-            ("[fe80::1%eth0]", false, "fe80::1%eth0", DEFAULT_PORT),
+            ("[fe80::1%eth0]", true, "fe80::1%eth0", DEFAULT_PORT),
             ("tls://db.example", true, "db.example", DEFAULT_PORT),
             ("tls://[::1]:65535", true, "::1", 65535),
             ("TLS://db.example:7000/", true, "db.example", 7000),
             ("tcp://db.example:7000", false, "db.example", 7000),
-            ("db.example:7000/", false, "db.example", 7000),
-            (" db.example:7000\r\n", false, "db.example", 7000),
-            ("\"db.example:7000\"", false, "db.example", 7000),
+            ("db.example:7000/", true, "db.example", 7000),
+            (" db.example:7000\r\n", true, "db.example", 7000),
+            ("\"db.example:7000\"", true, "db.example", 7000),
             ("'tls://db.example:7000' ", true, "db.example", 7000),
-            ("db.example:7000,", false, "db.example", 7000),
+            ("db.example:7000,", true, "db.example", 7000),
         ] {
             let expected = Target::Servers(vec![server(tls, host, port)]);
             assert_eq!(parse_one(address), Ok(expected), "{address}");
@@ -210,15 +240,49 @@ mod tests {
     #[test]
     fn parses_lists() {
         let both = |tls| Target::Servers(vec![server(tls, "a", 5432), server(tls, "b", 7000)]);
-        assert_eq!(parse_one("a:5432,b:7000"), Ok(both(false)));
+        assert_eq!(parse_one("a:5432,b:7000"), Ok(both(true)));
+        assert_eq!(parse_one("tcp://a:5432,b:7000"), Ok(both(false)));
+        let local = Target::Servers(vec![server(false, "::1", 5432), server(true, "b", 5432)]);
+        assert_eq!(parse_one("[::1],b"), Ok(local));
         assert_eq!(parse_one("tls://a, b:7000"), Ok(both(true)));
         assert_eq!(parse_one("tls://a:5432,tls://b:7000"), Ok(both(true)));
         let mixed = Target::Servers(vec![server(false, "a", 5432), server(true, "b", 5432)]);
-        assert_eq!(parse_one("a,tls://b"), Ok(mixed));
+        assert_eq!(parse_one("tcp://a,tls://b"), Ok(mixed));
         let many = vec!["a"; limit::ADDRESSES as usize + 1].join(",");
         assert!(
             parse_one(&many).is_err_and(|e| e.code == kimberlite_wire::ErrorCode::LimitExceeded)
         );
+    }
+
+    /// A member is reached without TLS only at a host that is configured without it.
+    #[test]
+    fn members_never_downgrade() {
+        for (configured, named, expected) in [
+            ("a", "tcp://b:1", Some("tls://b:1")),
+            ("tcp://a", "b:1", Some("tls://b:1")),
+            ("tcp://a,b", "b:1", Some("tcp://b:1")),
+            ("tcp://a,b", "tls://b:1", Some("tls://b:1")),
+            ("127.0.0.1:2", "127.0.0.1:1", Some("127.0.0.1:1")),
+            ("tcp://a", "tcp://b:1", None),
+            ("tcp://a", "localhost:1", None),
+            ("a", "b,c:1", None),
+        ] {
+            let address = member_address(&[configured.to_string()], named).ok();
+            assert_eq!(address.as_deref(), expected, "{named} with {configured}");
+        }
+    }
+
+    /// A token in place of an address is neither resolved nor shown.
+    #[test]
+    fn tokens_are_no_hosts() {
+        let random = "q7Zr2LwX9fKd-4TnB8vYc1HsM6pJ3aGe5UoN0xRiWtE";
+        for token in [random.to_string(), format!("eyJhbGciOiJub25lIn0.{random}.{random}")] {
+            let error = parse_one(&token).unwrap_err();
+            assert!(error.detail.contains("auth_token"), "{error}");
+            assert!(!error.detail.contains(&random[..8]), "{error}");
+        }
+        assert!(parse_one(&format!("{random}:5432")).is_ok());
+        assert!(parse_one(&format!("{random}.example")).is_ok());
     }
 
     /// The error names a bad address, and a mixture of servers and embedded databases is refused.
@@ -268,6 +332,11 @@ mod tests {
             "admin:hunter2@host",
             "tls://admin:hun/ter2@hunter2@host",
             "tls://host:5432/?password=hunter2",
+            "postgres://admin:hunter2,x@host",
+            "tls://host/?password=x@hunter2",
+            "tls://host#hunter2",
+            "Host=db;Password=hunter2",
+            "host=db password=hunter2",
             "mongodb://u:hunter2@a,u:hunter2@b",
         ] {
             let error = parse_one(address).expect_err(address);

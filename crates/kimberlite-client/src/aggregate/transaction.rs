@@ -94,13 +94,6 @@ pub(super) async fn transact_with(
     unless_stopped(stop, calls.position()).await
 }
 
-fn is_same_stream(a: &StreamRef, b: &StreamRef) -> bool {
-    match (a, b) {
-        (StreamRef::Name(a), StreamRef::Name(b)) => a.eq_ignore_ascii_case(b),
-        _ => a == b,
-    }
-}
-
 /// Two parts with the same events would each decide without the other's new ones.
 fn check_parts(parts: &[Part<'_>], streams: &[StreamRef]) -> Result<(), Error> {
     let count = parts.len() as u64;
@@ -112,7 +105,7 @@ fn check_parts(parts: &[Part<'_>], streams: &[StreamRef]) -> Result<(), Error> {
     for (index, Part { scope, .. }) in parts.iter().enumerate() {
         scope.check()?;
         let overlaps = |other: &usize| {
-            is_same_stream(&streams[*other], &streams[index])
+            streams[*other] == streams[index]
                 && scope.subject.zip(parts[*other].scope.subject).is_none_or(|(a, b)| a == b)
         };
         if let Some(other) = (0..index).find(overlaps) {

@@ -37,7 +37,7 @@ impl Account {
     /// Takes a step with an event for each letter.
     fn step(&self, stop: &Stop, from: Progress, letters: &str) -> Result<(Page, Progress), Error> {
         let append = AppendOptions::default().create_stream(DataClass::NonPhi);
-        let scope = Scope { stream: &"S".into(), subject: self.subject, append: &append };
+        let scope = Scope { stream: &"s".into(), subject: self.subject, append: &append };
         let events = EventBatch::from_events(letters.as_bytes().chunks(1)).ok();
         block_on(step(&self.client.to_async(), stop, scope, from, events, &NONE))
     }

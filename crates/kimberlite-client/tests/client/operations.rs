@@ -24,7 +24,7 @@ fn for_every_backend(test: impl Fn(&Backend)) {
 fn appends_and_reads() {
     for_every_backend(|Backend { client, .. }| {
         let s = stream(client, "visits");
-        assert_eq!(client.create_stream("VISITS", DataClass::NonPhi, &NONE).ok(), Some(s));
+        assert_eq!(client.create_stream("visits", DataClass::NonPhi, &NONE).ok(), Some(s));
         let e = client.create_stream("visits", DataClass::Phi, &NONE).expect_err("another class");
         assert_eq!(e.code, ErrorCode::StreamExists);
         let first = client.append(s, ExpectedOffset::Any, events(0..50), &NONE).expect("done");

@@ -26,7 +26,7 @@ fn read(client: &Client, name: &str) -> Result<Vec<String>, ErrorCode> {
     page.map(|page| texts(&page)).map_err(|error| error.code)
 }
 
-/// Every kind of read and append takes a name, in any case, on every backend.
+/// Every kind of read and append takes a name, on every backend.
 #[test]
 fn names_work_like_ids() {
     for Backend { client, .. } in &backends() {
@@ -35,17 +35,43 @@ fn names_work_like_ids() {
         assert_eq!(read(client, ""), Err(ErrorCode::InvalidArgument));
         assert_eq!(read(client, &"s".repeat(256)), Err(ErrorCode::LimitExceeded));
         let [_, id] = ["other", "s"].map(|name| stream(client, name));
-        assert_eq!(append(client, "S", 0), Ok(0));
+        assert_eq!(append(client, "s", 0), Ok(0));
         let guarded = AppendOptions::default().condition(SubjectCondition::new("x", 0u64));
         client.append_named("s", events(1..3), &guarded, &NONE).unwrap();
         let all = ReadOptions::default();
         for options in [all.clone(), all.filter(EventFilter::default()), ReadOptions::backwards()] {
             let by_id = texts(&client.read_with(id, &options, &NONE).unwrap());
             assert_eq!(by_id.len(), 3);
-            assert_eq!(texts(&client.read_named("S", &options, &NONE).unwrap()), by_id);
+            assert_eq!(texts(&client.read_named("s", &options, &NONE).unwrap()), by_id);
             let pages = client.pages_named("s", options.max_events(1));
             assert_eq!(Vec::from_iter(pages.flat_map(|page| texts(&page.unwrap()))), by_id);
         }
+    }
+}
+
+/// No call reaches a stream by a name in another case, although the client has cached its id.
+#[test]
+fn another_case_is_rejected() {
+    for Backend { client, name, .. } in &backends() {
+        stream(client, "aB");
+        assert_eq!(append(client, "aB", 0), Ok(0));
+        let (plain, batch) = (AppendOptions::default(), || events(1..2));
+        let creating = plain.clone().create_stream(DataClass::NonPhi);
+        let mut hold = PlaceHoldOptions::default();
+        hold.stream_name = Some("Ab".to_string());
+        for error in [
+            client.create_stream("Ab", DataClass::NonPhi, &NONE).unwrap_err(),
+            client.stream_by_name("Ab", &NONE).unwrap_err(),
+            client.append_named("Ab", batch(), &plain, &NONE).unwrap_err(),
+            client.append_named("Ab", batch(), &creating, &NONE).unwrap_err(),
+            client.read_named("Ab", &ReadOptions::default(), &NONE).unwrap_err(),
+            client.subscribe_with(SubscribeOptions::stream_named("Ab", 0u64), &NONE).unwrap_err(),
+            client.place_hold("case", &hold, &NONE).unwrap_err(),
+        ] {
+            assert_eq!(error.reason(), kimberlite_wire::ErrorReason::NameCaseMismatch, "{name}");
+            assert!(error.detail.contains("\"aB\""), "{name}: {error}");
+        }
+        assert_eq!(read(client, "aB"), Ok(expected(0..1)));
     }
 }
 
@@ -193,7 +219,7 @@ fn a_rollback_reassigns_ids() {
 #[test]
 fn subscriptions_take_names() {
     for Backend { client, .. } in &backends() {
-        let named = |offset: u64| SubscribeOptions::stream_named("S", offset);
+        let named = |offset: u64| SubscribeOptions::stream_named("s", offset);
         let missing = client.subscribe_with(named(0), &NONE).unwrap_err();
         assert_eq!(missing.code, ErrorCode::StreamNotFound);
         let [_, id] = ["other", "s"].map(|name| stream(client, name));

@@ -1,6 +1,7 @@
 //! Administrative commands: creating streams, creating and deleting tenants.
 
 use kimberlite_proof::MoveStep;
+use kimberlite_wire::spelling::check_spelling;
 use kimberlite_wire::{
     CreateStreamResponse, CreateTenantResponse, DataClass, DeleteTenantResponse, Error, ErrorCode,
     Response,
@@ -25,8 +26,10 @@ impl CommitGroup<'_> {
         let tenant_id = caller.tenant_id();
         self.check_tenant(tenant_id)?;
         let existing = self.stream_named(tenant_id, name);
-        permissions::check_create_stream(caller, name, data_class, existing.map(|e| e.data_class))?;
+        let existing_class = existing.as_ref().map(|stream| stream.data_class);
+        permissions::check_create_stream(caller, name, data_class, existing_class)?;
         if let Some(existing) = existing {
+            check_spelling(name, &existing.name)?;
             if existing.data_class != data_class {
                 return Err(stream_exists(name, &existing));
             }
@@ -71,11 +74,13 @@ impl CommitGroup<'_> {
         Err(Error::new(ErrorCode::LimitExceeded, detail).with_value(limit))
     }
 
+    /// The stream whose name equals `name` when case is ignored.
     pub(super) fn stream_named(&self, tenant_id: u64, name: &str) -> Option<StagedName> {
         let staged = self.staged.names.get(&(tenant_id, stream_names::fold(name)));
-        staged.copied().or_else(|| {
+        staged.cloned().or_else(|| {
             let stream = self.catalogue.tenant(tenant_id)?.by_name(name)?;
-            (!self.is_deleted(stream.identity.stream_id)).then_some(StagedName {
+            (!self.is_deleted(stream.identity.stream_id)).then(|| StagedName {
+                name: stream.identity.name.clone(),
                 stream_id: stream.identity.stream_id,
                 data_class: stream.identity.data_class,
                 position: stream.identity.created_at,
@@ -92,6 +97,21 @@ impl CommitGroup<'_> {
         Err(Error::new(ErrorCode::StreamNotFound, detail))
     }
 
+    /// Rejects a pattern that names a stream in another case. The `stored` patterns are accepted,
+    /// so that a rule or an index can be removed under the name that its listing shows.
+    pub(super) fn check_pattern_spelling<'a>(
+        &self,
+        tenant_id: u64,
+        streams: &str,
+        mut stored: impl Iterator<Item = &'a String>,
+    ) -> Result<(), Error> {
+        if streams.ends_with('*') || stored.any(|pattern| pattern == streams) {
+            return Ok(());
+        }
+        let existing = self.stream_named(tenant_id, streams);
+        existing.map_or(Ok(()), |stream| check_spelling(streams, &stream.name))
+    }
+
     pub(super) fn stage_stream(
         &mut self,
         tenant_id: u64,
@@ -100,7 +120,7 @@ impl CommitGroup<'_> {
         data_class: DataClass,
         position: u64,
     ) {
-        let staged = StagedName { stream_id, data_class, position };
+        let staged = StagedName { name: name.clone(), stream_id, data_class, position };
         self.staged.names.insert((tenant_id, stream_names::fold(&name)), staged);
         let is_internal = stream_names::is_internal(&name);
         // The genesis does not depend on when the stream was created.

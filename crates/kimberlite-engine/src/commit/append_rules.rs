@@ -92,6 +92,7 @@ impl CommitGroup<'_> {
         let tenant_id = caller.tenant_id();
         self.check_tenant(tenant_id)?;
         let rules = self.catalogue.append_rules(tenant_id);
+        self.check_pattern_spelling(tenant_id, &rule.streams, rules.iter().map(|it| &it.streams))?;
         let old = rules.iter().find(|old| old.has_scope_of(rule)).map(|old| old.requires);
         let changed = old.unwrap_or_default() != rule.requires;
         if changed {
@@ -154,8 +155,8 @@ impl CommitGroup<'_> {
     /// The name of a stream that exists, or that this group creates.
     fn stream_name(&self, stream_id: u64) -> &str {
         let staged = || {
-            let mut names = self.staged.names.iter();
-            names.find(|(_, staged)| staged.stream_id == stream_id).map(|((_, name), _)| name)
+            let mut names = self.staged.names.values();
+            names.find(|staged| staged.stream_id == stream_id).map(|staged| &staged.name)
         };
         let applied = self.catalogue.stream(stream_id).map(|stream| &stream.identity.name);
         applied.or_else(staged).map_or("", String::as_str)

@@ -25,6 +25,8 @@ impl CommitGroup<'_> {
             return Ok(None);
         }
         let existing = &self.catalogue.live(tenant_id)?.indexes;
+        let patterns = existing.iter().map(|other| &other.streams);
+        self.check_pattern_spelling(tenant_id, &index.streams, patterns)?;
         let changed = existing.iter().any(|other| other.has_definition(index)) == is_dropped;
         if changed {
             if !is_dropped {

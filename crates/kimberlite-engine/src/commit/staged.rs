@@ -198,8 +198,10 @@ pub(super) enum StagedTenant {
 }
 
 /// A stream that the group creates.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct StagedName {
+    /// As it was created, not folded.
+    pub(super) name: String,
     pub(super) stream_id: u64,
     pub(super) data_class: DataClass,
     pub(super) position: u64,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use kimberlite_wire::spelling::check_spelling;
 use kimberlite_wire::{
     Error, ListStreamsRequest, ListStreamsResponse, ListTenantsResponse, Operation, Response,
     StreamInfoRequest, StreamInfoResponse, limit,
@@ -73,6 +74,10 @@ pub(crate) fn stream_info(
             (id, _) => visible_stream(&catalogue, caller, id, Operation::StreamInfo)?,
         }
     };
+    // A hidden stream has already failed as a missing one, so this reveals no name.
+    if request.stream_id == 0 {
+        check_spelling(&request.name, &stream.identity.name)?;
+    }
     let snapshot = TenantSnapshot::new(reads, caller, position, AsOf::Now);
     let stream = snapshot.info(&stream)?;
     Ok(TaggedResponse::new(Response::StreamInfo(StreamInfoResponse { stream, position })))

@@ -12,8 +12,8 @@ const RESERVED_PREFIXES: [&str; 3] = ["_", "sqlite_", "pragma_"];
 /// SQL has table-valued functions with these names, which would hide streams of the same name.
 const TABLE_FUNCTIONS: [&str; 4] = ["json_each", "json_tree", "jsonb_each", "jsonb_tree"];
 
-/// Folds the ASCII letters of a name to lower case, as SQL does: names that fold alike are the
-/// same.
+/// Folds the ASCII letters of a name to lower case, as SQL does. No two streams of a tenant have
+/// the same folded name.
 pub(crate) fn fold(name: &str) -> String {
     name.to_ascii_lowercase()
 }

@@ -85,7 +85,7 @@ fn rules_apply_to_new_events_of_their_streams() {
     let options = || EngineOptions { storage: Storage::Disk(disk.clone()), ..small() };
     let engine = open(options());
     let admin = root(&engine);
-    let [visits, vitals, labs] = ["Visits", "vitals", "labs"].map(|name| admin.stream(name));
+    let [visits, vitals, labs] = ["visits", "vitals", "labs"].map(|name| admin.stream(name));
     let (old, first) = (events(["x"]), key(admin.open_producer().unwrap(), 1, 1));
     let appended = admin.append_with(visits, ANY, &old, first).unwrap();
     set(&admin, "VI*", true, false).unwrap();

@@ -6,20 +6,22 @@ use kimberlite_wire::*;
 
 use crate::support::*;
 
-/// Creating a stream again with the same data class returns the existing one, whatever the case of
-/// its ASCII letters; with another class it fails.
+/// Creating a stream again with the same data class returns the existing one. With another class,
+/// or another case of its ASCII letters, it fails.
 #[test]
 fn streams_are_created_once() {
     let engine = memory();
     let writer = writer(&engine);
     let first = writer.create_stream("Vitals", DataClass::Phi).unwrap();
     assert!(first.created);
-    for name in ["Vitals", "vitals", "VITALS"] {
-        let again = writer.create_stream(name, DataClass::Phi).unwrap();
-        assert!(!again.created);
-        assert_eq!((again.stream_id, again.position), (first.stream_id, first.position));
+    let again = writer.create_stream("Vitals", DataClass::Phi).unwrap();
+    assert!(!again.created);
+    assert_eq!((again.stream_id, again.position), (first.stream_id, first.position));
+    for class in [DataClass::Phi, DataClass::NonPhi] {
+        let error = writer.create_stream("vitals", class).unwrap_err();
+        assert_eq!(error.reason(), ErrorReason::NameCaseMismatch);
     }
-    let other = writer.create_stream("vitals", DataClass::NonPhi).unwrap_err();
+    let other = writer.create_stream("Vitals", DataClass::NonPhi).unwrap_err();
     assert_eq!(other.code, ErrorCode::StreamExists);
     assert!(other.detail.contains("PHI"), "{other}");
     // Letters beyond ASCII are not folded.
@@ -27,6 +29,22 @@ fn streams_are_created_once() {
     let lower = writer.create_stream("ärzte", DataClass::NonPhi).unwrap();
     assert_ne!(upper.stream_id, lower.stream_id);
     assert_eq!(writer.info(first.stream_id).unwrap().name, "Vitals");
+}
+
+/// Of concurrent creations that differ only in case, one succeeds, also within one commit group.
+#[test]
+fn concurrent_creations_differ_in_case() {
+    let engine = memory();
+    let writer = writer(&engine);
+    for number in 0..50 {
+        let started = ["aB", "Ab"].map(|start| {
+            let name = format!("{start}{number}");
+            let request = Request::CreateStream(CreateStreamRequest { name, data_class: 0 });
+            writer.start(request, Bytes::new())
+        });
+        let results = started.map(|call| block_on(call).map(drop).map_err(|error| error.reason()));
+        assert_eq!(results, [Ok(()), Err(ErrorReason::NameCaseMismatch)]);
+    }
 }
 
 /// The number of a tenant's streams is limited, without its audit stream and also for streams
@@ -136,8 +154,9 @@ fn streams_are_found_by_name() {
     let ask = |stream_id, name: &str| {
         writer.call(Request::StreamInfo(StreamInfoRequest { stream_id, name: name.to_string() }))
     };
-    let Response::StreamInfo(found) = ask(0, "eVENTS").unwrap().body else { panic!("info") };
+    let Response::StreamInfo(found) = ask(0, "Events").unwrap().body else { panic!("info") };
     assert_eq!((found.stream.stream_id, found.stream.name.as_str()), (stream, "Events"));
+    assert_eq!(code(ask(0, "eVENTS")), ErrorCode::StreamExists);
     assert_eq!(code(ask(0, "other")), ErrorCode::StreamNotFound);
     assert_eq!(code(ask(0, "_audit")), ErrorCode::PermissionDenied);
     assert_eq!(code(ask(stream + 1, "")), ErrorCode::StreamNotFound);

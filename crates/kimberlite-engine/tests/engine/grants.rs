@@ -44,6 +44,19 @@ fn database(ward_tenant: u64) -> (Engine, [u64; 3]) {
     (engine, ids)
 }
 
+/// Only a caller who may see a stream learns its spelling from a name in another case.
+#[test]
+fn spellings_of_hidden_streams_stay_hidden() {
+    let (engine, _) = database(1);
+    let ann = granted(&engine, &["read:stock", "create@NonPHI:*"]);
+    let error = ann.id_of("LAB").unwrap_err();
+    assert_eq!(error.code, StreamNotFound);
+    assert_eq!(error.detail.replace("LAB", "LAX"), ann.id_of("LAX").unwrap_err().detail);
+    let error = ann.create_stream("LAB", DataClass::NonPhi).unwrap_err();
+    assert!(error.code == PermissionDenied && !error.detail.contains("lab"), "{error}");
+    assert_eq!(ann.id_of("STOCK").unwrap_err().reason(), ErrorReason::NameCaseMismatch);
+}
+
 /// Runs an operation on `ward/1` in a new database.
 fn attempt(operation: Operation, ward_tenant: u64, grants: Option<&[&str]>) -> Result<(), Error> {
     let (engine, [ward, ..]) = database(ward_tenant);

@@ -83,10 +83,10 @@ fn stream_by_name(
 }
 
 /// Creates a stream, or returns the one with the same name and data class. STREAM_EXISTS if that
-/// stream has another class. Names ignore ASCII case; a match that differs in case logs a warning.
+/// stream has another class, or if its name differs in ASCII case.
 ///
 /// name: UTF-8 of name_len bytes. data_class: `KMB_DATA_CLASS_*`. flags: KMB_CREATE_EXACT_NAME
-/// turns the warning into STREAM_EXISTS. stream_id_out: receives the stream's id.
+/// also checks the case on a server of 0.1.1. stream_id_out: receives the stream's id.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_stream_create(
     client: *mut KmbClient,

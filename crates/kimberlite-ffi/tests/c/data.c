@@ -11,7 +11,7 @@ void test_streams(const Backend *backend) {
   KmbStreamList *list = NULL;
   CHECK(kmb_client_create_stream(client, "streams", KMB_DATA_CLASS_PHI, &first) == KMB_OK);
   CHECK(kmb_last_error_detail() == NULL);
-  OK(kmb_stream_create(client, TEXT("Streams"), KMB_DATA_CLASS_PHI, 0, NULL, &again, DETAIL));
+  OK(kmb_stream_create(client, TEXT("streams"), KMB_DATA_CLASS_PHI, 0, NULL, &again, DETAIL));
   CHECK(first == again && first != 0);
   CHECK(kmb_client_create_stream(client, "streams", KMB_DATA_CLASS_NON_PHI, &other) ==
         KMB_ERR_STREAM_EXISTS);
@@ -24,7 +24,7 @@ void test_streams(const Backend *backend) {
   CHECK(other == 0);
 
   uint64_t before = append_some(client, first, 2);
-  OK(kmb_stream_by_name(client, TEXT("STREAMS"), NULL, &list, DETAIL));
+  OK(kmb_stream_by_name(client, TEXT("streams"), NULL, &list, DETAIL));
   CHECK(list->count == 1 && list->streams[0].stream_id == first);
   CHECK(list->streams[0].next_offset == before + 2);
   CHECK(list->streams[0].data_bytes == 2 * (before + 2));

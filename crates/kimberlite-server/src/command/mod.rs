@@ -24,6 +24,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
 use kimberlite_server::{Purpose, ServerConfig, TEMPLATE, register_commit};
+use kimberlite_wire::secrets::{mask, may_be_secret};
 use kimberlite_wire::{Error, ErrorCode};
 
 use args::{Command, CommandLine};
@@ -32,7 +33,8 @@ const COMMIT: &str = kimberlite_commit::commit!();
 
 /// Runs the command that the arguments name. Errors go to standard error, with exit code 1.
 pub(crate) fn main() -> ExitCode {
-    let matches = CommandLine::command().long_version(register_commit(COMMIT)).get_matches();
+    let command = CommandLine::command().long_version(register_commit(COMMIT));
+    let matches = command.try_get_matches().unwrap_or_else(|error| exit_without_secrets(&error));
     let CommandLine { command, args, print_config } =
         CommandLine::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let result = match &command {
@@ -47,6 +49,15 @@ pub(crate) fn main() -> ExitCode {
         None => run::run(&args),
     };
     finish(result)
+}
+
+/// The parser quotes an argument that it rejects, which may be a key or a token.
+fn exit_without_secrets(error: &clap::Error) -> ! {
+    let text = error.to_string();
+    if error.use_stderr() && may_be_secret(&text) {
+        clap::Error::raw(error.kind(), mask(text.trim_start_matches("error: "))).exit();
+    }
+    error.exit()
 }
 
 /// Reports an error, and waits for the log to be written.

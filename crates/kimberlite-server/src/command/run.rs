@@ -190,7 +190,6 @@ fn announce(server: &Server, config: &ServerConfig, development: Option<&Develop
     let (version, commit) = (env!("CARGO_PKG_VERSION"), super::COMMIT);
     let (tls, memory) = (config.tls.is_some(), config.memory);
     info!(addresses, tls, memory, version, commit, "serving");
-    let scheme = if config.tls.is_some() { "tls://" } else { "" };
     let place = if config.memory {
         "in memory; lost when the server stops".to_string()
     } else {
@@ -227,7 +226,9 @@ fn announce(server: &Server, config: &ServerConfig, development: Option<&Develop
     if let Ok(url) = server.console_url() {
         text += &format!("  console   {url}\n");
     }
-    text += &format!("Connect to {scheme}{}{tenant} with the token.\n", server.local_addr());
+    let name = server.local_addr().to_string();
+    let address = kimberlite_wire::endpoint::Endpoint { is_tls: tls, name: &name };
+    text += &format!("Connect to {address}{tenant} with the token.\n");
     print_greeting(text);
 }
 

@@ -81,7 +81,8 @@ fn check_safe(config: &ServerConfig, text: &str) -> Result<(), Error> {
 }
 
 fn endpoint(option: &'static str, text: &str, default_port: u16) -> Result<Endpoint, Error> {
-    let wrong = |why: &str| Error::invalid(format!("{option} {text:?}: {why}"));
+    let shown = kimberlite_wire::secrets::mask(text.rsplit('@').next().unwrap_or(text));
+    let wrong = |why: &str| Error::invalid(format!("{option} {shown:?}: {why}"));
     let why = "it must be host:port or host, with a port from 0 to 65535";
     let (host, port) = split(text, default_port).ok_or_else(|| wrong(why))?;
     let addresses = if host.eq_ignore_ascii_case("localhost") {

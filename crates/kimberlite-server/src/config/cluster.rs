@@ -93,13 +93,14 @@ impl ClusterConfig {
             }
         }
         let client = &self.client_address;
-        let plain = client.strip_prefix("tls://").unwrap_or(client);
+        let plain = ["tls://", "tcp://"].iter().find_map(|scheme| client.strip_prefix(scheme));
+        let plain = plain.unwrap_or(client);
         if !client.is_empty()
             && (check_address(plain).is_err() || client.len() > MAX_CLIENT_ADDRESS_BYTES)
         {
-            problems.add(format!(
-                "cluster.client_address is {client:?}; write host:port or tls://host:port"
-            ));
+            problems.add(
+                "cluster.client_address must be host:port, tls://host:port or tcp://host:port",
+            );
         }
         for (option, _) in self.files().iter().filter(|(_, path)| path.as_os_str().is_empty()) {
             problems.add(format!("{option} is missing; links between members always use TLS"));

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use kimberlite_wire::Error;
+use kimberlite_wire::secrets::{mask, may_be_secret};
 use serde::Deserialize;
 use toml::Spanned;
 use toml::de::{DeTable, Deserializer};
@@ -142,7 +143,8 @@ fn describe(text: &str, error: &toml::de::Error, entry: Option<&InvalidEntry>) -
         None if error.message().starts_with("invalid type: map, expected a sequence") => {
             "a section that can be repeated needs double brackets, as in [[token]]".to_string()
         }
-        None => without_strings(error.message()),
+        // A pasted token can be the name of an unknown key.
+        None => mask(&without_strings(error.message())),
     };
     let Some(line) = error.span().and_then(|span| {
         let before = text.get(..span.start)?;
@@ -151,7 +153,9 @@ fn describe(text: &str, error: &toml::de::Error, entry: Option<&InvalidEntry>) -
         return message;
     };
     let entry = text.lines().nth(line).and_then(|line| line.split_once('='));
-    match entry.map(|(key, value)| (key.trim(), value)).filter(|(key, _)| is_key(key)) {
+    // A key in base64 ends with `=`, so a pasted one looks like the start of an entry.
+    let is_shown = |key: &str| is_key(key) && !may_be_secret(key);
+    match entry.map(|(key, value)| (key.trim(), value)).filter(|(key, _)| is_shown(key)) {
         Some((key, value)) => {
             let message = unit_problem(key, value).unwrap_or(&message);
             format!("line {}, key {key}: {message}", line + 1)

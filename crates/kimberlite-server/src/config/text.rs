@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use kimberlite_crypto::read_small_file;
+use kimberlite_crypto::{read_small_file, shown_path};
 use kimberlite_wire::Error;
 
 /// Larger files are not configurations.
@@ -31,7 +31,10 @@ impl ConfigText {
     /// Reads a file in UTF-8 or UTF-16. INVALID_ARGUMENT names the file and what is wrong with it.
     pub fn read(path: &Path) -> Result<ConfigText, Error> {
         let wrong = |why: String| {
-            Error::invalid(format!("cannot read the configuration file {}: {why}", path.display()))
+            Error::invalid(format!(
+                "cannot read the configuration file {}: {why}",
+                shown_path(path)
+            ))
         };
         let bytes = read_small_file(path, MAX_FILE_BYTES).map_err(|e| wrong(e.to_string()))?;
         ConfigText::decode(bytes.to_vec()).map_err(wrong)

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use kimberlite_crypto::{MAX_PEM_BYTES, read_small_file};
+use kimberlite_crypto::{MAX_PEM_BYTES, read_small_file, shown_path};
 use kimberlite_wire::block::content_hash;
 use kimberlite_wire::{Error, pem};
 use rustls::crypto::ring;
@@ -108,5 +108,5 @@ pub(super) fn read<T>(
 }
 
 fn unusable(option: &str, path: &Path, why: &dyn std::fmt::Display) -> Error {
-    Error::invalid(format!("{option} {}: {why}", path.display()))
+    Error::invalid(format!("{option} {}: {why}", shown_path(path)))
 }

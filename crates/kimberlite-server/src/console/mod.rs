@@ -154,10 +154,8 @@ impl Console {
     /// Members are allowed because a client follows the leader.
     fn policy(&self, shared: &SharedState) -> String {
         let members = shared.member_addresses().into_iter().map(|address| {
-            match address.strip_prefix("tls://") {
-                Some(host) => format!("wss://{host}"),
-                None => format!("ws://{address}"),
-            }
+            let member = kimberlite_wire::endpoint::Endpoint::of(&address);
+            format!("{}://{}", if member.is_tls { "wss" } else { "ws" }, member.name)
         });
         let urls = members.chain(self.issuer()).chain(self.config.connect_origins.iter().cloned());
         let origins = urls.filter_map(|url| origin(&url));

@@ -160,7 +160,8 @@ pub(super) const SUBSCRIBE: Shape = shape("SubscribeRequest", &[FOLLOWING, SELEC
 
 const NAMING: &[Field] =
     &[("name", Text, "The stream's name."), ("data_class", Class, "Its data class.")];
-const EXACT_NAME: &[Field] = &[("exact_name", Flag, "Fails if the name exists in another case.")];
+const EXACT_NAME: &[Field] =
+    &[("exact_name", Flag, "Has no effect: a name that exists in another case always fails.")];
 pub(super) const NEW_STREAM: Shape =
     shape("CreateStreamRequest", &[NAMING, EXACT_NAME, TIMEOUT], "name data_class");
 const STREAM_ID: &[Field] = &[("stream_id", Number, "The stream's id, which is never reused.")];

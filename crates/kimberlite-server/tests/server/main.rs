@@ -34,6 +34,7 @@ mod revocations;
 #[cfg(unix)]
 mod rotation;
 mod scrub;
+mod secrets;
 mod signing;
 mod slow_links;
 #[cfg(unix)]

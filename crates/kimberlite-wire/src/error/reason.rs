@@ -14,6 +14,7 @@ impl ErrorReason {
             | Self::RemovalNotAllowed => ErrorCode::PermissionDenied,
             Self::EventsExpired | Self::EventErased | Self::HistoryChanged => ErrorCode::Removed,
             Self::ScopeWidened => ErrorCode::OffsetOutOfRange,
+            Self::NameCaseMismatch => ErrorCode::StreamExists,
             Self::ErasedEventId => ErrorCode::EventIdConflict,
             Self::QueryTimeLimit => ErrorCode::Timeout,
             Self::QuotaExceeded => ErrorCode::LimitExceeded,

@@ -1,7 +1,8 @@
 //! The addresses: which to dial next, when, and what became of each.
 
-use super::member_names::Endpoint;
+use super::member_names;
 use super::util::Random;
+use crate::endpoint::Endpoint;
 use crate::error::Error;
 use crate::generated_contract::{ErrorCode, limit};
 
@@ -251,8 +252,9 @@ impl AddressList {
 
     /// The index of a known address that a server names.
     fn find(&mut self, name: &str, named_by: usize) -> Option<usize> {
-        let wanted = Endpoint::of(self.text(named_by)).resolve(name);
-        let serves = |address: &Address| Endpoint::of(&address.text).serves_for(wanted);
+        let naming = Endpoint::of(self.text(named_by));
+        let serves =
+            |known: &Address| member_names::serves_for(Endpoint::of(&known.text), name, naming);
         let index = self.addresses.iter().position(serves)?;
         let address = &mut self.addresses[index];
         if address.origin == Origin::Forgotten {
@@ -271,11 +273,7 @@ impl AddressList {
         if let Some(index) = self.find(name, named_by) {
             return Ok(index);
         }
-        let naming = Endpoint::of(self.text(named_by));
-        let named = naming.resolve(name);
-        if let Some(why) = named.objection(naming) {
-            return Err(why);
-        }
+        let named = member_names::resolve(name, Endpoint::of(self.text(named_by)))?;
         let address = Address::new(named.to_string(), Origin::Learned);
         let is_free = |i: &usize| {
             self.addresses[*i].origin == Origin::Forgotten && !busy.contains(i) && *i != named_by

@@ -1,69 +1,35 @@
 //! Which of the addresses that a server names may be dialled, and how. Hello carries the token, so
 //! a named address is never less safe than the one that named it.
 
-use std::net::IpAddr;
+use crate::endpoint::Endpoint;
 
 /// The longest name of a host, with a port.
 const MAX_NAME_BYTES: usize = 253 + ":65535".len();
 
-/// An address in its parts.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Endpoint<'a> {
-    is_tls: bool,
-    /// `host:port`.
-    name: &'a str,
+/// Whether the `known` address reaches the member that the server at `named_by` calls `address`.
+/// A known `tcp://` address is the user's choice, and stands for a name without a scheme.
+pub(super) fn serves_for(known: Endpoint<'_>, address: &str, named_by: Endpoint<'_>) -> bool {
+    let needs_tls = named_by.is_tls || Endpoint::states_tls(address);
+    known.name.eq_ignore_ascii_case(Endpoint::of(address).name) && (known.is_tls || !needs_tls)
 }
 
-impl<'a> Endpoint<'a> {
-    pub(super) fn of(address: &'a str) -> Endpoint<'a> {
-        match address.split_once("://") {
-            Some((scheme, name)) => Endpoint { is_tls: scheme.eq_ignore_ascii_case("tls"), name },
-            None => Endpoint { is_tls: false, name: address },
-        }
+/// How to dial a new `address` that the server at `named_by` names, or why it must not be dialled.
+/// It uses TLS if either of them does.
+pub(super) fn resolve<'a>(
+    address: &'a str,
+    named_by: Endpoint<'_>,
+) -> Result<Endpoint<'a>, &'static str> {
+    let mut named = Endpoint::of(address);
+    named.is_tls |= named_by.is_tls;
+    // Anything else could change the meaning of a WebSocket's URL.
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:[]%".contains(&byte);
+    if !(1..=MAX_NAME_BYTES).contains(&named.name.len()) || !named.name.bytes().all(is_plain) {
+        return Err("it is not host:port");
     }
-
-    /// The address that the server at `self` means by `address`: with TLS if either has it.
-    pub(super) fn resolve<'b>(self, address: &'b str) -> Endpoint<'b> {
-        let named = Endpoint::of(address);
-        Endpoint { is_tls: named.is_tls || self.is_tls, ..named }
-    }
-
-    /// Whether this address reaches `wanted`, at least as safely.
-    pub(super) fn serves_for(self, wanted: Endpoint<'_>) -> bool {
-        self.name.eq_ignore_ascii_case(wanted.name) && (self.is_tls || !wanted.is_tls)
-    }
-
-    /// Why an address that `named_by` named must not be dialled, if so.
-    pub(super) fn objection(self, named_by: Endpoint<'_>) -> Option<&'static str> {
-        // Anything else could change the meaning of a WebSocket's URL.
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_:[]%".contains(&byte);
-        if !(1..=MAX_NAME_BYTES).contains(&self.name.len()) || !self.name.bytes().all(is_plain) {
-            return Some("it is not host:port");
-        }
-        match (self.is_tls, named_by.is_local(), self.is_local()) {
-            (false, true, false) => Some("the token would leave this machine without TLS"),
-            (false, false, true) => Some("the token would go to another program on this machine"),
-            _ => None,
-        }
-    }
-
-    /// Whether it names this machine, whichever that is.
-    fn is_local(self) -> bool {
-        let host = match self.name.strip_prefix('[') {
-            Some(rest) => rest.split([']', '%']).next(),
-            None => self.name.split(':').next(),
-        };
-        let host = host.unwrap_or_default().trim_end_matches('.');
-        match host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
-            Ok(ip) => ip.is_loopback() || ip.is_unspecified(),
-            Err(_) => host.eq_ignore_ascii_case("localhost"),
-        }
-    }
-}
-
-impl std::fmt::Display for Endpoint<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}{}", if self.is_tls { "tls://" } else { "" }, self.name)
+    match (named.is_tls, named_by.is_loopback(), named.is_loopback()) {
+        (false, true, false) => Err("the token would leave this machine without TLS"),
+        (false, false, true) => Err("the token would go to another program on this machine"),
+        _ => Ok(named),
     }
 }
 
@@ -77,28 +43,47 @@ mod tests {
     fn named_addresses_are_as_safe() {
         let long = format!("{}:1", "a".repeat(300));
         for (named_by, name, expected) in [
-            ("db1:1", "db2:1", Some("db2:1")),
-            ("db1:1", "tls://db2:1", Some("tls://db2:1")),
+            ("db1:1", "db2:1", Some("tls://db2:1")),
+            ("db1:1", "tcp://db2:1", Some("tls://db2:1")),
+            ("db1:1", "localhost:1", Some("tls://localhost:1")),
+            ("tcp://db1:1", "db2:1", Some("tls://db2:1")),
+            ("tcp://db1:1", "tcp://db2:1", Some("tcp://db2:1")),
+            ("tcp://db1:1", "tls://db2:1", Some("tls://db2:1")),
             ("tls://db1:1", "db2:1", Some("tls://db2:1")),
             ("tls://db1:1", "tcp://db2:1", Some("tls://db2:1")),
             ("tls://db1:1", "ws://db2:1", Some("tls://db2:1")),
             ("tls://localhost:1", "db2:1", Some("tls://db2:1")),
             ("localhost:1", "127.0.0.2:1", Some("127.0.0.2:1")),
             ("127.0.0.1:1", "[::1]:2", Some("[::1]:2")),
-            ("localhost:1", "db2:1", None),
-            ("[::1]:1", "10.0.0.2:1", None),
-            ("db1:1", "LOCALHOST.:1", None),
-            ("db1:1", "0.0.0.0:1", None),
-            ("db1:1", "[::ffff:127.0.0.1]:1", None),
+            ("localhost:1", "db2:1", Some("tls://db2:1")),
+            ("localhost:1", "tcp://db2:1", None),
+            ("[::1]:1", "tcp://10.0.0.2:1", None),
+            ("tcp://db1:1", "LOCALHOST.:1", None),
+            ("tcp://db1:1", "0.0.0.0:1", None),
+            ("tcp://db1:1", "[::ffff:127.0.0.1]:1", None),
             ("db1:1", "db2:1/path", None),
             ("db1:1", "db2@db3:1", None),
             ("db1:1", "tls://", None),
             ("db1:1", &long, None),
         ] {
-            let named_by = Endpoint::of(named_by);
-            let named = named_by.resolve(name);
-            let dialled = named.objection(named_by).is_none().then(|| named.to_string());
+            let dialled = resolve(name, Endpoint::of(named_by)).ok().map(|it| it.to_string());
             assert_eq!(dialled.as_deref(), expected, "{name} named by {named_by}");
+        }
+    }
+
+    /// A configured `tcp://` address is used for a member unless that would be a downgrade.
+    #[test]
+    fn known_addresses_never_downgrade() {
+        for (known, name, named_by, expected) in [
+            ("tcp://db2:1", "db2:1", "tcp://db1:1", true),
+            ("tcp://db2:1", "tcp://DB2:1", "localhost:1", true),
+            ("tcp://db2:1", "tls://db2:1", "tcp://db1:1", false),
+            ("tcp://db2:1", "tcp://db2:1", "db1:1", false),
+            ("tls://db2:1", "tcp://db2:1", "tcp://db1:1", true),
+            ("tls://db2:2", "db2:1", "db1:1", false),
+        ] {
+            let serves = serves_for(Endpoint::of(known), name, Endpoint::of(named_by));
+            assert_eq!(serves, expected, "{known} for {name} named by {named_by}");
         }
     }
 }

@@ -33,9 +33,10 @@ pub struct NameCache {
     valid_from: u64,
 }
 
-/// The name in lower case. That of a guard ends with NUL, which no stream's name contains.
+/// The exact name, so that the database sees every other spelling. The key of a guard ends
+/// with NUL, which no stream's name contains.
 fn key(name: &str, is_guard: bool) -> String {
-    name.to_ascii_lowercase() + if is_guard { "\0" } else { "" }
+    name.to_string() + if is_guard { "\0" } else { "" }
 }
 
 impl NameCache {

@@ -200,6 +200,10 @@ impl Session {
             if let Err(e) = response_check::check(&call.request, &body, call.is_repeat) {
                 return self.invalid_response(id, e);
             }
+            if let Err(e) = response_check::check_name(&call.request, &body) {
+                self.fail(id, e);
+                return Ok(());
+            }
             if call.stream.as_ref().is_some_and(|stream| stream.is_guard()) {
                 self.names.learn_for_guard(&body, call.generation);
             } else if let Some(conn) = self.connections.get(&connection) {

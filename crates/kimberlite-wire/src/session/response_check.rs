@@ -138,6 +138,16 @@ fn check_list(request: &ListStreamsRequest, body: &ListStreamsResponse) -> Resul
     Ok(())
 }
 
+/// A server of 0.1.1 returns a stream whose name differs in case instead of rejecting the lookup.
+pub(super) fn check_name(request: &Request, response: &Response) -> Result<(), Error> {
+    match (request, response) {
+        (Request::StreamInfo(request), Response::StreamInfo(body)) if request.stream_id == 0 => {
+            crate::spelling::check_spelling(&request.name, &body.stream.name)
+        }
+        _ => Ok(()),
+    }
+}
+
 fn check_stream_info(request: &StreamInfoRequest, stream: &StreamInfo) -> Result<(), Error> {
     check_stream("stream_info", stream)?;
     if request.stream_id != 0 && stream.stream_id != request.stream_id {

@@ -158,7 +158,7 @@ impl Script {
 #[test]
 fn responses_fill_the_cache() {
     let mut script = Script::new(1);
-    let create = CreateStreamRequest { name: "A".into(), ..Default::default() };
+    let create = CreateStreamRequest { name: "a".into(), ..Default::default() };
     script.call(None, Request::CreateStream(create));
     script.respond(
         0,
@@ -169,7 +169,7 @@ fn responses_fill_the_cache() {
         script.call(None, NamedStream::new("c").lookup().unwrap());
         script.found(0, "c", 3);
     }
-    ["a", "B", "c", "d"].into_iter().for_each(|name| script.read(name));
+    ["a", "b", "c", "d"].into_iter().for_each(|name| script.read(name));
     assert_eq!(script.sent(), ["read 1", "read 2", "read 3", "find d"]);
     // Neither a missing name nor a stream that has disappeared stays in the cache.
     script.not_found(3);
@@ -181,12 +181,24 @@ fn responses_fill_the_cache() {
     assert_eq!(script.sent()[2..], ["find c", "find d"]);
 }
 
+/// A name in another case is looked up, and fails even if a server of 0.1.1 returns the stream.
+#[test]
+fn another_case_is_not_cached() {
+    let mut script = Script::new(1);
+    script.list(vec![info("a", 1)]);
+    script.read("A");
+    assert_eq!(script.sent(), ["find A"]);
+    script.found(0, "a", 1);
+    assert!(script.sent().is_empty());
+    assert_eq!(script.errors.len(), 1);
+}
+
 /// Appends share one creation and keep their order. Only another data class asks the server again.
 #[test]
 fn appends_wait_for_a_creation() {
     let mut script = Script::new(1);
     script.create_and_append("a", DataClass::Phi, 1);
-    script.append(Some("A"), 0, 2);
+    script.append(Some("a"), 0, 2);
     script.create_and_append("a", DataClass::Phi, 3);
     assert_eq!(script.sent(), ["create_stream"]);
     let created = CreateStreamResponse { stream_id: 7, ..Default::default() };

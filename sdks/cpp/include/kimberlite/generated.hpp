@@ -145,6 +145,9 @@ enum class ErrorReason : std::uint32_t {
   /// value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
   /// exists.
   SubjectWithoutEvents = 20,
+  /// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+  /// effect.
+  NameCaseMismatch = 23,
 };
 
 /// The name in the contract, the same in every language.
@@ -171,6 +174,7 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::ScopeWidened: return "ScopeWidened";
     case ErrorReason::HistoryChanged: return "HistoryChanged";
     case ErrorReason::SubjectWithoutEvents: return "SubjectWithoutEvents";
+    case ErrorReason::NameCaseMismatch: return "NameCaseMismatch";
   }
   return "unknown";
 }
@@ -441,7 +445,7 @@ struct Options {
   /// The initial delay before retrying an address. It doubles, with jitter, up to 40 times this
   /// value.
   std::chrono::milliseconds reconnect_backoff{50};
-  /// A PEM file of CA certificates for `tls://` addresses; defaults to the system's.
+  /// A PEM file of CA certificates for TLS connections; defaults to the system's.
   std::string tls_ca_file{};
   /// A PEM file with the client's certificate chain, for servers that require one.
   std::string tls_client_cert_file{};

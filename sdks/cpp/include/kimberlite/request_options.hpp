@@ -15,8 +15,8 @@ inline namespace KIMBERLITE_MODE {
 
 /// The options of `create_stream`.
 struct CreateStreamOptions {
-  /// Fails with STREAM_EXISTS if an existing stream's name differs only in case. By default, that
-  /// stream is returned and a warning is logged.
+  /// Checks the case of an existing stream's name on a server of 0.1.1 too. Later databases
+  /// always reject another case with STREAM_EXISTS.
   bool exact_name = false;
   /// The call's deadline.
   Timeout timeout = std::nullopt;

@@ -61,7 +61,7 @@ namespace Kimberlite.Client
             set => Set("reconnect_backoff_ms", value);
         }
 
-        /// <summary>A PEM file of CA certificates for <c>tls://</c> addresses; defaults to the
+        /// <summary>A PEM file of CA certificates for TLS connections; defaults to the
         /// system's.</summary>
         public string TlsCaFile
         {

@@ -46,8 +46,8 @@ namespace Kimberlite.Client
         /// <summary>kmb_subscription_poll flag: the caller still has undelivered events.</summary>
         internal const uint PollBuffered = 1;
 
-        /// <summary>kmb_stream_create flag: rejects an existing stream whose name differs in
-        /// case.</summary>
+        /// <summary>kmb_stream_create flag: makes a server of 0.1.1 reject a name that differs in
+        /// case, as later ones always do.</summary>
         internal const uint CreateExactName = 1;
 
         /// <summary>The size of a hash in bytes.</summary>
@@ -372,6 +372,10 @@ namespace Kimberlite.Client
         /// is not set. The value is 0 if nothing was placed, and 1 if the server could not check
         /// first, so that the hold exists.</summary>
         internal const uint ReasonSubjectWithoutEvents = 20;
+
+        /// <summary>STREAM_EXISTS: the name differs only in case from that of an existing stream.
+        /// The call had no effect.</summary>
+        internal const uint ReasonNameCaseMismatch = 23;
 
         /// <summary>The handler succeeded.</summary>
         internal const uint HandlerHandled = 0;

@@ -85,6 +85,9 @@ namespace Kimberlite.Client
         /// is not set. The value is 0 if nothing was placed, and 1 if the server could not check
         /// first, so that the hold exists.</summary>
         SubjectWithoutEvents = 20,
+        /// <summary>STREAM_EXISTS: the name differs only in case from that of an existing stream.
+        /// The call had no effect.</summary>
+        NameCaseMismatch = 23,
     }
 
     /// <summary>The severity of a log message.</summary>

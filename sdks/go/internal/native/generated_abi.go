@@ -31,7 +31,7 @@ const (
 	HandlerStopped = 0x40
 	// kmb_subscription_poll flag: the caller still has undelivered events.
 	PollBuffered = 0x1
-	// kmb_stream_create flag: rejects an existing stream whose name differs in case.
+	// kmb_stream_create flag: makes a server of 0.1.1 reject a name that differs in case, as later ones always do.
 	CreateExactName = 0x1
 	// The size of a hash in bytes.
 	HashBytes = 0x20
@@ -215,6 +215,8 @@ const (
 	ReasonHistoryChanged = 19
 	// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
 	ReasonSubjectWithoutEvents = 20
+	// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no effect.
+	ReasonNameCaseMismatch = 23
 )
 
 // The result of a worker's handler.

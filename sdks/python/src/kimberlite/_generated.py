@@ -913,7 +913,7 @@ class ClientOptions(TypedDict, total=False):
     """The initial delay before retrying an address. It doubles, with jitter, up to 40 times this value. In ms. Default: 50."""
 
     tls_ca_file: str
-    """A PEM file of CA certificates for `tls://` addresses; defaults to the system's. Default: ""."""
+    """A PEM file of CA certificates for TLS connections; defaults to the system's. Default: ""."""
 
     tls_client_cert_file: str
     """A PEM file with the client's certificate chain, for servers that require one. Default: ""."""

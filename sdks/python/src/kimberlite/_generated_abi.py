@@ -29,7 +29,7 @@ HANDLER_STOPPED: Final = 64
 POLL_BUFFERED: Final = 1
 """kmb_subscription_poll flag: the caller still has undelivered events."""
 CREATE_EXACT_NAME: Final = 1
-"""kmb_stream_create flag: rejects an existing stream whose name differs in case."""
+"""kmb_stream_create flag: makes a server of 0.1.1 reject a name that differs in case, as later ones always do."""
 HASH_BYTES: Final = 32
 """The size of a hash in bytes."""
 CALL_STALE: Final = 1

@@ -76,6 +76,10 @@ class ErrorReason(enum.IntEnum):
     value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
     exists."""
 
+    NAME_CASE_MISMATCH = 23
+    """STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+    effect."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

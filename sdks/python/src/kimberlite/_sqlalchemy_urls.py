@@ -5,6 +5,7 @@ Errors never quote a value, because a malformed URL can have its token anywhere.
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
 from datetime import datetime
 from typing import Any
@@ -48,12 +49,12 @@ def _addresses(url: URL) -> list[str]:
     if url.host:
         host = f"[{url.host}]" if ":" in url.host else url.host
         addresses.insert(0, f"{host}:{DEFAULT_PORT if url.port is None else url.port}")
-    if _boolean(url.query.get("tls", "false"), "tls"):
+    if "tls" not in url.query:
+        return addresses
+    if _boolean(url.query["tls"], "tls"):
         return [f"tls://{address.removeprefix('tls://')}" for address in addresses]
-    for name in url.query:
-        if name.startswith("tls_"):
-            raise ArgumentError(f"the option {name} requires tls=true")
-    return addresses
+    has_scheme = re.compile(r"://|^:?memory:|^embedded:", re.IGNORECASE).search
+    return [address if has_scheme(address) else f"tcp://{address}" for address in addresses]
 
 
 def _boolean(text: object, name: str) -> bool:

@@ -113,8 +113,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         The data class decides what is audited: for ``DataClass.PHI``, every read and query. Raises
         StreamExistsError if a stream of that name has another data class.
 
-        Names are case-insensitive. If the existing stream's name differs in case, the library logs
-        a warning, or with ``exact_name`` raises StreamExistsError.
+        A name that differs only in case from an existing stream's raises StreamExistsError. A
+        server of 0.1.1 checks this only with ``exact_name``.
         """
         return self._queue.run(
             operations.create_stream(self._handle, name, data_class, exact_name, timeout_ms)

@@ -10,8 +10,15 @@ process.on('warning', ({ name, message }) => lines.push(`${name} ${message}`));
 
 async function warnAbout(name: string, expectedLines: number): Promise<void> {
   await using client = await Client.connect({ addresses: ['memory:'], tenantId: 1 });
-  await client.createStream(name.toLowerCase(), DataClass.PHI);
-  await client.createStream(name, DataClass.PHI);
+  await client.append(await client.createStream('s', DataClass.PHI), ['{}']);
+  const stop = new AbortController();
+  const fail = (): never => {
+    throw new RangeError('the library logs a failed handler with the name of its group');
+  };
+  const onError = (): void => {
+    stop.abort();
+  };
+  await client.consume(name, fail, { signal: stop.signal, onError });
   while (lines.length < expectedLines) {
     await sleep(10);
   }

@@ -68,14 +68,14 @@ fn tls_failed(e: &io::Error) -> Error {
             rustls::Error::AlertReceived(AlertDescription::UnexpectedMessage)
             | rustls::Error::InvalidMessage(_),
         ) => {
-            "; the server does not speak TLS at this address: remove tls://, or configure a \
-             certificate on the server"
+            "; the server does not speak TLS at this address: configure a certificate on the \
+             server, or write tcp://host:port to connect without encryption"
         }
         Some(rustls::Error::AlertReceived(_)) => {
             " (the server refused; it may require a client certificate)"
         }
-        None if e.kind() == io::ErrorKind::UnexpectedEof => {
-            " (the server closed the connection; does it speak TLS at this address?)"
+        None if is_disconnect(e) => {
+            " (the server closed the connection; if it has no TLS, write tcp://host:port)"
         }
         _ => "",
     };

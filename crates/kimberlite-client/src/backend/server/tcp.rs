@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use kimberlite_wire::endpoint::Endpoint;
 use kimberlite_wire::{Error, ErrorCode};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -28,7 +29,9 @@ async fn resolve(address: &ServerAddress) -> Result<VecDeque<SocketAddr>, Error>
     let found = tokio::net::lookup_host((address.host.as_str(), address.port)).await;
     let found = found.map_err(|e| failed(format!("{} cannot be resolved: {e}", address.host)))?;
     let (mut first, mut other): (VecDeque<_>, VecDeque<_>) = (VecDeque::new(), VecDeque::new());
-    for ip in found {
+    // `localhost` is exempt from TLS only as long as the resolver keeps it on this machine.
+    let must_be_local = !address.tls && Endpoint::of(&address.host).is_loopback();
+    for ip in found.filter(|at| !must_be_local || at.ip().to_canonical().is_loopback()) {
         let same = first.front().is_none_or(|one: &SocketAddr| one.is_ipv4() == ip.is_ipv4());
         if same { first.push_back(ip) } else { other.push_back(ip) }
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
-use kimberlite_crypto::{MAX_PEM_BYTES, read_small_file};
+use kimberlite_crypto::{MAX_PEM_BYTES, read_small_file, shown_path};
 use kimberlite_wire::{ClientOptions, Error, ErrorCode, pem};
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::ServerName;
@@ -154,7 +154,8 @@ fn system_roots() -> Result<Arc<RootCertStore>, Error> {
     if roots.is_empty() {
         let causes: Vec<String> = found.errors.iter().map(ToString::to_string).collect();
         let detail = format!(
-            "the system has no certificate authorities ({}); set tls_ca_file",
+            "the system has no certificate authorities ({}); set tls_ca_file, or write \
+             tcp://host:port if the server has no TLS",
             causes.join("; ")
         );
         return Err(Error::new(ErrorCode::ConnectionFailed, detail));
@@ -163,5 +164,6 @@ fn system_roots() -> Result<Arc<RootCertStore>, Error> {
 }
 
 fn bad_file(option: &str, path: &str, why: &dyn std::fmt::Display) -> Error {
+    let path = shown_path(path.as_ref());
     Error::invalid(format!("{option} {path:?} cannot be used: {why}"))
 }

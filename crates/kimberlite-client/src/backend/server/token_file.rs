@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use kimberlite_crypto::read_small_file;
+use kimberlite_crypto::{read_small_file, shown_path};
 use kimberlite_wire::{Error, limit};
 use tokio::sync::Mutex;
 
@@ -57,5 +57,5 @@ fn read(path: &Path) -> io::Result<String> {
 }
 
 fn unusable(path: &Path, why: &io::Error) -> Error {
-    Error::invalid(format!("token_file {}: {why}", path.display()))
+    Error::invalid(format!("token_file {}: {why}", shown_path(path)))
 }

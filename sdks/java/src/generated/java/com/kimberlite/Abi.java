@@ -63,7 +63,8 @@ final class Abi {
     static final int POLL_BUFFERED = 1;
 
     /**
-     * kmb_stream_create flag: rejects an existing stream whose name differs in case.
+     * kmb_stream_create flag: makes a server of 0.1.1 reject a name that differs in case, as later
+     * ones always do.
      */
     static final int CREATE_EXACT_NAME = 1;
 
@@ -536,6 +537,12 @@ final class Abi {
      * hold exists.
      */
     static final int REASON_SUBJECT_WITHOUT_EVENTS = 20;
+
+    /**
+     * STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+     * effect.
+     */
+    static final int REASON_NAME_CASE_MISMATCH = 23;
 
     /**
      * The handler succeeded.

@@ -103,7 +103,7 @@ public abstract class ClientOptions<B extends ClientOptions<B>> {
     }
 
     /**
-     * A PEM file of CA certificates for {@code tls://} addresses; defaults to the system's.
+     * A PEM file of CA certificates for TLS connections; defaults to the system's.
      *
      * @param value the file
      * @return this builder

@@ -114,7 +114,13 @@ public enum ErrorReason {
      * The value is 0 if nothing was placed, and 1 if the server could not check first, so that the
      * hold exists.
      */
-    SUBJECT_WITHOUT_EVENTS;
+    SUBJECT_WITHOUT_EVENTS,
+
+    /**
+     * STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+     * effect.
+     */
+    NAME_CASE_MISMATCH;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -138,6 +144,7 @@ public enum ErrorReason {
             case 18 -> SCOPE_WIDENED;
             case 19 -> HISTORY_CHANGED;
             case 20 -> SUBJECT_WITHOUT_EVENTS;
+            case 23 -> NAME_CASE_MISMATCH;
             default -> UNSPECIFIED;
         };
     }

@@ -2,7 +2,7 @@ package com.kimberlite;
 
 /** The immutable options of {@code createStream}. */
 public final class CreateStreamOptions {
-    /** Accepts an existing stream whose name differs in case, and logs a warning. */
+    /** The default options. */
     public static final CreateStreamOptions DEFAULT = new CreateStreamOptions(false);
 
     private final boolean exactName;
@@ -12,8 +12,8 @@ public final class CreateStreamOptions {
     }
 
     /**
-     * Fails with {@link StreamExistsException} if an existing stream's name differs only in case.
-     * Use this for names that contain case-sensitive ids.
+     * Checks the case of an existing stream's name on a server of 0.1.1 too. Later databases always
+     * reject another case with {@link StreamExistsException}.
      *
      * @param exactName whether the case must match
      * @return a copy with this option

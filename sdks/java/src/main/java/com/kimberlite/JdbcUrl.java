@@ -33,6 +33,8 @@ final class JdbcUrl {
                     "jdbc:kimberlite://(?::(?<token>[^@/?#]*)@)?(?<host>[^:@/?#][^@/?#;&=]*)?"
                             + "(?:/(?<tenant>[0-9]+)?)?(?:\\?(?<options>[^#]+)?)?");
 
+    private static final Pattern HAS_SCHEME = Pattern.compile("(?i)://|^:?memory:|^embedded:");
+
     private final Map<String, String> options = new HashMap<>();
     private final List<String> addresses = new ArrayList<>();
     private final long tenant;
@@ -115,13 +117,13 @@ final class JdbcUrl {
             throw new InvalidArgumentException(
                     "the URL needs a host, or an option such as address=embedded:./data");
         }
-        String tls = options.getOrDefault("tls", "false");
-        if (tls.equals("true")) {
+        String tls = options.get("tls");
+        if ("true".equals(tls)) {
             addresses.replaceAll(address -> address.replaceFirst("^(tls://)?", "tls://"));
-        } else if (!tls.equals("false")) {
+        } else if ("false".equals(tls)) {
+            addresses.replaceAll(it -> HAS_SCHEME.matcher(it).find() ? it : "tcp://" + it);
+        } else if (tls != null) {
             throw new InvalidArgumentException("the option tls must be true or false");
-        } else if (options.keySet().stream().anyMatch(name -> name.startsWith("tls_"))) {
-            throw new InvalidArgumentException("options that start with tls_ require tls=true");
         }
         KimberliteClient.Builder builder =
                 KimberliteClient.builder()

@@ -419,7 +419,7 @@ class JdbcTest {
     @Test
     void invalidSettings(@TempDir Path directory) throws SQLException {
         for (String option :
-                "as_of=secret as_of= asof=1 purpose=secret tls=secret secret password=secret tls_ca_file=secret keepalive_ms=secret timeout_ms=1 acting_for=%secret"
+                "as_of=secret as_of= asof=1 purpose=secret tls=secret secret password=secret keepalive_ms=secret timeout_ms=1 acting_for=%secret"
                         .split(" ", -1)) {
             var error = fails("22023", () -> DriverManager.getConnection(url + "&" + option));
             assertFalse(error.toString().contains("secret"), option);

@@ -12,7 +12,7 @@ class StreamNamesTest {
     void namesSelectStreams() {
         try (KimberliteClient client = KimberliteClient.connect("memory:")) {
             StreamId id = client.createStream("café", DataClass.NON_PHI);
-            client.append("Café", new byte[1]);
+            client.append("café", new byte[1]);
             assertEquals(1, client.async().append("café", new byte[1]).join().firstOffset());
             assertEquals(2, client.read(id).size());
             assertEquals(2, client.async().read("café").join().size());
