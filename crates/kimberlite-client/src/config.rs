@@ -15,6 +15,7 @@ pub struct Config {
     /// may name several, separated by commas), or one of `embedded:<folder>`, `memory:`
     /// (private to the client), `memory:<name>` (shared within the process until its last client
     /// closes). A folder may begin with `~/`, the home folder.
+    /// A bare host uses TLS except on loopback; `tcp://` opts out.
     pub addresses: Vec<String>,
     /// The tenant; not 0.
     pub tenant_id: u64,

@@ -21,7 +21,8 @@ namespace Kimberlite.Client
         /// <c>embedded:FOLDER</c> for one in this process, <c>memory:</c> for one in memory that
         /// lasts as long as its client, or <c>memory:NAME</c> for one that clients in this process
         /// share. If there are several addresses, they must belong to members of the same
-        /// database.</summary>
+        /// database.
+        /// A bare host uses TLS except on loopback; <c>tcp://</c> opts out.</summary>
         public IReadOnlyList<string> Addresses { get; set; }
 
         /// <summary>The tenant whose data the client accesses. Default: 1.</summary>

@@ -1,6 +1,6 @@
 // Package kimberlitesql is a read-only driver for database/sql, registered as "kimberlite".
 //
-//	db, err := sql.Open("kimberlite", "kimberlite://:TOKEN@db.internal:5432/1?tls=true")
+//	db, err := sql.Open("kimberlite", "kimberlite://:TOKEN@db.internal:5432/1")
 //
 // The path is the tenant. The parameters are tls, address (repeatable, for further members or for
 // embedded:DIRECTORY), acting_for, purpose, as_of (a position or an RFC 3339 time) and the client

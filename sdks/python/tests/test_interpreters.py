@@ -10,6 +10,7 @@ from importlib.util import find_spec
 import pytest
 
 from conftest import TIMEOUT_S, run_python
+from library_warning import CAUSE_WARNING
 
 # Defines run(code), which runs code in a new subinterpreter and then destroys that.
 RUNNERS = {

@@ -79,6 +79,7 @@ export interface ConnectOptions extends ClientOptions {
    * `host:port`, `tls://host:port`, `embedded:<folder>` for a database in this process, or
    * `memory:` for one in memory that lasts as long as its client; `@kimberlite/wasm` only supports
    * servers. If there are several addresses, they must belong to members of the same database.
+   * A bare host uses TLS except on loopback; `tcp://` opts out.
    */
   addresses: readonly string[];
   /** The tenant whose data the client accesses. */

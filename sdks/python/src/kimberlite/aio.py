@@ -84,6 +84,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         this process, or ``memory:`` for one in memory that lasts as long as its client. If there
         are several addresses, they must belong to members of the same database. ``auth_token`` is
         issued by the server's administrator; an embedded database does not need one.
+        A bare host uses TLS except on loopback; ``tcp://`` opts out.
 
         The options are those of ``ClientOptions``, among them ``timeout_ms``, the deadline of calls
         that do not set their own (30 s), ``connect_timeout_ms`` (10 s), and ``tls_ca_file``.

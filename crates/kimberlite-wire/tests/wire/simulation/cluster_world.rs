@@ -170,7 +170,7 @@ impl ClusterWorld {
     /// any.
     fn dial(&mut self, connection: ConnectionId, address: usize) {
         let address = self.session.address(address).to_string();
-        let name = address.trim_start_matches("tls://");
+        let name = address.trim_start_matches("tls://").trim_start_matches("tcp://");
         let count = self.cluster.members.len();
         let member = match name.strip_prefix("alias") {
             Some(number) => number.parse().ok(),

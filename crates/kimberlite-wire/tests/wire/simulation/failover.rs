@@ -275,13 +275,33 @@ fn the_list_of_members_is_bounded() {
 #[test]
 fn an_unsafe_leader_is_not_dialled() {
     let mut world = ClusterWorld::new(1, 3, &["localhost:5432"]);
-    world.cluster.names[1] = "localhost:5432".into();
+    world.cluster.names =
+        ["tcp://server0:5432", "localhost:5432", "tcp://server2:5432"].map(String::from).into();
     let (write, read) = (world.append(1000), start_read(&mut world, 1000));
     world.finish(read).unwrap();
     let error = world.finish(write).unwrap_err();
     assert_eq!(error.code, ErrorCode::ClusterUnavailable);
-    assert!(error.detail.contains("\"server0:5432\"") && error.detail.contains("TLS"), "{error}");
+    assert!(
+        error.detail.contains("\"tcp://server0:5432\"") && error.detail.contains("TLS"),
+        "{error}"
+    );
     assert!(world.dialled.iter().all(|address| address == "localhost:5432"));
+}
+
+/// A leader that is named without a scheme is dialled with TLS, unless it is configured without.
+#[test]
+fn a_redirect_without_a_scheme_uses_tls() {
+    for (addresses, leader) in [
+        (&["tcp://server1:5432"][..], "tls://server0:5432"),
+        (&["tcp://server1:5432", "tcp://server0:5432"], "tcp://server0:5432"),
+    ] {
+        let mut world = ClusterWorld::new(1, 3, addresses);
+        let id = world.append(1000);
+        world.finish(id).unwrap();
+        let mut to_leader = world.dialled.iter().filter(|address| address.contains("server0"));
+        assert_eq!(to_leader.next().map(String::as_str), Some(leader));
+        assert!(to_leader.all(|address| address == leader));
+    }
 }
 
 /// Shows that a client finds the leader if it cannot reach the members by their own names: by the
@@ -310,7 +330,7 @@ fn one_member_refuses_the_token() {
     world.run_for(400);
     world.cluster.leader = Some(2);
     world.finish(id).unwrap();
-    assert!(world.dialled.iter().filter(|address| address.starts_with("server1")).count() <= 2);
+    assert!(world.dialled.iter().filter(|address| address.contains("server1")).count() <= 2);
     world.set(2, Health::Dead);
     let id = start_read(&mut world, 30_000);
     let started_ms = world.now_ms;

@@ -625,6 +625,7 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
          * embedded:<folder>} for one in this process, {@code memory:} for one in memory that lasts
          * as long as its client, or {@code memory:<name>} for one that clients in this process
          * share.
+         * A bare host uses TLS except on loopback; {@code tcp://} opts out.
          *
          * @param addresses one address, or several of members of the same database
          * @return this builder

@@ -10,7 +10,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.logging.Logger;
 
 /**
- * The read-only JDBC driver, for URLs such as {@code jdbc:kimberlite://HOST:PORT/TENANT?tls=true}.
+ * The read-only JDBC driver, for URLs such as {@code jdbc:kimberlite://HOST:PORT/TENANT}.
  * The password is the token. {@link DriverManager} finds the driver automatically.
  *
  * @see JdbcScope
