@@ -3334,6 +3334,7 @@ KmbError kmb_open_producer(KmbClient *client,
  * Adds an address: `host:port`, `tls://host:port`, `embedded:<directory>`, `memory:` (private to
  * the client) or `memory:<name>` (shared within the process). All addresses must belong to the
  * same database; an embedded one must be the only address.
+ * A bare host uses TLS except on loopback; `tcp://` opts out.
  *
  * address: UTF-8 of address_len bytes, copied.
  */

@@ -471,6 +471,7 @@ type Config struct {
 	// Addresses are the members of one database, of which one that answers is enough: host:port,
 	// tls://host:port, or alone embedded:<folder>, a database in this process, memory:, one that is
 	// gone with its client, or memory:<name>, which the clients of this process share.
+	// A bare host uses TLS except on loopback; tcp:// opts out.
 	Addresses []string
 	// TenantID is the tenant that the client works for. Default: 1.
 	TenantID uint64

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use kimberlite_wire::{
     Actor, AppendKey, ChangeClusterRequest, ClusterChange, ClusterStatusRequest,
     ClusterStatusResponse, CreateStreamRequest, CreateTenantRequest, DataClass,
-    DeleteReaderRequest, DeleteTenantRequest, Error, ErrorCode, EventBatch, EventFilter,
-    ListReadersRequest, ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place,
-    QueryRequest, ReadLogRequest, ReadLogResponse, ReaderInfo, Request, Response, StreamInfo,
-    StreamInfoRequest, StreamInfoResponse, Tagged, Value, VerifyResponse, tag,
+    DeleteReaderRequest, DeleteTenantRequest, Error, EventBatch, EventFilter, ListReadersRequest,
+    ListStreamsRequest, ListTenantsRequest, OpenProducerRequest, Place, QueryRequest,
+    ReadLogRequest, ReadLogResponse, ReaderInfo, Request, Response, StreamInfo, StreamInfoRequest,
+    StreamInfoResponse, Tagged, Value, VerifyResponse, tag,
 };
 
 use crate::append_options::AppendOptions;

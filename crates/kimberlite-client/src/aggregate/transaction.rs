@@ -164,7 +164,7 @@ async fn stream_ids(
     for (index, Part { scope, progress, .. }) in parts.iter().enumerate() {
         let class = scope.created_class();
         let is_alike = |other: &Part<'_>| {
-            is_same_stream(other.scope.stream, scope.stream) && other.scope.created_class() == class
+            other.scope.stream == scope.stream && other.scope.created_class() == class
         };
         let id = match (scope.stream, parts[..index].iter().position(is_alike)) {
             (StreamRef::Id(id), _) => *id,

@@ -57,15 +57,17 @@ fn another_case_is_rejected() {
         assert_eq!(append(client, "aB", 0), Ok(0));
         let (plain, batch) = (AppendOptions::default(), || events(1..2));
         let creating = plain.clone().create_stream(DataClass::NonPhi);
-        let mut hold = PlaceHoldOptions::default();
-        hold.stream_name = Some("Ab".to_string());
+        let hold = PlaceHoldOptions::default().stream_name("Ab");
         for error in [
             client.create_stream("Ab", DataClass::NonPhi, &NONE).unwrap_err(),
             client.stream_by_name("Ab", &NONE).unwrap_err(),
             client.append_named("Ab", batch(), &plain, &NONE).unwrap_err(),
             client.append_named("Ab", batch(), &creating, &NONE).unwrap_err(),
-            client.read_named("Ab", &ReadOptions::default(), &NONE).unwrap_err(),
-            client.subscribe_with(SubscribeOptions::stream_named("Ab", 0u64), &NONE).unwrap_err(),
+            client.read_named("Ab", &ReadOptions::default(), &NONE).map(drop).unwrap_err(),
+            client
+                .subscribe_with(SubscribeOptions::stream_named("Ab", 0u64), &NONE)
+                .map(drop)
+                .unwrap_err(),
             client.place_hold("case", &hold, &NONE).unwrap_err(),
         ] {
             assert_eq!(error.reason(), kimberlite_wire::ErrorReason::NameCaseMismatch, "{name}");

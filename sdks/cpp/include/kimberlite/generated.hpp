@@ -424,6 +424,7 @@ struct Options {
   /// The members of one database, of which one that answers is enough: `host:port`,
   /// `tls://host:port`, or alone `embedded:<folder>`, a database in this process, `memory:`, one
   /// that is gone with its client, or `memory:<name>`, which the clients of this process share.
+  /// A bare host uses TLS except on loopback; `tcp://` opts out.
   std::vector<std::string> addresses{};
   /// The tenant that the client works for.
   std::uint64_t tenant_id = 1;

@@ -1283,7 +1283,8 @@ namespace Kimberlite.Client
         /// <summary>Adds an address: <c>host:port</c>, <c>tls://host:port</c>,
         /// <c>embedded:&lt;directory&gt;</c>, <c>memory:</c> (private to the client) or
         /// <c>memory:&lt;name&gt;</c> (shared within the process). All addresses must belong to the
-        /// same database; an embedded one must be the only address.</summary>
+        /// same database; an embedded one must be the only address. A bare host uses TLS except on
+        /// loopback; <c>tcp://</c> opts out.</summary>
         [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
         internal static extern uint kmb_options_add_address(
             IntPtr @options,

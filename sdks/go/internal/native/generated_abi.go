@@ -989,7 +989,7 @@ func MaskSQL(sql *byte, sqlLen uintptr, buffer *byte, lenOut *uintptr, detailOut
 	return uint32(r)
 }
 
-// OptionsAddAddress is kmb_options_add_address: Adds an address: `host:port`, `tls://host:port`, `embedded:<directory>`, `memory:` (private to the client) or `memory:<name>` (shared within the process). All addresses must belong to the same database; an embedded one must be the only address.
+// OptionsAddAddress is kmb_options_add_address: Adds an address: `host:port`, `tls://host:port`, `embedded:<directory>`, `memory:` (private to the client) or `memory:<name>` (shared within the process). All addresses must belong to the same database; an embedded one must be the only address. A bare host uses TLS except on loopback; `tcp://` opts out.
 func OptionsAddAddress(options uintptr, address *byte, addressLen uintptr, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inOptionsAddAddress], options, uintptr(unsafe.Pointer(address)), addressLen, uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
