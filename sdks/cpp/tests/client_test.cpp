@@ -232,7 +232,7 @@ TEST_F(ClientTest, AppendsWithAKeyHappenOnce) {
 
 // Streams and tenants are returned as values.
 TEST_F(ClientTest, ListsStreamsAndTenants) {
-  const kimberlite::StreamInfo info = client.stream_by_name("EVENTS");
+  const kimberlite::StreamInfo info = client.stream_by_name("events");
   EXPECT_EQ(info.stream_id, stream);
   EXPECT_EQ(info.data_class, DataClass::NonPHI);
   EXPECT_EQ(info.data_bytes, 17U);

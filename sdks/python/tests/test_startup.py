@@ -9,7 +9,9 @@ from kimberlite import VersionMismatchError, _native
 from kimberlite._generated_abi import PROTOTYPES
 from library_warning import CAUSE_WARNING
 
-PROGRAM = CAUSE_WARNING + """
+PROGRAM = (
+    CAUSE_WARNING
+    + """
 import io, sys, time
 sys.modules.pop("logging", None)
 from kimberlite import Client, enable_logging
@@ -23,6 +25,7 @@ with Client.connect(["memory:"], 1) as client:
         time.sleep(0.01)
 print(sys.stderr.getvalue(), "logging" in sys.modules)
 """
+)
 
 
 def test_warnings_are_visible_without_importing_logging() -> None:

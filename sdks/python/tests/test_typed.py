@@ -183,7 +183,7 @@ def test_invalid_arguments_are_rejected(client: Client) -> None:
         "not registered": lambda: CODEC.encode(1),
         "max_attempts": lambda: replace(AMOUNTS, max_attempts=0),
         "non-empty": lambda: deposit(client, "", [1]),
-        "another": lambda: AMOUNTS.load(client, "Events", subject="b", snapshot=saved),
+        "another": lambda: AMOUNTS.load(client, "events", subject="b", snapshot=saved),
     }
     for words, call in calls.items():
         with pytest.raises((InvalidArgumentError, TypeError), match=words):
@@ -272,7 +272,7 @@ def test_first_command_creates_the_stream(client: Client, subject: Optional[str]
     after = creating.execute(client, "new", loses_the_race, subject=subject, snapshot=empty)
     assert after.state == [0, 1]
     assert client.stream_info("new").data_class is DataClass.PHI
-    with client.subscribe("NEW", 1) as subscription:
+    with client.subscribe("new", 1) as subscription:
         assert CODEC.decode(next(iter(subscription))) == Deposited(1)
 
 

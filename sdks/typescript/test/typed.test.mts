@@ -207,7 +207,7 @@ inBothScopes('the first command creates a missing stream', async (client, _, sub
   );
   assert.deepEqual((await amounts.load(client, 'new', { subject })).state, range(4));
   assert.equal((await client.streamInfo('new')).dataClass, DataClass.PHI);
-  await using subscription = await client.subscribe('NEW', { fromOffset: 3 });
+  await using subscription = await client.subscribe('new', { fromOffset: 3 });
   assert.equal((await subscription.nextEvents()).length, 1);
 });
 

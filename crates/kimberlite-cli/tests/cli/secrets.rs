@@ -14,7 +14,9 @@ fn secrets(home: &Home) -> [String; 4] {
     home.ok(&["key", "new", "--signing", "clinic.example", "sign.key"]);
     let last_line = |name| {
         let text = String::from_utf8(home.file(name)).unwrap();
-        text.lines().rfind(|line| !line.starts_with('#')).unwrap().to_string()
+        // Comments have only the public fingerprint.
+        let line = text.lines().rfind(|line| !line.starts_with('#')).unwrap();
+        line.split_whitespace().next().unwrap().to_string()
     };
     let tls = made.signing_key.serialize_pem();
     [tls, last_line("data.key"), last_line("sign.key"), RANDOM_TOKEN.to_string()]

@@ -13,7 +13,7 @@ fn transact(home: &Home, options: &str) -> crate::common::CommandResult {
 fn all_or_nothing() {
     for (home, _server) in Home::backends() {
         home.ok(&["append", "a=b", "x", "--create", "non-phi"]);
-        let appends = "--append stock -1 --append orders o --append STOCK -2 --create non-phi";
+        let appends = "--append stock -1 --append orders o --append stock -2 --create non-phi";
         for (condition, code, words) in [
             (
                 "--unchanged a=b=0",

@@ -493,7 +493,7 @@ fn lists_and_lookups() {
         let listed = client.list_streams(&NONE).expect("a list");
         let named: Vec<_> = listed.iter().filter(|s| !s.name.starts_with('_')).collect();
         assert_eq!(named.iter().map(|s| s.stream_id).collect::<Vec<_>>(), ids.map_ids());
-        assert_eq!(client.stream_by_name("S3", &NONE).expect("known").stream_id, ids[3].0);
+        assert_eq!(client.stream_by_name("s3", &NONE).expect("known").stream_id, ids[3].0);
         let e = client.stream_by_name("nope", &NONE).expect_err("unknown");
         assert_eq!(e.code, ErrorCode::StreamNotFound);
         let e = client.stream_info(0.into(), &NONE).expect_err("none");

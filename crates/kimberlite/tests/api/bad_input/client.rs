@@ -642,6 +642,9 @@ fn configurations(t: &mut Table) {
     connect("Config::tls_server_name", "no name", invalid, &["tls_server_name", "a b"], config);
     let config = Config::new(["127.0.0.1:1"]).tls_server_name("a");
     connect("Config::tls_server_name", "no TLS", invalid, &["tls_server_name", "tls://"], config);
+    t.refused("Config::for_member", "another host without TLS", invalid, &["TLS"], || {
+        Config::new(["tcp://a"]).for_member("tcp://b:1")
+    });
 }
 
 fn proofs(t: &mut Table) {
