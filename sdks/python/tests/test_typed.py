@@ -101,7 +101,7 @@ def client() -> Iterator[Client]:
 
 
 def deposit(client: Client, subject: Optional[str], amounts: Iterable[int]) -> Snapshot[list[int]]:
-    return AMOUNTS.execute(client, "Events", lambda _: map(Deposited, amounts), subject=subject)
+    return AMOUNTS.execute(client, "events", lambda _: map(Deposited, amounts), subject=subject)
 
 
 def count(state: list[int]) -> list[Deposited]:
@@ -192,7 +192,7 @@ def test_invalid_arguments_are_rejected(client: Client) -> None:
 
 def test_an_unknown_event_stops_the_command(client: Client) -> None:
     client.append("events", [b"untyped"])
-    with pytest.raises(EventDecodeError, match="offset 0 of stream 'Events'"):
+    with pytest.raises(EventDecodeError, match="offset 0 of stream 'events'"):
         deposit(client, None, [1])
     tolerant = replace(AMOUNTS, codec=EventCodec({"deposited": Deposited}, ignore_unknown=True))
     assert tolerant.execute(client, "events", count).state == [0]

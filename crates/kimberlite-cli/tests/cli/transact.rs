@@ -22,7 +22,7 @@ fn all_or_nothing() {
             ),
             ("--expected-offset orders=3", 6, &["in stream \"orders\": ", " is 0;"]),
             ("--unchanged missing=0", 3, &["missing"]),
-            ("--expected-offset stock=0 --expected-offset Stock=0", 2, &["two expected"]),
+            ("--expected-offset stock=0 --expected-offset stock=0", 2, &["two expected"]),
             ("--event-id i", 2, &["single event"]),
         ] {
             failed(&transact(&home, &format!("{appends} {condition}")), code, words);

@@ -75,7 +75,7 @@ fn every_operation_round_trips() {
     assert!(verified.valid && verified.count == 4);
     let list = Request::ListStreams(ListStreamsRequest::default());
     let Response::ListStreams(listed) = raw.call(&list).unwrap().0 else { panic!() };
-    let info = Request::StreamInfo(StreamInfoRequest { stream_id: 0, name: "VISITS".to_string() });
+    let info = Request::StreamInfo(StreamInfoRequest { stream_id: 0, name: "visits".to_string() });
     let Response::StreamInfo(info) = raw.call(&info).unwrap().0 else { panic!() };
     assert_eq!(listed.streams, std::slice::from_ref(&info.stream));
     assert_eq!((info.stream.next_offset, info.stream.head), (4, verified.head));

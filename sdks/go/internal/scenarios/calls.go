@@ -133,6 +133,8 @@ func (a arguments) config() kimberlite.Config {
 			config.SubscriptionBufferBytes = options.count(name)
 		case "connect_on_first_use":
 			config.ConnectOnFirstUse = options[name] == true
+		case "tls_ca_file":
+			config.TLSCAFile = options.text(name)
 		case "client_name":
 			config.ClientName = options.text(name)
 		default:
