@@ -25,6 +25,7 @@ from kimberlite import (
     LimitExceededError,
     NewEvent,
     OffsetMismatchError,
+    StreamExistsError,
     StreamId,
     StreamNotFoundError,
 )
@@ -312,3 +313,13 @@ def test_a_snapshot_stored_without_an_outcome_can_be_used(client: Client, stream
             False,
             [1],
         )
+
+
+def test_a_name_in_another_case_does_not_load_as_an_empty_aggregate(client: Client) -> None:
+    creating = replace(AMOUNTS, create_stream=DataClass.NON_PHI)
+    creating.execute(client, "account-aB3x", lambda _: [Deposited(100)])
+    with pytest.raises(StreamExistsError, match="only in case"):
+        creating.load(client, "account-Ab3X")
+    with pytest.raises(StreamExistsError, match="only in case"):
+        creating.execute(client, "account-Ab3X", lambda _: [Deposited(-100)])
+    assert len(client.read("account-aB3x")) == 1
