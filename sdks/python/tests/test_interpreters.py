@@ -10,6 +10,7 @@ from importlib.util import find_spec
 import pytest
 
 from conftest import TIMEOUT_S, run_python
+from library_warning import CAUSE_WARNING
 
 # Defines run(code), which runs code in a new subinterpreter and then destroys that.
 RUNNERS = {
@@ -27,8 +28,7 @@ def run(code):
 """,
 }
 
-# The second name causes a warning, which arrives on a thread of the library.
-WORK = """
+WORK = f"""{CAUSE_WARNING}
 import asyncio, gc
 from kimberlite import AsyncClient, Client, DataClass
 
@@ -40,10 +40,10 @@ async def main():
         assert page[0].data == b"1"
 
 with Client.connect(["memory:"], 1) as client:
-    for name in "visits", "VISITS":
-        stream = client.create_stream(name, DataClass.PHI)
+    cause_warning(client, "VISITS-1")
+    stream = client.create_stream("visits", DataClass.PHI)
     for offset in range(50):
-        assert client.append(stream, [b"{}"]) == offset
+        assert client.append(stream, [b"1"]) == offset
     assert [event.offset for event in client.events(stream)] == list(range(50))
     assert client.query("SELECT count(*) FROM visits")[0][0] == 50
 asyncio.run(main())

@@ -25,6 +25,7 @@ from kimberlite import (
     LimitExceededError,
     NewEvent,
     OffsetMismatchError,
+    StreamExistsError,
     StreamId,
     StreamNotFoundError,
 )
@@ -101,7 +102,7 @@ def client() -> Iterator[Client]:
 
 
 def deposit(client: Client, subject: Optional[str], amounts: Iterable[int]) -> Snapshot[list[int]]:
-    return AMOUNTS.execute(client, "Events", lambda _: map(Deposited, amounts), subject=subject)
+    return AMOUNTS.execute(client, "events", lambda _: map(Deposited, amounts), subject=subject)
 
 
 def count(state: list[int]) -> list[Deposited]:
@@ -183,7 +184,7 @@ def test_invalid_arguments_are_rejected(client: Client) -> None:
         "not registered": lambda: CODEC.encode(1),
         "max_attempts": lambda: replace(AMOUNTS, max_attempts=0),
         "non-empty": lambda: deposit(client, "", [1]),
-        "another": lambda: AMOUNTS.load(client, "Events", subject="b", snapshot=saved),
+        "another": lambda: AMOUNTS.load(client, "events", subject="b", snapshot=saved),
     }
     for words, call in calls.items():
         with pytest.raises((InvalidArgumentError, TypeError), match=words):
@@ -192,7 +193,7 @@ def test_invalid_arguments_are_rejected(client: Client) -> None:
 
 def test_an_unknown_event_stops_the_command(client: Client) -> None:
     client.append("events", [b"untyped"])
-    with pytest.raises(EventDecodeError, match="offset 0 of stream 'Events'"):
+    with pytest.raises(EventDecodeError, match="offset 0 of stream 'events'"):
         deposit(client, None, [1])
     tolerant = replace(AMOUNTS, codec=EventCodec({"deposited": Deposited}, ignore_unknown=True))
     assert tolerant.execute(client, "events", count).state == [0]
@@ -272,7 +273,7 @@ def test_first_command_creates_the_stream(client: Client, subject: Optional[str]
     after = creating.execute(client, "new", loses_the_race, subject=subject, snapshot=empty)
     assert after.state == [0, 1]
     assert client.stream_info("new").data_class is DataClass.PHI
-    with client.subscribe("NEW", 1) as subscription:
+    with client.subscribe("new", 1) as subscription:
         assert CODEC.decode(next(iter(subscription))) == Deposited(1)
 
 
@@ -312,3 +313,13 @@ def test_a_snapshot_stored_without_an_outcome_can_be_used(client: Client, stream
             False,
             [1],
         )
+
+
+def test_a_name_in_another_case_does_not_load_as_an_empty_aggregate(client: Client) -> None:
+    creating = replace(AMOUNTS, create_stream=DataClass.NON_PHI)
+    creating.execute(client, "account-aB3x", lambda _: [Deposited(100)])
+    with pytest.raises(StreamExistsError, match="only in case"):
+        creating.load(client, "account-Ab3X")
+    with pytest.raises(StreamExistsError, match="only in case"):
+        creating.execute(client, "account-Ab3X", lambda _: [Deposited(-100)])
+    assert len(client.read("account-aB3x")) == 1

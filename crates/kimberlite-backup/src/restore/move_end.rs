@@ -16,8 +16,8 @@ use crate::server::MemberAccess;
 /// then stop waiting for them. Otherwise, call this again after the source's compaction.
 /// RETAINED if the source is a restored copy, because the original may still have the events.
 ///
-/// `successor` has the token and the TLS settings of an admin of all its tenants. Its addresses and
-/// tenant are ignored.
+/// `successor` has the token and the TLS settings of an admin of all its tenants. Its tenant is
+/// ignored, and so are its addresses, unless one is the recorded address with `tcp://` before it.
 pub async fn finish_move(
     source: &Client,
     tenant_id: u64,

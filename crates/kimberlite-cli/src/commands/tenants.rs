@@ -233,8 +233,15 @@ async fn finish(args: &FinishArgs, client: &Client) -> CliResult<()> {
     let mut new = old.clone();
     (new.token, new.token_file) = (None, args.new_token_file.clone());
     (new.tls_ca, new.tls_server_name) = (args.new_tls_ca.clone().or(new.tls_ca), None);
-    let successor = MemberAccess { config: new.config()?, actor: new.actor()? };
     let state = describe_move(client, *tenant).await?;
+    if let Some(address) = args.new_address.as_ref().filter(|it| it.starts_with("tcp://")) {
+        // The old database's TLS options do not apply to a successor without TLS.
+        new.address = vec![address.clone()];
+        new.tls_ca.clone_from(&args.new_tls_ca);
+        new.tls_cert = None;
+        new.tls_key = None;
+    }
+    let successor = MemberAccess { config: new.config()?, actor: new.actor()? };
     if state.step() == Some(MoveStep::Released) && !state.is_deleted {
         let question = format!("Remove tenant {tenant} here? Back up its new database first.");
         confirm(&question, args.yes).await?;

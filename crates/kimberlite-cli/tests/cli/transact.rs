@@ -13,7 +13,7 @@ fn transact(home: &Home, options: &str) -> crate::common::CommandResult {
 fn all_or_nothing() {
     for (home, _server) in Home::backends() {
         home.ok(&["append", "a=b", "x", "--create", "non-phi"]);
-        let appends = "--append stock -1 --append orders o --append STOCK -2 --create non-phi";
+        let appends = "--append stock -1 --append orders o --append stock -2 --create non-phi";
         for (condition, code, words) in [
             (
                 "--unchanged a=b=0",
@@ -22,7 +22,7 @@ fn all_or_nothing() {
             ),
             ("--expected-offset orders=3", 6, &["in stream \"orders\": ", " is 0;"]),
             ("--unchanged missing=0", 3, &["missing"]),
-            ("--expected-offset stock=0 --expected-offset Stock=0", 2, &["two expected"]),
+            ("--expected-offset stock=0 --expected-offset stock=0", 2, &["two expected"]),
             ("--event-id i", 2, &["single event"]),
         ] {
             failed(&transact(&home, &format!("{appends} {condition}")), code, words);

@@ -24,7 +24,7 @@ fn for_every_backend(test: impl Fn(&Backend)) {
 fn appends_and_reads() {
     for_every_backend(|Backend { client, .. }| {
         let s = stream(client, "visits");
-        assert_eq!(client.create_stream("VISITS", DataClass::NonPhi, &NONE).ok(), Some(s));
+        assert_eq!(client.create_stream("visits", DataClass::NonPhi, &NONE).ok(), Some(s));
         let e = client.create_stream("visits", DataClass::Phi, &NONE).expect_err("another class");
         assert_eq!(e.code, ErrorCode::StreamExists);
         let first = client.append(s, ExpectedOffset::Any, events(0..50), &NONE).expect("done");
@@ -493,7 +493,7 @@ fn lists_and_lookups() {
         let listed = client.list_streams(&NONE).expect("a list");
         let named: Vec<_> = listed.iter().filter(|s| !s.name.starts_with('_')).collect();
         assert_eq!(named.iter().map(|s| s.stream_id).collect::<Vec<_>>(), ids.map_ids());
-        assert_eq!(client.stream_by_name("S3", &NONE).expect("known").stream_id, ids[3].0);
+        assert_eq!(client.stream_by_name("s3", &NONE).expect("known").stream_id, ids[3].0);
         let e = client.stream_by_name("nope", &NONE).expect_err("unknown");
         assert_eq!(e.code, ErrorCode::StreamNotFound);
         let e = client.stream_info(0.into(), &NONE).expect_err("none");

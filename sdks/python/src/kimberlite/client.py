@@ -86,6 +86,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         this process, or ``memory:`` for one in memory that lasts as long as its client. If there
         are several addresses, they must belong to members of the same database. ``auth_token`` is
         issued by the server's administrator; an embedded database does not need one.
+        A bare host uses TLS except on loopback; ``tcp://`` opts out.
 
         The options are those of ``ClientOptions``, among them ``timeout_ms``, the deadline of calls
         that do not set their own (30 s), ``connect_timeout_ms`` (10 s), and ``tls_ca_file``.
@@ -113,8 +114,8 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         The data class decides what is audited: for ``DataClass.PHI``, every read and query. Raises
         StreamExistsError if a stream of that name has another data class.
 
-        Names are case-insensitive. If the existing stream's name differs in case, the library logs
-        a warning, or with ``exact_name`` raises StreamExistsError.
+        A name that differs only in case from an existing stream's raises StreamExistsError. A
+        server of 0.1.1 checks this only with ``exact_name``.
         """
         return self._queue.run(
             operations.create_stream(self._handle, name, data_class, exact_name, timeout_ms)
