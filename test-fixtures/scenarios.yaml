@@ -1767,7 +1767,7 @@ scenarios:
       - query: {sql: "SELECT 1 FROM _holds UNION SELECT 1 FROM _policies", expected_rows: 0}
 
   - name: retention_permissions
-    doc: Any admin may place a hold; releasing one or setting a policy needs allow_removal.
+    doc: Any admin may place a hold; releasing one, setting a policy or deleting a tenant needs allow_removal.
     backends: [server]
     setup:
       - connect: {client: writer, token: writer}
@@ -1777,6 +1777,17 @@ scenarios:
       - place_hold: {client: operator, name: a, expected_created: true}
       - release_hold: {client: operator, name: a, expected_error: PERMISSION_DENIED, expected_error_detail_contains: allow_removal, expected_error_reason: 4}
       - set_policy: {client: operator, keep_for_ms: 1, expected_error: PERMISSION_DENIED}
+      - delete_tenant: {client: operator, tenant: 1, expected_error: PERMISSION_DENIED, expected_error_reason: 4}
+
+  - name: a_prefix_is_not_a_pattern
+    doc: A prefix with an asterisk would protect, erase or deliver nothing.
+    setup:
+      - create_stream: {name: visits-1, data_class: PHI}
+      - append: {stream: visits-1, events: [a], subjects: [p7]}
+    steps:
+      - set_policy: {prefix: "visits-*", keep_for_ms: 1000, expected_error: INVALID_ARGUMENT, expected_error_detail_contains: not a pattern}
+      - erase_subject: {reference: r, subject: p7, prefix: "visits-*", expected_error: INVALID_ARGUMENT}
+      - follow: {subscription: all, prefix: "visits-*", expected_error: INVALID_ARGUMENT}
 
   - name: signed_history
     doc: A proof gives back its event offline, and later checkpoints extend earlier ones.

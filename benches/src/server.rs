@@ -30,13 +30,26 @@ impl Server {
         let log = folder.join("server.log");
         // Otherwise the port of an earlier server would be taken for the new one.
         let _ = std::fs::remove_file(&port_file);
-        let mut command = Command::new(built.join("kimberlite-server"));
+        let server_command = |subcommand: Option<&str>| {
+            let mut command = Command::new(built.join("kimberlite-server"));
+            command
+                .args(subcommand)
+                .args(["--listen", "127.0.0.1:0", "--tenant", "1", "--dev-token", TOKEN])
+                .args(["--log-level", "warn"])
+                .args(flags)
+                .arg("--data-dir")
+                .arg(&data);
+            command
+        };
+        if flags.contains(&"--config") && !data.exists() {
+            let output = server_command(Some("init")).output()?;
+            if !output.status.success() {
+                let errors = String::from_utf8_lossy(&output.stderr);
+                return Err(format!("kimberlite-server init has failed: {errors}").into());
+            }
+        }
+        let mut command = server_command(None);
         command
-            .args(["--listen", "127.0.0.1:0", "--tenant", "1", "--dev-token", TOKEN])
-            .args(["--log-level", "warn"])
-            .args(flags)
-            .arg("--data-dir")
-            .arg(&data)
             .arg("--port-file")
             .arg(&port_file)
             .stdin(Stdio::null())

@@ -17,6 +17,7 @@ export class Server implements AsyncDisposable {
   readonly directory = mkdtempSync(join(tmpdir(), 'kimberlite-console-'));
   readonly #cleanups: (() => Promise<unknown>)[] = [];
   #child: ChildProcess | undefined;
+  #hasDatabase = false;
   output = '';
   address = '';
   /** The token of an admin of all tenants. */
@@ -55,6 +56,8 @@ export class Server implements AsyncDisposable {
   }
 
   async start(): Promise<void> {
+    if (!this.#hasDatabase) this.run('kimberlite-server', 'init', '--config=server.toml');
+    this.#hasDatabase = true;
     const file = join(this.directory, 'port');
     writeFileSync(file, '');
     const port = (): string => readFileSync(file, 'utf8');

@@ -42,6 +42,7 @@ kimberlite-server token --config kimberlite.toml --add --token-stdin < auditor.t
   --name privacy-office --role auditor --tenants 1
 # cut-end
 
+kimberlite-server init --config kimberlite.toml > /dev/null
 : > server.log
 kimberlite-server --config kimberlite.toml --no-auto-reload >> server.log 2>&1 &
 server=$!

@@ -27,6 +27,7 @@ add_token ward.token --name ward --role writer --tenants 1
 add_token auditor.token --name privacy-office --role auditor --tenants 1
 add_token admin.token --name operator --role admin --tenants '*' --allow-removal
 
+kimberlite-server init --config kimberlite.toml > /dev/null
 : > server.log
 kimberlite-server --config kimberlite.toml --no-auto-reload >> server.log 2>&1 &
 server=$!

@@ -10,6 +10,7 @@ kimberlite-server token --config kimberlite.toml --add --token-stdin < backup.to
   --name backup --role admin --tenants '*'
 # cut-end
 
+kimberlite-server init --config kimberlite.toml > /dev/null
 : > server.log
 kimberlite-server --config kimberlite.toml > server.log 2>&1 &
 server=$!

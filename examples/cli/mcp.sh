@@ -10,6 +10,7 @@ kimberlite-server token --config kimberlite.toml --add --token-stdin < assistant
   --name assistant --role reader --tenants 1 --grant 'read@NonPHI,Deidentified:*'
 # cut-end
 
+kimberlite-server init --config kimberlite.toml > /dev/null
 : > server.log
 kimberlite-server --config kimberlite.toml >> server.log 2>&1 &
 server=$!

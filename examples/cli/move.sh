@@ -39,6 +39,7 @@ placeholder=$! north=$address
 printf 'listen = "127.0.0.1:0"\ndata_dir = "shared"\ntenants = [1, 7]\n' > shared.toml
 printf '[signing]\nkey_file = "shared.key"\n[removal]\nenabled = true\n' >> shared.toml
 add_token shared
+kimberlite-server init --config shared.toml > /dev/null
 serve shared
 export KIMBERLITE_ADDRESS="$address"
 KIMBERLITE_TOKEN=$(cat admin.token)
@@ -56,7 +57,6 @@ kimberlite sign --tenant 7 --output before-move.checkpoint
 cat > north.toml <<END
 listen = ["$north"]
 data_dir = "north"
-require_init = true
 tenants = [7]
 
 [signing]

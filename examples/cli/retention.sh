@@ -12,6 +12,7 @@ kimberlite-server token --config kimberlite.toml --add --token-stdin < records.t
 export KIMBERLITE_TOKEN="$(cat records.token)"
 # cut-end
 
+kimberlite-server init --config kimberlite.toml > /dev/null
 : > server.log
 kimberlite-server --config kimberlite.toml > server.log 2>&1 &
 server=$!

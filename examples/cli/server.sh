@@ -14,7 +14,6 @@ umask 077
 cat > kimberlite.toml <<'END'
 listen = ["localhost:5432"]
 data_dir = "data"
-require_init = true
 
 [admin]
 listen = ["localhost:9432"]

@@ -117,7 +117,6 @@ spec:
           args:
             - --config=/etc/kimberlite/kimberlite.toml
             - --data-dir=/var/lib/kimberlite/data
-            - --require-init
             - --cluster-address=$(POD).kimberlite:5433
             - --admin-listen=0.0.0.0:9432
             - --admin-exposed
@@ -131,11 +130,7 @@ spec:
             limits: { memory: 4Gi }
           ports:
             - { name: admin, containerPort: 9432 }
-          # The admin port opens once the server is a member: allow for cluster.form_timeout_ms.
-          startupProbe:
-            httpGet: { path: /healthz, port: admin }
-            periodSeconds: 2
-            failureThreshold: 300
+          # /healthz succeeds during a recovery of any length, so there is no startup probe.
           livenessProbe:
             httpGet: { path: /healthz, port: admin }
             timeoutSeconds: 6

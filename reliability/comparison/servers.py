@@ -92,13 +92,15 @@ class Server:
         self.stop(kill=True)
 
     def spawn(self) -> None:
-        """Starts the process with an empty log."""
+        """Starts the process with an empty log, after `init` if it has no data directory."""
         lines = [f'data_dir = "{self.name}"', f'listen = ["{self.address}"]', "tenants = [1, 2]"]
         lines.append(f'[admin]\nlisten = ["127.0.0.1:{self.admin_port}"]')
         lines += [f"[{name}]\n{text}" for name, text in self.sections.items()]
         config = self.directory / f"{self.name}.toml"
         config.write_text("\n".join([*lines, self._token]))
         command = [f"{self.programs}/kimberlite-server", "--config", str(config)]
+        if not self.data.exists():
+            run(command[0], "init", *command[1:], directory=self.directory)
         with self.log.open("w") as log:
             command += ["--scrub-mib-per-second", "0"]
             self.process = subprocess.Popen(command, stdout=log, stderr=log)

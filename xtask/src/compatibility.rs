@@ -125,9 +125,24 @@ fn cli(tree: &Tree<'_>) -> Result<(), String> {
     let needs_more =
         |script: &PathBuf| script.ends_with("vault.sh") || script.ends_with("duckdb.sh");
     for script in scripts.iter().filter(|script| !needs_more(script)) {
+        files::write(script, &with_init(&files::read(script)?))?;
         run_example(tree, cmd!("sh -e {script}").env("PATH", &path))?;
     }
     Ok(())
+}
+
+/// Applies the upgrade step for scripts that create a database by starting a configured server.
+fn with_init(script: &str) -> String {
+    if script.contains("kimberlite-server init") {
+        return script.to_string();
+    }
+    let starts = [
+        ("\nkimberlite-server --config kimberlite.toml ", "kimberlite.toml"),
+        ("\nserve shared\n", "shared.toml"),
+    ];
+    starts.into_iter().fold(script.to_string(), |script, (start, file)| {
+        script.replacen(start, &format!("\nkimberlite-server init --config {file}{start}"), 1)
+    })
 }
 
 fn c(tree: &Tree<'_>) -> Result<(), String> {

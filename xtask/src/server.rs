@@ -107,6 +107,12 @@ pub struct Server {
 impl Server {
     /// Starts `program` in `folder`, which gets its configuration, port file and log.
     pub fn start(program: &Path, folder: &Path, setup: &Setup) -> Result<Server, String> {
+        if setup.data_dir.as_ref().is_some_and(|data_dir| !data_dir.exists()) {
+            files::write(&folder.join("server.toml"), &setup.toml()?)?;
+            let mut init = Command::new(program);
+            init.current_dir(folder).args(["init", "--config", "server.toml"]);
+            process::quiet(&mut init)?;
+        }
         Server::start_in(Command::new(program), folder, setup)
     }
 

@@ -554,7 +554,7 @@ impl Client {
         }
     }
 
-    /// Deletes a tenant: from then on nobody can reach its streams.
+    /// Deletes a tenant: from then on nobody can reach its streams. Needs `allow_removal`.
     pub async fn delete_tenant(&self, tenant_id: u64, options: &CallOptions) -> Result<(), Error> {
         let request = Request::DeleteTenant(DeleteTenantRequest { tenant_id });
         match self.request(request, options).await? {

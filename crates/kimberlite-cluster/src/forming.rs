@@ -2,7 +2,8 @@
 //! member. Only if all of them answer that they are not does one found the cluster: the one with a
 //! database, or else the one with the lowest address. So a member that has lost its disk never
 //! founds a second cluster, and every server can have the same configuration. An empty database
-//! also needs the consent of every server, which depends on its [`Founding`].
+//! also needs the consent of every server, which depends on its [`Founding`]. Each inspects its
+//! folder in every round, because a backup may be restored into it while the server waits.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use kimberlite_engine::member;
+use kimberlite_log::FolderKind;
 use kimberlite_wire::Error;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -27,6 +29,9 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 const UNLISTED_CLUSTER: &str = "a cluster expects a member at this address, but none of its \
     servers is in cluster.members; list them there and restart this server";
 
+const REMAINS: &str = "data_dir has the remains of a database, so no empty one is created; restore \
+    a backup, or delete the directory with its hidden files to begin with an empty database";
+
 /// Whether a server consents to a cluster with a new, empty database. It may always join a
 /// cluster, or form one from an existing database. The strings explain what the operator can do.
 #[derive(Clone, Debug)]
@@ -40,6 +45,8 @@ pub enum Founding {
     NeedsRequest(String),
     /// It does not consent.
     Forbidden(String),
+    /// Its folder is being filled, so no cluster may be founded yet, not even from a database.
+    Busy(String),
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -53,10 +60,10 @@ enum Step {
     Wait(String),
 }
 
-/// Makes a folder that is empty or a single node's that of a member.
+/// Makes a folder that is empty or a single node's that of a member. `kind` is what it holds now.
 pub(crate) async fn become_member(
     options: &MemberOptions,
-    own: &Report,
+    (mut own, kind): (Report, FolderKind),
     founding: impl Fn() -> Founding + Send + Sync,
     answerer: &Answerer,
     environment: &Arc<dyn Environment>,
@@ -65,17 +72,32 @@ pub(crate) async fn become_member(
     let link =
         |at: &String| Link::new(environment.clone(), at, Addressee::default(), options.patience());
     let links: Vec<Link> = others.map(link).collect();
-    let (started, engine) = (Instant::now(), options.engine.clone());
+    let engine = options.engine.clone();
+    let mut started = Instant::now();
     let mut logged_at = started;
-    let publish = |answers: &[_]| {
-        let report = with_consent(own, founding(), answers);
+    let publish = |own: &mut Report, kind, founding, answers: &[_]| {
+        own.has_database = kind == FolderKind::Database;
+        let report = with_consent(own, founding, answers);
         lock(&answerer.forming).insert(report).problem.clone()
     };
-    publish(&[]);
+    publish(&mut own, kind, among(kind, founding()), &[]);
     loop {
         let answers = join_all(links.iter().map(|link| link.call(Request::Describe))).await;
-        let objection = publish(&answers);
-        let mut step = next_step(own, &answers)?;
+        // After the answers, so that consent to a request never rests on an earlier inspection.
+        let inspected = engine.clone();
+        let kind = run_blocking(&**environment, move || member::folder_kind(&inspected)).await?;
+        let (kind, founding) = match (kind, founding()) {
+            (_, busy @ Founding::Busy(_)) => (FolderKind::Empty, busy),
+            (Ok(FolderKind::Member), _) => return Ok(()),
+            (Ok(kind), founding) => (kind, among(kind, founding)),
+            (Err(error), _) => return Err(error),
+        };
+        if matches!(founding, Founding::Busy(_)) {
+            // Exiting would stop a restore that runs in the same container.
+            started = Instant::now();
+        }
+        let objection = publish(&mut own, kind, founding, &answers);
+        let mut step = next_step(&own, &answers)?;
         if !objection.is_empty() && !matches!(step, Step::Join { .. }) {
             let errors = answers.iter().filter_map(|answer| answer.as_ref().err());
             step = Step::Wait(errors.fold(objection, |why, error| why + "; " + &error.detail));
@@ -117,10 +139,20 @@ pub(crate) async fn become_member(
     }
 }
 
+/// The consent of a server whose folder holds this.
+fn among(kind: FolderKind, founding: Founding) -> Founding {
+    match founding {
+        Founding::Busy(_) | Founding::Forbidden(_) => founding,
+        _ if kind == FolderKind::Remains => Founding::Forbidden(REMAINS.to_string()),
+        _ => founding,
+    }
+}
+
 /// Completes the server's report. Its `problem` is its objection to founding, if it has one.
 fn with_consent(own: &Report, founding: Founding, answers: &[Result<Report, Error>]) -> Report {
     let others = || answers.iter().flatten().filter(|other| other.member_id == 0);
     let problem = match founding {
+        Founding::Busy(why) => why,
         _ if own.has_database || others().any(|other| other.has_database) => return own.clone(),
         Founding::Requested => return Report { is_init_requested: true, ..own.clone() },
         Founding::NeedsRequest(why) if !others().any(|other| other.is_init_requested) => why,
@@ -251,6 +283,19 @@ mod tests {
             let is_allowed = restored < 3 || (!has(3) && (has(1) || !has(2)));
             assert_eq!(founders.count(), usize::from(is_allowed), "{chosen:?} {restored}");
         }
+    }
+
+    /// Remains forbid an empty database even if it is requested, but not one from another server. A
+    /// busy server objects to both.
+    #[test]
+    fn remains_and_restores_object() {
+        let objects = |founding, other: Report| {
+            !with_consent(&server("a:1"), founding, &[Ok(other)]).problem.is_empty()
+        };
+        let remains = || among(FolderKind::Remains, Founding::Requested);
+        let busy = || Founding::Busy("restoring".into());
+        assert!(objects(remains(), server("b:1")) && !objects(remains(), with_database("b:1")));
+        assert!(objects(busy(), server("b:1")) && objects(busy(), with_database("b:1")));
     }
 
     /// An empty server joins any member that answers; a second database is never given up.

@@ -89,13 +89,12 @@ impl Member {
         };
         let engine = options.engine.clone();
         let kind = run_blocking(&*environment, move || folder_kind(&engine)).await??;
-        let has_database = kind == FolderKind::Database;
-        let own = Report { info: info.clone(), listed, has_database, ..Report::default() };
+        let own = Report { info: info.clone(), listed, ..Report::default() };
         let answerer = Arc::new(Answerer::default());
         let mut accepting = JoinSet::new();
         accepting.spawn(accept(environment.clone(), answerer.clone()));
         if kind != FolderKind::Member {
-            become_member(&options, &own, founding, &answerer, &environment).await?;
+            become_member(&options, (own, kind), founding, &answerer, &environment).await?;
         }
         let tasks = start(options, info, environment).await?;
         let node = answerer.node.get_or_init(|| tasks.node.clone()).clone();

@@ -545,6 +545,7 @@ pub(crate) fn recover(
     let new =
         if options.read_only { EngineStateMachine::of_member } else { EngineStateMachine::new };
     let mut machine = new(Arc::new(AppliedState::new()));
+    machine.recovery = options.recovery.clone();
     let database = EngineDatabase::of(&machine);
     let (writer, log) = match options.read_only {
         true => kimberlite_log::open_read_only(disk, log_options, &mut machine)?,

@@ -37,6 +37,7 @@ mod options;
 mod panics;
 mod permissions;
 mod pool;
+mod prefixes;
 mod query;
 mod queue;
 mod quotas;
@@ -71,7 +72,7 @@ pub use kimberlite_crypto::{KeyRing, KeySource};
 #[doc(hidden)]
 pub use kimberlite_log::descriptors;
 pub use kimberlite_log::{JobKind, JobStatus, has_database_files};
-pub use options::{EngineOptions, Storage};
+pub use options::{EngineOptions, RecoveryProgress, Storage};
 pub use read::log_reads::BackupProgress;
 pub use removal::{MemberProgress, MemberReports, MemberSurvey, RemovalSettings, RemovalStats};
 pub use report_files::{ReportFile, leave_backup_report};

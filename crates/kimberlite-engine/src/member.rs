@@ -75,6 +75,7 @@ pub fn open(options: &EngineOptions) -> Result<OpenMember, Error> {
     }
     let (disk, log_options) = engine::disk(options)?;
     let mut machine = EngineStateMachine::of_member(Arc::new(AppliedState::of_member()));
+    machine.recovery = options.recovery.clone();
     let database = EngineDatabase::of(&machine);
     let (log, reader) = MemberLog::open(disk, log_options, &mut machine, database)?;
     machine.streams_per_tenant = options.streams_per_tenant;

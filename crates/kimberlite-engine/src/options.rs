@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use kimberlite_crypto::KeyRing;
 use kimberlite_log::{Disk, EncryptedDisk, FsDisk, MemoryDisk};
@@ -33,6 +34,15 @@ impl Storage {
     }
 }
 
+/// How far opening a database has come, for another thread to report.
+#[derive(Debug, Default)]
+pub struct RecoveryProgress {
+    /// The number of segments that must be replayed; 0 until the checkpoint is loaded.
+    pub segments: AtomicU64,
+    /// How many of them are done.
+    pub replayed_segments: AtomicU64,
+}
+
 /// How an engine is opened.
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
@@ -45,7 +55,7 @@ pub struct EngineOptions {
     /// another process has open. The database stays as it was when it was opened. Writes fail with
     /// PERMISSION_DENIED, audit records go to the process's log, and queries sort in memory.
     pub read_only: bool,
-    /// Whether admins may delete tenants. If not, that fails with PERMISSION_DENIED.
+    /// Whether admins with `allow_removal` may delete tenants. If not, nobody may.
     pub allow_delete_tenant: bool,
     /// The size of a segment of the log, in bytes.
     pub segment_bytes: u64,
@@ -86,6 +96,8 @@ pub struct EngineOptions {
     pub streams_per_tenant: u64,
     /// The source of the time.
     pub clock: Arc<dyn Clock>,
+    /// Receives the progress of opening the database.
+    pub recovery: Arc<RecoveryProgress>,
 }
 
 impl Default for EngineOptions {
@@ -108,6 +120,7 @@ impl Default for EngineOptions {
             index_cache_bytes: 32 << 20,
             streams_per_tenant: 200_000,
             clock: Arc::new(SystemClock),
+            recovery: Arc::default(),
         }
     }
 }

@@ -154,13 +154,14 @@ pub use maintenance::job::{JobKind, JobStatus, JobStep};
 pub use maintenance::scheduler::{Job, JobDriver, JobTurn, Scheduler};
 #[doc(hidden)]
 pub use member::file_list::{FileList, ListedFile, Listing};
-pub use member::log::{FolderKind, MemberLog};
+pub use member::log::MemberLog;
 pub use member::placement::LogEnd;
 #[doc(hidden)]
 pub use member::received::{IncomingFile, ReceivedFiles};
 pub use options::LogOptions;
 pub use read_only::{ReadOnlyLog, open_read_only};
 pub use reader::LogReader;
+pub use recovery::folder::FolderKind;
 pub use recovery::intact_entries::visit_intact_entries;
 pub use recovery::salvage::{SalvageOptions, SalvageReport, SetAsideFile};
 #[doc(hidden)]
@@ -182,8 +183,9 @@ use format::file_names;
 /// first; an error that `visit` returns ends the opening and is returned.
 ///
 /// Fails with STORAGE if the disk fails, another log has locked the folder, the folder has only
-/// unrelated files, or `options` forbid creating a log; with CORRUPTION if durable data is damaged
-/// or missing; and with VERSION_MISMATCH if a newer version has written to the log.
+/// unrelated files or the remains of a log, or `options` forbid creating one; with CORRUPTION if
+/// durable data is damaged or missing; and with VERSION_MISMATCH if a newer version has written to
+/// the log.
 pub fn open(
     disk: Arc<dyn Disk>,
     options: LogOptions,
@@ -209,9 +211,13 @@ pub fn open_database(
 pub fn check_folder(disk: &dyn Disk, options: &LogOptions) -> Result<(), Error> {
     let (folder, listed) = (disk.description(), disk.list());
     recovery::folder::check(&folder, options, &listed)?;
+    let listed = listed.unwrap_or_default();
+    if recovery::folder::kind(&listed) == FolderKind::Remains {
+        return recovery::folder::check_unused(&folder, &listed);
+    }
     check_decrypted(disk)?;
     let is_used = |name: &&String| file_names::is_data(name) || *name == file_names::LOCK;
-    for name in listed.unwrap_or_default().iter().filter(is_used) {
+    for name in listed.iter().filter(is_used) {
         disk.open(name).map_err(|e| {
             let detail = format!("cannot open the file {name} in {folder}: {e}");
             Error::new(ErrorCode::Storage, detail)
@@ -270,14 +276,12 @@ fn open_with(
     database: Option<Arc<dyn Database>>,
 ) -> Result<(LogWriter, LogReader), Error> {
     options.validate()?;
-    let (folder, before) = (disk.description(), disk.list());
-    recovery::folder::check(&folder, &options, &before)?;
+    let folder = disk.description();
+    recovery::folder::check(&folder, &options, &disk.list())?;
     check_decrypted(&*disk)?;
     let lock = disk.lock().map_err(|e| errors::lock_failed(&folder, &e))?;
-    // An error means that there was no folder yet.
-    let before = before.unwrap_or_default();
     let files = Arc::new(OpenFiles::new(disk));
-    let recovered = recovery::recover(&files, &options, &before, None, machine, database)?;
+    let recovered = recovery::recover(&files, &options, None, machine, database)?;
     let reader = LogReader::new(Arc::clone(&files), recovered.index.clone())
         .indexed_by(recovered.indexer.as_ref());
     Ok((LogWriter::new(files, options, lock, recovered)?, reader))

@@ -52,6 +52,7 @@ pub(crate) struct Args {
     pub(crate) no_create: bool,
 
     /// Only opens a database or joins a cluster; `kimberlite-server init` creates the database.
+    /// --config implies it.
     #[arg(long)]
     pub(crate) require_init: bool,
 
@@ -194,8 +195,8 @@ pub(crate) struct TokenArgs {
     #[arg(long)]
     pub(crate) require_actor: bool,
 
-    /// Lets this admin token permanently erase and expire events, change retention policies and
-    /// release legal holds.
+    /// Lets this admin token permanently erase and expire events, delete tenants, change retention
+    /// policies and release legal holds.
     #[arg(long)]
     pub(crate) allow_removal: bool,
 
@@ -241,8 +242,7 @@ impl Args {
             config.listen = self.listen.clone();
         }
         if let Some(data_dir) = &self.data_dir {
-            config.data_dir = data_dir.clone();
-            config.memory = false;
+            *config = std::mem::take(config).with_data_dir(data_dir);
         }
         config.memory |= self.memory;
         config.read_only |= self.read_only;

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use kimberlite_cluster::{
-    Founding, LinkTls, Member, MemberOptions, MemberThread, Role, WriteRelay, check_address,
+    LinkTls, Member, MemberOptions, MemberThread, Role, WriteRelay, check_address,
 };
-use kimberlite_engine::{AdminAct, BoxFuture, Caller, EngineOptions, TaggedResponse};
+use kimberlite_engine::{
+    AdminAct, BoxFuture, Caller, EngineOptions, TaggedResponse, has_database_files,
+};
 use kimberlite_wire::{Error, ErrorCode, Request, Response, Tagged};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -49,6 +51,7 @@ impl Cluster {
         engine: EngineOptions,
         tls: LinkTls,
         clients: SocketAddr,
+        on_waiting: impl Fn() + Send + Sync + 'static,
     ) -> Result<(Cluster, MemberThread), Error> {
         let cluster = &config.cluster;
         let listen = if cluster.listen.is_empty() { &cluster.address } else { &cluster.listen };
@@ -65,8 +68,11 @@ impl Cluster {
             form_timeout: Duration::from_millis(cluster.form_timeout_ms),
         };
         let settings = config.clone();
-        let founding =
-            move || settings.founding().unwrap_or_else(|e| Founding::Forbidden(e.detail));
+        let had_database = has_database_files(&config.data_dir);
+        let founding = move || {
+            on_waiting();
+            settings.founding_while_waiting(had_database)
+        };
         let thread = MemberThread::start_with(options, listener, tls, founding)?;
         let (member, listed_members) = (thread.member().clone(), cluster.members.len());
         member.set_security_settings(&security_settings::fixed(config));

@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 
 use crate::accept::{HttpServices, accept};
 use crate::admin::health::{HealthChecks, memory_warning};
-use crate::admin::http;
+use crate::admin::port::AdminPort;
 use crate::certificate_monitor::monitor_certificates;
 use crate::cluster::Cluster;
 use crate::config::addresses::Endpoint;
@@ -67,6 +67,7 @@ impl Server {
     /// STORAGE if the data directory has a database, or if the marker says that it had one.
     pub fn init(config: &ServerConfig) -> Result<(), Error> {
         config.check()?;
+        config.check_unambiguous()?;
         config.init(options_with_keys(&config.sized())?)
     }
 
@@ -79,28 +80,33 @@ impl Server {
         });
         let credentials = problems.note(Credentials::load(&config));
         problems.into_result()?;
+        config.check_unambiguous()?;
         config.check_database()?;
         // It is only missing if there was a problem.
         let mut credentials = credentials.map_or_else(|| Credentials::load(&config), Ok)?;
-        let signing_keys = config.signing.load(&config)?;
         let runtimes = IoRuntimes::start(&config)?;
         let entered = runtimes.first().enter();
         // Sockets are bound before the database is opened, so that a port in use is reported
         // immediately. They listen only afterwards, so that no client waits for a recovery.
         let sockets = listen::bind(&endpoints)?;
-        let admin_sockets = listen::bind(&admin_endpoints)?;
+        let checks = Arc::new(HealthChecks::new(&config));
+        let admin =
+            AdminPort::open(listen::bind(&admin_endpoints)?, checks.clone(), runtimes.first())?;
+        let signing_keys = config.signing.load(&config)?;
         log_notes(&config);
         let sized = config.sized();
         let ResourcesConfig { memory_bytes, open_files } = sized.resources;
         tracing::info!(memory_bytes, open_files, "the budgets for memory and files");
-        let options = options_with_keys(&sized)?;
+        let recovery = admin.state.recovery.clone();
+        let options = EngineOptions { recovery, ..options_with_keys(&sized)? };
         let (engine, cluster, member_thread) = match config.cluster.load_tls()? {
             None => (open_alone(&sized, options)?, None, None),
             Some((tls, files)) => {
                 credentials.link_files = files;
                 let clients =
                     sockets[0].local_addr().map_err(|e| Error::invalid(format!("listen: {e}")))?;
-                let (cluster, thread) = Cluster::start(&config, options, tls, clients)?;
+                let (cluster, thread) =
+                    Cluster::start(&config, options, tls, clients, admin.forming_reporter())?;
                 (cluster.member.engine().clone(), Some(cluster), Some(thread))
             }
         };
@@ -110,17 +116,7 @@ impl Server {
         set_signing_keys(&engine, signing_keys);
         engine.set_successors(Some(config.listed_successors()));
         engine.configure_removal(config.removal.settings())?;
-        // A server must also start on a full disk.
-        if !config.memory
-            && let Err(error) = engine.configure_compression(config.compression.settings())
-        {
-            tracing::warn!(%error, "no segment is compressed until the next start");
-        }
-        if !config.memory
-            && let Err(error) = engine.configure_index_copies(config.index.copies.enabled())
-        {
-            tracing::warn!(%error, "index.copies has no effect until the next start");
-        }
+        configure_storage(&engine, &config);
         cluster.iter().for_each(|cluster| cluster.configure(&config));
         let shared = SharedState::new(&sized, engine, cluster, credentials, runtimes.threads());
         memory_warning(&shared).inspect(|warning| tracing::warn!("{warning}"));
@@ -129,7 +125,6 @@ impl Server {
         runtimes.first().spawn(refresh_keys(shared.clone()));
         let config_audit = ConfigAudit::start(&shared, &config, runtimes.first());
         let reloader = Reloader::new(&shared, &config, config_audit);
-        let checks = Arc::new(HealthChecks::new(&config));
         let console = Console::load(&config, &checks);
         let services = HttpServices { console: console.clone(), api: HttpApi::new(&config.http) };
         let listeners = listen::listen(sockets)?;
@@ -142,12 +137,8 @@ impl Server {
                 listener,
             )));
         }
-        let admin_listeners = listen::listen(admin_sockets)?;
-        let admin_addresses = admin_listeners.iter().map(|(_, address)| *address).collect();
-        for (listener, _) in admin_listeners {
-            let serving = http::serve(shared.clone(), checks.clone(), listener);
-            listening.push(runtimes.first().spawn(serving));
-        }
+        let (admin_addresses, admin_tasks) = admin.attach(&shared);
+        listening.extend(admin_tasks);
         drop(entered);
         let (started_with, runtimes) = (config, Some(runtimes));
         Ok(Server {
@@ -447,7 +438,7 @@ fn open_alone(config: &ServerConfig, options: EngineOptions) -> Result<Engine, E
     if engine.is_new() && !config.memory {
         let folder = config.data_dir.display();
         tracing::warn!(%folder, "created a new, empty database; if there should have been one, \
-            its disk may not be mounted (require_init = true prevents this)");
+            its disk may not be mounted (a configuration file or --require-init prevents this)");
     }
     if !config.read_only {
         engine.require_plausible_clock();
@@ -455,6 +446,19 @@ fn open_alone(config: &ServerConfig, options: EngineOptions) -> Result<Engine, E
     ensure_tenants(&engine, config)?;
     engine.scrubber().start()?;
     Ok(engine)
+}
+
+/// Failures are only logged, because a server must also start on a full disk.
+fn configure_storage(engine: &Engine, config: &ServerConfig) {
+    if config.memory {
+        return;
+    }
+    if let Err(error) = engine.configure_compression(config.compression.settings()) {
+        tracing::warn!(%error, "no segment is compressed until the next start");
+    }
+    if let Err(error) = engine.configure_index_copies(config.index.copies.enabled()) {
+        tracing::warn!(%error, "index.copies has no effect until the next start");
+    }
 }
 
 fn log_notes(config: &ServerConfig) {

@@ -103,6 +103,8 @@ fn a_service_starts_reloads_and_stops() {
     std::fs::write(&config, "listen = ['127.0.0.1:0']\ndata_dir = 'data'\ntenants = [1]\n")
         .unwrap();
     add_token(&config, "first");
+    let output = Command::new(PROGRAM).args(["init", "--config"]).arg(&config).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
     for round in 1..=2 {
         server.service.start::<&str>(&[]).unwrap();
         server.wait_for(ServiceState::Running);

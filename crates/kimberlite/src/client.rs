@@ -324,7 +324,8 @@ impl Client {
         self.core.create_tenant(tenant_id, &self.options).await
     }
 
-    /// Deletes a tenant, whose streams can no longer be reached. Needs the role admin.
+    /// Deletes a tenant, whose streams can no longer be reached. Needs the role admin and
+    /// `allow_removal`.
     pub async fn delete_tenant(&self, tenant_id: u64) -> Result<(), Error> {
         self.core.delete_tenant(tenant_id, &self.options).await
     }

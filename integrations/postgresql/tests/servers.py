@@ -199,6 +199,8 @@ class Kimberlite:
                 )
             path = directory / f"server-{index}.toml"
             path.write_text(text)
+            if index == 0:
+                output_of(program, "init", "--config", path)
             log = cleanup.enter_context(path.with_suffix(".log").open("w"))
             process = subprocess.Popen([program, "--config", path], stdout=log, stderr=log)
             self.processes.append(cleanup.enter_context(process))

@@ -21,6 +21,8 @@ pub struct Cluster {
     pub arguments: Vec<String>,
     /// The server binary.
     pub program: PathBuf,
+    /// Whether the next start runs `init` first; only the very first one does by default.
+    pub runs_init: bool,
     /// After the members, so that they have ended when another cluster gets the ports.
     _ports: Ports,
 }
@@ -45,7 +47,15 @@ impl Cluster {
         }
         let (configuration, cluster_options, arguments) = Default::default();
         let program = program.into();
-        Ok(Cluster { members, configuration, cluster_options, arguments, program, _ports: ports })
+        Ok(Cluster {
+            members,
+            configuration,
+            cluster_options,
+            arguments,
+            program,
+            runs_init: true,
+            _ports: ports,
+        })
     }
 
     /// Starts a server if it is down, without waiting for it.
@@ -63,6 +73,9 @@ impl Cluster {
             self.configuration, self.cluster_options
         );
         write(&member.folder.join("server.toml"), &text)?;
+        if std::mem::take(&mut self.runs_init) {
+            member.init(&self.program, &self.arguments)?;
+        }
         member.spawn(&self.program, &self.arguments)
     }
 

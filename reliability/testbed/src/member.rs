@@ -39,18 +39,37 @@ impl Member {
         Member { folder, clients, links, address, client_address, environment, admin, child: None }
     }
 
-    pub(crate) fn spawn(&mut self, program: &Path, arguments: &[String]) -> Result<(), String> {
-        let log = self.folder.join("log");
-        let errors = OpenOptions::new().create(true).append(true).open(&log);
-        let errors = errors.map_err(|e| format!("{}: {e}", log.display()))?;
+    /// Runs `init`, unless the server has a data directory.
+    pub(crate) fn init(&self, program: &Path, arguments: &[String]) -> Result<(), String> {
+        if self.folder.join("data").exists() {
+            return Ok(());
+        }
         let mut command = Command::new(program);
+        self.add_options(command.arg("init"), arguments);
+        let output = command.output().map_err(|e| format!("{}: {e}", program.display()))?;
+        if output.status.success() {
+            return Ok(());
+        }
+        Err(format!("{command:?} failed: {}", String::from_utf8_lossy(&output.stderr)))
+    }
+
+    fn add_options(&self, command: &mut Command, arguments: &[String]) {
         command.arg("--config").arg(self.folder.join("server.toml"));
         command.arg("--data-dir").arg(self.folder.join("data"));
         command.args(["--listen", &self.clients.to_string()]);
         command.args(["--admin-listen", &self.admin.to_string()]);
         // Without a line for each connection, the end of the log tells what the member did.
         command.args(["--log-level", "info,kimberlite_server::accept=warn"]);
-        command.args(arguments).envs(self.environment.clone());
+        command.args(arguments);
+    }
+
+    pub(crate) fn spawn(&mut self, program: &Path, arguments: &[String]) -> Result<(), String> {
+        let log = self.folder.join("log");
+        let errors = OpenOptions::new().create(true).append(true).open(&log);
+        let errors = errors.map_err(|e| format!("{}: {e}", log.display()))?;
+        let mut command = Command::new(program);
+        self.add_options(&mut command, arguments);
+        command.envs(self.environment.clone());
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(errors).spawn();
         self.child = Some(child.map_err(|e| format!("{}: {e}", program.display()))?);
         Ok(())
@@ -107,7 +126,8 @@ impl Member {
         self.get("/metrics")?.lines().find_map(|line| line.strip_prefix(&start)?.parse().ok())
     }
 
-    fn get(&self, path: &str) -> Option<String> {
+    /// The admin port's whole response, if it answers.
+    pub fn get(&self, path: &str) -> Option<String> {
         self.child.as_ref()?;
         let mut socket = TcpStream::connect_timeout(&self.admin, ADMIN_TIMEOUT).ok()?;
         socket.set_read_timeout(Some(ADMIN_TIMEOUT)).ok()?;

@@ -30,7 +30,7 @@ namespace Kimberlite.Client.Tests
                 ActivityStopped = spans.Enqueue,
             };
             ActivitySource.AddActivityListener(listener);
-            var options = new KimberliteOptions("memory:") { TenantId = 7 };
+            var options = new KimberliteOptions("memory:?allow_removal=lazy") { TenantId = 7 };
             await using KimberliteClient client = await KimberliteClient.ConnectAsync(options);
             StreamId stream = await client.CreateStreamAsync("secret", DataClass.NonPhi);
             KimberliteTelemetry.Instrument(client, propagate: true);

@@ -33,6 +33,7 @@ func serve(t *testing.T, options ...string) (dsns []string) {
 		token := regexp.MustCompile(`(?m)^kmb_\S+`).Find(must(command(line).Output()))
 		dsns = append(dsns, "kimberlite://:"+string(token))
 	}
+	must(command("init").Output())
 	server := command("--listen=127.0.0.1:0 --port-file=port")
 	expectError(t, server.Start(), nil)
 	t.Cleanup(func() { _, _ = server.Process.Kill(), server.Wait() })

@@ -63,7 +63,7 @@ func setUp(t *testing.T) *fixture {
 	}
 	f := &fixture{exporter: tracetest.NewInMemoryExporter()}
 	check(json.Unmarshal(must(os.ReadFile("../../../test-fixtures/tracing.json")), f))
-	config := kimberlite.Config{Addresses: []string{"memory:"}, TenantID: 7}
+	config := kimberlite.Config{Addresses: []string{"memory:?allow_removal=lazy"}, TenantID: 7}
 	f.client = must(kimberlite.Connect(config))
 	t.Cleanup(func() { check(f.client.Close()) })
 	f.stream = must(f.client.CreateStream(background, "secret", kimberlite.DataClassNonPHI))

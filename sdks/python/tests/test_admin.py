@@ -56,11 +56,12 @@ def test_results_and_codecs_load_on_first_use() -> None:
     assert not {"kimberlite.admin", "kimberlite._records"} & set(loaded)
 
 
-def test_a_tenant_id_uses_all_64_bits(client: Client) -> None:
+def test_a_tenant_id_uses_all_64_bits() -> None:
     """Other numbers in a record must be below 2**63."""
-    assert client.create_tenant(2**64 - 2)
-    assert client.tenants() == [1, 2**64 - 2]
-    client.delete_tenant(2**64 - 2)
+    with Client.connect(ADDRESSES, 1) as client:
+        assert client.create_tenant(2**64 - 2)
+        assert client.tenants() == [1, 2**64 - 2]
+        client.delete_tenant(2**64 - 2)
 
 
 def test_a_listed_stream_matches_its_description(client: Client) -> None:

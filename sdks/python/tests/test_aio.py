@@ -29,7 +29,7 @@ def run(test: Callable[[AsyncClient, StreamId], Awaitable[None]]) -> None:
     """Runs a test with its own client and stream."""
 
     async def main() -> None:
-        async with await AsyncClient.connect(["memory:"], 1) as client:
+        async with await AsyncClient.connect(["memory:?allow_removal=lazy"], 1) as client:
             await test(client, await client.create_stream("events", DataClass.NON_PHI))
         assert not _loops._loops
 

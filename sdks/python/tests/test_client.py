@@ -356,15 +356,16 @@ def test_streams_and_info(client: Client, stream: StreamId) -> None:
         client.create_stream("events", DataClass.PHI)
 
 
-def test_tenants(client: Client) -> None:
+def test_tenants() -> None:
     """The client of an embedded database can create, list and delete tenants."""
-    assert client.create_tenant(7)
-    assert not client.create_tenant(7)
-    assert client.tenants() == [1, 7]
-    client.delete_tenant(7)
-    assert client.tenants() == [1]
-    with pytest.raises(TenantNotFoundError):
-        client.delete_tenant(8)
+    with Client.connect(["memory:?allow_removal=true"], 1) as client:
+        assert client.create_tenant(7)
+        assert not client.create_tenant(7)
+        assert client.tenants() == [1, 7]
+        client.delete_tenant(7)
+        assert client.tenants() == [1]
+        with pytest.raises(TenantNotFoundError):
+            client.delete_tenant(8)
 
 
 def test_settling_an_append_with_its_key(client: Client, stream: StreamId) -> None:

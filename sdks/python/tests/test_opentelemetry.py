@@ -93,7 +93,7 @@ def test_every_call_has_its_span(kind: Any) -> None:
     """A view's calls are children of the current span, and record only the shared attributes."""
 
     async def main() -> Any:
-        client = await done(kind.connect(["memory:"], tenant_id=7))
+        client = await done(kind.connect(["memory:?allow_removal=lazy"], tenant_id=7))
         replaced, recorder = Recorder(client), Recorder(client)
         try:
             with recorder.provider.get_tracer("test").start_as_current_span("request"):

@@ -163,10 +163,6 @@ async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {
     (options.delete_empty, options.dry_run) = (args.delete_empty, true);
     let preview = client.set_policy(&options).await?;
     let summary = describe(args, &preview);
-    // Grants write a prefix with an asterisk, so this is an easy mistake.
-    if preview.streams == 0 && args.prefix.as_ref().is_some_and(|prefix| prefix.contains('*')) {
-        note("warning: no stream matches, because --prefix is not a pattern; omit the *");
-    }
     if args.prefix.as_ref().is_some_and(|prefix| prefix.ends_with(|c: char| c.is_ascii_digit())) {
         note("warning: this --prefix also matches longer numbers; end it with a separator");
     }

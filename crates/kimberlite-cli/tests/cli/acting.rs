@@ -150,6 +150,7 @@ fn an_empty_variable_names_nobody() {
 /// A server with a token for each role on tenant 1; a token is its role's name.
 fn server_with_roles<const N: usize>(roles: [Role; N]) -> (Server, [&'static str; N]) {
     let mut config = ServerConfig::development(TOKEN);
+    config.tokens[0].allow_removal = true;
     let tokens = roles.map(|role| {
         let token = TokenConfig::new(role.name(), role, Tenants::Some(vec![1]), role.name());
         config.tokens.push(token.expect("valid"));

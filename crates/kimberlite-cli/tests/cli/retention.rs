@@ -41,13 +41,13 @@ fn a_lock_is_confirmed_and_permanent() {
     assert!(home.ok(&words("policies -f csv")).contains("trades,,2192"));
 }
 
-/// A prefix that was written as a pattern protects nothing, and one that ends with a digit matches
-/// too much. The command says so.
+/// A prefix that was written as a pattern is rejected, and one that ends with a digit gets a
+/// warning, because it matches longer numbers too.
 #[test]
 fn a_pattern_as_a_prefix_is_reported() {
     let home = home();
     let set = |prefix| home.run(&["policies", "set", "--prefix", prefix, "--keep-for", "6y"]).err;
-    assert!(set("tr*").contains("--prefix is not a pattern"));
+    failed(&home.run(&words("policies set --prefix tr* --keep-for 6y")), 2, &["not a pattern"]);
     assert!(set("ward/1").contains("also matches longer numbers"));
     assert_eq!(set("tr") + &set("future-") + &set("ward/1/"), "");
 }

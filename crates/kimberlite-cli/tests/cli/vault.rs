@@ -58,6 +58,7 @@ fn keys_come_from_vault() {
         .encryption
         .key_command
         .splice(..0, ["env".to_owned()].into_iter().chain(environment.clone()));
+    Server::init(&settings).unwrap();
     let server = Server::start(settings.clone()).unwrap();
     home.address = server.local_addr().to_string();
     home.ok(&["append", "visits", "check-up", "--create", "phi"]);

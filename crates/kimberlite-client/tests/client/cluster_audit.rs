@@ -85,12 +85,13 @@ fn holds_and_views_are_relayed_and_replicated() {
     assert!(admin.drop_index("*", "mrn", &NONE).unwrap().changed);
     assert_eq!(admin.list_views(&NONE).unwrap().views[0].columns, "n integer");
     assert!(admin.drop_view("v", &NONE).unwrap().dropped);
-    assert_eq!(admin.delete_tenant(1, &NONE).unwrap_err().code, ErrorCode::Retained);
+    assert_eq!(admin.delete_tenant(1, &NONE).unwrap_err().reason(), ErrorReason::RemovalNotAllowed);
     assert_eq!(admin.release_hold("case", &NONE).unwrap_err().code, ErrorCode::PermissionDenied);
     let config = Config::new(&cluster.configs[follower].listen).token(OFFICER);
     let officer = wait_for("a connection", || Client::connect(config.clone()).ok());
+    assert_eq!(officer.delete_tenant(1, &NONE).unwrap_err().code, ErrorCode::Retained);
     officer.release_hold("case", &NONE).unwrap();
-    admin.delete_tenant(1, &NONE).unwrap();
+    officer.delete_tenant(1, &NONE).unwrap();
 }
 
 /// A follower has the leader store the key of its findings, which then survives that leader.

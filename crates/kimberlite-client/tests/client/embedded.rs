@@ -133,7 +133,8 @@ fn a_file_is_no_folder() {
 #[test]
 fn tenants_are_made_and_kept_apart() {
     let one = Client::connect(Config::new(["memory:tenants"])).expect("opens");
-    let two = Client::connect(Config::new(["memory:tenants"]).tenant(2)).expect("opens");
+    let two = Client::connect(Config::new(["memory:tenants?allow_removal=true"]).tenant(2))
+        .expect("opens");
     let stream = one.create_stream("s", DataClass::Phi, &NONE).expect("a stream");
     one.append(stream, ExpectedOffset::Any, events(0..3), &NONE).expect("done");
     let error = two.read(stream, 0, 9, 0, &NONE).expect_err("another tenant's");

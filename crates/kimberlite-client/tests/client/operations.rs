@@ -502,8 +502,9 @@ fn lists_and_lookups() {
         assert_eq!(e.expect_err("unknown").code, ErrorCode::StreamNotFound);
         assert!(client.create_tenant(5, &NONE).expect("admin"));
         assert!(client.list_tenants(&NONE).expect("admin").contains(&5));
-        client.delete_tenant(5, &NONE).expect("admin");
-        assert!(!client.list_tenants(&NONE).expect("admin").contains(&5));
+        let e = client.delete_tenant(5, &NONE).expect_err("no allow_removal");
+        assert_eq!(e.code, ErrorCode::PermissionDenied);
+        assert!(client.list_tenants(&NONE).expect("admin").contains(&5));
         let options = CallOptions { timeout_ms: Some(0), ..NONE };
         let e = client.list_streams(&options).expect_err("no time");
         assert_eq!(e.code, ErrorCode::InvalidArgument);

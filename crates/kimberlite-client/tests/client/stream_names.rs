@@ -135,7 +135,9 @@ fn grants_apply() {
 /// Tenants share no names, and the cache can rely on a deleted tenant never coming back.
 #[test]
 fn tenants_are_separate() {
-    let server = server();
+    let mut settings = ServerConfig::development(TOKEN);
+    settings.tokens[0].allow_removal = true;
+    let server = Server::start(settings).unwrap();
     let one = connect(&server);
     one.create_tenant(2, &NONE).unwrap();
     let two = Client::connect(config(&server).tenant(2)).unwrap();

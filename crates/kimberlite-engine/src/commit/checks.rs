@@ -14,6 +14,7 @@ use serde_json::value::RawValue;
 use super::{append_rules, bodies, worker_groups};
 use crate::caller::Caller;
 use crate::permissions;
+use crate::prefixes;
 use crate::queue::{
     AppendOperation, EventsRequest, ReaderChange, StreamEvents, Transaction, WriteOperation,
 };
@@ -202,8 +203,14 @@ pub(crate) fn change_reader(
         return Err(Error::invalid("owner is 0; use a random number"));
     }
     match &change {
-        ReaderChange::Claim { claim, .. } => claim.filter.check(false)?,
-        ReaderChange::Heartbeat(heartbeat) => worker_groups::check_heartbeat(heartbeat)?,
+        ReaderChange::Claim { claim, .. } => {
+            claim.filter.check(false)?;
+            prefixes::check(applied, caller, &claim.filter.stream_prefix)?;
+        }
+        ReaderChange::Heartbeat(heartbeat) => {
+            worker_groups::check_heartbeat(heartbeat)?;
+            prefixes::check(applied, caller, &heartbeat.request.filter.stream_prefix)?;
+        }
         ReaderChange::ResolveParked { request, .. } => {
             super::failed_events::check_selection(request)?
         }
@@ -276,6 +283,7 @@ pub(crate) fn delete_tenant(
     check_tenant_id(tenant_id)?;
     permissions::check_delete(&applied.catalogue(), caller, tenant_id)?;
     permissions::check_deletions(is_allowed, tenant_id)?;
+    caller.check_removal(Operation::DeleteTenant)?;
     Ok(WriteOperation::DeleteTenant { caller: caller.clone(), tenant_id })
 }
 

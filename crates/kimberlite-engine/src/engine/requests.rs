@@ -19,7 +19,7 @@ use crate::read;
 use crate::removal;
 use crate::response::{BoxFuture, TaggedResponse, ready};
 use crate::sync::lock;
-use crate::{backup_report, clock_calls, erasure, quotas, restore};
+use crate::{backup_report, clock_calls, erasure, prefixes, quotas, restore};
 
 impl Engine {
     /// Runs the operation that the request asks for; `payload` holds the events of an append.
@@ -185,7 +185,11 @@ impl Engine {
             }
             Request::SetPolicy(policy) => {
                 let delete_empty = tags.or_default(tag::DELETE_EMPTY);
-                let done = retain(RetentionChange::SetPolicy(policy.clone(), delete_empty));
+                let change = RetentionChange::SetPolicy(policy.clone(), delete_empty);
+                // Only here, because a restore must carry over the policies of earlier releases.
+                let done = write(change_retention(applied, caller, change).and_then(|job| {
+                    prefixes::check_policy(applied, caller, &policy).map(|()| job)
+                }));
                 Box::pin(removal::finish_policy(removals(), caller.clone(), policy, done, deadline))
             }
             Request::DeleteStream(request) => {

@@ -16,6 +16,7 @@ use super::records::filings;
 use super::stored_subjects::load;
 use crate::caller::Caller;
 use crate::ledger::cover_audit;
+use crate::prefixes;
 use crate::queue::Deadline;
 use crate::removal::part::Part;
 use crate::removal::removal_path::RemovalPath;
@@ -80,6 +81,7 @@ async fn file(
     listed: Option<Vec<String>>,
 ) -> Result<Outcome, Error> {
     let given = check_selection(request, listed)?;
+    prefixes::check(&task.path.reads.applied, &task.caller, &request.prefix)?;
     let (mut indexes, mut subjects) = (HashMap::new(), Vec::new());
     for subject in &given {
         indexes.entry(subject).or_insert_with(|| {

@@ -9,6 +9,7 @@
 //! Everything is ordered by id, so that the same log gives the same bytes.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use kimberlite_log::{
@@ -92,6 +93,11 @@ impl StateMachine for EngineStateMachine {
 
     fn drop_block_locations(&mut self, upto_segment: u64) {
         self.applied.forget_segments(upto_segment);
+    }
+
+    fn note_replay(&mut self, done: u64, total: u64) {
+        self.recovery.replayed_segments.store(done, Ordering::Relaxed);
+        self.recovery.segments.store(total, Ordering::Relaxed);
     }
 }
 

@@ -17,6 +17,7 @@ use super::stream_changes::StreamChanges;
 use super::stream_names::LEDGER_STREAM;
 use super::time_doubts;
 use super::worker_group::WorkerGroup;
+use crate::options::RecoveryProgress;
 use crate::sync::{Ordering, lock};
 
 /// An entry from the log, at recovery or just committed.
@@ -50,6 +51,8 @@ pub(crate) struct EngineStateMachine {
     pub(crate) history_digest: u64,
     /// A member that has not announced the newest format. It restricts only the leader's decisions.
     pub(crate) outdated_member: Option<String>,
+    /// Receives the progress of the replay that opens the log.
+    pub(crate) recovery: Arc<RecoveryProgress>,
     /// Whether a reader or group has changed since the last publication.
     has_changed_readers: bool,
     /// The streams with new blocks whose waiters were not woken yet.
@@ -68,6 +71,7 @@ impl EngineStateMachine {
             streams_per_tenant: u64::MAX,
             history_digest: 0,
             outdated_member: None,
+            recovery: Arc::default(),
             has_changed_readers: false,
             changed: Vec::new(),
             changed_tenants: Vec::new(),

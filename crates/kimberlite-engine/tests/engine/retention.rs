@@ -57,6 +57,34 @@ fn lines(client: &Client, sql: &str) -> Vec<String> {
     client.query(sql).unwrap().into_iter().map(text).collect()
 }
 
+/// An admin without `allow_removal` cannot delete a tenant, even an unprotected one.
+#[test]
+fn deleting_a_tenant_needs_the_right() {
+    let engine = memory();
+    let delete = || Request::DeleteTenant(DeleteTenantRequest { tenant_id: 1 });
+    let error = root(&engine).call(delete()).unwrap_err();
+    assert_eq!((error.code, error.reason()), (PermissionDenied, ErrorReason::RemovalNotAllowed));
+    assert!(engine.tenant_exists(1));
+    officer(&engine).call(delete()).unwrap();
+    assert!(engine.tenant_was_deleted(1));
+}
+
+/// A policy's prefix may contain `*` only where the names of streams do, and never at its end.
+#[test]
+fn a_pattern_is_no_prefix() {
+    let engine = memory();
+    let officer = officer(&engine);
+    for name in ["visits-1", "a*b"] {
+        writer(&engine).stream(name);
+    }
+    for prefix in ["visits-*", "*", "*-1", "a*"] {
+        let error = set(&officer, keep(prefix, 1)).unwrap_err();
+        assert!(error.code == InvalidArgument && error.detail.contains("not a pattern"), "{error}");
+    }
+    assert_eq!(set(&officer, keep("A*b", 1)), Ok(1));
+    assert_eq!(set(&officer, keep("visits-*", 0)), Ok(0));
+}
+
 /// Any admin places a hold, which blocks deletion until a caller with the flag releases it.
 #[test]
 fn a_hold_blocks_deletion() {

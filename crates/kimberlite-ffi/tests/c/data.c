@@ -316,7 +316,7 @@ void test_blocks(const Backend *backend) {
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));
 }
 
-/* A tenant is created, listed, used apart from the others, and deleted. */
+/* A tenant is created, listed, and not deleted without allow_removal. */
 void test_tenants(const Backend *backend) {
   KmbClient *client = client_for(backend);
   uint64_t tenant_id = 7001;
@@ -332,7 +332,7 @@ void test_tenants(const Backend *backend) {
   for (size_t i = 0; i < list->count; i++) found |= list->tenant_ids[i] == tenant_id;
   CHECK(found);
   kmb_tenant_list_free(list);
-  OK(kmb_delete_tenant(client, tenant_id, NULL, DETAIL));
+  EXPECT(KMB_ERR_PERMISSION_DENIED, kmb_delete_tenant(client, tenant_id, NULL, DETAIL));
   EXPECT(KMB_ERR_TENANT_NOT_FOUND, kmb_delete_tenant(client, 7002, NULL, DETAIL));
   EXPECT(KMB_ERR_INVALID_ARGUMENT, kmb_create_tenant(client, 0, NULL, &created, DETAIL));
   OK(kmb_client_close(client, CLOSE_TIMEOUT_MS, DETAIL));

@@ -102,7 +102,10 @@ static void submit_administration(KmbClient *c, KmbQueue *q, uint64_t s) {
   CHECK(((KmbTenantList *)done_now.result)->count >= 1);
   kmb_completion_free(&done_now);
   OK(kmb_submit_delete_tenant(c, q, 7100, NULL, 36, &op, DETAIL));
-  done(q, 36, KMB_COMPLETION_DELETE_TENANT, op);
+  done_now = completion_of(q, 36);
+  CHECK(done_now.kind == KMB_COMPLETION_DELETE_TENANT);
+  CHECK(done_now.error == KMB_ERR_PERMISSION_DENIED);
+  kmb_completion_free(&done_now);
 }
 
 static void submit_subscription(KmbClient *c, KmbQueue *q, uint64_t s) {

@@ -166,6 +166,27 @@ pub(crate) fn is_data(name: &str) -> bool {
         || run_id(name).is_some()
 }
 
+/// Whether a file proves that the folder has had a database. An interrupted creation leaves no such
+/// file, because all of them are written after the first segment.
+pub(crate) fn is_evidence(name: &str) -> bool {
+    const OF_THE_LOG: [&str; 9] = [
+        RESERVE,
+        COMPRESS,
+        COMPACTED,
+        COPIES_OFF,
+        LAST_REMOVAL,
+        SCRUB,
+        REPAIRING,
+        REPLACING,
+        PLACING,
+    ];
+    // The engine and the server keep records of their own in the folder.
+    const PREFIXES: [&str; 3] = [RECEIVED, ".audited-", ".backup-"];
+    is_data(name.strip_suffix(UNFINISHED).unwrap_or(name))
+        || OF_THE_LOG.contains(&name)
+        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
 /// Whether only the process that writes this file ever reads it.
 pub(crate) fn is_temporary(name: &str) -> bool {
     name.ends_with(UNFINISHED)
@@ -180,8 +201,8 @@ pub(crate) fn is_encrypted(name: &str) -> bool {
         || (name.starts_with(REPAIRED) && is_temporary(name))
 }
 
-/// Whether a new database may be created beside a file of this name: one that belongs to the log,
-/// or one that file systems and desktops put into every folder.
+/// Whether a file of this name is no sign of a mistyped path: it belongs to the log, or file
+/// systems and desktops put it into every folder.
 pub(crate) fn is_harmless(name: &str) -> bool {
     const OTHERS: [&str; 5] =
         ["lost+found", "System Volume Information", "$RECYCLE.BIN", "desktop.ini", "Thumbs.db"];

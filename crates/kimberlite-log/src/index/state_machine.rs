@@ -19,6 +19,9 @@ pub trait StateMachine {
 
     /// Drops the locations of blocks in segments up to this one, because the index has them now.
     fn drop_block_locations(&mut self, upto_segment: u64);
+
+    /// Reports that opening the log has replayed `done` of the `total` segments that it must read.
+    fn note_replay(&mut self, _done: u64, _total: u64) {}
 }
 
 /// Accepts every checkpoint and entry, for those who only want to know how far a log goes.

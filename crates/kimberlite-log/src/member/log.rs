@@ -23,6 +23,7 @@ use crate::integrity::{IntegrityFile, LogIntegrity};
 use crate::options::LogOptions;
 use crate::reader::LogReader;
 use crate::recovery;
+use crate::recovery::folder::FolderKind;
 use crate::space::available::LogSpace;
 use crate::uncommitted::UncommittedTail;
 use crate::writer::LogWriter;
@@ -31,26 +32,21 @@ use crate::writer::LogWriter;
 /// segment empty now and then; the bound keeps a wrong number from filling the disk with files.
 const MAX_SEGMENT_STEP: u64 = 64;
 
-/// What a folder holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FolderKind {
-    /// Nothing yet.
-    Empty,
-    /// The database of a single node.
-    Database,
-    /// The log of a member.
-    Member,
-}
-
 impl FolderKind {
-    /// Looks at the names of the files. STORAGE if no log could be opened or created there.
+    /// Looks at the names of the files. STORAGE if no log could be opened there, and no member could
+    /// join its cluster.
     pub fn of(disk: &dyn Disk, options: &LogOptions) -> Result<FolderKind, Error> {
         let listed = disk.list().unwrap_or_default();
-        if listed.iter().any(|name| name == file_names::VOTE) {
-            return check_decrypted(disk).map(|()| FolderKind::Member);
+        let kind = recovery::folder::kind(&listed);
+        match kind {
+            FolderKind::Member => check_decrypted(disk)?,
+            FolderKind::Remains => {
+                recovery::folder::check(&disk.description(), options, &Ok(listed))?;
+                check_decrypted(disk)?;
+            }
+            FolderKind::Empty | FolderKind::Database => crate::check_folder(disk, options)?,
         }
-        crate::check_folder(disk, options)?;
-        Ok(if has_data(&listed) { FolderKind::Database } else { FolderKind::Empty })
+        Ok(kind)
     }
 }
 
@@ -88,7 +84,7 @@ impl MemberLog {
     ) -> Result<(), Error> {
         let folder = disk.description();
         let check_empty = || match FolderKind::of(disk, options)? {
-            FolderKind::Empty => Ok(()),
+            FolderKind::Empty | FolderKind::Remains => Ok(()),
             FolderKind::Database | FolderKind::Member => {
                 let detail =
                     format!("{folder} contains a database; only an empty directory can join");
@@ -131,7 +127,7 @@ impl MemberLog {
             recovery::create::create_empty(&files, &options, log_id)?;
         }
         let member = Some(&vote_file.record);
-        let recovered = recovery::recover(&files, &options, &[], member, machine, Some(database))?;
+        let recovered = recovery::recover(&files, &options, member, machine, Some(database))?;
         // Recovery may have recorded a loss.
         let mut integrity = IntegrityFile::open(files.disk(), vote.term)?;
         integrity.reconcile(vote.term, recovered.cursor.next_index - 1)?;

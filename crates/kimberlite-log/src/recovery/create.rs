@@ -81,9 +81,6 @@ pub(crate) fn create_segment(
         Preallocation::None => SEGMENT_HEADER_BYTES,
         Preallocation::Foreground | Preallocation::Background => first_segment_size(options),
     };
-    if header.segment == 1 && disk.preallocation() != Preallocation::None {
-        disk.create(file_names::COMPRESS)?;
-    }
     let file = disk.create(file_names::SPARE)?;
     file.lock()?;
     file.clear(0..len)?;
@@ -91,5 +88,10 @@ pub(crate) fn create_segment(
     file.sync_data()?;
     disk.rename(file_names::SPARE, &file_names::segment(header.segment))?;
     disk.sync_names()?;
+    // Only now, because without a segment this file counts as the remains of a database.
+    if header.segment == 1 && disk.preallocation() != Preallocation::None {
+        disk.create(file_names::COMPRESS)?;
+        disk.sync_names()?;
+    }
     Ok((file, len))
 }

@@ -9,8 +9,59 @@ use crate::errors::storage;
 use crate::format::file_names;
 use crate::options::LogOptions;
 
-/// The most unrelated files that an error names.
+/// The most files that an error names.
 const MAX_NAMED_FILES: usize = 3;
+
+/// What a folder holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FolderKind {
+    /// Nothing yet.
+    Empty,
+    /// The database of a single node.
+    Database,
+    /// The log of a member.
+    Member,
+    /// Small files of a database whose data is gone. A member may join its cluster there, but no
+    /// database is created.
+    Remains,
+}
+
+/// What a folder with these files holds. A database may be too damaged to open.
+pub(crate) fn kind(listed: &[String]) -> FolderKind {
+    if has_vote(listed) {
+        FolderKind::Member
+    } else if listed.iter().any(|name| file_names::is_data(name)) {
+        FolderKind::Database
+    } else if listed.iter().any(|name| file_names::is_evidence(name)) {
+        FolderKind::Remains
+    } else {
+        FolderKind::Empty
+    }
+}
+
+/// Refuses to create a database in a folder that has had one.
+pub(crate) fn check_unused(folder: &str, listed: &[String]) -> Result<(), Error> {
+    if kind(listed) == FolderKind::Empty {
+        return Ok(());
+    }
+    let detail = format!(
+        "{folder} has the remains of a database ({}), but its segment files are gone; put them \
+         back or restore a backup, or delete the directory with its hidden files to begin with an \
+         empty database",
+        some_of(listed.iter().filter(|name| file_names::is_evidence(name)).collect())
+    );
+    Err(Error::new(ErrorCode::Storage, detail))
+}
+
+/// The first few names, and the number of the others.
+fn some_of(mut names: Vec<&String>) -> String {
+    names.sort();
+    let named = Vec::from_iter(names.iter().take(MAX_NAMED_FILES).map(|name| format!("{name:?}")));
+    match names.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
 
 /// Refuses to create a database among unrelated files, or if the options forbid it. `folder`
 /// describes the folder, and `listed` are its files.
@@ -26,23 +77,15 @@ pub(crate) fn check(
         Err(_) => return Ok(()),
     };
     check_alone(folder, listed)?;
-    if listed.iter().any(|name| file_names::is_data(name)) {
+    if kind(listed) == FolderKind::Database {
         return Ok(());
     }
-    let unrelated = listed.iter().filter(|name| !file_names::is_harmless(name));
-    let mut unrelated: Vec<&String> = unrelated.collect();
-    unrelated.sort();
+    let unrelated = Vec::from_iter(listed.iter().filter(|name| !file_names::is_harmless(name)));
     if !unrelated.is_empty() {
-        let named = unrelated.iter().take(MAX_NAMED_FILES).map(|name| format!("{name:?}"));
-        let named: Vec<String> = named.collect();
-        let more = match unrelated.len().saturating_sub(MAX_NAMED_FILES) {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
         let detail = format!(
-            "{folder} is not a database and has other files ({}{more}); a new database needs a new \
-             or empty directory",
-            named.join(", ")
+            "{folder} is not a database and has other files ({}); a new database needs a new or \
+             empty directory",
+            some_of(unrelated)
         );
         return Err(Error::new(ErrorCode::Storage, detail));
     }

@@ -62,12 +62,11 @@ pub(crate) struct Recovered {
     pub is_new: bool,
 }
 
-/// Opens the log in a folder, or creates one. `before` are the files from before the folder was
-/// locked. Without a `database`, the log ignores checkpoints and writes neither these nor footers.
+/// Opens the log in a folder, or creates one. Without a `database`, the log ignores checkpoints and
+/// writes neither these nor footers.
 pub(crate) fn recover(
     files: &Arc<OpenFiles>,
     options: &LogOptions,
-    before: &[String],
     member: Option<&VoteRecord>,
     machine: &mut dyn StateMachine,
     database: Option<Arc<dyn Database>>,
@@ -84,15 +83,7 @@ pub(crate) fn recover(
         if let Some(damage) = extents.iter().find_map(|extent| extent.missing_segment(0)) {
             return Err(damage.without_segments(member.is_some(), !checkpoints.is_empty()));
         }
-        // Not an error, because a crash while the database was created leaves the same files.
-        let traces = [file_names::RESERVE, file_names::LOCK];
-        if let Some(file) = traces.into_iter().find(|name| before.iter().any(|b| b == name)) {
-            tracing::warn!(
-                file,
-                "the directory has this file of an earlier database but no segment: starting an \
-                 EMPTY database; if there was data, stop and restore the segment files"
-            );
-        }
+        folder::check_unused(&files.disk().description(), &listed)?;
         return create::create(files, options, database);
     }
     recovery.run(machine, database)

@@ -45,8 +45,10 @@ impl Replay<'_> {
         last: u64,
         extents: &[DurableExtent],
     ) -> Result<(LastSegment, Option<SegmentDamage>), Error> {
-        let mut number = self.index.complete_count() + 1;
+        let first = self.index.complete_count() + 1;
+        let mut number = first;
         loop {
+            self.machine.note_replay(number - first, last - first + 1);
             let proof = extents.iter().find(|extent| extent.complete >= number);
             let segment = self.replay_segment(number, position, last, proof.is_some())?;
             if number == last {

@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use hyper::http::request::Parts;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use kimberlite_engine::RecoveryProgress;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 use tracing::{debug, warn};
@@ -33,15 +34,37 @@ const MAX_HEADERS: usize = 64;
 /// Pause after `accept` failed.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
 
+const NOT_FOUND: &str = "not found; use /metrics, /healthz or /readyz\n";
 const PLAIN: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
+/// What the admin port reports on.
+pub(crate) struct AdminState {
+    pub(super) checks: Arc<HealthChecks>,
+    pub(crate) recovery: Arc<RecoveryProgress>,
+    /// Whether the server has had to wait for its cluster to form.
+    pub(super) is_forming: AtomicBool,
+    /// Set once the server has started.
+    pub(super) shared: OnceLock<Arc<SharedState>>,
+}
+
+impl AdminState {
+    /// What a server that has not started yet is doing.
+    fn progress(&self) -> String {
+        let total = self.recovery.segments.load(Ordering::Relaxed);
+        let done = self.recovery.replayed_segments.load(Ordering::Relaxed);
+        if total > 0 {
+            format!("starting: recovering the database, {done} of {total} segments replayed\n")
+        } else if self.is_forming.load(Ordering::Relaxed) {
+            "starting: waiting for the cluster to form; the log shows why\n".to_string()
+        } else {
+            "starting: opening the database\n".to_string()
+        }
+    }
+}
+
 /// Serves until the server's threads end, so that it still responds during a shutdown.
-pub(crate) async fn serve(
-    shared: Arc<SharedState>,
-    checks: Arc<HealthChecks>,
-    listener: TcpListener,
-) {
+pub(super) async fn serve(state: Arc<AdminState>, listener: TcpListener) {
     let mut connections = AdminConnections::default();
     loop {
         let tcp = match listener.accept().await {
@@ -53,12 +76,12 @@ pub(crate) async fn serve(
             }
         };
         connections.make_room();
-        let (shared, checks) = (shared.clone(), checks.clone());
+        let state = state.clone();
         let has_request = Arc::new(AtomicBool::new(false));
         let request_seen = has_request.clone();
         let task = tokio::spawn(async move {
             // Whether it finished or timed out makes no difference here.
-            let served = serve_connection(&shared, &checks, tcp, &request_seen);
+            let served = serve_connection(&state, tcp, &request_seen);
             let _ = tokio::time::timeout(CONNECTION_TIMEOUT, served).await;
         });
         connections.0.push_back(AdminConnection { task: task.abort_handle(), has_request });
@@ -91,16 +114,11 @@ impl AdminConnections {
     }
 }
 
-async fn serve_connection(
-    shared: &SharedState,
-    checks: &HealthChecks,
-    tcp: TcpStream,
-    has_request: &AtomicBool,
-) {
+async fn serve_connection(state: &AdminState, tcp: TcpStream, has_request: &AtomicBool) {
     let service = service_fn(|request: Request<Incoming>| {
         has_request.store(true, Ordering::Relaxed);
         let Parts { method, uri, .. } = request.into_parts().0;
-        async move { Ok::<_, Infallible>(route(shared, checks, &method, uri.path()).await) }
+        async move { Ok::<_, Infallible>(route(state, &method, uri.path()).await) }
     });
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
@@ -115,17 +133,22 @@ async fn serve_connection(
 }
 
 /// Responds to a request; its body is ignored.
-async fn route(
-    shared: &SharedState,
-    checks: &HealthChecks,
-    method: &Method,
-    path: &str,
-) -> Response<Full<Bytes>> {
+async fn route(state: &AdminState, method: &Method, path: &str) -> Response<Full<Bytes>> {
     if method != Method::GET && method != Method::HEAD {
         let mut refused = respond(StatusCode::METHOD_NOT_ALLOWED, PLAIN, "use GET or HEAD\n");
         refused.headers_mut().insert(ALLOW, hyper::header::HeaderValue::from_static("GET, HEAD"));
         return refused;
     }
+    let checks = &state.checks;
+    let Some(shared) = state.shared.get() else {
+        return match path {
+            "/healthz" => respond(StatusCode::OK, PLAIN, format!("ok\n{}", state.progress())),
+            "/metrics" | "/readyz" => {
+                respond(StatusCode::SERVICE_UNAVAILABLE, PLAIN, state.progress())
+            }
+            _ => respond(StatusCode::NOT_FOUND, PLAIN, NOT_FOUND),
+        };
+    };
     match path {
         "/metrics" => {
             let (health, disk, readers) =
@@ -139,9 +162,7 @@ async fn route(
             // After a jump the server stays ready, or a balancer would block the confirmation.
             Vec::from_iter(shared.engine.clock_stats().warning),
         ),
-        _ => {
-            respond(StatusCode::NOT_FOUND, PLAIN, "not found; use /metrics, /healthz or /readyz\n")
-        }
+        _ => respond(StatusCode::NOT_FOUND, PLAIN, NOT_FOUND),
     }
 }
 

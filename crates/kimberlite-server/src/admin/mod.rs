@@ -1,11 +1,12 @@
-//! The admin port: metrics and health checks over HTTP. The server starts `http::serve` for each
+//! The admin port: metrics and health checks over HTTP. `port` starts `http::serve` for each
 //! address, all with the same `HealthChecks`: however many ask, a check runs only once at a time.
 
 mod cluster_metrics;
 pub(crate) mod health;
-pub(crate) mod http;
+mod http;
 mod maintenance_metrics;
 mod metrics_page;
+pub(crate) mod port;
 mod prometheus;
 mod reader_metrics;
 mod single_flight;

@@ -44,7 +44,6 @@ impl Reloads<'_> {
         };
         let started = match config {
             Ok(config) => {
-                config.notes.iter().for_each(|note| warn!("{note}"));
                 self.last_valid = config;
                 server.start_reload(&self.last_valid, done)
             }

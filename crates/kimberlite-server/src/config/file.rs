@@ -32,12 +32,13 @@ impl ServerConfig {
         Ok(config.unwrap_or_default())
     }
 
-    /// Reads a TOML file; relative paths are relative to its directory. INVALID_ARGUMENT names the
+    /// Reads a TOML file; relative paths are relative to its directory, and only
+    /// [`Server::init`](crate::Server::init) creates its database. INVALID_ARGUMENT names the
     /// file, and the line and the key of each mistake.
     pub fn from_file(path: &Path) -> Result<ServerConfig, Error> {
         let read = ServerConfig::from_toml(&ConfigText::read(path)?.text);
         let mut config = read.map_err(|e| in_file(Some(path), e))?;
-        paths::resolve(&mut config, path);
+        config.apply_file_rules(path);
         Ok(config)
     }
 
@@ -52,7 +53,7 @@ impl ServerConfig {
         let read = match file {
             Some(path) => {
                 let mut read = ServerConfig::read(&ConfigText::read(path)?.text, &mut problems);
-                read.iter_mut().for_each(|config| paths::resolve(config, path));
+                read.iter_mut().for_each(|config| config.apply_file_rules(path));
                 read
             }
             None => Some(ServerConfig::default()),
@@ -70,6 +71,11 @@ impl ServerConfig {
         }
         problems.into_result().map_err(|e| in_file(file, e))?;
         Ok(ServerConfig::default())
+    }
+
+    fn apply_file_rules(&mut self, file: &Path) {
+        self.require_init = true;
+        paths::resolve(self, file);
     }
 
     pub(super) fn from_table(table: Spanned<DeTable<'_>>) -> Result<Self, toml::de::Error> {

@@ -1,10 +1,12 @@
-//! Tells a first start from a missing disk: `require_init`, `database_marker` and `init`.
+//! Decides whether a server may create a database, so that a missing disk never becomes an empty
+//! one.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use kimberlite_cluster::Founding;
-use kimberlite_engine::{Engine, EngineOptions, has_database_files, member};
+use kimberlite_engine::{Engine, EngineOptions, check_folder, has_database_files, member};
 use kimberlite_log::{FolderKind, FsDisk};
 use kimberlite_wire::{Error, ErrorCode};
 
@@ -15,13 +17,22 @@ const MARKER_TEXT: &[u8] = b"A Kimberlite server has had a database. See --datab
 /// The file with which `init` requests a new cluster. It is in the data directory, so that it
 /// disappears with the disk.
 const REQUEST_FILE: &str = ".init";
+/// How long the files that appear in a waiting member's directory must stay unchanged before it
+/// takes them for a complete database.
+const COPY_PAUSE: Duration = Duration::from_secs(3);
 
 impl ServerConfig {
     /// Whether a database may be created if the data directory has none.
     pub(crate) fn founding(&self) -> Result<Founding, Error> {
         let directory = self.data_dir.display();
         let mount = "If its disk is not mounted, mount it and start again";
-        Ok(if self.is_marked()? {
+        Ok(if let Some(staging) = self.unfinished_restore() {
+            Founding::Busy(format!(
+                "a restore into {directory} is running or was interrupted; let it finish or repeat \
+                 it, or delete {}",
+                staging.display()
+            ))
+        } else if self.is_marked()? {
             let file = self.database_marker.display();
             Founding::Forbidden(format!(
                 "the database in {directory} is gone. {mount}; to begin with an empty database, \
@@ -39,16 +50,40 @@ impl ServerConfig {
         })
     }
 
+    /// [`ServerConfig::founding`] for a member that waits for its cluster. If its directory had no
+    /// database at the start, somebody may be in the middle of copying one there.
+    pub(crate) fn founding_while_waiting(&self, had_database: bool) -> Founding {
+        if !had_database && has_database_files(&self.data_dir) && is_changing(&self.data_dir) {
+            let directory = self.data_dir.display();
+            return Founding::Busy(format!("a database is being copied into {directory}"));
+        }
+        self.founding().unwrap_or_else(|error| Founding::Forbidden(error.detail))
+    }
+
     /// STORAGE if a single server has no database and may not create one.
     pub(crate) fn check_database(&self) -> Result<(), Error> {
         match self.founding()? {
-            Founding::Forbidden(why) | Founding::NeedsRequest(why)
+            Founding::Busy(why) | Founding::Forbidden(why) | Founding::NeedsRequest(why)
                 if !self.cluster.is_on() && !has_database_files(&self.data_dir) =>
             {
+                // Among remains or other files, `init` would be the wrong advice.
+                check_folder(&self.data_dir, true)?;
                 Err(Error::new(ErrorCode::Storage, why))
             }
             _ => Ok(()),
         }
+    }
+
+    /// The directory in which `kimberlite restore` prepares the data directory, if it exists.
+    fn unfinished_restore(&self) -> Option<PathBuf> {
+        if !self.has_own_directory() || has_database_files(&self.data_dir) {
+            return None;
+        }
+        let directory = &self.data_dir;
+        let target = directory.canonicalize().or_else(|_| std::path::absolute(directory)).ok()?;
+        let mut name = target.file_name()?.to_owned();
+        name.push(".restoring");
+        Some(target.with_file_name(name)).filter(|staging| staging.exists())
     }
 
     /// Writes the marker and consumes the request of `init`, now that there is a database.
@@ -79,11 +114,12 @@ impl ServerConfig {
         [&*self.data_dir].into_iter().chain(self.marker()).try_for_each(check_owner)?;
         let options = EngineOptions { create: true, ..options };
         let is_empty = || member::folder_kind(&options).map(|kind| kind == FolderKind::Empty);
-        if !is_empty()? {
+        if matches!(member::folder_kind(&options)?, FolderKind::Database | FolderKind::Member) {
             let detail = format!("{} already has a database", self.data_dir.display());
             return Err(Error::new(ErrorCode::Storage, detail));
         }
-        if let Founding::Forbidden(why) = self.founding()? {
+        check_folder(&self.data_dir, true)?;
+        if let Founding::Busy(why) | Founding::Forbidden(why) = self.founding()? {
             return Err(Error::new(ErrorCode::Storage, why));
         }
         if !self.cluster.is_on() {
@@ -123,6 +159,13 @@ impl ServerConfig {
             },
         }
     }
+}
+
+/// Whether the directory or one of its files was written within [`COPY_PAUSE`].
+fn is_changing(directory: &Path) -> bool {
+    let files = directory.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    let age = |path: PathBuf| path.metadata().ok()?.modified().ok()?.elapsed().ok();
+    files.chain([directory.to_path_buf()]).filter_map(age).any(|age| age < COPY_PAUSE)
 }
 
 /// Keeps root from creating files that the server's user could not open.

@@ -80,7 +80,7 @@ pub struct ServerConfig {
     pub insecure_listen: bool,
     /// With TLS configured: whether connections without it are accepted too.
     pub allow_plaintext: bool,
-    /// The data directory; created if it does not exist.
+    /// The data directory.
     pub data_dir: PathBuf,
     /// Whether to create a new database if the data directory holds none.
     pub create: bool,
@@ -90,7 +90,7 @@ pub struct ServerConfig {
     pub memory: bool,
     /// Tenants to create at startup, in addition to those that tokens name.
     pub tenants: Vec<u64>,
-    /// Whether admins may delete tenants.
+    /// Whether admins with `allow_removal` may delete tenants.
     pub allow_delete_tenant: bool,
     /// Threads that serve connections; 0 means one per core, at most 4.
     pub io_threads: usize,
@@ -113,6 +113,7 @@ pub struct ServerConfig {
     /// The server's own log output; used only by the binary.
     pub log: LogConfig,
     /// Whether a new database needs `kimberlite-server init`, so that a start only opens or joins.
+    /// Reading a configuration file always sets it.
     pub require_init: bool,
     /// A file on another disk that records that the server has had a database; empty for none.
     pub database_marker: PathBuf,
@@ -152,6 +153,8 @@ pub struct ServerConfig {
     pub notes: Vec<String>,
     #[serde(skip)]
     pub(crate) stated: StatedOptions,
+    #[serde(skip)]
+    pub(crate) ambiguous_data_dir: Option<paths::AmbiguousDataDir>,
 }
 
 impl Default for ServerConfig {
@@ -193,6 +196,7 @@ impl Default for ServerConfig {
             tokens: Vec::new(),
             notes: Vec::new(),
             stated: StatedOptions::default(),
+            ambiguous_data_dir: None,
         }
     }
 }
@@ -223,7 +227,7 @@ impl ServerConfig {
 
     /// Keeps the database in this directory instead of in memory.
     pub fn with_data_dir(self, data_dir: impl Into<PathBuf>) -> ServerConfig {
-        ServerConfig { memory: false, data_dir: data_dir.into(), ..self }
+        ServerConfig { memory: false, data_dir: data_dir.into(), ambiguous_data_dir: None, ..self }
     }
 
     pub(crate) fn listed_successors(&self) -> Vec<kimberlite_engine::Successor> {
@@ -233,7 +237,9 @@ impl ServerConfig {
     /// Every OIDC provider with its name, which is empty for `[oidc]`.
     pub(crate) fn providers(&self) -> impl Iterator<Item = (&str, &OidcConfig)> {
         let named = self.oidc_providers.iter().map(|(name, config)| (name.as_str(), config));
-        std::iter::once(("", &self.oidc)).chain(named).filter(|(_, config)| config.is_on())
+        std::iter::once(("", &self.oidc))
+            .chain(named)
+            .filter(|(_, config)| config.is_on() && !config.is_withdrawn)
     }
 }
 

@@ -63,6 +63,9 @@ pub struct OidcConfig {
     pub revoked: Vec<String>,
     #[serde(rename = "rule", skip_serializing_if = "Vec::is_empty")]
     pub(crate) rules: Vec<OidcRule>,
+    /// Whether an invalid file has removed the provider, whose tokens are then rejected.
+    #[serde(skip)]
+    pub(crate) is_withdrawn: bool,
 }
 
 /// What a token with certain claims may do. The template describes the fields.
@@ -98,6 +101,7 @@ impl Default for OidcConfig {
             key_max_age_ms: DAY_MS,
             revoked: Vec::new(),
             rules: Vec::new(),
+            is_withdrawn: false,
         }
     }
 }

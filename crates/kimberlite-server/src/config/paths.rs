@@ -3,84 +3,95 @@
 
 use std::path::{Path, PathBuf};
 
+use kimberlite_engine::has_database_files;
+use kimberlite_wire::Error;
+
 use super::ServerConfig;
 
-/// Makes the paths absolute. A path that only exists in the working directory is taken from there,
-/// with a warning, so that an existing data directory is not replaced by an empty one.
+/// Replaces the default `data_dir` of a configuration file. The container image sets it, because its
+/// configuration is mounted read-only.
+const DEFAULT_DATA_DIR_VARIABLE: &str = "KIMBERLITE_DEFAULT_DATA_DIR";
+
+/// A relative `data_dir` that also names a database in the working directory.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct AmbiguousDataDir {
+    beside_file: PathBuf,
+    in_working_directory: PathBuf,
+}
+
+impl ServerConfig {
+    /// Releases up to 0.1.1 preferred the working directory. Serving its database may expose another
+    /// server's data, and ignoring it would switch databases during an upgrade.
+    pub(crate) fn check_unambiguous(&self) -> Result<(), Error> {
+        match &self.ambiguous_data_dir {
+            Some(paths) if !self.memory && paths.beside_file == self.data_dir => {
+                Err(Error::invalid(format!(
+                    "data_dir is relative to the configuration file, which gives {}, but the \
+                     working directory has a database at {}; set data_dir to the full path of the \
+                     right one",
+                    paths.beside_file.display(),
+                    paths.in_working_directory.display()
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Makes the paths absolute.
 pub(super) fn resolve(config: &mut ServerConfig, file: &Path) {
-    // A pipe has no folder.
-    if !file.is_file() {
-        return;
+    if config.data_dir == ServerConfig::default().data_dir {
+        let given = std::env::var_os(DEFAULT_DATA_DIR_VARIABLE).filter(|path| !path.is_empty());
+        config.data_dir = given.map_or_else(|| "kimberlite-data".into(), PathBuf::from);
     }
-    let folder = match file.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
-    // This only fails for an empty path or without a working directory.
-    let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.to_path_buf());
-    let mut notes = Vec::new();
-    let mut resolve_option = |option: &str, path: &mut PathBuf| {
-        if let Some(note) = resolve_path(option, path, &folder) {
-            notes.push(note);
-        }
-    };
-    // The default stays relative to the working directory, as without a file.
-    if config.data_dir != ServerConfig::default().data_dir {
-        resolve_option("data_dir", &mut config.data_dir);
-    }
+    let Some(folder) = folder_of(file) else { return };
+    let as_written = config.data_dir.clone();
+    let mut paths = vec![
+        &mut config.data_dir,
+        &mut config.database_marker,
+        &mut config.cluster.certificate_file,
+        &mut config.cluster.key_file,
+        &mut config.cluster.ca_file,
+        &mut config.console.directory,
+        &mut config.encryption.key_file,
+        &mut config.signing.key_file,
+    ];
     if let Some(tls) = &mut config.tls {
-        resolve_option("tls.certificate_file", &mut tls.certificate_file);
-        resolve_option("tls.key_file", &mut tls.key_file);
-        if let Some(authorities) = &mut tls.client_ca_file {
-            resolve_option("tls.client_ca_file", authorities);
+        paths.extend([&mut tls.certificate_file, &mut tls.key_file]);
+        paths.extend(&mut tls.client_ca_file);
+    }
+    for provider in config.oidc_providers.values_mut().chain([&mut config.oidc]) {
+        paths.extend([&mut provider.ca_file, &mut provider.jwks_file]);
+    }
+    let resolved = |path: &Path| expand_home(path).unwrap_or_else(|| folder.join(path));
+    for path in paths.into_iter().filter(|path| !path.as_os_str().is_empty()) {
+        *path = resolved(path);
+    }
+    for command in [&mut config.encryption.key_command, &mut config.signing.key_command] {
+        // A program without a directory is found in `PATH`.
+        if let Some(program) = command.first_mut().filter(|p| p.contains(std::path::is_separator)) {
+            *program = resolved(Path::new(program)).to_string_lossy().into_owned();
         }
     }
-    resolve_option("cluster.certificate_file", &mut config.cluster.certificate_file);
-    resolve_option("cluster.key_file", &mut config.cluster.key_file);
-    resolve_option("cluster.ca_file", &mut config.cluster.ca_file);
-    resolve_option("oidc.ca_file", &mut config.oidc.ca_file);
-    resolve_option("console.directory", &mut config.console.directory);
-    config.notes.extend(notes);
-    resolve_keys(&mut config.database_marker, &mut [], &folder);
-    resolve_keys(&mut config.oidc.jwks_file, &mut [], &folder);
-    for provider in config.oidc_providers.values_mut() {
-        resolve_keys(&mut provider.ca_file, &mut [], &folder);
-        resolve_keys(&mut provider.jwks_file, &mut [], &folder);
-    }
-    resolve_keys(&mut config.encryption.key_file, &mut config.encryption.key_command, &folder);
-    resolve_keys(&mut config.signing.key_file, &mut config.signing.key_command, &folder);
+    config.ambiguous_data_dir = find_ambiguity(&as_written, &config.data_dir);
 }
 
-/// Keys and markers never come from the working directory. A program without a directory is found
-/// in `PATH`.
-fn resolve_keys(file: &mut PathBuf, command: &mut [String], folder: &Path) {
-    let resolved = |path: &Path| expand_home(path).unwrap_or_else(|| folder.join(path));
-    if !file.as_os_str().is_empty() {
-        *file = resolved(file);
+/// `None` for a pipe or an open descriptor, whose paths stay relative to the working directory.
+fn folder_of(file: &Path) -> Option<PathBuf> {
+    let descriptors = ["/dev/stdin", "/dev/fd", "/proc/self/fd"];
+    if !file.is_file() || descriptors.iter().any(|path| file.starts_with(path)) {
+        return None;
     }
-    if let Some(program) = command.first_mut().filter(|p| p.contains(std::path::is_separator)) {
-        *program = resolved(Path::new(program)).to_string_lossy().into_owned();
-    }
+    // This only fails without a working directory.
+    let file = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
+    file.parent().map(Path::to_path_buf)
 }
 
-fn resolve_path(option: &str, path: &mut PathBuf, folder: &Path) -> Option<String> {
-    if path.is_absolute() || path.as_os_str().is_empty() {
-        return None;
-    }
-    let (old, new) = (std::path::absolute(&*path).ok()?, folder.join(&*path));
-    if old == new || !path.exists() {
-        *path = expand_home(path).unwrap_or(new);
-        return None;
-    }
-    let note = format!(
-        "{option} {:?} was found in the working directory ({}); relative paths are relative to the \
-         configuration's directory, which would give {}: use the full path",
-        path.display(),
-        old.display(),
-        new.display()
-    );
-    *path = old;
-    Some(note)
+fn find_ambiguity(as_written: &Path, resolved: &Path) -> Option<AmbiguousDataDir> {
+    let in_working_directory = as_written.canonicalize().ok()?;
+    let is_same = resolved.canonicalize().is_ok_and(|path| path == in_working_directory);
+    (!is_same && has_database_files(&in_working_directory))
+        .then(|| AmbiguousDataDir { beside_file: resolved.to_path_buf(), in_working_directory })
 }
 
 /// Expands `~/`, which shells do on a command line but nobody does in a file.
@@ -93,8 +104,8 @@ fn expand_home(path: &Path) -> Option<PathBuf> {
 mod tests {
     use super::*;
 
-    /// Relative paths are relative to the configuration's folder; one that is found in the working
-    /// tokens is taken from there with a warning. Absolute paths and the default stay unchanged.
+    /// Relative paths and the default are relative to the configuration's folder, even if the
+    /// working directory has a folder of that name. Absolute paths stay unchanged.
     #[test]
     fn paths_are_relative_to_the_file() {
         let folder = tempfile::tempdir().unwrap();
@@ -103,18 +114,16 @@ mod tests {
         let resolved = |data_dir: &str| {
             let mut config = ServerConfig::default().with_data_dir(data_dir);
             resolve(&mut config, &file);
-            (config.data_dir, config.notes)
+            config.check_unambiguous().unwrap();
+            config.data_dir
         };
-        assert_eq!(resolved("data"), (folder.path().join("data"), vec![]));
-        assert_eq!(resolved("/srv/data"), ("/srv/data".into(), vec![]));
-        let default = ServerConfig::default().data_dir;
-        assert_eq!(resolved(&default.display().to_string()), (default, vec![]));
         // Tests run in the package's folder, which contains `src`.
-        let (path, notes) = resolved("src");
-        assert_eq!(path, std::path::absolute("src").unwrap());
-        assert!(notes[0].contains("data_dir \"src\"") && notes[0].contains("full path"));
+        for name in ["data", "src", "./kimberlite-data"] {
+            assert_eq!(resolved(name), folder.path().join(name));
+        }
+        assert_eq!(resolved("/srv/data"), Path::new("/srv/data"));
         if let Some(home) = std::env::home_dir() {
-            assert_eq!(resolved("~/data").0, home.join("data"));
+            assert_eq!(resolved("~/data"), home.join("data"));
         }
     }
 }

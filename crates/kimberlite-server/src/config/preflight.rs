@@ -32,6 +32,7 @@ pub(super) fn check(config: &mut ServerConfig, purpose: Purpose, problems: &mut 
     if purpose == Purpose::Reload {
         return;
     }
+    problems.note(config.check_unambiguous());
     addresses::resolve(config, problems);
     addresses::resolve_admin(config, problems);
     let tls = config.tls.as_ref().and_then(|tls| problems.note(tls::load(tls)));

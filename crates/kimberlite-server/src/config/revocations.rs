@@ -12,9 +12,9 @@ use super::text::ConfigText;
 use super::{ServerConfig, TokenConfig};
 
 impl ServerConfig {
-    /// Lets the tokens expire that an invalid file has removed or changed, and adds the names that
-    /// it revokes for single sign-on. Returns the holders who lose access. `from_flag` is a token
-    /// that does not come from the file.
+    /// Lets the tokens expire that an invalid file has removed or changed, withdraws the providers
+    /// that it has removed, and adds the names that it revokes for single sign-on. Returns the
+    /// holders who lose access. `from_flag` is a token that does not come from the file.
     #[doc(hidden)]
     pub fn apply_revocations(
         &mut self,
@@ -31,14 +31,16 @@ impl ServerConfig {
         let is_mentioned = |token: &TokenConfig| uncommented.contains(&token.hash.to_string());
         let listed = read_sections(&text, &["token"]).unwrap_or_default();
         let providers = read_sections(&text, &["oidc", "oidc_provider"]).unwrap_or_default();
-        // A file that gives nobody access was probably truncated.
-        if listed.tokens.is_empty()
+        // Such a file was probably truncated, unless it still gives somebody access.
+        if (text.trim().is_empty() || DeTable::parse(&text).is_err())
+            && listed.tokens.is_empty()
             && providers.providers().next().is_none()
             && !self.tokens.iter().any(is_mentioned)
         {
             return Vec::new();
         }
         let mut holders = self.add_revoked_names(&providers);
+        holders.extend(self.withdraw_providers(&uncommented));
         for token in self.tokens.iter_mut().filter(|token| Some(&**token) != from_flag) {
             let is_unchanged = match listed.tokens.iter().find(|new| new.hash == token.hash) {
                 Some(new) => new == token,
@@ -51,6 +53,18 @@ impl ServerConfig {
             }
         }
         holders
+    }
+
+    /// Withdraws the providers whose issuers the file no longer mentions, and returns those.
+    fn withdraw_providers(&mut self, uncommented: &str) -> Vec<String> {
+        let mut issuers = Vec::new();
+        for own in self.oidc_providers.values_mut().chain([&mut self.oidc]) {
+            if !own.is_withdrawn && !uncommented.contains(&own.issuer.to_lowercase()) {
+                own.is_withdrawn = true;
+                issuers.push(own.issuer.clone());
+            }
+        }
+        issuers
     }
 
     fn add_revoked_names(&mut self, listed: &ServerConfig) -> Vec<String> {

@@ -10,16 +10,17 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use kimberlite_server::{Tenants, TokenConfig};
 use kimberlite_testbed::{poll, send_signal, wait_for, wait_until};
 use kimberlite_wire::block::{BlockView, ChainVerifier, genesis};
 use kimberlite_wire::frame::flag;
 use kimberlite_wire::{
-    DataClass, DeleteTenantRequest, ErrorCode, EventBatch, Request, Response, SubscribeRequest,
-    VerifyRequest,
+    DataClass, DeleteTenantRequest, ErrorCode, EventBatch, Request, Response, Role,
+    SubscribeRequest, VerifyRequest,
 };
 
 use crate::common::{ANY, RawClient, append, assert_error, events_of, read};
-use crate::process::{TOKEN, wait_for_greeting};
+use crate::process::{TOKEN, init, wait_for_greeting};
 
 fn binary() -> Command {
     Command::new(env!("CARGO_BIN_EXE_kimberlite-server"))
@@ -335,6 +336,7 @@ fn a_statement_that_does_not_stop_is_abandoned() {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("kimberlite.toml"), "shutdown_grace_ms = 100\n").unwrap();
     let args = ["--config", "kimberlite.toml", "--dev-token", TOKEN];
+    init(folder.path(), &args);
     let mut process = ServerProcess::start(folder.path(), &args);
     let mut raw = RawClient::open(process.address, 1, TOKEN);
     let stream_id = raw.create_stream("visits");
@@ -392,20 +394,14 @@ fn an_append_without_room_has_no_effect() {
     assert_eq!(read_verified(&mut raw, stream_id, "visits"), [b"one", b"one", b"two"]);
 }
 
-/// A data directory without segments but with snapshots is refused, naming the segment. Without
-/// snapshots as well, it is opened as an empty database, with a warning in the log. New and intact
-/// directories cause no warning.
+/// A data directory without segments is refused for as long as any file proves that it had some.
 #[test]
 fn lost_segments_are_reported() {
     let folder = tempfile::tempdir().unwrap();
     let args = ["--dev-token", TOKEN];
-    let warning = "starting an EMPTY database";
-    for _ in 0..2 {
-        let mut process = ServerProcess::start(folder.path(), &args);
-        process.signal("TERM");
-        assert_eq!(process.exit_code(), Some(0));
-        assert!(!process.errors().contains(warning), "{}", process.errors());
-    }
+    let mut process = ServerProcess::start(folder.path(), &args);
+    process.signal("TERM");
+    assert_eq!(process.exit_code(), Some(0));
     let remove = |prefix: &str| {
         for entry in std::fs::read_dir(folder.path().join("kimberlite-data")).unwrap() {
             let path = entry.unwrap().path();
@@ -414,16 +410,20 @@ fn lost_segments_are_reported() {
             }
         }
     };
+    let assert_refused = |words: &str| {
+        let listen = ["--listen", "127.0.0.1:0"];
+        let output = binary().args(args).args(listen).current_dir(&folder).output().unwrap();
+        assert_eq!(output.status.code(), Some(1));
+        assert!(text(&output.stderr).contains(words), "{}", text(&output.stderr));
+    };
     remove("segment-");
-    let listen = ["--listen", "127.0.0.1:0"];
-    let output = binary().args(args).args(listen).current_dir(&folder).output().unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stderr).contains("segment 1"), "{}", text(&output.stderr));
-    remove("state-");
-    remove("footer-");
-    remove("index-");
+    assert_refused("segment 1");
+    ["state-", "footer-", "index-"].into_iter().for_each(remove);
+    assert_refused("remains of a database");
+    remove("reserve");
+    assert_refused("hidden files");
+    remove(".");
     let process = ServerProcess::start(folder.path(), &args);
-    process.wait_for_log(warning);
     RawClient::open(process.address, 1, TOKEN).create_stream("visits");
 }
 
@@ -637,20 +637,25 @@ fn a_reload_names_options_that_need_a_restart() {
 #[test]
 fn a_deleted_tenant_is_logged() {
     let folder = tempfile::tempdir().unwrap();
-    let args = ["--dev-token", TOKEN, "--tenant", "1", "--tenant", "2"];
+    let mut token = TokenConfig::new("officer", Role::Admin, Tenants::All, TOKEN).unwrap();
+    token.allow_removal = true;
+    let toml = format!("tenants = [1, 2]\n[[token]]\n{}", toml::to_string(&token).unwrap());
+    std::fs::write(folder.path().join("kimberlite.toml"), toml).unwrap();
+    let args = ["--config", "kimberlite.toml"];
+    init(folder.path(), &args);
     let mut process = ServerProcess::start(folder.path(), &args);
     let mut raw = RawClient::open(process.address, 1, TOKEN);
     raw.call(&Request::DeleteTenant(DeleteTenantRequest { tenant_id: 2 })).unwrap();
     process.signal("TERM");
     assert_eq!(process.exit_code(), Some(0));
     let log = process.errors();
-    assert!(log.contains("deleted a tenant") && log.contains("by=\"development\""), "{log}");
+    assert!(log.contains("deleted a tenant") && log.contains("by=\"officer\""), "{log}");
     let process = ServerProcess::start(folder.path(), &args);
     process.wait_for_log("the configuration names a deleted tenant tenant=2");
 }
 
 /// Relative paths are relative to the configuration's folder, wherever the server starts. Files in
-/// the working directory are still found, with a warning. A check opens the same files as a start.
+/// the working directory are ignored. A check opens the same files as a start.
 #[test]
 fn paths_are_relative_to_the_configuration() {
     let (folder, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -667,28 +672,56 @@ fn paths_are_relative_to_the_configuration() {
         let output = output.unwrap();
         (output.status.success(), text_of(&output))
     };
-    let (valid, output) = check();
-    assert!(
-        !valid && output.contains(folder.path().join("server.pem").to_str().unwrap()),
-        "{output}"
-    );
     let made = rcgen::generate_simple_self_signed(vec!["localhost".to_string()]).unwrap();
     let write = |folder: &Path| {
         std::fs::write(folder.join("server.pem"), made.cert.pem()).unwrap();
         std::fs::write(folder.join("server.key"), made.signing_key.serialize_pem()).unwrap();
     };
+    write(elsewhere.path());
+    let (valid, output) = check();
+    let certificate = folder.path().join("server.pem");
+    assert!(!valid && output.contains(certificate.to_str().unwrap()), "{output}");
     write(folder.path());
+    init(elsewhere.path(), &["--config", name]);
     assert_eq!(check(), (true, "The configuration is valid.\n".to_string()));
     drop(ServerProcess::start(elsewhere.path(), &["--config", name]));
     assert!(folder.path().join("data").is_dir());
-    write(elsewhere.path());
-    let (valid, output) = check();
-    assert!(
-        valid && output.contains("tls.key_file") && output.contains("use the full path"),
-        "{output}"
-    );
-    let process = ServerProcess::start(elsewhere.path(), &["--config", name]);
-    process.wait_for_log("use the full path");
+}
+
+/// A server never serves the database of its working directory in place of its own, and does not
+/// choose between them. A flag or the image's variable settles it.
+#[test]
+fn a_database_in_the_working_directory_is_reported() {
+    for (toml, directory) in [("data_dir = 'data'", "data"), ("", "kimberlite-data")] {
+        let [staging, production] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let file = staging.path().join("kimberlite.toml");
+        std::fs::write(&file, toml).unwrap();
+        let args = ["--config", file.to_str().unwrap(), "--dev-token", TOKEN];
+        let own = staging.path().join(directory);
+        let other = production.path().canonicalize().unwrap().join(directory);
+        init(production.path(), &["--data-dir", directory]);
+        let assert_refused = |subcommand: &[&str]| {
+            let mut command = binary();
+            let output = command.args(subcommand).args(args).current_dir(&production).output();
+            let errors = text(&output.unwrap().stderr);
+            assert!(
+                [&own, &other].iter().all(|it| errors.contains(it.to_str().unwrap())),
+                "{errors}"
+            );
+        };
+        assert_refused(&[]);
+        assert_refused(&["init"]);
+        init(staging.path(), &args);
+        assert_refused(&[]);
+        let settled = [&args[..], &["--data-dir", own.to_str().unwrap()]].concat();
+        drop(ServerProcess::start(production.path(), &settled));
+        if toml.is_empty() {
+            let mut command = binary();
+            command.env("KIMBERLITE_DEFAULT_DATA_DIR", &other);
+            let process = ServerProcess::start_as(command, production.path(), &args);
+            assert!(process.output().contains(other.to_str().unwrap()), "{}", process.output());
+        }
+    }
 }
 
 /// The output of a command, standard error included.

@@ -1,4 +1,4 @@
-//! `init`, `require_init` and the database marker: a missing disk never becomes an empty database.
+//! `init` and the database marker: a missing disk never becomes an empty database.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,7 +12,6 @@ use crate::process::TOKEN;
 
 const SERVER: &str = env!("CARGO_BIN_EXE_kimberlite-server");
 const MARKER: &str = "database_marker = 'marker'\n";
-const REQUIRE_INIT: &str = "require_init = true\n";
 
 /// Runs the server with the configuration and data in `directory` until it exits. Returns its
 /// standard output if it succeeds, and otherwise its standard error.
@@ -32,12 +31,12 @@ fn assert_rejected(directory: &Path, arguments: &[&str], words: &str) {
 }
 
 /// A start names both causes and creates nothing. `init` creates an encrypted database, but not
-/// over an existing one, among other files, or in place of a lost one.
+/// over an existing one, among other files or remains, during a restore, or in place of a lost one.
 #[test]
 fn a_single_server_needs_init() {
     let directory = tempfile::tempdir().unwrap();
     let (root, data) = (directory.path(), directory.path().join("data"));
-    let toml = format!("{REQUIRE_INIT}{MARKER}[encryption]\nkey_file = 'data.keys'\n");
+    let toml = format!("require_init = false\n{MARKER}[encryption]\nkey_file = 'data.keys'\n");
     std::fs::write(root.join("server.toml"), toml).unwrap();
     std::fs::write(root.join("data.keys"), KeyRing::generate_key().unwrap().as_str()).unwrap();
     assert_rejected(root, &[], "disk is not mounted");
@@ -56,6 +55,13 @@ fn a_single_server_needs_init() {
     std::fs::create_dir(&data).unwrap();
     std::fs::write(data.join("notes.txt"), "").unwrap();
     assert_rejected(root, &["init"], "other files");
+
+    std::fs::rename(data.join("notes.txt"), data.join(".scrub")).unwrap();
+    assert_rejected(root, &[], "remains of a database");
+    assert_rejected(root, &["init"], "remains of a database");
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::create_dir(root.join("data.restoring")).unwrap();
+    assert_rejected(root, &["init"], "a restore into");
 }
 
 /// Root's `init` would leave files that the directory's owner cannot open. Only root can test that.
@@ -119,18 +125,22 @@ fn rename(cluster: &mut Cluster, indexes: &[usize], from: &str, to: &str) {
     }
 }
 
-/// Members wait for `init`, and two of them give one cluster. A mistaken `init` on a replaced
-/// member only makes it join. Without any disk, they wait again.
+/// Members wait for `init`, alive but not ready, and two of them give one cluster. A mistaken `init`
+/// on a replaced member only makes it join. Without any disk, they wait again.
 #[test] // slow
 fn members_need_init() {
     let directory = tempfile::tempdir().unwrap();
-    let toml = format!("{REQUIRE_INIT}[encryption]\nkey_file = 'data.keys'\n");
-    let mut cluster = cluster(directory.path(), &toml);
+    let mut cluster = cluster(directory.path(), "[encryption]\nkey_file = 'data.keys'\n");
+    cluster.runs_init = false;
     for member in &cluster.members {
         let key = KeyRing::generate_key().unwrap();
         std::fs::write(member.folder.join("data.keys"), key.as_str()).unwrap();
     }
     assert_waiting(&mut cluster, "run `kimberlite-server init`");
+    for (path, status) in [("/healthz", " 200 "), ("/readyz", " 503 "), ("/metrics", " 503 ")] {
+        let page = cluster.members[0].get(path).unwrap();
+        assert!(page.contains(status) && page.contains("starting: waiting for the"), "{page}");
+    }
     cluster.members[0].kill().unwrap();
     for index in [1, 2] {
         assert!(run(&cluster.members[index].folder, &["init"]).unwrap().contains("Requested"));
@@ -168,20 +178,64 @@ fn a_marker_protects_members() {
     assert_eq!(append(&mut cluster), stream_id);
 }
 
-/// Marked members that require `init` form a cluster from an existing database, as after a restore.
+/// Marked members form a cluster from an existing database, as after a restore.
 #[test] // slow
 fn an_existing_database_needs_no_init() {
     let directory = tempfile::tempdir().unwrap();
     let mut cluster = cluster(directory.path(), MARKER);
     append(&mut cluster);
     rename(&mut cluster, &[0, 1, 2], "data", "lost");
-    let data_dir = cluster.members[2].folder.join("data");
-    let config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
+    let stream_id = create_database(&cluster.members[2].folder.join("data"), None);
+    assert_intact(&mut cluster, stream_id);
+}
+
+/// Creates a single server's database with the event of [`append`], and returns the stream's id.
+fn create_database(data_dir: &Path, key_file: Option<&Path>) -> u64 {
+    let mut config = ServerConfig::development(TOKEN).with_data_dir(data_dir);
+    config.encryption.key_file = key_file.map(Path::to_path_buf).unwrap_or_default();
     let server = Server::start(config).unwrap();
     let mut client = RawClient::open(server.local_addr(), 1, TOKEN);
     let stream_id = client.create_stream("restored");
     client.append(stream_id, &[b"first"]).unwrap();
     server.shutdown(std::time::Duration::ZERO).unwrap();
-    cluster.configuration += REQUIRE_INIT;
+    stream_id
+}
+
+/// While a restore runs, a request creates no empty database. The waiting members then form their
+/// cluster from the restored one.
+#[test] // slow
+fn waiting_members_notice_a_restore() {
+    let directory = tempfile::tempdir().unwrap();
+    let key_file = directory.path().join("data.keys");
+    std::fs::write(&key_file, KeyRing::generate_key().unwrap().as_str()).unwrap();
+    let toml = format!("[encryption]\nkey_file = {key_file:?}\n");
+    let mut cluster = cluster(directory.path(), &toml);
+    let staging = cluster.members[1].folder.join("data.restoring");
+    let stream_id = create_database(&staging, Some(&key_file));
+    assert_waiting(&mut cluster, "a restore into");
+    std::fs::rename(&staging, staging.with_extension("")).unwrap();
     assert_intact(&mut cluster, stream_id);
+}
+
+/// A member that has lost all but its hidden files joins its cluster again. If all have, a request
+/// creates no empty database.
+#[test] // slow
+fn members_create_nothing_among_remains() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut cluster = cluster(directory.path(), "");
+    let stream_id = append(&mut cluster);
+    let empty = |cluster: &mut Cluster, index: usize| {
+        cluster.members[index].kill().unwrap();
+        for file in cluster.members[index].folder.join("data").read_dir().unwrap().flatten() {
+            if !file.file_name().to_str().unwrap().starts_with('.') {
+                std::fs::remove_file(file.path()).unwrap();
+            }
+        }
+    };
+    empty(&mut cluster, 0);
+    assert_intact(&mut cluster, stream_id);
+    (0..MEMBERS).for_each(|index| empty(&mut cluster, index));
+    rename(&mut cluster, &[0], "data", "remains");
+    cluster.runs_init = true;
+    assert_waiting(&mut cluster, "remains of a database");
 }

@@ -34,7 +34,9 @@ fn query(sql: &str, params: Vec<Value>) -> Request {
 /// Every operation returns what it should; together they form one scenario.
 #[test]
 fn every_operation_round_trips() {
-    let server = server();
+    let mut config = ServerConfig::development(TOKEN);
+    config.tokens[0].allow_removal = true;
+    let server = Server::start(config).unwrap();
     let mut raw = RawClient::open(server.local_addr(), 1, TOKEN);
     let stream_id = raw.create_stream("visits");
     assert_eq!(raw.create_stream("visits"), stream_id);
@@ -104,6 +106,7 @@ fn auditors_outlive_tenants() {
     config
         .tokens
         .push(TokenConfig::new("eve", Role::Auditor, Tenants::Some(vec![7]), "eve").unwrap());
+    config.tokens[0].allow_removal = true;
     let server = Server::start(config).unwrap();
     let mut admin = RawClient::open(server.local_addr(), 1, TOKEN);
     let stream_id = RawClient::open(server.local_addr(), 7, TOKEN).create_stream("visits");

@@ -28,7 +28,7 @@ fn only_the_operator_creates_a_database() {
     let config = include_str!("../../../../packaging/server/kimberlite.toml");
     let config = kimberlite_server::ServerConfig::from_toml(config).unwrap();
     let start = values("ExecStart");
-    assert!(config.require_init && start.contains(&"--require-init"));
+    assert!(start.contains(&"--config"));
     assert_eq!(config.database_marker.to_str(), start.last().copied());
     let postinst = include_str!("../../../../packaging/server/deb/postinst");
     let spec = include_str!("../../../../packaging/server/kimberlite.spec");

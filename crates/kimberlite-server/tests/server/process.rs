@@ -13,6 +13,13 @@ use kimberlite_testbed::{TIMEOUT, poll, send_signal, wait_for};
 /// A token for every tenant.
 pub const TOKEN: &str = "the-development-token";
 
+/// Creates the database of a server that is started in `folder` with these arguments.
+pub fn init(folder: &Path, arguments: &[&str]) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kimberlite-server"));
+    let output = command.arg("init").args(arguments).current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
 /// A server process with its own folder; killed on drop.
 pub struct ServerProcess {
     child: Child,
@@ -65,6 +72,10 @@ impl ServerProcess {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         std::fs::write(path("kimberlite.toml"), toml).unwrap();
+        let has_database = storage.strip_prefix("--data-dir=").is_none_or(|it| path(it).exists());
+        if !has_database {
+            init(folder.path(), &["--config", "kimberlite.toml", storage, "--dev-token", TOKEN]);
+        }
         let child = command
             .args(["--config", "kimberlite.toml", storage, "--dev-token", TOKEN])
             .args(["--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0"])

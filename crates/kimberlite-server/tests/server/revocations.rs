@@ -16,8 +16,8 @@ fn section(name: &str) -> String {
     format!("[[token]]\n{}", toml::to_string(&entry).unwrap())
 }
 
-/// An invalid file revokes what it has removed or changed, and grants nothing. Neither a mistake
-/// among the tokens nor an empty file revokes a token that was meant to stay.
+/// An invalid file revokes what it has removed or changed, and grants nothing. A mistake among the
+/// tokens revokes none that was meant to stay.
 #[test]
 fn invalid_files_only_revoke() {
     let [ann, bob, eve] = ["ann", "bob", "eve"].map(section);
@@ -38,9 +38,10 @@ fn invalid_files_only_revoke() {
         (format!("{ann}{}", bob.replace("[[token]]", "[[tokn]]")), ""),
         (format!("{ann}{}", bob.replace("role", "rol")), ""),
         (format!("{ann}{bob}{oidc}revoked = ['joe']\n{NOT_TOML}"), "joe"),
-        (TYPO.to_string(), ""),
-        (String::new(), ""),
+        (TYPO.to_string(), "ann bob"),
+        (String::new(), "ann bob"),
     ] {
+        let text = if text.contains("[oidc]") { text } else { text + oidc };
         std::fs::write(&file, &text).unwrap();
         let mut settings = valid.clone();
         assert_eq!(settings.apply_revocations(file.path(), None).join(" "), revoked, "{text}");
@@ -48,6 +49,25 @@ fn invalid_files_only_revoke() {
         let names = expired.map(|token| token.name.clone()).chain(settings.oidc.revoked.clone());
         assert_eq!(Vec::from_iter(names).join(" "), revoked, "{text}");
         assert_eq!(settings.tokens.len(), 2, "{text}");
+    }
+}
+
+/// A file without any token or provider revokes them all, unless it is empty or not TOML.
+#[test]
+fn the_last_token_and_provider_can_be_deleted() {
+    let oidc = "[oidc]\nissuer = 'https://id.example'\naudience = 'db'\n\
+                [[oidc.rule]]\nrole = 'reader'\ntenants = [1]\n";
+    let valid = ServerConfig::from_toml(&(section("ann") + oidc)).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let all = "https://id.example ann";
+    for (text, revoked) in
+        [("tenants = [1]", all), ("# [[token]]", all), (TYPO, all), (NOT_TOML, ""), (" \n", "")]
+    {
+        std::fs::write(&file, text).unwrap();
+        let mut settings = valid.clone();
+        assert_eq!(settings.apply_revocations(file.path(), None).join(" "), revoked, "{text}");
+        // Only a valid configuration can be applied.
+        settings.check().unwrap();
     }
 }
 

@@ -150,9 +150,12 @@ fn config(architecture: &str, layer_digest: &str) -> Value {
         "config": {
             // Kubernetes can tell only from a number that it is not root.
             "User": format!("{USER}:{USER}"),
-            "Env": [format!("PATH=/{PROGRAM_FOLDER}")],
+            "Env": [
+                format!("PATH=/{PROGRAM_FOLDER}"),
+                format!("KIMBERLITE_DEFAULT_DATA_DIR=/{DATA}/kimberlite-data"),
+            ],
             "Entrypoint": ["kimberlite-server"],
-            "Cmd": ["--config", format!("/{CONFIGURATION}"), "--require-init"],
+            "Cmd": ["--config", format!("/{CONFIGURATION}")],
             "WorkingDir": format!("/{DATA}"),
             "Volumes": { format!("/{DATA}"): {} },
             "ExposedPorts": { "5432/tcp": {} },
@@ -288,8 +291,8 @@ mod tests {
         assert_eq!(container["volumeMounts"][0]["mountPath"], format!("/{DATA}"));
         // Neither the image nor a pod creates a database by itself.
         assert_eq!(pod["initContainers"], Value::Null);
-        for arguments in [&container["args"], &config("amd64", "")["config"]["Cmd"]] {
-            assert!(arguments.as_array().unwrap().contains(&json!("--require-init")));
-        }
+        assert_eq!(config("amd64", "")["config"]["Cmd"][0], "--config");
+        // A probe with a time limit would kill every long recovery.
+        assert_eq!(container["startupProbe"], Value::Null);
     }
 }

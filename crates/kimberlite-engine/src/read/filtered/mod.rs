@@ -33,6 +33,7 @@ use super::history::check_place;
 use super::history_check::HistoryCheck;
 use super::read_path::ReadPath;
 use crate::caller::Caller;
+use crate::prefixes;
 use crate::queue::Deadline;
 use crate::response::{OperationResult, TaggedResponse};
 use crate::state::Timer;
@@ -127,6 +128,7 @@ pub(crate) fn follow(
 ) -> OperationResult {
     reads.check(&caller, Operation::Follow)?;
     request.filter.check(request.stream_id != 0)?;
+    prefixes::check(&reads.applied, &caller, &request.filter.stream_prefix)?;
     let partition_count = tags.or_default(tag::PARTITION_COUNT);
     let partitions = PartitionSet::new(partition_count, &tags.or_default(tag::PARTITIONS))?;
     let position = reads.applied.position();

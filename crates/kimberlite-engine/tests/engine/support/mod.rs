@@ -352,8 +352,11 @@ impl Client {
         response!(self.call(Request::CreateTenant(CreateTenantRequest { tenant_id })), CreateTenant)
     }
 
+    /// Deletes a tenant as this caller with `allow_removal`.
     pub fn delete_tenant(&self, tenant_id: u64) -> Result<DeleteTenantResponse, Error> {
-        response!(self.call(Request::DeleteTenant(DeleteTenantRequest { tenant_id })), DeleteTenant)
+        let officer = Client { caller: self.caller.allowing_removal(true).into(), ..self.clone() };
+        let request = Request::DeleteTenant(DeleteTenantRequest { tenant_id });
+        response!(officer.call(request), DeleteTenant)
     }
 
     /// Lets the events of several subjects share blocks in the streams with a prefix.
