@@ -14,6 +14,7 @@ use crate::panics::guarded;
 use crate::read::visit_removals;
 use crate::removal::expire::{expire_automatically, expire_due};
 use crate::removal::removal_path::{REPORTS_TURN, RemovalPath, RemovalSettings, ledgers_after};
+use crate::removal::scope_streams::index_subjects;
 use crate::state::DAY_NS;
 use crate::sync::{Ordering, lock};
 use crate::wait::block_on;

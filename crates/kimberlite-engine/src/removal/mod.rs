@@ -18,7 +18,7 @@ pub(crate) mod random;
 pub(crate) mod removal_path;
 pub(crate) mod resent;
 pub(crate) mod rules;
-mod scope_streams;
+pub(crate) mod scope_streams;
 mod set_policy;
 pub(crate) mod stalled;
 pub(crate) mod subject_matches;

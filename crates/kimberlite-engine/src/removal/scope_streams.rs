@@ -11,6 +11,15 @@ use crate::state::{Stream, stream_names};
 /// Up to this many streams are searched one by one.
 const FEW_STREAMS: usize = 64;
 
+/// Indexes the subjects in the newest segment, which the first search after a start would do.
+pub(crate) fn index_subjects(reads: &ReadPath) {
+    if reads.applied.catalogue().streams().len() > FEW_STREAMS {
+        let filter = AttributeFilter::for_similar_subjects(&["any".to_string()]);
+        let is_open = || reads.applied.check_open().is_ok();
+        reads.loader.index().streams_with(&filter, reads.applied.position(), &is_open);
+    }
+}
+
 /// Returns a tenant's streams with a folded prefix, ordered by id. If there are many, it omits
 /// those in which no event up to a position passes the filter.
 pub(super) fn candidate_streams(

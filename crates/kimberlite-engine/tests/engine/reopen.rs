@@ -17,6 +17,28 @@ fn on(disk: &FaultyDisk) -> EngineOptions {
     EngineOptions { storage: Storage::Disk(Arc::new(disk.clone())), ..small() }
 }
 
+/// A recovery without checkpoints counts every segment, and ends in the last one.
+#[test]
+fn a_recovery_reports_its_progress() {
+    use std::sync::atomic::Ordering::Relaxed;
+    let disk = FaultyDisk::new(1);
+    let engine = open(on(&disk));
+    let stream = writer(&engine).stream("scans");
+    for _ in 0..5 {
+        writer(&engine).append(stream, &[&vec![7; 700_000][..]]).unwrap();
+    }
+    engine.close();
+    for name in disk.list().unwrap().iter().filter(|name| name.starts_with("state-")) {
+        disk.remove(name).unwrap();
+    }
+    let options = on(&disk);
+    let progress = options.recovery.clone();
+    open(options).close();
+    let segments = progress.segments.load(Relaxed);
+    assert!(segments >= 3, "{segments}");
+    assert_eq!(progress.replayed_segments.load(Relaxed), segments - 1);
+}
+
 /// Reopening a folder restores everything: tenants, streams, events, hash chains, positions and the
 /// database id.
 #[test]

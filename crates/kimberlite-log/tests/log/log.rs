@@ -150,6 +150,27 @@ fn only_a_folder_of_its_own_becomes_a_database() -> Result<(), Error> {
     there.writer.close()
 }
 
+/// No database is created beside a file that only a database leaves, but an interrupted creation
+/// can be repeated.
+#[test]
+fn no_database_is_created_among_remains() {
+    let open_among = |names: &[&str]| {
+        let folder = tempfile::tempdir().expect("a folder for the test");
+        for name in names {
+            std::fs::write(folder.path().join(name), "x").expect("a file");
+        }
+        open_log(Arc::new(FsDisk::new(folder.path())), SMALL).and_then(|log| log.writer.close())
+    };
+    let index = "index-0000000001-0000000002";
+    let checkpoint = "state-00000000000000000007.unfinished";
+    for name in ["reserve", ".compress", ".scrub", ".audited-tokens", index, checkpoint] {
+        let e = open_among(&["lock", name]).expect_err(name);
+        let words = format!("remains of a database ({name:?})");
+        assert!(e.code == ErrorCode::Storage && e.detail.contains(&words), "{e}");
+    }
+    assert_eq!(open_among(&["lock", "spare", ".DS_Store"]), Ok(()));
+}
+
 /// Only their owner may access folders and files, and other programs do not inherit descriptors.
 #[cfg(target_os = "linux")]
 #[test]

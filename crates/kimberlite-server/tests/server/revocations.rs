@@ -56,7 +56,7 @@ fn invalid_files_only_revoke() {
 #[test]
 fn the_last_token_and_provider_can_be_deleted() {
     let oidc = "[oidc]\nissuer = 'https://id.example'\naudience = 'db'\n\
-                [[oidc.rule]]\nrole = 'reader'\ntenants = [1]\n";
+                [[oidc.rule]]\nclaims = {}\nrole = 'reader'\ntenants = [1]\n";
     let valid = ServerConfig::from_toml(&(section("ann") + oidc)).unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
     let all = "https://id.example ann";

@@ -1,10 +1,11 @@
-//! Signals during startup, and notifications to systemd.
+//! Signals and failures during startup, and notifications to systemd.
 
 use std::net::TcpStream;
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::{Cluster, TIMEOUT, wait_until};
 
 use crate::common::RawClient;
@@ -66,4 +67,18 @@ fn systemd_is_notified() {
         let address = std::os::unix::net::SocketAddr::from_abstract_name(&path).unwrap();
         check(&format!("@{path}"), UnixDatagram::bind_addr(&address).unwrap());
     }
+}
+
+/// A start that fails after the admin port has opened leaves that port free.
+#[test]
+fn a_failed_start_frees_the_admin_port() {
+    let directory = tempfile::tempdir().unwrap();
+    let cluster = Cluster::new(Path::new(SERVER), directory.path()).unwrap();
+    // The unstarted cluster only reserves a port.
+    let reserved = cluster.members[0].clients;
+    let mut config = ServerConfig::development(TOKEN);
+    config.admin.listen = vec![reserved.to_string()];
+    let error = Server::start(config.clone().with_data_dir(directory.path())).unwrap_err();
+    assert!(error.detail.contains("other files"), "{error}");
+    assert_eq!(Server::start(config).unwrap().admin_addrs(), [reserved]);
 }
