@@ -1016,8 +1016,8 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_CREATE_TENANT 50
 
 /**
- * Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached, and
- * its number cannot be used again.
+ * Deletes a tenant permanently; requires the admin role and `allow_removal`. Its streams can no
+ * longer be reached, and its number cannot be used again.
  */
 #define KMB_INVOKE_DELETE_TENANT 51
 

@@ -12,7 +12,8 @@ type SetPolicyOptions struct {
 	_ keyed
 	// Applies the policy to this stream. Set it with [Ptr].
 	Stream *StreamID
-	// Applies the policy to all streams whose names start with this prefix. Set it with [Ptr].
+	// Applies the policy to all streams whose names start with this prefix. It is not a pattern,
+	// and must not end with `*`. Set it with [Ptr].
 	Prefix *string
 	// The minimum retention period, measured from each event's commit.
 	KeepFor time.Duration
@@ -1194,8 +1195,8 @@ func (c *Client) CreateTenant(
 	return r.number() != 0, nil
 }
 
-// DeleteTenant deletes a tenant permanently; requires the admin role. Its streams can no longer be
-// reached, and its number cannot be used again.
+// DeleteTenant deletes a tenant permanently; requires the admin role and `allow_removal`. Its
+// streams can no longer be reached, and its number cannot be used again.
 //
 // tenant: the tenant.
 func (c *Client) DeleteTenant(

@@ -741,8 +741,8 @@ pub const KMB_INVOKE_TENANT_USAGE: u32 = 74;
 /// Creates a tenant; requires the admin role. Returns whether this call created it.
 pub const KMB_INVOKE_CREATE_TENANT: u32 = 50;
 
-/// Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached, and
-/// its number cannot be used again.
+/// Deletes a tenant permanently; requires the admin role and `allow_removal`. Its streams can no
+/// longer be reached, and its number cannot be used again.
 pub const KMB_INVOKE_DELETE_TENANT: u32 = 51;
 
 /// Lists the tenants on which the caller is an admin, in order.

@@ -1831,7 +1831,7 @@ pub enum Operation {
     OpenProducer = 10,
     /// Creates a tenant. Requires the admin role on that tenant or on all tenants.
     CreateTenant = 11,
-    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused.
+    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused. Needs `allow_removal`.
     DeleteTenant = 12,
     /// Lists the tenants on which the token has the admin role.
     ListTenants = 13,

@@ -2334,7 +2334,7 @@ impl CreateTenantResponse {
     }
 }
 
-/// Deletes a tenant. Its streams become inaccessible, and its id is never reused.
+/// Deletes a tenant. Its streams become inaccessible, and its id is never reused. Needs `allow_removal`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteTenantRequest {
     /// The tenant.
@@ -5397,7 +5397,7 @@ pub enum Request {
     OpenProducer(OpenProducerRequest),
     /// Creates a tenant. Requires the admin role on that tenant or on all tenants.
     CreateTenant(CreateTenantRequest),
-    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused.
+    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused. Needs `allow_removal`.
     DeleteTenant(DeleteTenantRequest),
     /// Lists the tenants on which the token has the admin role.
     ListTenants(ListTenantsRequest),
@@ -5725,7 +5725,7 @@ pub enum Response {
     OpenProducer(OpenProducerResponse),
     /// Creates a tenant. Requires the admin role on that tenant or on all tenants.
     CreateTenant(CreateTenantResponse),
-    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused.
+    /// Deletes a tenant. Its streams become inaccessible, and its id is never reused. Needs `allow_removal`.
     DeleteTenant(DeleteTenantResponse),
     /// Lists the tenants on which the token has the admin role.
     ListTenants(ListTenantsResponse),

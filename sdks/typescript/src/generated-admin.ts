@@ -20,8 +20,8 @@ export interface SetPolicyOptions<Stream extends StreamId | string = StreamId> e
    */
   stream?: Stream;
   /**
-   * Applies the policy to all streams whose names start with this prefix. It may be omitted, but
-   * not `undefined`.
+   * Applies the policy to all streams whose names start with this prefix. It is not a pattern, and
+   * must not end with `*`. It may be omitted, but not `undefined`.
    */
   prefix?: string;
   /**
@@ -2397,8 +2397,8 @@ export abstract class AdminMethods {
   }
 
   /**
-   * Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
-   * and its number cannot be used again.
+   * Deletes a tenant permanently; requires the admin role and `allow_removal`. Its streams can no
+   * longer be reached, and its number cannot be used again.
    * @param tenantId The tenant.
    */
   async deleteTenant(

@@ -8,7 +8,8 @@
 pub struct SetPolicyOptions {
     /// Applies the policy to this stream.
     pub stream: Option<crate::types::StreamId>,
-    /// Applies the policy to all streams whose names start with this prefix.
+    /// Applies the policy to all streams whose names start with this prefix. It is not a pattern,
+    /// and must not end with `*`.
     pub prefix: Option<String>,
     /// The minimum retention period, measured from each event's commit.
     pub keep_for: Option<std::time::Duration>,
@@ -39,7 +40,8 @@ impl SetPolicyOptions {
         self
     }
 
-    /// Applies the policy to all streams whose names start with this prefix.
+    /// Applies the policy to all streams whose names start with this prefix. It is not a pattern,
+    /// and must not end with `*`.
     #[must_use]
     pub fn prefix(mut self, prefix: impl Into<String>) -> Self {
         self.prefix = Some(prefix.into());

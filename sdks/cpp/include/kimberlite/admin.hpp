@@ -21,7 +21,8 @@ inline namespace KIMBERLITE_MODE {
 struct SetPolicyOptions {
   /// Applies the policy to this stream.
   std::optional<StreamId> stream = std::nullopt;
-  /// Applies the policy to all streams whose names start with this prefix.
+  /// Applies the policy to all streams whose names start with this prefix. It is not a pattern, and
+  /// must not end with `*`.
   std::optional<std::string> prefix = std::nullopt;
   /// The minimum retention period, measured from each event's commit.
   std::optional<std::chrono::milliseconds> keep_for = std::nullopt;
@@ -1673,8 +1674,8 @@ class AdminCalls {
         KMB_INVOKE_CREATE_TENANT, arguments, options.timeout, internal::read_bool);
   }
 
-  /// Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
-  /// and its number cannot be used again.
+  /// Deletes a tenant permanently; requires the admin role and `allow_removal`. Its streams can no
+  /// longer be reached, and its number cannot be used again.
   /// @param tenant_id The tenant.
   /// @param options The options.
   /// @return `void`

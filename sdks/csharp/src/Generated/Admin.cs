@@ -996,8 +996,8 @@ namespace Kimberlite.Client
                 r => r.Number() != 0,
                 cancellationToken);
 
-        /// <summary>Deletes a tenant permanently; requires the admin role. Its streams can no
-        /// longer be reached, and its number cannot be used again.</summary>
+        /// <summary>Deletes a tenant permanently; requires the admin role and <c>allow_removal</c>.
+        /// Its streams can no longer be reached, and its number cannot be used again.</summary>
         /// <param name="tenantId">The tenant.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -1241,8 +1241,9 @@ namespace Kimberlite.Client
 
         private string? prefix;
 
-        /// <summary>Applies the policy to all streams whose names start with this prefix. It may be
-        /// left unset, but not set to null.</summary>
+        /// <summary>Applies the policy to all streams whose names start with this prefix. It is not
+        /// a pattern, and must not end with <c>*</c>. It may be left unset, but not set to
+        /// null.</summary>
         [System.Diagnostics.CodeAnalysis.DisallowNull]
         public string? Prefix
         {

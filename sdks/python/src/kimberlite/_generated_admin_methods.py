@@ -70,7 +70,8 @@ class AdminMethods:
         :param stream:
             Applies the policy to this stream.
         :param prefix:
-            Applies the policy to all streams whose names start with this prefix.
+            Applies the policy to all streams whose names start with this prefix. It is not a
+            pattern, and must not end with `*`.
         :param keep_for:
             The minimum retention period, measured from each event's commit.
         :param locked:
@@ -1085,8 +1086,8 @@ class AdminMethods:
         *,
         timeout_ms: int | None = None,
     ) -> None:
-        """Deletes a tenant permanently; requires the admin role. Its streams can no longer be
-        reached, and its number cannot be used again.
+        """Deletes a tenant permanently; requires the admin role and `allow_removal`. Its streams
+        can no longer be reached, and its number cannot be used again.
 
         :param tenant_id:
             The tenant.

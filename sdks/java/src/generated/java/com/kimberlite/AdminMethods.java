@@ -1150,8 +1150,8 @@ abstract class AdminMethods {
     }
 
     /**
-     * Deletes a tenant permanently; requires the admin role. Its streams can no longer be reached,
-     * and its number cannot be used again.
+     * Deletes a tenant permanently; requires the admin role and {@code allow_removal}. Its streams
+     * can no longer be reached, and its number cannot be used again.
      *
      * @param tenantId The tenant.
      */

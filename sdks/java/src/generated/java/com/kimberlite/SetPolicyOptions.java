@@ -57,7 +57,8 @@ public final class SetPolicyOptions {
     }
 
     /**
-     * Applies the policy to all streams whose names start with this prefix.
+     * Applies the policy to all streams whose names start with this prefix. It is not a pattern,
+     * and must not end with {@code *}.
      *
      * @param prefix the option's value
      * @return a copy with this option
