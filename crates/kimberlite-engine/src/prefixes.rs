@@ -1,5 +1,5 @@
-//! Rejects a prefix that was written as a pattern. Grants, rules and indexes mark a prefix with `*`,
-//! but policies, erasures and filters take it literally, so that it would match nothing.
+//! Rejects a prefix that was written as a pattern. Grants, rules and indexes mark a prefix with
+//! `*`, but policies, erasures and filters take it literally, so that it would match nothing.
 
 use kimberlite_wire::{Error, SetPolicyRequest};
 

@@ -225,7 +225,10 @@ impl Interpreter<'_> {
                 let mut address = format!("memory:{}_{index}", scenario.name);
                 // All other scenarios keep testing the default settings.
                 let is_administrative = scenario.steps.iter().any(|s| s.shape.is_administrative());
-                if is_administrative || self.case.uses("aggregate") {
+                if is_administrative
+                    || self.case.uses("aggregate")
+                    || self.case.uses("delete_tenant")
+                {
                     let key = fixture(SIGNING_KEY);
                     address += &format!("?allow_removal=true&signing_key_file={}", key.display());
                 }

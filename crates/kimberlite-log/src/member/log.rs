@@ -33,8 +33,8 @@ use crate::writer::LogWriter;
 const MAX_SEGMENT_STEP: u64 = 64;
 
 impl FolderKind {
-    /// Looks at the names of the files. STORAGE if no log could be opened there, and no member could
-    /// join its cluster.
+    /// Looks at the names of the files. STORAGE if no log could be opened there, and no member
+    /// could join its cluster.
     pub fn of(disk: &dyn Disk, options: &LogOptions) -> Result<FolderKind, Error> {
         let listed = disk.list().unwrap_or_default();
         let kind = recovery::folder::kind(&listed);

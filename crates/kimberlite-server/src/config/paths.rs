@@ -8,8 +8,8 @@ use kimberlite_wire::Error;
 
 use super::ServerConfig;
 
-/// Replaces the default `data_dir` of a configuration file. The container image sets it, because its
-/// configuration is mounted read-only.
+/// Replaces the default `data_dir` of a configuration file. The container image sets it, because
+/// its configuration is mounted read-only.
 const DEFAULT_DATA_DIR_VARIABLE: &str = "KIMBERLITE_DEFAULT_DATA_DIR";
 
 /// A relative `data_dir` that also names a database in the working directory.
@@ -20,8 +20,8 @@ pub(crate) struct AmbiguousDataDir {
 }
 
 impl ServerConfig {
-    /// Releases up to 0.1.1 preferred the working directory. Serving its database may expose another
-    /// server's data, and ignoring it would switch databases during an upgrade.
+    /// Releases up to 0.1.1 preferred the working directory. Serving its database may expose
+    /// another server's data, and ignoring it would switch databases during an upgrade.
     pub(crate) fn check_unambiguous(&self) -> Result<(), Error> {
         match &self.ambiguous_data_dir {
             Some(paths) if !self.memory && paths.beside_file == self.data_dir => {

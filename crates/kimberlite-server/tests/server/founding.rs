@@ -125,8 +125,8 @@ fn rename(cluster: &mut Cluster, indexes: &[usize], from: &str, to: &str) {
     }
 }
 
-/// Members wait for `init`, alive but not ready, and two of them give one cluster. A mistaken `init`
-/// on a replaced member only makes it join. Without any disk, they wait again.
+/// Members wait for `init`, alive but not ready, and two of them give one cluster. A mistaken
+/// `init` on a replaced member only makes it join. Without any disk, they wait again.
 #[test] // slow
 fn members_need_init() {
     let directory = tempfile::tempdir().unwrap();

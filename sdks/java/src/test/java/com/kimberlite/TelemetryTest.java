@@ -42,7 +42,10 @@ class TelemetryTest {
     private final InMemorySpanExporter exporter = InMemorySpanExporter.create();
     private final OpenTelemetrySdk sdk = sdk(Sampler.alwaysOn());
     private final KimberliteClient client =
-            KimberliteClient.builder().addresses("memory:?allow_removal=lazy").tenantId(7).connect();
+            KimberliteClient.builder()
+                    .addresses("memory:?allow_removal=lazy")
+                    .tenantId(7)
+                    .connect();
     private final StreamId stream = client.createStream("secret", DataClass.NON_PHI);
 
     private OpenTelemetrySdk sdk(Sampler sampler) {
