@@ -1494,10 +1494,11 @@ scenarios:
       - append: {stream: s, events: [a, b], expected_first_offset: 0, save_position: before}
       - subscribe: {stream: s}
       - next: {wanted: 2, timeout_ms: 30000, expected_offsets: [0, 1]}
-      - verify: {stream: s, save_head: head}
+      - verify_locally: {stream: s, save_head: head}
     steps:
       - cluster: {do: kill_leader}
-      - verify: {stream: s, expected_valid: true, expected_head: $head}
+      - verify_locally: {stream: s, expected_valid: true, expected_head: $head}
+      - verify: {stream: s, expected_error: CLUSTER_UNAVAILABLE}
       - verify_cluster: {stream: s, expected_error: CLUSTER_UNAVAILABLE}
       - append: {stream: s, events: [c], expected_offset: 2, expected_first_offset: 2}
       - append: {stream: s, events: [x], expected_offset: 2, expected_error: OFFSET_MISMATCH}
@@ -1536,7 +1537,7 @@ scenarios:
       - append: {client: one, stream: s, events: [{repeat: b, times: 4000}], expected_first_offset: 1}
       - append: {client: one, stream: s, events: [c], expected_first_offset: 2}
       - next: {wanted: 3, timeout_ms: 30000, expected_offsets: [0, 1, 2]}
-      - verify: {client: one, stream: s, expected_valid: true, expected_count: 3}
+      - verify_locally: {client: one, stream: s, expected_valid: true, expected_count: 3}
       - cluster: {do: restart}
 
   - name: failover_loses_the_answer_to_a_query
@@ -1802,18 +1803,38 @@ scenarios:
            expected_rewritten: false, expected_checkpoint_size: $size}
 
   - name: proof_disclosure
-    doc: Issuers and verifiers learn what else a proof discloses, and issuers can rule out other subjects.
+    doc: A proof discloses events of another subject, or without one, only if the caller accepts that.
     backends: [embedded, server, cluster]
     setup:
-      - create_stream: {name: visits, data_class: PHI}
-      - append: {stream: visits, events: [a, b], subjects: [patient/1, patient/1]}
-      - append: {stream: visits, events: [c, d, e]}
+      - set_policy: {prefix: packed, pack_blocks: true}
+      - create_stream: {name: trades, data_class: NonPHI}
+      - create_stream: {name: packed, data_class: NonPHI}
+      - append: {stream: trades, events: [a, b, c], subjects: [client/1, client/1, client/2]}
+      - append: {stream: trades, events: [d, e, f]}
+      - append: {stream: packed, events: [a, b], subjects: [client/1, client/2]}
       - signed_checkpoint: {save_first_line: origin}
     steps:
-      - issue_proof: {stream: visits, offset: 0, single_subject: true, expected_other_events: 1, expected_other_subjects: 0}
-      - issue_proof: {stream: visits, offset: 2, single_subject: true, expected_error: INVALID_ARGUMENT}
-      - issue_proof: {stream: visits, offset: 2, expected_other_subjects: 2, save_proof: proof}
-      - verify_proof: {proof: $proof, public_key: *key, origin: $origin, expected_other_events: 2, expected_other_subjects: 2}
+      - prove: {stream: trades, offset: 0, save_value: own}
+      - verify_proof: {proof: $own, public_key: *key, origin: $origin, expected_other_events: 1, expected_other_subjects: 0}
+      - prove: {stream: trades, offset: 3, expected_error: INVALID_ARGUMENT, expected_error_reason: 21}
+      - prove: {stream: packed, offset: 0, expected_error: INVALID_ARGUMENT, expected_error_reason: 21}
+      - prove: {stream: packed, offset: 0, allow_other_subjects: false, expected_error: INVALID_ARGUMENT}
+      - prove: {stream: trades, offset: 3, allow_other_subjects: true, save_value: shared}
+      - verify_proof: {proof: $shared, public_key: *key, origin: $origin, expected_other_events: 2, expected_other_subjects: 2}
+
+  - name: unverifiable_history
+    doc: A history with events that cannot be verified is an error, unless the caller asks for their list.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: visits, data_class: NonPHI, save_stream_id: v}
+      - append: {stream: visits, events: [a, b], subjects: [p7, p7]}
+      - signed_checkpoint: {save_value: before}
+      - erase_offsets: {reference: r1, stream: visits, offsets: [0], expected_erased: 1}
+    steps:
+      - verify_history: {checkpoint: $before, public_key: *key, expected_error: PROOF_INVALID, expected_error_reason: 22}
+      - verify_history: {checkpoint: $before, public_key: *key, allow_unverifiable: true, expected_unverifiable: [[$v, 1, 2]]}
+      - signed_checkpoint: {save_value: after}
+      - verify_history: {checkpoint: $after, public_key: *key, expected_rewritten: [[$v, 1, 2]]}
 
   - name: invalid_proofs
     doc: Tampered proofs, other databases' checkpoints and empty arguments are rejected.
@@ -2109,8 +2130,7 @@ scenarios:
       - verify_cluster: {stream: {name: s}, expected_count: 3}
       - verify: {stream: {name: missing}, expected_error: STREAM_NOT_FOUND}
       - verify: {stream: {name: ""}, expected_error: INVALID_ARGUMENT}
-      - prove: {stream: {name: s}, offset: 2}
-      - issue_proof: {stream: {name: s}, offset: 2, expected_other_events: 2}
+      - prove: {stream: {name: s}, offset: 2, allow_other_subjects: true}
       - erase_offsets: {reference: r1, stream: {name: s}, offsets: [0], expected_erased: 1}
       - erase_stream: {reference: r2, stream: {name: s}, expected_erased: 2}
       - give_up_block: {stream: {name: s}, offset: 0, expected_events: 0}

@@ -25,6 +25,5 @@ export async function attest(
   if (row === undefined) throw new Error('Nothing was attested.');
   await client.signedCheckpoint({ signal });
   const { streamId } = await client.streamInfo('_audit', { signal });
-  const { proof } = await client.issueProof(streamId, row.id, { singleSubject: true, signal });
-  return { id: row.id, proof };
+  return { id: row.id, proof: await client.prove(streamId, row.id, { signal }) };
 }

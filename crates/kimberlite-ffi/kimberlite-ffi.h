@@ -235,6 +235,18 @@ struct ArrowArrayStream {
 #define KMB_REASON_SUBJECT_WITHOUT_EVENTS 20
 
 /**
+ * INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+ * `allow_other_subjects` is not set. The value is the number of other events in the block.
+ */
+#define KMB_REASON_OTHER_SUBJECTS 21
+
+/**
+ * PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The
+ * value is their number.
+ */
+#define KMB_REASON_UNVERIFIABLE_EVENTS 22
+
+/**
  * The handler succeeded.
  */
 #define KMB_HANDLER_HANDLED 0
@@ -802,18 +814,15 @@ struct ArrowArrayStream {
 
 /**
  * Returns a proof that an event is part of the signed history. The proof contains the event's
- * whole block.
+ * whole block, so the call fails with the reason `OtherSubjects` unless the block's other events
+ * have the same subject.
  */
 #define KMB_INVOKE_PROVE 2
 
 /**
- * Returns the same proof as prove, and counts the other events and subjects that it discloses.
- */
-#define KMB_INVOKE_ISSUE_PROOF 15
-
-/**
  * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
- * removals. Reads every signed event; the timeout applies to each read.
+ * removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be verified.
+ * Reads every signed event; the timeout applies to each read.
  */
 #define KMB_INVOKE_VERIFY_HISTORY 3
 
@@ -828,9 +837,8 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_VERIFY_CHECKPOINT 5
 
 /**
- * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`, it
- * fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
- * `CORRUPTION` if any copy is damaged.
+ * Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and
+ * counts the events that the hash chain does not fully cover. It also works on a single node.
  */
 #define KMB_INVOKE_VERIFY_CLUSTER 81
 
@@ -1042,8 +1050,9 @@ struct ArrowArrayStream {
 #define KMB_INVOKE_DELETE_READER 55
 
 /**
- * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
- * cluster members are skipped with a logged warning; `verify_cluster` fails instead.
+ * Verifies a stream's hash chain on the server. Damage is reported in the result. In a cluster it
+ * verifies every member's copy, and fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or
+ * still catching up.
  */
 #define KMB_INVOKE_VERIFY 56
 

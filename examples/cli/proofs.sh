@@ -54,7 +54,11 @@ kimberlite verify --proof april.tlog-proof --public-key sign.pub \
 # cut-begin disclose
 kimberlite append rooms '{"room": 7}' '{"room": 9}' --create non-phi
 kimberlite sign --output may.checkpoint
-kimberlite prove rooms 0 --output room.tlog-proof
+kimberlite prove rooms 0 --output room.tlog-proof || echo "exit code $?"
+# cut-end
+
+# cut-begin accept
+kimberlite prove rooms 0 --output room.tlog-proof --allow-other-subjects
 # cut-end
 
 # cut-begin rotate

@@ -113,6 +113,12 @@ const (
 	// value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
 	// exists.
 	ErrorReasonSubjectWithoutEvents ErrorReason = 20
+	// INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+	// `allow_other_subjects` is not set. The value is the number of other events in the block.
+	ErrorReasonOtherSubjects ErrorReason = 21
+	// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set.
+	// The value is their number.
+	ErrorReasonUnverifiableEvents ErrorReason = 22
 )
 
 // String returns the value's name, which is the same in every language.
@@ -160,6 +166,10 @@ func (v ErrorReason) String() string {
 		return "HistoryChanged"
 	case ErrorReasonSubjectWithoutEvents:
 		return "SubjectWithoutEvents"
+	case ErrorReasonOtherSubjects:
+		return "OtherSubjects"
+	case ErrorReasonUnverifiableEvents:
+		return "UnverifiableEvents"
 	}
 	return unknown("ErrorReason", uint64(v))
 }

@@ -24,8 +24,8 @@ type SetPolicyOptions struct {
 	ExpireAfter time.Duration
 	// Expires a stream's events only when all of them are due. Requires an expiry period.
 	WholeStream bool
-	// Uses the denser block layout, in which subjects can share blocks and so appear in each
-	// other's proofs.
+	// Uses the denser block layout, in which subjects can share blocks. Proofs of such blocks need
+	// `allow_other_subjects`.
 	PackBlocks bool
 	// Clears the settings that this call omits. Without any setting, removes the policy.
 	Replace bool
@@ -170,8 +170,17 @@ func (c *Client) SignedCheckpoint(
 	return string(r.data()), nil
 }
 
+// ProveOptions are the options of [Client.Prove].
+type ProveOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Returns the proof even if it discloses events that have another subject or none.
+	AllowOtherSubjects bool
+}
+
 // Prove returns a proof that an event is part of the signed history. The proof contains the event's
-// whole block.
+// whole block, so the call fails with the reason `OtherSubjects` unless the block's other events
+// have the same subject.
 //
 // stream: the event's stream.
 //
@@ -180,10 +189,18 @@ func (c *Client) Prove(
 	ctx context.Context,
 	stream StreamID,
 	offset Offset,
+	optional ...ProveOptions,
 ) (string, error) {
+	options, err := atMostOne(optional)
+	if err != nil {
+		return "", err
+	}
 	var args record
 	args.putNumber("stream", uint64(stream))
 	args.putNumber("offset", uint64(offset))
+	if options.AllowOtherSubjects {
+		args.putFlag("allow_other_subjects", options.AllowOtherSubjects)
+	}
 	traced := TracedCall{Operation: "prove"}
 	r, err := c.invoke(ctx, traced, 2, args, true)
 	if err != nil {
@@ -192,41 +209,17 @@ func (c *Client) Prove(
 	return string(r.data()), nil
 }
 
-// IssueProofOptions are the options of [Client.IssueProof].
-type IssueProofOptions struct {
+// VerifyHistoryOptions are the options of [Client.VerifyHistory].
+type VerifyHistoryOptions struct {
 	_ keyed
-	// Fails with INVALID_ARGUMENT if the proof would disclose other subjects.
-	SingleSubject bool
-}
-
-// IssueProof returns the same proof as prove, and counts the other events and subjects that it
-// discloses.
-//
-// stream: the event's stream.
-//
-// offset: the event's offset.
-func (c *Client) IssueProof(
-	ctx context.Context,
-	stream StreamID,
-	offset Offset,
-	options IssueProofOptions,
-) (IssuedProof, error) {
-	var args record
-	args.putNumber("stream", uint64(stream))
-	args.putNumber("offset", uint64(offset))
-	if options.SingleSubject {
-		args.putFlag("single_subject", options.SingleSubject)
-	}
-	traced := TracedCall{Operation: "issue_proof"}
-	r, err := c.invoke(ctx, traced, 15, args, true)
-	if err != nil {
-		return IssuedProof{}, err
-	}
-	return readIssuedProof(r), nil
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Lists the events that cannot be verified in the result, instead of failing.
+	AllowUnverifiable bool
 }
 
 // VerifyHistory verifies in this process that the tenant's history extends a signed checkpoint, and
-// lists removals. Reads every signed event; the timeout applies to each read.
+// lists removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be
+// verified. Reads every signed event; the timeout applies to each read.
 //
 // checkpoint: a signed checkpoint that was stored outside the database.
 //
@@ -236,10 +229,18 @@ func (c *Client) VerifyHistory(
 	ctx context.Context,
 	checkpoint string,
 	publicKey string,
+	optional ...VerifyHistoryOptions,
 ) (HistoryReport, error) {
+	options, err := atMostOne(optional)
+	if err != nil {
+		return HistoryReport{}, err
+	}
 	var args record
 	args.putText("checkpoint", checkpoint)
 	args.putText("public_key", publicKey)
+	if options.AllowUnverifiable {
+		args.putFlag("allow_unverifiable", options.AllowUnverifiable)
+	}
 	traced := TracedCall{Operation: "verify_history"}
 	r, err := c.invoke(ctx, traced, 3, args, true)
 	if err != nil {
@@ -296,9 +297,9 @@ func VerifyCheckpoint(
 	return readVerifiedCheckpoint(r), nil
 }
 
-// VerifyCluster verifies a stream's hash chain on every cluster member, or on a single node. Unlike
-// `verify`, it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up,
-// and with `CORRUPTION` if any copy is damaged.
+// VerifyCluster verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is
+// damaged, and counts the events that the hash chain does not fully cover. It also works on a
+// single node.
 //
 // stream: the stream.
 func (c *Client) VerifyCluster(
@@ -1262,8 +1263,9 @@ func (c *Client) DeleteReader(
 	return err
 }
 
-// Verify verifies a stream's hash chain on the server. Damage is reported in the result.
-// Unavailable cluster members are skipped with a logged warning; `verify_cluster` fails instead.
+// Verify verifies a stream's hash chain on the server. Damage is reported in the result. In a
+// cluster it verifies every member's copy, and fails with `CLUSTER_UNAVAILABLE` if a member is
+// unreachable or still catching up.
 //
 // stream: the stream.
 func (c *Client) Verify(
@@ -1391,8 +1393,7 @@ func readEventRange(r record) (result EventRange) {
 	return result
 }
 
-// HistoryReport is the result of verifying a tenant's history. Check that no events are
-// unverifiable.
+// HistoryReport is the result of verifying a tenant's history.
 type HistoryReport struct {
 	_ keyed
 	// The signed checkpoint's origin.
@@ -1412,7 +1413,7 @@ type HistoryReport struct {
 	// that erasure.
 	Rewritten []EventRange
 	// Covered events that your role may not read, or whose block an erasure rewrote after the
-	// signed checkpoint. They could have been altered.
+	// signed checkpoint. They could have been altered. Empty unless `allow_unverifiable` is set.
 	Unverifiable []EventRange
 	// All expired events, including those that expired since the signed checkpoint.
 	Expired []EventRange
@@ -1499,24 +1500,6 @@ func readProvenEvent(r record) (result ProvenEvent) {
 	result.Purpose = string(r.data())
 	result.Rewritten = r.number() != 0
 	result.CheckpointSize = r.number()
-	result.OtherEvents = r.number()
-	result.OtherSubjects = r.number()
-	return result
-}
-
-// IssuedProof is a proof, and what it discloses in addition to its event.
-type IssuedProof struct {
-	_ keyed
-	// The text of the proof.
-	Proof string
-	// The number of other events that can be read from the proof.
-	OtherEvents uint64
-	// The number of other subjects among them. Each event without a subject counts as one.
-	OtherSubjects uint64
-}
-
-func readIssuedProof(r record) (result IssuedProof) {
-	result.Proof = string(r.data())
 	result.OtherEvents = r.number()
 	result.OtherSubjects = r.number()
 	return result

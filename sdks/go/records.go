@@ -14,6 +14,17 @@ import (
 // pointers so that an accidentally empty value is an error, rather than the same as omitting it.
 func Ptr[T any](value T) *T { return &value }
 
+// atMostOne returns the options of a call that may omit them.
+func atMostOne[T any](options []T) (chosen T, err error) {
+	if len(options) > 1 {
+		return chosen, failed(ErrInvalidArgument, "pass one options value, not %d", len(options))
+	}
+	if len(options) == 1 {
+		chosen = options[0]
+	}
+	return chosen, nil
+}
+
 // record is the encoded arguments or result of an administrative call. Results are read in order;
 // fields that the library lacks are zero.
 type record []byte

@@ -37,6 +37,9 @@ pub struct Call {
     pub arguments: Vec<CallField>,
     #[serde(default)]
     pub options: Vec<CallField>,
+    /// Whether it was released without options, so that every language keeps that form.
+    #[serde(default)]
+    pub gained_options: bool,
     /// The number of options, if they were released as a C++ aggregate.
     pub positional: Option<usize>,
     pub returns: String,
@@ -147,6 +150,9 @@ impl Call {
         self.check_stream()?;
         if self.offline && !(self.options.is_empty() && self.operations.is_empty()) {
             return Err("an offline call has neither options nor operations".into());
+        }
+        if self.gained_options && self.options.iter().any(|option| option.scope) {
+            return Err("a call cannot gain a scope option, which callers must pass".into());
         }
         self.positional.map_or(Ok(()), |count| self.check_released_options(count))
     }

@@ -120,6 +120,11 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
 
 fn cli(tree: &Tree<'_>) -> Result<(), String> {
     let path = path_with(&[native::built(tree.root)])?;
+    // This is the changelog's upgrade step for a proof that discloses events without a subject.
+    let proofs = tree.folder.join("examples/cli/proofs.sh");
+    let upgraded =
+        files::read(&proofs)?.replace("prove rooms 0", "prove rooms 0 --allow-other-subjects");
+    files::write(&proofs, &upgraded)?;
     let scripts = tree.examples("cli", ".sh")?;
     // These two need a Vault server, and a database that a Python program has filled.
     let needs_more =

@@ -1,7 +1,8 @@
 /** One event: its table cells, its details and its proof. */
 
 import {
-  type IssuedProof,
+  ErrorReason,
+  KimberliteError,
   type StreamEvent,
   type StreamId,
   SystemEventType,
@@ -71,34 +72,34 @@ export function EventDialog({
 
 function Downloads({ streamId, event }: { streamId: StreamId; event: StreamEvent }): VNode {
   const { client, role, rights } = useSession();
-  const proving = useAction<IssuedProof>();
+  const proving = useAction();
   const file = `event-${streamId}-${event.offset}`;
-  const save = ({ proof }: IssuedProof): void => download(`${file}.tlog-proof`, [proof]);
-  const prove = async (signal: AbortSignal): Promise<IssuedProof> => {
-    // Only signed events have proofs. Other roles depend on an earlier signature.
-    if (role === 'Admin' && rights.may.sign) await client.signedCheckpoint({ signal });
-    const proof = await client.issueProof(streamId, event.offset, { signal });
-    if (proof.otherSubjects === 0) save(proof);
-    return proof;
-  };
-  const issued = proving.value;
+  const prove = (allowOtherSubjects: boolean): void =>
+    proving.run(async (signal) => {
+      // Only signed events have proofs. Other roles depend on an earlier signature.
+      if (role === 'Admin' && rights.may.sign) await client.signedCheckpoint({ signal });
+      const proof = await client.prove(streamId, event.offset, { allowOtherSubjects, signal });
+      download(`${file}.tlog-proof`, [proof]);
+    });
+  const { error } = proving;
+  const isShared = error instanceof KimberliteError && error.reason === ErrorReason.OtherSubjects;
   return (
     <>
       <div class="toolbar">
-        <button class="primary" aria-busy={proving.busy} onClick={() => proving.run(prove)}>
+        <button class="primary" aria-busy={proving.busy} onClick={() => prove(false)}>
           Download proof
         </button>
         <button onClick={() => download(`${file}.bin`, [new Uint8Array(event.data)])}>
           Download data
         </button>
       </div>
-      {issued && issued.otherSubjects > 0 ? (
+      {isShared ? (
         <div class="notice warn heading" role="alert">
           <p>
-            This proof also discloses {plural(issued.otherEvents, 'other event')}, about up to{' '}
-            {plural(issued.otherSubjects, 'other subject')}.
+            This proof would also disclose {plural(Number(error.value), 'other event')}, which may
+            be about other subjects.
           </p>
-          <button class="danger" onClick={() => save(issued)}>
+          <button class="danger" onClick={() => prove(true)}>
             Download anyway
           </button>
         </div>
@@ -108,7 +109,7 @@ function Downloads({ streamId, event }: { streamId: StreamId; event: StreamEvent
           block; you are asked first if that includes other subjects.
         </p>
       )}
-      <Failure error={proving.error} />
+      <Failure error={isShared ? undefined : error} />
     </>
   );
 }

@@ -87,7 +87,7 @@ test('an auditor lists the subjects of a caller, and is warned of a mistyped sub
   assert.equal(await user.page.getByRole('alert').count(), 0);
 });
 
-test('a proof with other subjects is saved only after a warning', async () => {
+test('a proof with other subjects is saved only after a confirmation', async () => {
   await using server = new Server();
   server.run('kimberlite', 'key', 'new', '--signing', 'test/db', 'sign.key');
   server.configure('console.enabled = true\nsigning.key_file = "sign.key"');
@@ -103,7 +103,7 @@ test('a proof with other subjects is saved only after a warning', async () => {
   let downloads = 0;
   user.page.on('download', () => (downloads += 1));
   await user.press('visits', 'View event 0 of visits', 'Download proof');
-  await user.sees('2 other subjects');
+  await user.sees('2 other events');
   await user.screenshot('shared-proof');
   assert.match(await user.download('Download anyway'), /tlog-proof/);
   assert.equal(downloads, 1);

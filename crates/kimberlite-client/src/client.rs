@@ -440,22 +440,20 @@ impl Client {
         RowCursor::open(&self.backend, self.query_request(sql, params, at, options), options).await
     }
 
-    /// Lets the database verify a stream's hash chain. Logs a warning for each cluster member that
-    /// was skipped.
+    /// Lets the database verify a stream's hash chain. In a cluster it verifies every member's
+    /// copy, and fails with CLUSTER_UNAVAILABLE if a member is unreachable or still catching up.
     pub async fn verify(
         &self,
         stream: StreamId,
         options: &CallOptions,
     ) -> Result<VerifyResponse, Error> {
         let (found, skipped) = self.verify_members(stream, options).await?;
-        for member in skipped {
-            tracing::warn!(stream_id = stream.0, member, "a member's copy was not verified");
-        }
+        crate::admin::check_none_skipped(&skipped)?;
         Ok(found)
     }
 
-    /// Like [`Client::verify`], but also returns the cluster members whose copies were not verified,
-    /// each as `address: reason`.
+    /// Like [`Client::verify`], but succeeds without some cluster members, and returns them, each
+    /// as `address: reason`.
     pub async fn verify_members(
         &self,
         stream: StreamId,

@@ -279,9 +279,10 @@ impl Client {
         &self,
         checkpoint: &str,
         public_key: &str,
+        options: &VerifyHistoryOptions,
         call: &CallOptions,
     ) -> Result<(HistoryReport, u64, Vec<EventRange>), Error> {
-        block_on(self.inner.verify_history_and_writers(checkpoint, public_key, call))
+        block_on(self.inner.verify_history_and_writers(checkpoint, public_key, options, call))
     }
 
     /// See [`crate::Client::report_backup`].

@@ -334,9 +334,10 @@ impl Engine {
     }
 
     /// Replaces the keys that sign checkpoints and proofs. Every key signs, and the name of the
-    /// first begins the origin. Without keys, those operations fail with KEY_UNAVAILABLE.
+    /// first begins the origin. Without keys, those operations fail with KEY_UNAVAILABLE. With
+    /// keys, subjects do not share new blocks.
     pub fn set_signing_keys(&self, keys: Vec<Signer>) {
-        *lock(&self.inner.ledgers.keys) = keys.into();
+        self.inner.ledgers.set_keys(keys);
     }
 
     /// Keeps up to this much of the newest and the repeatedly read small blocks in memory; none by

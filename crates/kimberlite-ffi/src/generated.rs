@@ -225,6 +225,14 @@ pub const KMB_REASON_HISTORY_CHANGED: u32 = 19;
 /// is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
 pub const KMB_REASON_SUBJECT_WITHOUT_EVENTS: u32 = 20;
 
+/// INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+/// `allow_other_subjects` is not set. The value is the number of other events in the block.
+pub const KMB_REASON_OTHER_SUBJECTS: u32 = 21;
+
+/// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The
+/// value is their number.
+pub const KMB_REASON_UNVERIFIABLE_EVENTS: u32 = 22;
+
 /// The handler succeeded.
 pub const KMB_HANDLER_HANDLED: u32 = 0;
 
@@ -601,14 +609,13 @@ pub const KMB_INVOKE_RELEASE_HOLD: u32 = 8;
 pub const KMB_INVOKE_SIGNED_CHECKPOINT: u32 = 1;
 
 /// Returns a proof that an event is part of the signed history. The proof contains the event's
-/// whole block.
+/// whole block, so the call fails with the reason `OtherSubjects` unless the block's other events
+/// have the same subject.
 pub const KMB_INVOKE_PROVE: u32 = 2;
 
-/// Returns the same proof as prove, and counts the other events and subjects that it discloses.
-pub const KMB_INVOKE_ISSUE_PROOF: u32 = 15;
-
 /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-/// removals. Reads every signed event; the timeout applies to each read.
+/// removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be verified.
+/// Reads every signed event; the timeout applies to each read.
 pub const KMB_INVOKE_VERIFY_HISTORY: u32 = 3;
 
 /// Verifies a proof without a database, and returns its event.
@@ -617,9 +624,8 @@ pub const KMB_INVOKE_VERIFY_PROOF: u32 = 4;
 /// Verifies a signed checkpoint without a database.
 pub const KMB_INVOKE_VERIFY_CHECKPOINT: u32 = 5;
 
-/// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`, it
-/// fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
-/// `CORRUPTION` if any copy is damaged.
+/// Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and
+/// counts the events that the hash chain does not fully cover. It also works on a single node.
 pub const KMB_INVOKE_VERIFY_CLUSTER: u32 = 81;
 
 /// Permanently erases a subject's events, unless a hold or retention period protects them. It files
@@ -757,8 +763,9 @@ pub const KMB_INVOKE_LIST_READERS: u32 = 54;
 /// Deletes a named reader, if there is one. Its owner gets READER_TAKEN.
 pub const KMB_INVOKE_DELETE_READER: u32 = 55;
 
-/// Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
-/// cluster members are skipped with a logged warning; `verify_cluster` fails instead.
+/// Verifies a stream's hash chain on the server. Damage is reported in the result. In a cluster it
+/// verifies every member's copy, and fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or
+/// still catching up.
 pub const KMB_INVOKE_VERIFY: u32 = 56;
 
 /// Reads a stream up to its current end and verifies its hash chain in this process. It trusts the

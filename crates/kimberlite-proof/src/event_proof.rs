@@ -138,10 +138,6 @@ pub struct ProofSummary {
     pub signed_checkpoint: String,
     /// The event's stream.
     pub stream_id: u64,
-    /// How many events can be read from the proof, including its own.
-    pub disclosed_events: u32,
-    /// See [`ProvenEvent::other_subjects`].
-    pub other_subjects: u64,
     /// The event's data.
     pub data: Vec<u8>,
 }
@@ -154,8 +150,6 @@ pub fn inspect_proof(proof: &str) -> Result<ProofSummary, Error> {
     Ok(ProofSummary {
         signed_checkpoint: file.checkpoint.to_string(),
         stream_id: event.stream_id,
-        disclosed_events: event.other_events as u32 + 1,
-        other_subjects: event.other_subjects,
         data: event.data,
     })
 }
@@ -309,8 +303,7 @@ impl<'a> EventProof<'a> {
         });
         let writer = section.origin();
         let owned = |text: Option<&str>| text.filter(|text| !text.is_empty()).map(str::to_string);
-        let (other_events, other_subjects) =
-            count_others(block, self.offset, attributes.subject.unwrap_or_default());
+        let (other_events, other_subjects) = count_others(block, self.offset);
         Some(ProvenEvent {
             tenant_id: block.header.tenant_id,
             stream_id: block.header.stream_id,

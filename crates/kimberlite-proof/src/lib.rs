@@ -22,6 +22,7 @@ pub mod tree;
 pub mod witness;
 
 pub use checkpoint::{Checkpoint, VerifiedCheckpoint, origin, verify_checkpoint};
+pub use disclosure::check_disclosure;
 pub use event_proof::{ChainLink, EventProof, MAX_PROOF_BYTES, ProvenEvent};
 pub use event_proof::{ProofSummary, inspect_proof, verify_proof};
 pub use history::{EventRange, HistoryInput, HistoryReport, HistoryVerifier};

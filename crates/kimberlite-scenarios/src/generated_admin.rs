@@ -80,27 +80,27 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             Ok(Json::Array(vec![result.to_json()]))
         }
         "prove" => {
-            let result =
-                client.prove(a["stream"].stream(), a["offset"].number(), &call_options(a))?;
-            Ok(Json::Array(vec![result.to_json()]))
-        }
-        "issue_proof" => {
-            let mut options = kimberlite_client::IssueProofOptions::default();
-            if a.get("single_subject").is_some() {
-                options = options.single_subject(a["single_subject"] == true);
+            let mut options = kimberlite_client::ProveOptions::default();
+            if a.get("allow_other_subjects").is_some() {
+                options = options.allow_other_subjects(a["allow_other_subjects"] == true);
             }
-            let result = client.issue_proof(
+            let result = client.prove_with(
                 a["stream"].stream(),
                 a["offset"].number(),
                 &options,
                 &call_options(a),
             )?;
-            Ok(result.to_json())
+            Ok(Json::Array(vec![result.to_json()]))
         }
         "verify_history" => {
-            let result = client.verify_history(
+            let mut options = kimberlite_client::VerifyHistoryOptions::default();
+            if a.get("allow_unverifiable").is_some() {
+                options = options.allow_unverifiable(a["allow_unverifiable"] == true);
+            }
+            let result = client.verify_history_with(
                 a["checkpoint"].text(),
                 a["public_key"].text(),
+                &options,
                 &call_options(a),
             )?;
             Ok(result.to_json())
@@ -600,16 +600,6 @@ impl ToJson for kimberlite_client::ProvenEvent {
             self.purpose.to_json(),
             self.rewritten.to_json(),
             self.checkpoint_size.to_json(),
-            self.other_events.to_json(),
-            self.other_subjects.to_json(),
-        ])
-    }
-}
-
-impl ToJson for kimberlite_client::IssuedProof {
-    fn to_json(&self) -> Json {
-        Json::from([
-            self.proof.to_json(),
             self.other_events.to_json(),
             self.other_subjects.to_json(),
         ])

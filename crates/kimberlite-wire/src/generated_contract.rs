@@ -696,11 +696,15 @@ pub enum ErrorReason {
     HistoryChanged = 19,
     /// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
     SubjectWithoutEvents = 20,
+    /// INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and `allow_other_subjects` is not set. The value is the number of other events in the block.
+    OtherSubjects = 21,
+    /// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The value is their number.
+    UnverifiableEvents = 22,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 21] = [
+    pub const ALL: [ErrorReason; 23] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -722,6 +726,8 @@ impl ErrorReason {
         ErrorReason::ScopeWidened,
         ErrorReason::HistoryChanged,
         ErrorReason::SubjectWithoutEvents,
+        ErrorReason::OtherSubjects,
+        ErrorReason::UnverifiableEvents,
     ];
 
     /// The value with this number, if there is one.
@@ -748,6 +754,8 @@ impl ErrorReason {
             18 => Some(ErrorReason::ScopeWidened),
             19 => Some(ErrorReason::HistoryChanged),
             20 => Some(ErrorReason::SubjectWithoutEvents),
+            21 => Some(ErrorReason::OtherSubjects),
+            22 => Some(ErrorReason::UnverifiableEvents),
             _ => None,
         }
     }
@@ -781,6 +789,8 @@ impl ErrorReason {
             ErrorReason::ScopeWidened => "ScopeWidened",
             ErrorReason::HistoryChanged => "HistoryChanged",
             ErrorReason::SubjectWithoutEvents => "SubjectWithoutEvents",
+            ErrorReason::OtherSubjects => "OtherSubjects",
+            ErrorReason::UnverifiableEvents => "UnverifiableEvents",
         }
     }
 }
@@ -1863,7 +1873,7 @@ pub enum Operation {
     AppendIf = 26,
     /// Adds the heads of changed streams to the tenant's ledger and signs it. Auditors may also call it.
     SignLedger = 27,
-    /// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Admins and auditors can also prove records of `_audit`.
+    /// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Rejects a block with other subjects, unless `allow_other_subjects` is set. Admins and auditors can also prove records of `_audit`.
     Prove = 28,
     /// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
     ReadLedger = 29,

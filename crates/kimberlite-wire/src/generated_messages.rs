@@ -3364,7 +3364,7 @@ impl SignLedgerResponse {
     }
 }
 
-/// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Admins and auditors can also prove records of `_audit`.
+/// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Rejects a block with other subjects, unless `allow_other_subjects` is set. Admins and auditors can also prove records of `_audit`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProveRequest {
     /// The stream.
@@ -3537,7 +3537,7 @@ pub struct SetPolicyRequest {
     pub expire_after_ms: u64,
     /// Expires a stream's events only when all of them are due.
     pub whole_stream: bool,
-    /// Uses the denser block layout, in which subjects can share blocks and so appear in each other's proofs.
+    /// Uses the denser block layout, in which subjects can share blocks. Proofs of such blocks need `allow_other_subjects`.
     pub pack_blocks: bool,
     /// Leaves the scope's keep_for_ms and locked unchanged.
     pub preserve_keep_for: bool,
@@ -5429,7 +5429,7 @@ pub enum Request {
     AppendIf(AppendIfRequest),
     /// Adds the heads of changed streams to the tenant's ledger and signs it. Auditors may also call it.
     SignLedger(SignLedgerRequest),
-    /// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Admins and auditors can also prove records of `_audit`.
+    /// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Rejects a block with other subjects, unless `allow_other_subjects` is set. Admins and auditors can also prove records of `_audit`.
     Prove(ProveRequest),
     /// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
     ReadLedger(ReadLedgerRequest),
@@ -5757,7 +5757,7 @@ pub enum Response {
     AppendIf(AppendIfResponse),
     /// Adds the heads of changed streams to the tenant's ledger and signs it. Auditors may also call it.
     SignLedger(SignLedgerResponse),
-    /// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Admins and auditors can also prove records of `_audit`.
+    /// Returns the block that contains an event, and the hashes that link it to a signed checkpoint. Rejects a block with other subjects, unless `allow_other_subjects` is set. Admins and auditors can also prove records of `_audit`.
     Prove(ProveResponse),
     /// Reads the tenant's ledger as raw blocks, in which each event is one record. Auditors may also call it.
     ReadLedger(ReadLedgerResponse),

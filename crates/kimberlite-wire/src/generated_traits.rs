@@ -461,7 +461,7 @@ pub mod tag {
     pub const BLOCKING_EVENTS: Tag<Vec<BlockingEntry>> = Tag::new(24, false);
     /// With `discard`, also advances partitions past the selected events that they are retrying or handling.
     pub const SKIPS_BLOCKING: Tag<bool> = Tag::new(25, true);
-    /// In a PHI stream, stores each event in its own block, unless a policy sets `pack_blocks`.
+    /// In a PHI stream or a database that signs, stores each event in its own block, unless a policy sets `pack_blocks`.
     pub const SEPARATE_BLOCKS: Tag<bool> = Tag::new(26, false);
     /// The query is audited whatever it reads, and cannot record an attestation.
     pub const AUDITED_READ_ONLY: Tag<bool> = Tag::new(27, true);
@@ -479,7 +479,7 @@ pub mod tag {
     pub const COUNT_HELD: Tag<bool> = Tag::new(42, false);
     /// The number of events that the hold protects at the response's position. It is absent if counting failed.
     pub const HELD_EVENTS: Tag<u64> = Tag::new(43, false);
-    /// If the database signs, every block of the new stream has an origin, unless a policy sets `pack_blocks`.
+    /// If the database signs, every block of the new stream has an origin even after the key is removed, unless a policy sets `pack_blocks`.
     pub const HASHES_WRITERS: Tag<bool> = Tag::new(45, false);
     /// The number of verified events whose block has no origin, so that no hash covers their writer.
     pub const UNHASHED_WRITERS: Tag<u64> = Tag::new(46, false);
@@ -517,6 +517,8 @@ pub mod tag {
     pub const ACCEPT_SIMILAR: Tag<bool> = Tag::new(59, true);
     /// With `count_held`, rejects a new hold if no event in its scope has its subject. If the server cannot determine that in time, it places the hold.
     pub const NEEDS_EVENTS: Tag<bool> = Tag::new(60, false);
+    /// Returns the block even if its other events have another subject or none.
+    pub const ALLOW_OTHER_SUBJECTS: Tag<bool> = Tag::new(65, false);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -849,5 +851,11 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::NEEDS_EVENTS.number,
         requests: &[Operation::PlaceHold],
         is_valid: |bytes| is_valid(tag::NEEDS_EVENTS, bytes),
+    },
+    TaggedField {
+        name: "allow_other_subjects",
+        number: tag::ALLOW_OTHER_SUBJECTS.number,
+        requests: &[Operation::Prove],
+        is_valid: |bytes| is_valid(tag::ALLOW_OTHER_SUBJECTS, bytes),
     },
 ];

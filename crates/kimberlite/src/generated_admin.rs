@@ -9,13 +9,13 @@ pub use kimberlite_client::{
     DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseStreamOptions,
     EraseSubjectOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReaders, ErasureReceipt,
     ErasureSettlement, EventRange, ExpireOptions, ExpireResult, GiveUpBlockOptions, GivenUpBlock,
-    GroupStatus, HistoryReport, IndexChange, IssueProofOptions, IssuedProof, MemberRemoval,
-    ParkedEvent, ParkedResult, PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProvenEvent,
+    GroupStatus, HistoryReport, IndexChange, MemberRemoval, ParkedEvent, ParkedResult,
+    PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProveOptions, ProvenEvent,
     ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions,
     ResolveErasureOptions, RewindReaderOptions, RewindResult, SetAppendRuleOptions,
     SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, SubjectMatch, TenantUsage,
-    TokenIdentity, VerifiedCheckpoint, VerifiedStream, ViewInfo, ViewList, WaitResult,
-    parse_removal_notice, verify_checkpoint, verify_proof,
+    TokenIdentity, VerifiedCheckpoint, VerifiedStream, VerifyHistoryOptions, ViewInfo, ViewList,
+    WaitResult, parse_removal_notice, verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -56,7 +56,8 @@ impl Client {
     }
 
     /// Returns a proof that an event is part of the signed history. The proof contains the event's
-    /// whole block.
+    /// whole block, so the call fails with the reason `OtherSubjects` unless the block's other
+    /// events have the same subject.
     ///
     /// `stream`: The event's stream.
     ///
@@ -66,25 +67,22 @@ impl Client {
         stream: crate::StreamId,
         offset: impl Into<crate::Offset>,
     ) -> Result<String, Error> {
-        self.as_core().prove(stream, offset.into().0, &self.options).await
+        self.prove_with(stream, offset, &ProveOptions::default()).await
     }
 
-    /// Returns the same proof as prove, and counts the other events and subjects that it discloses.
-    ///
-    /// `stream`: The event's stream.
-    ///
-    /// `offset`: The event's offset.
-    pub async fn issue_proof(
+    /// [`Client::prove`] with options.
+    pub async fn prove_with(
         &self,
         stream: crate::StreamId,
         offset: impl Into<crate::Offset>,
-        options: &IssueProofOptions,
-    ) -> Result<IssuedProof, Error> {
-        self.as_core().issue_proof(stream, offset.into().0, options, &self.options).await
+        options: &ProveOptions,
+    ) -> Result<String, Error> {
+        self.as_core().prove_with(stream, offset.into().0, options, &self.options).await
     }
 
     /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-    /// removals. Reads every signed event; the timeout applies to each read.
+    /// removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be
+    /// verified. Reads every signed event; the timeout applies to each read.
     ///
     /// `checkpoint`: A signed checkpoint that was stored outside the database.
     ///
@@ -95,12 +93,21 @@ impl Client {
         checkpoint: &str,
         public_key: &str,
     ) -> Result<HistoryReport, Error> {
-        self.as_core().verify_history(checkpoint, public_key, &self.options).await
+        self.verify_history_with(checkpoint, public_key, &VerifyHistoryOptions::default()).await
     }
 
-    /// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike
-    /// `verify`, it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching
-    /// up, and with `CORRUPTION` if any copy is damaged.
+    /// [`Client::verify_history`] with options.
+    pub async fn verify_history_with(
+        &self,
+        checkpoint: &str,
+        public_key: &str,
+        options: &VerifyHistoryOptions,
+    ) -> Result<HistoryReport, Error> {
+        self.as_core().verify_history_with(checkpoint, public_key, options, &self.options).await
+    }
+
+    /// Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and
+    /// counts the events that the hash chain does not fully cover. It also works on a single node.
     ///
     /// `stream`: The stream.
     pub async fn verify_cluster(&self, stream: crate::StreamId) -> Result<VerifiedStream, Error> {
@@ -473,17 +480,17 @@ mod blocking {
             stream: crate::StreamId,
             offset: impl Into<crate::Offset>,
         ) -> Result<String, Error> {
-            block_on(self.to_async().prove(stream, offset))
+            self.prove_with(stream, offset, &ProveOptions::default())
         }
 
-        /// See [`crate::Client::issue_proof`].
-        pub fn issue_proof(
+        /// See [`crate::Client::prove_with`].
+        pub fn prove_with(
             &self,
             stream: crate::StreamId,
             offset: impl Into<crate::Offset>,
-            options: &IssueProofOptions,
-        ) -> Result<IssuedProof, Error> {
-            block_on(self.to_async().issue_proof(stream, offset, options))
+            options: &ProveOptions,
+        ) -> Result<String, Error> {
+            block_on(self.to_async().prove_with(stream, offset, options))
         }
 
         /// See [`crate::Client::verify_history`].
@@ -492,7 +499,17 @@ mod blocking {
             checkpoint: &str,
             public_key: &str,
         ) -> Result<HistoryReport, Error> {
-            block_on(self.to_async().verify_history(checkpoint, public_key))
+            self.verify_history_with(checkpoint, public_key, &VerifyHistoryOptions::default())
+        }
+
+        /// See [`crate::Client::verify_history_with`].
+        pub fn verify_history_with(
+            &self,
+            checkpoint: &str,
+            public_key: &str,
+            options: &VerifyHistoryOptions,
+        ) -> Result<HistoryReport, Error> {
+            block_on(self.to_async().verify_history_with(checkpoint, public_key, options))
         }
 
         /// See [`crate::Client::verify_cluster`].

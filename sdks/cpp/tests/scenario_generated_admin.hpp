@@ -76,13 +76,6 @@ inline Json fields_of(const kimberlite::ProvenEvent &r) {
       r.other_subjects);
 }
 
-inline Json fields_of(const kimberlite::IssuedProof &r) {
-  return row(
-      r.proof,
-      r.other_events,
-      r.other_subjects);
-}
-
 inline Json fields_of(const kimberlite::VerifiedCheckpoint &r) {
   return row(
       r.origin,
@@ -371,25 +364,18 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     return row(result);
   }
   if (op == "prove") {
-    kimberlite::CallOptions options;
+    kimberlite::ProveOptions options;
     options.timeout = timeout(a);
+    if (a.contains("allow_other_subjects")) options.allow_other_subjects = a["allow_other_subjects"].get<bool>();
     const auto result = a.contains("stream_name")
         ? client.prove(text(a["stream_name"]), number(a["offset"]), options)
         : client.prove(stream(a["stream"]), number(a["offset"]), options);
     return row(result);
   }
-  if (op == "issue_proof") {
-    kimberlite::IssueProofOptions options;
-    options.timeout = timeout(a);
-    if (a.contains("single_subject")) options.single_subject = a["single_subject"].get<bool>();
-    const auto result = a.contains("stream_name")
-        ? client.issue_proof(text(a["stream_name"]), number(a["offset"]), options)
-        : client.issue_proof(stream(a["stream"]), number(a["offset"]), options);
-    return fields_of(result);
-  }
   if (op == "verify_history") {
-    kimberlite::CallOptions options;
+    kimberlite::VerifyHistoryOptions options;
     options.timeout = timeout(a);
+    if (a.contains("allow_unverifiable")) options.allow_unverifiable = a["allow_unverifiable"].get<bool>();
     const auto result = client.verify_history(text(a["checkpoint"]), text(a["public_key"]), options);
     return fields_of(result);
   }

@@ -32,17 +32,12 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "prove": (
         "prove",
-        {"stream": "stream", "stream_name": "stream", "offset": "offset", "timeout_ms": "timeout_ms"},
+        {"stream": "stream", "stream_name": "stream", "offset": "offset", "allow_other_subjects": "allow_other_subjects", "timeout_ms": "timeout_ms"},
         lambda result: [result],
-    ),
-    "issue_proof": (
-        "issue_proof",
-        {"stream": "stream", "stream_name": "stream", "offset": "offset", "single_subject": "single_subject", "timeout_ms": "timeout_ms"},
-        lambda result: result,
     ),
     "verify_history": (
         "verify_history",
-        {"checkpoint": "checkpoint", "public_key": "public_key", "timeout_ms": "timeout_ms"},
+        {"checkpoint": "checkpoint", "public_key": "public_key", "allow_unverifiable": "allow_unverifiable", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "verify_proof": (

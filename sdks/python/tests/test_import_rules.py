@@ -22,6 +22,7 @@ from kimberlite import (
     SystemEventType,
     from_cloud_events,
     to_cloud_event,
+    verify_proof,
 )
 from kimberlite.testing import database
 
@@ -59,10 +60,14 @@ def cli(*arguments: str) -> int:
 def stored(client: Client, name: str) -> list[tuple[NewEvent, int]]:
     """Returns each event of a stream, with the number of other events in its block."""
     stream = client.stream_info(name).stream_id
-    return [
-        (event.to_new_event(), client.issue_proof(stream, event.offset).other_events)
-        for event in client.events(stream)
-    ]
+    origin = client.signed_checkpoint().splitlines()[0]
+    public_key = Path("sign.key").read_text(encoding="utf-8").splitlines()[0].split()[-1]
+
+    def other_events(offset: int) -> int:
+        proof = client.prove(stream, offset, allow_other_subjects=True)
+        return verify_proof(proof, public_key, origin).other_events
+
+    return [(event.to_new_event(), other_events(event.offset)) for event in client.events(stream)]
 
 
 @pytest.mark.skipif(not CLI.exists(), reason="needs the CLI")
@@ -96,11 +101,10 @@ def test_both_importers_store_the_same(tmp_path: Path, monkeypatch: pytest.Monke
         assert cli("import", f"cli{index}", name, *options) == expected, name
     with Client.connect([ADDRESS], 1) as client:
         client.signed_checkpoint()
-        for index, (name, kind, _) in enumerate(cases):
+        for index, (name, _, _) in enumerate(cases):
             events = stored(client, f"python{index}")
             assert events == stored(client, f"cli{index}"), name
-            shared = [2] * 6 + [0] if kind == "non-phi" else [0] * len(events)
-            assert [others for _, others in events] == shared, name
+            assert [others for _, others in events] == [0] * len(events), name
 
 
 class Pipe(io.BytesIO):

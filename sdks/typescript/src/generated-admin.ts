@@ -45,8 +45,8 @@ export interface SetPolicyOptions<Stream extends StreamId | string = StreamId> e
    */
   wholeStream?: boolean | undefined;
   /**
-   * Uses the denser block layout, in which subjects can share blocks and so appear in each other's
-   * proofs.
+   * Uses the denser block layout, in which subjects can share blocks. Proofs of such blocks need
+   * `allow_other_subjects`.
    */
   packBlocks?: boolean | undefined;
   /**
@@ -87,12 +87,20 @@ export interface SignedCheckpointOptions extends CallOptions {
   since?: string | undefined;
 }
 
-/** The options of {@link Client.issueProof}. */
-export interface IssueProofOptions extends CallOptions {
+/** The options of {@link Client.prove}. */
+export interface ProveOptions extends CallOptions {
   /**
-   * Fails with INVALID_ARGUMENT if the proof would disclose other subjects.
+   * Returns the proof even if it discloses events that have another subject or none.
    */
-  singleSubject?: boolean | undefined;
+  allowOtherSubjects?: boolean | undefined;
+}
+
+/** The options of {@link Client.verifyHistory}. */
+export interface VerifyHistoryOptions extends CallOptions {
+  /**
+   * Lists the events that cannot be verified in the result, instead of failing.
+   */
+  allowUnverifiable?: boolean | undefined;
 }
 
 /**
@@ -405,7 +413,7 @@ function readEventRange(r: RecordReader): EventRange {
 }
 
 /**
- * The result of verifying a tenant's history. Check that no events are unverifiable.
+ * The result of verifying a tenant's history.
  */
 export interface HistoryReport {
   /**
@@ -440,7 +448,7 @@ export interface HistoryReport {
   readonly rewritten: readonly EventRange[];
   /**
    * Covered events that your role may not read, or whose block an erasure rewrote after the signed
-   * checkpoint. They could have been altered.
+   * checkpoint. They could have been altered. Empty unless `allow_unverifiable` is set.
    */
   readonly unverifiable: readonly EventRange[];
   /**
@@ -560,32 +568,6 @@ function readProvenEvent(r: RecordReader): ProvenEvent {
     purpose: r.text(),
     rewritten: r.number() === 1,
     checkpointSize: r.number(),
-    otherEvents: r.number(),
-    otherSubjects: r.number(),
-  });
-}
-
-/**
- * A proof, and what it discloses in addition to its event.
- */
-export interface IssuedProof {
-  /**
-   * The text of the proof.
-   */
-  readonly proof: string;
-  /**
-   * The number of other events that can be read from the proof.
-   */
-  readonly otherEvents: number;
-  /**
-   * The number of other subjects among them. Each event without a subject counts as one.
-   */
-  readonly otherSubjects: number;
-}
-
-function readIssuedProof(r: RecordReader): IssuedProof {
-  return withJson({
-    proof: r.text(),
     otherEvents: r.number(),
     otherSubjects: r.number(),
   });
@@ -1718,47 +1700,31 @@ export abstract class AdminMethods {
 
   /**
    * Returns a proof that an event is part of the signed history. The proof contains the event's
-   * whole block.
+   * whole block, so the call fails with the reason `OtherSubjects` unless the block's other events
+   * have the same subject.
    * @param stream The event's stream.
    * @param offset The event's offset.
    */
   async prove(
     stream: StreamId | string,
     offset: number | bigint,
-    options: CallOptions = {},
+    options: ProveOptions = {},
   ): Promise<string> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', ['allowOtherSubjects', ...OPTIONS.call]);
     const call = new Invocation(2);
     call.stream('stream', stream);
     call.number('offset', offset);
+    if (options.allowOtherSubjects !== undefined) {
+      call.flag('allow_other_subjects', options.allowOtherSubjects, 'allowOtherSubjects');
+    }
     const r = await this[INVOKE]('prove', call, options);
     return r.text();
   }
 
   /**
-   * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-   * @param stream The event's stream.
-   * @param offset The event's offset.
-   */
-  async issueProof(
-    stream: StreamId | string,
-    offset: number | bigint,
-    options: IssueProofOptions = {},
-  ): Promise<IssuedProof> {
-    checkKnown(options, 'options', ['singleSubject', ...OPTIONS.call]);
-    const call = new Invocation(15);
-    call.stream('stream', stream);
-    call.number('offset', offset);
-    if (options.singleSubject !== undefined) {
-      call.flag('single_subject', options.singleSubject, 'singleSubject');
-    }
-    const r = await this[INVOKE]('issue_proof', call, options);
-    return readIssuedProof(r);
-  }
-
-  /**
    * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-   * removals. Reads every signed event; the timeout applies to each read.
+   * removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be verified.
+   * Reads every signed event; the timeout applies to each read.
    * @param checkpoint A signed checkpoint that was stored outside the database.
    * @param publicKey The database's public key. Further lines may add alternative keys, and
    * witnesses that must have cosigned.
@@ -1766,20 +1732,22 @@ export abstract class AdminMethods {
   async verifyHistory(
     checkpoint: string,
     publicKey: string,
-    options: CallOptions = {},
+    options: VerifyHistoryOptions = {},
   ): Promise<HistoryReport> {
-    checkKnown(options, 'options', [...OPTIONS.call]);
+    checkKnown(options, 'options', ['allowUnverifiable', ...OPTIONS.call]);
     const call = new Invocation(3);
     call.text('checkpoint', checkpoint);
     call.text('public_key', publicKey, 'publicKey');
+    if (options.allowUnverifiable !== undefined) {
+      call.flag('allow_unverifiable', options.allowUnverifiable, 'allowUnverifiable');
+    }
     const r = await this[INVOKE]('verify_history', call, options);
     return readHistoryReport(r);
   }
 
   /**
-   * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`,
-   * it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
-   * `CORRUPTION` if any copy is damaged.
+   * Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and
+   * counts the events that the hash chain does not fully cover. It also works on a single node.
    * @param stream The stream.
    */
   async verifyCluster(
@@ -2462,8 +2430,9 @@ export abstract class AdminMethods {
   }
 
   /**
-   * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
-   * cluster members are skipped with a logged warning; `verify_cluster` fails instead.
+   * Verifies a stream's hash chain on the server. Damage is reported in the result. In a cluster it
+   * verifies every member's copy, and fails with `CLUSTER_UNAVAILABLE` if a member is unreachable
+   * or still catching up.
    * @param streamId The stream.
    */
   async verify(

@@ -34,7 +34,8 @@ pub fn facts(contract: &Contract, abi: &Abi) -> BTreeMap<String, String> {
     for c in &contract.calls {
         let arguments = c.arguments.iter().map(|f| format!("{} {}", f.name, f.kind));
         // The first option adds a parameter in Rust and Go, so it changes the signature.
-        let options = (!c.options.is_empty()).then(|| "options".to_string());
+        let requires_options = !c.options.is_empty() && !c.gained_options;
+        let options = requires_options.then(|| "options".to_string());
         let parameters = Vec::from_iter(arguments.chain(options)).join(", ");
         let kind = if c.offline { "offline " } else { "" };
         let result =

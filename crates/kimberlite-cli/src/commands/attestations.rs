@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use kimberlite::{Client, IssueProofOptions, StreamId, verify_proof};
+use kimberlite::{Client, StreamId, verify_proof};
 use kimberlite_wire::sha256::Sha256;
 use serde_json::Value;
 
@@ -27,8 +27,7 @@ pub(super) async fn attest(client: &Client, column: &str, value: &str) -> CliRes
     let (offset,) = *rows.first().ok_or_else(|| Failure::failed("nothing was attested"))?;
     client.signed_checkpoint(&Default::default()).await?;
     let trail = StreamId(client.stream_by_name(AUDIT_STREAM).await?.stream_id);
-    let alone = IssueProofOptions::default().single_subject(true);
-    Ok(client.issue_proof(trail, offset, &alone).await?.proof)
+    Ok(client.prove(trail, offset).await?)
 }
 
 /// Describes the events that no search could cover, if this audit record is the statement of an

@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use kimberlite::{Client, IssueProofOptions, IssuedProof, StreamId};
+use kimberlite::{Client, ProveOptions, StreamId};
 use kimberlite_proof::inspect_proof;
 
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
 use crate::consistency::{CheckpointPair, checkpoint_of};
 use crate::failure::{CliResult, Failure};
-use crate::output::{Output, note};
+use crate::output::Output;
 use crate::proof_files::read_text;
 use crate::signals::Signals;
 use crate::witnesses::{Witness, WitnessOptions};
@@ -16,7 +16,7 @@ use crate::witnesses::{Witness, WitnessOptions};
 /// Creates a proof of one event that can be verified offline
 ///
 /// Run `kimberlite sign` after the event was appended. The proof contains the event's whole block,
-/// so it can disclose other events of the stream.
+/// so the command fails with exit code 2 unless the block's other events have the same subject.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite prove visits 41 --output visit.tlog-proof
@@ -33,15 +33,19 @@ pub(crate) struct Args {
     /// Proves instead that two signed checkpoints or proofs belong to one history, for `verify
     /// --consistency`. Needs the admin or auditor role
     #[arg(long, num_args = 2, value_name = "FILE", action = clap::ArgAction::Set)]
-    #[arg(conflicts_with_all = ["stream", "offset", "single_subject", "witness"])]
+    #[arg(conflicts_with_all = ["stream", "offset", "allow_other_subjects", "witness"])]
     between: Vec<PathBuf>,
 
     /// Writes to this new file; only its owner can read an event's proof [default: standard output]
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
 
-    /// Fails if the proof would disclose other events that have another subject, or none
+    /// Writes the proof even if it discloses events that have another subject, or none
     #[arg(long)]
+    allow_other_subjects: bool,
+
+    /// Selects the default, as scripts for 0.1.1 do
+    #[arg(long, hide = true, conflicts_with = "allow_other_subjects")]
     single_subject: bool,
 
     #[command(flatten)]
@@ -91,24 +95,12 @@ async fn prove(args: &Args, client: &Client, witnesses: &[Witness]) -> CliResult
         Some(file) => Output::create(file, true)?,
         None => Output::stdout(),
     };
-    let options = IssueProofOptions::default().single_subject(args.single_subject);
-    let IssuedProof { mut proof, other_events, other_subjects, .. } =
-        client.issue_proof(StreamId(stream.stream_id), offset, &options).await?;
+    let options = ProveOptions::default().allow_other_subjects(args.allow_other_subjects);
+    let mut proof = client.prove_with(StreamId(stream.stream_id), offset, &options).await?;
     let signed = inspect_proof(&proof)?.signed_checkpoint;
     for witness in witnesses {
         proof += &witness.cosign(client, &signed).await?;
     }
-    warn_of_disclosure(other_events, other_subjects);
     out.text(&proof)?;
     out.finish()
-}
-
-pub(super) fn warn_of_disclosure(other_events: u64, other_subjects: u64) {
-    if other_events > 0 {
-        note(&format!(
-            "warning: the proof discloses all {} events of its block; other subjects: \
-             {other_subjects}",
-            other_events + 1
-        ));
-    }
 }

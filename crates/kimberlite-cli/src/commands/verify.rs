@@ -18,7 +18,7 @@ const LEDGER_STREAM: &str = "_ledger";
 /// Verifies the hash chains of streams, a proof or a signed checkpoint
 ///
 /// The exit code is 0 if every block of every stream matches, and 7 if one does not. In a cluster,
-/// every reachable member's copy is verified, and a warning names the others.
+/// every member's copy is verified, and the exit code is 5 if a member is unavailable.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite verify
@@ -28,8 +28,8 @@ const LEDGER_STREAM: &str = "_ledger";
   kimberlite verify --proof FILE --public-key sign.pub \\
       --signed-checkpoint march.checkpoint --consistency FILE")]
 pub(crate) struct Args {
-    /// The streams to verify [default: all that your token may verify, including _audit and
-    /// _ledger]
+    /// The streams to verify [default: all that your token can list, and _audit and _ledger if it
+    /// may read them]
     stream: Vec<String>,
 
     /// Reads every block and verifies the chain locally, without trusting the server. Does not
@@ -37,8 +37,8 @@ pub(crate) struct Args {
     #[arg(long)]
     local: bool,
 
-    /// Exits with code 5 if a cluster member's copy could not be verified
-    #[arg(long, conflicts_with_all = ["local", "proof", "signed_checkpoint"])]
+    /// Selects the default, as scripts for 0.1.1 do
+    #[arg(long, hide = true, conflicts_with_all = ["local", "proof", "signed_checkpoint"])]
     all_members: bool,
 
     #[command(flatten)]
@@ -65,8 +65,9 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
             name => find_stream(client, name).await?,
         });
     }
+    let mut unreadable = 0;
     if args.stream.is_empty() {
-        streams = verifiable_streams(client).await?;
+        (streams, unreadable) = verifiable_streams(client).await?;
     }
     // A caller may be able to verify a stream without being able to list it.
     let expired = first_offsets(client).await.unwrap_or_default();
@@ -76,11 +77,13 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         let id = StreamId(info.stream_id);
         let is_local = args.local && ![AUDIT_STREAM, LEDGER_STREAM].contains(&&*info.name);
         let (found, tags) = verify_stream(client, id, is_local).await;
-        skipped.extend(tags.or_default(tag::SKIPPED_MEMBERS));
+        let members = tags.or_default(tag::SKIPPED_MEMBERS);
+        let status = if members.is_empty() { "ok  " } else { "PART" };
+        skipped.extend(members);
         let name = escape::text(&info.name);
         let is_missing = found.as_ref().is_err_and(|error| error.code == ErrorCode::StreamNotFound);
         if is_missing && args.stream.is_empty() {
-            note(&format!("warning: skipped {name}, which no longer exists"));
+            note(&format!("skipped {name}, which no longer exists"));
             continue;
         }
         if found.as_ref().is_err_and(|error| error.code == ErrorCode::Removed) {
@@ -91,7 +94,7 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         }
         bad += usize::from(!found.as_ref().is_ok_and(|found| found.valid));
         let expired = expired.get(&info.stream_id).copied();
-        out.line(&describe(&name, found, expired, out.is_terminal)?)?;
+        out.line(&describe(status, &name, found, expired, out.is_terminal)?)?;
         if let given_up @ 1.. = tags.or_default(tag::GIVEN_UP) {
             out.line(&format!("     events that were given up after damage: {given_up}"))?;
         }
@@ -101,11 +104,12 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         }
         out.flush()?;
     }
-    for member in &skipped {
-        note(&format!("warning: did not verify the copy at {}", escape::text(member)));
-    }
-    if bad == 0 && args.all_members && !skipped.is_empty() {
-        return Err(Failure::new(exit::UNAVAILABLE, "not every member's copy was verified"));
+    if bad == 0 && !skipped.is_empty() {
+        let members = Vec::from_iter(skipped.iter().map(|member| escape::text(member).to_string()));
+        let message = format!("could not verify the copy at {}", members.join("; nor at "));
+        return Err(Failure::new(exit::UNAVAILABLE, message).hint(
+            "the copies that were verified are intact; retry when every member is available",
+        ));
     }
     if bad == 0 && removed > 0 {
         return Err(Failure::new(
@@ -113,6 +117,12 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
             "--local cannot verify streams with removals",
         )
         .hint("--signed-checkpoint verifies them and lists the removals"));
+    }
+    if bad == 0 && unreadable > 0 {
+        let message =
+            format!("streams that were not verified for lack of a read grant: {unreadable}");
+        return Err(Failure::new(exit::REFUSED, message)
+            .hint("name the streams to verify, or use a token that may read all of them"));
     }
     if bad == 0 {
         return Ok(());
@@ -125,8 +135,9 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
     ))
 }
 
-/// The streams that the caller may verify. Trying the others would be audited as denied access.
-async fn verifiable_streams(client: &Client) -> CliResult<Vec<StreamInfo>> {
+/// The streams that the caller may verify, and the number of other listed streams. Trying those
+/// would be audited as denied access.
+async fn verifiable_streams(client: &Client) -> CliResult<(Vec<StreamInfo>, usize)> {
     let (allowed, mut internal) = (client.as_core().describe_permissions().await?, Vec::new());
     for (name, is_allowed) in
         [(AUDIT_STREAM, allowed.may_read_audit), (LEDGER_STREAM, allowed.may_read_ledger)]
@@ -138,7 +149,7 @@ async fn verifiable_streams(client: &Client) -> CliResult<Vec<StreamInfo>> {
     let mut streams = match client.list_streams().await {
         // A deleted tenant has no streams, but its auditors may still verify its audit trail.
         Err(error) if is_withheld(error.code) || error.code == ErrorCode::TenantNotFound => {
-            return if internal.is_empty() { Err(error.into()) } else { Ok(internal) };
+            return if internal.is_empty() { Err(error.into()) } else { Ok((internal, 0)) };
         }
         listed => listed?,
     };
@@ -150,13 +161,12 @@ async fn verifiable_streams(client: &Client) -> CliResult<Vec<StreamInfo>> {
         note("there are no streams");
     } else if streams.is_empty() && internal.is_empty() {
         return Err(Failure::new(exit::REFUSED, "the token has no read grant for any stream"));
-    } else if skipped > 0 {
-        note(&format!("warning: skipped {skipped} of {listed} streams, which need a read grant"));
     }
-    Ok([streams, internal].concat())
+    Ok(([streams, internal].concat(), skipped))
 }
 
 fn describe(
+    status: &str,
     name: &str,
     found: Result<VerifyResponse, kimberlite::Error>,
     expired: Option<u64>,
@@ -168,7 +178,8 @@ fn describe(
             let gap = if is_terminal { "\n     " } else { " " };
             let expired = expired.map(|count| format!(" ({count} expired)"));
             let expired = expired.unwrap_or_default();
-            format!("ok   {name}: {} events{expired},{gap}head {}", found.count, hex(&found.head))
+            let head = hex(&found.head);
+            format!("{status} {name}: {} events{expired},{gap}head {head}", found.count)
         }
         Ok(found) => {
             let offset = found.first_bad_offset;

@@ -4,16 +4,17 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kimberlite::{Client, HistoryReport, ProvenEvent, verify_checkpoint, verify_proof};
+use kimberlite::{
+    Client, HistoryReport, ProvenEvent, VerifyHistoryOptions, verify_checkpoint, verify_proof,
+};
 use kimberlite_proof::Checkpoint;
 
 use super::attestations::{unsearchable_events, verify_manifest};
-use super::prove::warn_of_disclosure;
 use super::ranges::print_ranges;
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode};
 use crate::consistency::{CheckpointPair, checkpoint_of};
 use crate::failure::{CliResult, Failure, exit};
-use crate::output::{Output, escape, note, progress};
+use crate::output::{Output, escape, progress};
 use crate::proof_files::{public_keys, read_text, witness_keys};
 use crate::signals::Signals;
 use crate::time;
@@ -168,9 +169,14 @@ fn print_event(mut out: Output, event: &ProvenEvent, comparison: Option<&str>) -
     {
         out.line(&format!("     {line}"))?;
     }
-    warn_of_disclosure(event.other_events, event.other_subjects);
+    if event.other_events > 0 {
+        let ProvenEvent { other_events, other_subjects, .. } = event;
+        out.line(&format!(
+            "     other events in the proof: {other_events} (other subjects: {other_subjects})"
+        ))?;
+    }
     if event.rewritten {
-        note("warning: an erasure rewrote this block; the proof shows the event as of then");
+        out.line("     an erasure rewrote this block; the proof shows the event as of then")?;
     }
     out.finish()
 }
@@ -184,7 +190,10 @@ pub(super) fn print_unhashed_writers(out: &mut Output, count: u64) -> CliResult<
 
 async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str) -> CliResult<()> {
     let spinner = progress::spinner("verifying");
-    let report = client.as_core().verify_history_and_writers(text, keys, &Default::default()).await;
+    // The ranges are printed before the command fails.
+    let listing = VerifyHistoryOptions::default().allow_unverifiable(true);
+    let call = Default::default();
+    let report = client.as_core().verify_history_and_writers(text, keys, &listing, &call).await;
     spinner.finish_and_clear();
     let (report, unhashed_writers, given_up) = report?;
     let HistoryReport {

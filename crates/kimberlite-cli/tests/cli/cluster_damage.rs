@@ -71,7 +71,7 @@ impl Cluster {
     }
 }
 
-/// The warning also reaches an auditor, who may not ask for the cluster's status.
+/// A missing member fails the command, also for an auditor, who may not ask for the status.
 #[test] // slow
 fn verify_names_skipped_members() {
     let mut cluster = Cluster::new();
@@ -80,10 +80,8 @@ fn verify_names_skipped_members() {
     wait_until("a complete verification", || cluster.home.run(&all_members).code == 0);
     cluster.servers[2] = None;
     let ran = cluster.home.run(&verify);
-    let warning = format!("did not verify the copy at {}: ", cluster.configs[2].cluster.address);
-    assert!(ran.code == 0 && ran.out.contains("ok   s") && ran.err.contains(&warning), "{ran:?}");
-    let ran = cluster.home.run(&all_members);
-    assert!(ran.code == 5 && ran.err.contains(&warning), "{ran:?}");
+    let error = format!("could not verify the copy at {}: ", cluster.configs[2].cluster.address);
+    assert!(ran.code == 5 && ran.out.contains("PART s") && ran.err.contains(&error), "{ran:?}");
 }
 
 /// Member 0 has a damaged entry, member 1 lacks it, and member 2 is gone. Every command names the

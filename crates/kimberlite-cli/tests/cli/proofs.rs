@@ -64,26 +64,24 @@ fn the_fixtures_verify_offline() {
     assert!(wrong.out.is_empty() && !exists(home.path("db")));
 }
 
-/// An imported PHI event has its own block, even without a subject. An admin opts out, and back in,
-/// without `allow_removal`, but cannot clear another setting that way.
+/// An imported event has its own block in every class, even without a subject. An admin opts out,
+/// and back in, without `allow_removal`, but cannot clear another setting that way.
 #[test]
 fn imports_keep_other_events_out_of_proofs() {
     let home = signed();
     home.write("rows.csv", "id,note\nx,a\nx,b\ny,c\n");
-    let warning = |stream: &str, options: &str| {
+    let exit_code = |stream: &str, options: &str| {
         ok(&home, &format!("import {stream} rows.csv --progress {stream}.progress {options}"));
         ok(&home, "sign");
-        let proved = run(&home, &format!("prove {stream} 1"));
-        assert_eq!(proved.code, 0, "{}", proved.err);
-        proved.err
+        run(&home, &format!("prove {stream} 1")).code
     };
     ok(&home, "policies set --prefix packed --pack-blocks");
-    assert_eq!(warning("plain", "--create phi"), "");
-    assert_eq!(warning("mapped", "--create phi --subject-from p/{id}"), "");
-    assert!(warning("other", "--create non-phi").contains("all 3 events"));
-    assert!(warning("packed1", "--create phi --subject-from p/{id}").contains("all 3 events"));
+    assert_eq!(exit_code("plain", "--create phi"), 0);
+    assert_eq!(exit_code("mapped", "--create phi --subject-from p/{id}"), 0);
+    assert_eq!(exit_code("other", "--create non-phi"), 0);
+    assert_eq!(exit_code("packed1", "--create phi --subject-from p/{id}"), 2);
     ok(&home, "policies set --prefix packed --replace");
-    assert_eq!(warning("packed2", "--create phi"), "");
+    assert_eq!(exit_code("packed2", "--create phi"), 0);
     ok(&home, "verify");
 
     let officer = format!("--address {}&allow_removal=true", address("db"));
@@ -122,16 +120,12 @@ fn mistakes() {
     }
     assert!(!exists(home.path("new")) && !exists(home.path("new.key")));
     ok(&home, "sign");
-    let warning = ["discloses all 2 events", "other subjects: 1"];
-    failed(&run(&home, "prove visits 1 --single-subject --output new"), 2, &["another subject"]);
-    failed(&run(&home, "prove visits 1 --output new"), 0, &warning);
-    failed(&run(&home, &format!("verify --proof new {}", trust(&home, "first"))), 0, &warning);
+    failed(&run(&home, "prove visits 1 --output new"), 2, &["1 other event", "--allow-other"]);
+    assert!(!exists(home.path("new")));
+    ok(&home, "prove visits 1 --allow-other-subjects --output new");
+    let shown = ok(&home, &format!("verify --proof new {}", trust(&home, "first")));
+    assert!(shown.contains("other events in the proof: 1 (other subjects: 1)"), "{shown}");
     ok(&home, "prove visits 0 --single-subject");
-    // The warning precedes the proof.
-    let both = std::fs::File::create(home.path("both")).unwrap();
-    let mut prove = home.command(&["prove", "visits", "1"]);
-    assert!(prove.stdout(both.try_clone().unwrap()).stderr(both).status().unwrap().success());
-    assert!(home.file("both").starts_with(b"warning: the proof discloses"));
 }
 
 /// An earlier copy, a diverged copy and another database all have valid chains, but are detected.
@@ -324,8 +318,8 @@ fn periodic_signing() {
     }
 }
 
-/// Every form of `verify` counts the events whose writer is not hashed: those of a stream that was
-/// created while the database had no key.
+/// Every form of `verify` counts the events whose writer is not hashed: those that were appended
+/// while the database had no key.
 #[test]
 fn verify_counts_unhashed_writers() {
     const LINE: &str = "     events whose writer is not hashed: 1\n";

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use kimberlite::{DataClass, IssueProofOptions, NewEvent, StreamId};
+use kimberlite::{DataClass, NewEvent, StreamId};
 use kimberlite_proof::Signer;
 use kimberlite_server::{Server, ServerConfig, TokenHash};
 use serde_json::{Value, json};
@@ -246,10 +246,10 @@ fn an_attestation_discloses_no_neighbour() {
     let trail = StreamId(client.stream_by_name("_audit").unwrap().stream_id);
     for (number, rows) in attested.into_iter().enumerate() {
         let (offset,) = rows.unwrap().unwrap()[0];
-        let issued = client.issue_proof(trail, offset, &IssueProofOptions::default()).unwrap();
-        let proven = kimberlite::verify_proof(&issued.proof, &key, origin).unwrap();
+        let proof = client.prove(trail, offset).unwrap();
+        let proven = kimberlite::verify_proof(&proof, &key, origin).unwrap();
         let record: Value = serde_json::from_slice(&proven.data).unwrap();
-        assert_eq!((issued.other_events, &record["sha256"]), (0, &json!(format!("{number:064}"))));
+        assert_eq!((proven.other_events, &record["sha256"]), (0, &json!(format!("{number:064}"))));
     }
 }
 

@@ -10,7 +10,6 @@ use super::generated_types::{
     EraseOffsetsOptions, EraseStreamOptions, EraseSubjectOptions, EraseSubjectsOptions,
     ErasureOutcome, ErasureReceipt, ResolveErasureOptions, SubjectMatch,
 };
-use super::proofs::prove;
 use super::removal::{ranges, remove};
 use crate::client::Client;
 use crate::config::CallOptions;
@@ -115,7 +114,7 @@ async fn send(
     };
     let proof = match body.audit_stream_id {
         0 => String::new(),
-        trail => prove(client, StreamId(trail), body.audit_offset, call).await.map_err(|e| {
+        trail => client.prove(StreamId(trail), body.audit_offset, call).await.map_err(|e| {
             let detail = format!("the erasure is complete, but its proof failed: {}", e.detail);
             e.with_detail(detail)
         })?,

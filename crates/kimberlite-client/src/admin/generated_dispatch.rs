@@ -25,7 +25,6 @@ pub async fn invoke(
         8 => Box::pin(release_hold(client, record, call)).await,
         1 => Box::pin(signed_checkpoint(client, record, call)).await,
         2 => Box::pin(prove(client, record, call)).await,
-        15 => Box::pin(issue_proof(client, record, call)).await,
         3 => Box::pin(verify_history(client, record, call)).await,
         81 => Box::pin(verify_cluster(client, record, call)).await,
         16 => Box::pin(erase_subject(client, record, call)).await,
@@ -84,9 +83,8 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
             crate::aggregate::relay::transact(record)
         }
         _ if [
-            6, 7, 8, 1, 2, 15, 3, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 12, 13, 14, 32,
-            33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57,
-            58,
+            6, 7, 8, 1, 2, 3, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 12, 13, 14, 32, 33,
+            34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
         ]
         .contains(&number) =>
         {
@@ -169,25 +167,17 @@ async fn signed_checkpoint(
 }
 
 async fn prove(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["stream", "offset", "stream_name"])?;
+    let given =
+        Arguments::parse(record, &["stream", "offset", "allow_other_subjects", "stream_name"])?;
     let (id, stream_name) = given.stream("stream", Arguments::required)?;
     let offset: u64 = given.required("offset")?;
+    let options = ProveOptions {
+        allow_other_subjects: given.optional("allow_other_subjects")?.unwrap_or(false),
+    };
     let target = Target::find(client, id, stream_name.as_deref(), call).await?;
     let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
-    let result = client.prove(stream, offset, call).await?;
+    let result = client.prove_with(stream, offset, &options, call).await?;
     record_of(&[("value", &result)])
-}
-
-async fn issue_proof(client: &Client, record: &[u8], call: &CallOptions) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["stream", "offset", "single_subject", "stream_name"])?;
-    let (id, stream_name) = given.stream("stream", Arguments::required)?;
-    let offset: u64 = given.required("offset")?;
-    let options =
-        IssueProofOptions { single_subject: given.optional("single_subject")?.unwrap_or(false) };
-    let target = Target::find(client, id, stream_name.as_deref(), call).await?;
-    let (client, stream, call) = (&target.client, target.stream.unwrap_or_default(), &target.call);
-    let result = client.issue_proof(stream, offset, &options, call).await?;
-    result.to_record()
 }
 
 async fn verify_history(
@@ -195,10 +185,13 @@ async fn verify_history(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["checkpoint", "public_key"])?;
+    let given = Arguments::parse(record, &["checkpoint", "public_key", "allow_unverifiable"])?;
     let checkpoint: String = given.required("checkpoint")?;
     let public_key: String = given.required("public_key")?;
-    let result = client.verify_history(&checkpoint, &public_key, call).await?;
+    let options = VerifyHistoryOptions {
+        allow_unverifiable: given.optional("allow_unverifiable")?.unwrap_or(false),
+    };
+    let result = client.verify_history_with(&checkpoint, &public_key, &options, call).await?;
     result.to_record()
 }
 
@@ -787,16 +780,6 @@ impl ToRecord for ProvenEvent {
             ("purpose", &self.purpose),
             ("rewritten", &self.rewritten),
             ("checkpoint_size", &self.checkpoint_size),
-            ("other_events", &self.other_events),
-            ("other_subjects", &self.other_subjects),
-        ])
-    }
-}
-
-impl ToRecord for IssuedProof {
-    fn to_record(&self) -> Result<Vec<u8>, Error> {
-        record_of(&[
-            ("proof", &self.proof),
             ("other_events", &self.other_events),
             ("other_subjects", &self.other_subjects),
         ])

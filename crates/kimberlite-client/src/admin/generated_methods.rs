@@ -127,7 +127,8 @@ impl Client {
     }
 
     /// Returns a proof that an event is part of the signed history. The proof contains the event's
-    /// whole block.
+    /// whole block, so the call fails with the reason `OtherSubjects` unless the block's other
+    /// events have the same subject.
     ///
     /// `stream`: The event's stream.
     ///
@@ -138,28 +139,24 @@ impl Client {
         offset: u64,
         call: &CallOptions,
     ) -> Result<String, Error> {
-        stream.check("stream")?;
-        super::proofs::prove(self, stream, offset, call).await
+        self.prove_with(stream, offset, &ProveOptions::default(), call).await
     }
 
-    /// Returns the same proof as prove, and counts the other events and subjects that it discloses.
-    ///
-    /// `stream`: The event's stream.
-    ///
-    /// `offset`: The event's offset.
-    pub async fn issue_proof(
+    /// [`Client::prove`] with options.
+    pub async fn prove_with(
         &self,
         stream: crate::StreamId,
         offset: u64,
-        options: &IssueProofOptions,
+        options: &ProveOptions,
         call: &CallOptions,
-    ) -> Result<IssuedProof, Error> {
+    ) -> Result<String, Error> {
         stream.check("stream")?;
-        super::proofs::issue_proof(self, stream, offset, options, call).await
+        super::proofs::prove(self, stream, offset, options, call).await
     }
 
     /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-    /// removals. Reads every signed event; the timeout applies to each read.
+    /// removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be
+    /// verified. Reads every signed event; the timeout applies to each read.
     ///
     /// `checkpoint`: A signed checkpoint that was stored outside the database.
     ///
@@ -171,14 +168,25 @@ impl Client {
         public_key: &str,
         call: &CallOptions,
     ) -> Result<HistoryReport, Error> {
-        checkpoint.check("checkpoint")?;
-        public_key.check("public_key")?;
-        super::proofs::verify_history(self, checkpoint, public_key, call).await
+        self.verify_history_with(checkpoint, public_key, &VerifyHistoryOptions::default(), call)
+            .await
     }
 
-    /// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike
-    /// `verify`, it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching
-    /// up, and with `CORRUPTION` if any copy is damaged.
+    /// [`Client::verify_history`] with options.
+    pub async fn verify_history_with(
+        &self,
+        checkpoint: &str,
+        public_key: &str,
+        options: &VerifyHistoryOptions,
+        call: &CallOptions,
+    ) -> Result<HistoryReport, Error> {
+        checkpoint.check("checkpoint")?;
+        public_key.check("public_key")?;
+        super::proofs::verify_history(self, checkpoint, public_key, options, call).await
+    }
+
+    /// Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and
+    /// counts the events that the hash chain does not fully cover. It also works on a single node.
     ///
     /// `stream`: The stream.
     pub async fn verify_cluster(
@@ -713,18 +721,18 @@ mod blocking {
             offset: u64,
             call: &CallOptions,
         ) -> Result<String, Error> {
-            block_on(self.to_async().prove(stream, offset, call))
+            self.prove_with(stream, offset, &ProveOptions::default(), call)
         }
 
-        /// See [`crate::Client::issue_proof`].
-        pub fn issue_proof(
+        /// See [`crate::Client::prove_with`].
+        pub fn prove_with(
             &self,
             stream: crate::StreamId,
             offset: u64,
-            options: &IssueProofOptions,
+            options: &ProveOptions,
             call: &CallOptions,
-        ) -> Result<IssuedProof, Error> {
-            block_on(self.to_async().issue_proof(stream, offset, options, call))
+        ) -> Result<String, Error> {
+            block_on(self.to_async().prove_with(stream, offset, options, call))
         }
 
         /// See [`crate::Client::verify_history`].
@@ -734,7 +742,18 @@ mod blocking {
             public_key: &str,
             call: &CallOptions,
         ) -> Result<HistoryReport, Error> {
-            block_on(self.to_async().verify_history(checkpoint, public_key, call))
+            self.verify_history_with(checkpoint, public_key, &VerifyHistoryOptions::default(), call)
+        }
+
+        /// See [`crate::Client::verify_history_with`].
+        pub fn verify_history_with(
+            &self,
+            checkpoint: &str,
+            public_key: &str,
+            options: &VerifyHistoryOptions,
+            call: &CallOptions,
+        ) -> Result<HistoryReport, Error> {
+            block_on(self.to_async().verify_history_with(checkpoint, public_key, options, call))
         }
 
         /// See [`crate::Client::verify_cluster`].

@@ -20,8 +20,8 @@ pub struct SetPolicyOptions {
     pub expire_after: Option<std::time::Duration>,
     /// Expires a stream's events only when all of them are due. Requires an expiry period.
     pub whole_stream: bool,
-    /// Uses the denser block layout, in which subjects can share blocks and so appear in each
-    /// other's proofs.
+    /// Uses the denser block layout, in which subjects can share blocks. Proofs of such blocks need
+    /// `allow_other_subjects`.
     pub pack_blocks: bool,
     /// Clears the settings that this call omits. Without any setting, removes the policy.
     pub replace: bool,
@@ -81,8 +81,8 @@ impl SetPolicyOptions {
         self
     }
 
-    /// Uses the denser block layout, in which subjects can share blocks and so appear in each
-    /// other's proofs.
+    /// Uses the denser block layout, in which subjects can share blocks. Proofs of such blocks need
+    /// `allow_other_subjects`.
     #[must_use]
     pub fn pack_blocks(mut self, pack_blocks: bool) -> Self {
         self.pack_blocks = pack_blocks;
@@ -172,19 +172,36 @@ impl SignedCheckpointOptions {
     }
 }
 
-/// The options of [`Client::issue_proof`](crate::Client::issue_proof).
+/// The options of [`Client::prove_with`](crate::Client::prove_with).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct IssueProofOptions {
-    /// Fails with INVALID_ARGUMENT if the proof would disclose other subjects.
-    pub single_subject: bool,
+pub struct ProveOptions {
+    /// Returns the proof even if it discloses events that have another subject or none.
+    pub allow_other_subjects: bool,
 }
 
-impl IssueProofOptions {
-    /// Fails with INVALID_ARGUMENT if the proof would disclose other subjects.
+impl ProveOptions {
+    /// Returns the proof even if it discloses events that have another subject or none.
     #[must_use]
-    pub fn single_subject(mut self, single_subject: bool) -> Self {
-        self.single_subject = single_subject;
+    pub fn allow_other_subjects(mut self, allow_other_subjects: bool) -> Self {
+        self.allow_other_subjects = allow_other_subjects;
+        self
+    }
+}
+
+/// The options of [`Client::verify_history_with`](crate::Client::verify_history_with).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct VerifyHistoryOptions {
+    /// Lists the events that cannot be verified in the result, instead of failing.
+    pub allow_unverifiable: bool,
+}
+
+impl VerifyHistoryOptions {
+    /// Lists the events that cannot be verified in the result, instead of failing.
+    #[must_use]
+    pub fn allow_unverifiable(mut self, allow_unverifiable: bool) -> Self {
+        self.allow_unverifiable = allow_unverifiable;
         self
     }
 }
@@ -660,7 +677,7 @@ pub struct EventRange {
     pub end_offset: u64,
 }
 
-/// The result of verifying a tenant's history. Check that no events are unverifiable.
+/// The result of verifying a tenant's history.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HistoryReport {
@@ -681,7 +698,7 @@ pub struct HistoryReport {
     /// that erasure.
     pub rewritten: Vec<EventRange>,
     /// Covered events that your role may not read, or whose block an erasure rewrote after the
-    /// signed checkpoint. They could have been altered.
+    /// signed checkpoint. They could have been altered. Empty unless `allow_unverifiable` is set.
     pub unverifiable: Vec<EventRange>,
     /// All expired events, including those that expired since the signed checkpoint.
     pub expired: Vec<EventRange>,
@@ -754,18 +771,6 @@ impl std::fmt::Debug for ProvenEvent {
             .field("other_subjects", &self.other_subjects)
             .finish()
     }
-}
-
-/// A proof, and what it discloses in addition to its event.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct IssuedProof {
-    /// The text of the proof.
-    pub proof: String,
-    /// The number of other events that can be read from the proof.
-    pub other_events: u64,
-    /// The number of other subjects among them. Each event without a subject counts as one.
-    pub other_subjects: u64,
 }
 
 /// The contents of a valid signed checkpoint.

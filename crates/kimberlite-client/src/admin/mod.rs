@@ -26,3 +26,4 @@ pub use generated_methods::*;
 pub use generated_types::*;
 #[doc(hidden)]
 pub use removal::move_step;
+pub(crate) use verification::check_none_skipped;

@@ -2,16 +2,18 @@
 
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
-use kimberlite_proof::{ChainLink, Checkpoint, EventProof, Hash, HistoryVerifier, inspect_proof};
-use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
+use kimberlite_proof::{
+    ChainLink, Checkpoint, EventProof, Hash, HistoryVerifier, check_disclosure, inspect_proof,
+};
+use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader, BlockView};
 use kimberlite_wire::{
-    DataClass, Error, ErrorCode, ProveRequest, Request, Response, SignLedgerRequest,
-    SignLedgerResponse,
+    DataClass, Error, ErrorCode, ErrorReason, ProveRequest, Request, Response, SignLedgerRequest,
+    SignLedgerResponse, Tagged, tag,
 };
 
 use super::generated_types::{
-    EventRange, HistoryReport, IssueProofOptions, IssuedProof, ProvenEvent,
-    SignedCheckpointOptions, VerifiedCheckpoint,
+    EventRange, HistoryReport, ProveOptions, ProvenEvent, SignedCheckpointOptions,
+    VerifiedCheckpoint, VerifyHistoryOptions,
 };
 use super::ledger::{LedgerPage, read_history, unknown_class, was_restored};
 use crate::client::Client;
@@ -85,43 +87,28 @@ pub(super) async fn prove(
     client: &Client,
     stream: StreamId,
     offset: u64,
+    options: &ProveOptions,
     call: &CallOptions,
 ) -> Result<String, Error> {
-    Ok(issue_proof(client, stream, offset, &IssueProofOptions::default(), call).await?.proof)
-}
-
-pub(super) async fn issue_proof(
-    client: &Client,
-    stream: StreamId,
-    offset: u64,
-    options: &IssueProofOptions,
-    call: &CallOptions,
-) -> Result<IssuedProof, Error> {
-    let issued = match fetch_proof(client, stream, offset, call).await {
+    match fetch_proof(client, stream, offset, options, call).await {
         // An erasure can rewrite the block after the database has chosen its ledger record.
         Err(e) if e.code == ErrorCode::ProofInvalid => {
-            fetch_proof(client, stream, offset, call).await
+            fetch_proof(client, stream, offset, options, call).await
         }
         other => other,
-    }?;
-    if options.single_subject && issued.other_subjects > 0 {
-        return Err(Error::invalid(format!(
-            "the proof was not issued: single_subject is set, but the block at offset {offset} has \
-             events with another subject or none ({} subjects). Append each subject's events \
-             separately to a PHI stream",
-            issued.other_subjects
-        )));
     }
-    Ok(issued)
 }
 
 async fn fetch_proof(
     client: &Client,
     stream: StreamId,
     offset: u64,
+    options: &ProveOptions,
     call: &CallOptions,
-) -> Result<IssuedProof, Error> {
+) -> Result<String, Error> {
     let request = Request::Prove(ProveRequest { stream_id: stream.0, offset, tree_size: 0 });
+    let request =
+        Tagged::from(request).with(tag::ALLOW_OTHER_SUBJECTS, options.allow_other_subjects);
     let answer = client.backend.call(request, Bytes::new(), call, None).await?;
     let Response::Prove(body) = &answer.body else { return Err(unexpected_response(&answer.body)) };
     if answer.cut {
@@ -132,32 +119,38 @@ async fn fetch_proof(
     for header in body.headers.chunks(BLOCK_HEADER_BYTES) {
         links.push(ChainLink::from(&BlockHeader::decode(header)?));
     }
+    let block = answer.payload.concat();
     let proof = EventProof {
         record: &body.record,
         stream_name: &body.stream_name,
         data_class: DataClass::from_number(body.data_class).ok_or_else(unknown_class)?,
         offset,
         previous: body.previous,
-        block: &answer.payload.concat(),
+        block: &block,
         links,
     };
     let text = proof.to_text(body.record_index, &body.inclusion, &body.checkpoint);
-    let summary = inspect_proof(&text)?;
-    if summary.stream_id != stream.0 {
+    if inspect_proof(&text)?.stream_id != stream.0 {
         return Err(Error::protocol("the response proves an event of another stream"));
     }
-    let other_events = u64::from(summary.disclosed_events) - 1;
-    Ok(IssuedProof { proof: text, other_events, other_subjects: summary.other_subjects })
+    // A server of 0.1.1 sends any block.
+    if !options.allow_other_subjects {
+        let parsed = BlockView::parse(&block)?;
+        let (view, _) = parsed.ok_or_else(|| Error::protocol("the proof's block is truncated"))?;
+        check_disclosure(&view, offset)?;
+    }
+    Ok(text)
 }
 
 pub(super) async fn verify_history(
     client: &Client,
     checkpoint: &str,
     public_key: &str,
+    options: &VerifyHistoryOptions,
     call: &CallOptions,
 ) -> Result<HistoryReport, Error> {
     let (mut report, _, given_up) =
-        client.verify_history_and_writers(checkpoint, public_key, call).await?;
+        client.verify_history_and_writers(checkpoint, public_key, options, call).await?;
     // The result has a fixed shape in some languages, and so no list of its own for these.
     let start = |range: &EventRange| (range.stream_id.0, range.first_offset);
     for range in given_up {
@@ -174,6 +167,7 @@ impl Client {
         &self,
         checkpoint: &str,
         public_key: &str,
+        options: &VerifyHistoryOptions,
         call: &CallOptions,
     ) -> Result<(HistoryReport, u64, Vec<EventRange>), Error> {
         let tenant_id = self.backend.tenant_id();
@@ -182,10 +176,29 @@ impl Client {
         // A lagging member would look like a rollback.
         read_history(self, &mut verifier, &CallOptions { stale: false, ..*call }).await?;
         let report = verifier.finish(unix_time_ns())?;
+        if !options.allow_unverifiable {
+            check_all_verified(&report.unverifiable)?;
+        }
         let unhashed_writers = report.unhashed_writers;
         let given_up = ranges(&report.given_up);
         Ok((history_report(report), unhashed_writers, given_up))
     }
+}
+
+fn check_all_verified(unverifiable: &[kimberlite_proof::EventRange]) -> Result<(), Error> {
+    let Some(first) = unverifiable.first() else { return Ok(()) };
+    let count = (unverifiable.iter())
+        .map(|range| range.end_offset - range.first_offset)
+        .fold(0, u64::saturating_add);
+    let detail = format!(
+        "{count} of the signed events cannot be verified, starting at offset {} of stream {}: the \
+         token may not read them, or an erasure rewrote their block after the checkpoint. Use an \
+         admin token and a newer checkpoint, or set allow_unverifiable to list them",
+        first.first_offset, first.stream_id
+    );
+    Err(Error::new(ErrorCode::ProofInvalid, detail)
+        .with_reason(ErrorReason::UnverifiableEvents)
+        .with_value(count))
 }
 
 fn history_report(report: kimberlite_proof::HistoryReport) -> HistoryReport {

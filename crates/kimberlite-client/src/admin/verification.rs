@@ -35,19 +35,20 @@ pub(super) async fn verify_cluster(
     if !found.valid {
         let offset = found.first_bad_offset;
         let detail = format!("the block at offset {offset} does not match the hash chain");
-        Err(Error::new(ErrorCode::Corruption, detail))
-    } else if let Some(member) = tags.or_default(tag::SKIPPED_MEMBERS).first() {
-        let detail = format!("could not verify the copy at {member}");
-        Err(Error::new(ErrorCode::ClusterUnavailable, detail))
-    } else {
-        let missing = || Error::protocol("the response to verify omits unhashed_writers");
-        let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).ok_or_else(missing)?;
-        let given_up = tags.or_default(tag::GIVEN_UP);
-        Ok(VerifiedStream {
-            count: found.count,
-            head: found.head.to_vec(),
-            unhashed_writers,
-            given_up,
-        })
+        return Err(Error::new(ErrorCode::Corruption, detail));
     }
+    check_none_skipped(&tags.or_default(tag::SKIPPED_MEMBERS))?;
+    let missing = || Error::protocol("the response to verify omits unhashed_writers");
+    let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).ok_or_else(missing)?;
+    let given_up = tags.or_default(tag::GIVEN_UP);
+    Ok(VerifiedStream { count: found.count, head: found.head.to_vec(), unhashed_writers, given_up })
+}
+
+pub(crate) fn check_none_skipped(members: &[String]) -> Result<(), Error> {
+    let Some(member) = members.first() else { return Ok(()) };
+    let detail = format!(
+        "could not verify the copy at {member}; the copies that were verified are intact. Retry \
+         when every member is available"
+    );
+    Err(Error::new(ErrorCode::ClusterUnavailable, detail))
 }

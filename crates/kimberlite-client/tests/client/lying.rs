@@ -9,15 +9,16 @@ use std::thread;
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
     AppendKey, AppendOptions, At, Config, DataClass, Error, ErrorCode, ErrorReason, ExpectedOffset,
-    PlaceHoldOptions, StreamId, StreamInfo,
+    PlaceHoldOptions, ProveOptions, StreamId, StreamInfo,
 };
+use kimberlite_proof::{Checkpoint, Head, LedgerEntry, Signer, origin, tree};
 use kimberlite_testbed::TIMEOUT;
 use kimberlite_wire::block::{BlockDraft, content_hash, genesis, write_block};
 use kimberlite_wire::frame::{FrameDecoder, FrameHeader, encode_frame, flag};
 use kimberlite_wire::{
     AppendResponse, ErrorBody, EventBatch, FrameKind, HelloResponse, ListStreamsResponse,
-    OpenProducerResponse, Operation, PlaceHoldResponse, ReadRequest, ReadResponse, Request,
-    Response, StreamInfoResponse, SubscribeResponse, Tags, VerifyResponse, tag,
+    OpenProducerResponse, Operation, PlaceHoldResponse, ProveResponse, ReadRequest, ReadResponse,
+    Request, Response, StreamInfoResponse, SubscribeResponse, Tags, VerifyResponse, tag,
 };
 
 use crate::common::{NONE, events};
@@ -354,4 +355,38 @@ fn an_unchecked_hold_without_events_is_reported() {
     assert_eq!(place(true, Some(0), true), Ok((0, true)));
     assert_eq!(place(false, Some(0), false), Ok((0, true)));
     assert_eq!(place(true, None, false), Ok((0, false)));
+}
+
+/// A server of 0.1.1 sends a block with other subjects unasked, and the client withholds the proof.
+#[test]
+fn unrequested_disclosures_are_withheld() {
+    let (previous, batch) = (genesis(1, 1, "s", DataClass::NonPhi), events(0..3));
+    let draft = BlockDraft {
+        tenant_id: 1,
+        stream_id: 1,
+        first_offset: 0,
+        timestamp_ns: 5,
+        count: 3,
+        content: content_hash(batch.payload()),
+        body_crc: batch.crc(),
+    };
+    let mut block = Vec::new();
+    let chain = write_block(&mut block, &previous, &draft, batch.payload());
+    let head = Head { stream_id: 1, genesis: previous, next_offset: 3, timestamp_ns: 5, chain };
+    let record = LedgerEntry::Head(head).encode();
+    let keys = Signer::parse_list(&Signer::key_file("db", &[1; 32]).unwrap()).unwrap();
+    let root = tree::leaf_hash(&record);
+    let (flags, body, _) = reply(&Response::Prove(ProveResponse {
+        checkpoint: Checkpoint { origin: origin("db", &[7; 16], 1), size: 1, root }.sign(&keys),
+        record,
+        stream_name: "s".into(),
+        data_class: DataClass::NonPhi.number(),
+        previous,
+        ..Default::default()
+    }));
+    let client = client_of(move |_| (flags, body.clone(), block.clone()));
+    let error = client.prove(STREAM, 1, &NONE).unwrap_err();
+    assert_eq!((error.reason(), error.value), (ErrorReason::OtherSubjects, 2), "{error}");
+    let accepting = ProveOptions::default().allow_other_subjects(true);
+    client.prove_with(STREAM, 1, &accepting, &NONE).unwrap();
 }

@@ -94,7 +94,11 @@ fn followers_relay_signing_and_serve_proofs() {
     let id = client.create_stream("visits", DataClass::Phi, &NONE).unwrap();
     client.append(id, ExpectedOffset::Any, events(0..3), &NONE).unwrap();
     let signed = sign(&client).unwrap();
-    verify_proof(&client.prove(id, 2, &NONE).unwrap(), &public_key, origin(&signed)).unwrap();
+    // The rejected proof is not audited.
+    client.prove(id, 2, &NONE).unwrap_err();
+    let accepting = kimberlite_client::ProveOptions::default().allow_other_subjects(true);
+    let proof = client.prove_with(id, 2, &accepting, &NONE).unwrap();
+    verify_proof(&proof, &public_key, origin(&signed)).unwrap();
     let sql = "SELECT count(*) FROM _audit WHERE operation = 'prove'";
     assert_ne!(client.query(sql, &[], At::Now, &NONE).unwrap().row(0).unwrap().i64(0).unwrap(), 0);
     cluster.servers[leader] = None;

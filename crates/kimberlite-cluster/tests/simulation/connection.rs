@@ -65,16 +65,18 @@ impl Connection {
                 request,
                 Request::Query(_) | Request::Verify(_) | Request::SignLedger(_) | Request::Prove(_)
             );
+            // The simulated clients append batches of events without a subject.
+            let is_proof = matches!(request, Request::Prove(_));
+            let mut request = kimberlite_wire::Tagged::from(request);
+            request.tags.set_unless_default(kimberlite_wire::tag::ALLOW_OTHER_SUBJECTS, is_proof);
             let reply = async {
                 // The engine would measure a timeout in real time.
                 let response = match relay {
                     Some(relay) => {
                         trace::count("relayed writes");
-                        relay
-                            .execute(&caller, request.into(), payload, Duration::from_secs(3_600))
-                            .await?
+                        relay.execute(&caller, request, payload, Duration::from_secs(3_600)).await?
                     }
-                    None => member.execute(&caller, request.into(), payload, None).await?,
+                    None => member.execute(&caller, request, payload, None).await?,
                 };
                 let (mut stream, mut bytes) = (response.payload, Vec::new());
                 while let Some(stream) = &mut stream

@@ -138,7 +138,7 @@ impl CommitGroup<'_> {
         let by_number = BlockWriter::Number(number);
         for StreamEvents { stream_id, events, writer, .. } in appends {
             if writer.is_none()
-                && bodies::hashes_writers(&self.catalogue, *stream_id)
+                && bodies::hashes_writers(self.applied, &self.catalogue, *stream_id)
                 && let Some((events, writer)) = bodies::with_field(&request.caller, events)
             {
                 self.add_events(*stream_id, &events, &writer);

@@ -30,18 +30,18 @@ pub(super) fn lay_out(
     let is_erasable = applied.is_removal_enabled();
     let dense = |batch| {
         let has_field =
-            needs_field(caller, &batch) || hashes_writers(&applied.catalogue(), stream_id);
+            needs_field(caller, &batch) || hashes_writers(applied, &applied.catalogue(), stream_id);
         stream_events(has_field.then_some(caller), stream_id, expected_offset, batch)
     };
     let (mut blocks, mut last) = (0, None);
     for subject in batch.attributes().column(Attribute::Subject).into_iter().flatten() {
         blocks += usize::from(last.replace(subject) != Some(subject));
     }
-    // A proof discloses its whole block, so PHI of several subjects is always split.
-    let is_split = |class| is_erasable || class == DataClass::Phi;
-    if !(is_erasable || blocks > 1)
-        || !unpacked_class(&applied.catalogue(), stream_id).is_some_and(is_split)
-    {
+    let is_split = match is_erasable {
+        true => unpacked_class(&applied.catalogue(), stream_id).is_some(),
+        false => blocks > 1 && separates_subjects(applied, stream_id),
+    };
+    if !is_split {
         return dense(batch);
     }
     let trailer = salts::trailer(caller.origin());
@@ -55,8 +55,8 @@ pub(super) fn lay_out(
     StreamEvents { stream_id, expected_offset, events, writer, verified }
 }
 
-/// Like [`lay_out`], but gives each event of a PHI stream its own block. Events without a subject
-/// may be about different people too.
+/// Like [`lay_out`], but gives each event its own block in a stream that separates subjects.
+/// Events without a subject may be about different people too.
 pub(super) fn lay_out_singly(
     applied: &AppliedState,
     caller: &Caller,
@@ -66,14 +66,14 @@ pub(super) fn lay_out_singly(
 ) -> StreamEvents {
     let ((stream_id, expected_offset), count) = (target, batch.count() as usize);
     let trailer = salts::trailer(caller.origin());
-    let is_split = unpacked_class(&applied.catalogue(), stream_id) == Some(DataClass::Phi)
-        && add_overhead(request_bytes, count, &trailer);
+    let is_split =
+        separates_subjects(applied, stream_id) && add_overhead(request_bytes, count, &trailer);
     let Some(Ok(parts)) = is_split.then(|| batch.split_by_counts(&vec![1; count])) else {
         return lay_out(applied, caller, target, batch, request_bytes);
     };
     let has_field = applied.is_removal_enabled()
         || needs_field(caller, &batch)
-        || hashes_writers(&applied.catalogue(), stream_id);
+        || hashes_writers(applied, &applied.catalogue(), stream_id);
     let writer = has_field.then_some(BlockWriter::Field(trailer));
     let events = hashed(parts, writer.as_ref().unwrap_or(&BlockWriter::Number(0)));
     StreamEvents { stream_id, expected_offset, events, writer, verified: Requirements::default() }
@@ -95,7 +95,7 @@ fn add_overhead(request_bytes: &mut usize, blocks: usize, trailer: &[u8]) -> boo
 }
 
 /// A stream's data class, unless a policy sets `pack_blocks` for it.
-fn unpacked_class(catalogue: &Catalogue, stream_id: u64) -> Option<DataClass> {
+pub(super) fn unpacked_class(catalogue: &Catalogue, stream_id: u64) -> Option<DataClass> {
     // The stream's creation may not be applied yet, and it may have any class.
     let Some(stream) = catalogue.stream(stream_id) else { return Some(DataClass::Phi) };
     let identity = &stream.identity;
@@ -105,9 +105,22 @@ fn unpacked_class(catalogue: &Catalogue, stream_id: u64) -> Option<DataClass> {
     (!is_packed).then_some(identity.data_class)
 }
 
-/// Whether even the blocks without attributes name their writer, so that the hash covers it.
-pub(super) fn hashes_writers(catalogue: &Catalogue, stream_id: u64) -> bool {
-    catalogue.hashed_writers.contains(stream_id) && unpacked_class(catalogue, stream_id).is_some()
+/// Whether a stream's subjects get separate blocks, because a proof discloses its whole block. PHI
+/// does even without a signing key, which the database may get later.
+fn separates_subjects(applied: &AppliedState, stream_id: u64) -> bool {
+    unpacked_class(&applied.catalogue(), stream_id)
+        .is_some_and(|class| class == DataClass::Phi || applied.signs())
+}
+
+/// Whether even the blocks without attributes name their writer, so that the hash covers it. They
+/// then also have a salt, without which the hashes in an earlier event's proof confirm a guess.
+pub(super) fn hashes_writers(
+    applied: &AppliedState,
+    catalogue: &Catalogue,
+    stream_id: u64,
+) -> bool {
+    (applied.signs() || catalogue.hashed_writers.contains(stream_id))
+        && unpacked_class(catalogue, stream_id).is_some()
 }
 
 /// Adds the writer's field to events that were laid out without it, because a lagging member had

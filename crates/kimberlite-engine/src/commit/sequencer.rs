@@ -11,6 +11,7 @@ use kimberlite_log::{EntryDraft, EntryKind, LogSpace, RequestRow};
 use kimberlite_wire::block::BlockWriter;
 use kimberlite_wire::{Error, EventBatch};
 
+use super::bodies;
 use super::staged::{BlockSink, StagedChanges, StagedStream, StagedTenant};
 use crate::clock::{ClockReading, STALL_STEP_NS, TOLERANCE_NS};
 use crate::queue::{AppendEvents, CommitJob, CommitResult, WriteOperation};
@@ -237,7 +238,12 @@ impl<'a> CommitGroup<'a> {
         }
         stream.set_writer(writer, &mut self.sink);
         match events {
-            AppendEvents::Small(batch) => stream.push_small(batch, &mut self.sink),
+            AppendEvents::Small(batch) => {
+                let separates = self.applied.signs()
+                    && !stream.is_internal
+                    && bodies::unpacked_class(&self.catalogue, stream_id).is_some();
+                stream.push_small(batch, separates, &mut self.sink);
+            }
             AppendEvents::Separate(bodies) => stream.push_separate(bodies, &mut self.sink),
             AppendEvents::Bodies(bodies) => {
                 for body in bodies {

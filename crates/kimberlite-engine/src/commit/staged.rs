@@ -66,10 +66,15 @@ impl StagedStream {
     }
 
     /// Adds a small batch. Writes the block of those before it if it cannot join them.
-    pub(super) fn push_small(&mut self, batch: &EventBatch, sink: &mut BlockSink) {
+    pub(super) fn push_small(
+        &mut self,
+        batch: &EventBatch,
+        separates_subjects: bool,
+        sink: &mut BlockSink,
+    ) {
         let bytes = batch.stored_bytes();
-        // A proof discloses its whole block.
-        let must_separate = self.is_phi
+        // Even `pack_blocks` does not mix the PHI of separate appends.
+        let must_separate = (self.is_phi || separates_subjects)
             && self.waiting.last().is_some_and(|last| !bodies::have_one_subject(last, batch));
         if must_separate || self.waiting_bytes + bytes > bodies::SHARED_BODY_BYTES {
             self.flush(sink);

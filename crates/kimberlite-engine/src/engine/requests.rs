@@ -246,7 +246,7 @@ impl Engine {
                 write(checks::set_append_rule(applied, caller, request))
             }
             Request::CreateStream(request) => {
-                let hashes_writers = tags.or_default(tag::HASHES_WRITERS) && ledgers.signs();
+                let hashes_writers = tags.or_default(tag::HASHES_WRITERS) && applied.signs();
                 write(checks::create_stream(applied, caller, request, hashes_writers))
             }
             Request::OpenProducer(_) => write(checks::open_producer(applied, caller)),
@@ -268,7 +268,7 @@ impl Engine {
                 Box::pin(read::subscribe(reads.clone(), caller.clone(), request, deadline))
             }
             Request::Verify(request) => {
-                let (paths, signs) = (self.read_paths(), ledgers.signs());
+                let (paths, signs) = (self.read_paths(), applied.signs());
                 Box::pin(read::verify(paths, caller.clone(), request, signs, deadline))
             }
             Request::SignLedger(request) => {
@@ -280,7 +280,8 @@ impl Engine {
                 Box::pin(ledger::move_tenant(ledgers, caller.clone(), request, setting, deadline))
             }
             Request::Prove(request) => {
-                Box::pin(ledger::prove(ledgers.clone(), caller.clone(), request, deadline))
+                let allowed = tags.or_default(tag::ALLOW_OTHER_SUBJECTS);
+                Box::pin(ledger::prove(ledgers.clone(), caller.clone(), request, allowed, deadline))
             }
             Request::ReadLedger(read) => {
                 ready(ledger::read_ledger(self.read_paths(), caller, &read))

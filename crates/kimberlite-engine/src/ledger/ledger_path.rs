@@ -11,7 +11,7 @@ use crate::commit::WritePath;
 use crate::queue::WriteOperation;
 use crate::read::ReadPath;
 use crate::state::{Ledger, Successor};
-use crate::sync::{Mutex, lock};
+use crate::sync::{Mutex, Ordering, lock};
 
 #[derive(Debug)]
 pub(crate) struct LedgerPath {
@@ -41,9 +41,10 @@ impl TenantSigner {
 }
 
 impl LedgerPath {
-    /// Whether this engine has a signing key.
-    pub(crate) fn signs(&self) -> bool {
-        !lock(&self.keys).is_empty()
+    pub(crate) fn set_keys(&self, keys: Vec<Signer>) {
+        let mut current = lock(&self.keys);
+        self.reads.applied.has_signing_key.store(!keys.is_empty(), Ordering::Relaxed);
+        *current = keys.into();
     }
 
     pub(super) fn signer(&self, tenant_id: u64) -> Result<TenantSigner, Error> {

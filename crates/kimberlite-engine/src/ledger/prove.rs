@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_proof::{LedgerEntry, tree};
+use kimberlite_proof::{LedgerEntry, check_disclosure, tree};
 use kimberlite_wire::block::{BLOCK_FLAG_ATTRIBUTES, BlockHeader, Hash, content_hash};
 use kimberlite_wire::{
     DataClass, Error, ErrorCode, ErrorReason, Operation, ProveRequest, ProveResponse, Response,
@@ -29,6 +29,7 @@ pub(crate) async fn prove(
     path: Arc<LedgerPath>,
     caller: Arc<Caller>,
     request: ProveRequest,
+    allows_other_subjects: bool,
     mut deadline: Deadline,
 ) -> OperationResult {
     let (reads, ProveRequest { stream_id, offset, tree_size }) = (&path.reads, request);
@@ -50,7 +51,15 @@ pub(crate) async fn prove(
     }
     let ledger = path.ledger(caller.tenant_id()).ok_or_else(|| not_covered(&stream, offset))?;
     let (size, loader) = (path.tree_size(&ledger, tree_size)?, reads.loader.clone());
-    let prover = Prover { loader, ledger, stream: stream.clone(), offset, size, position };
+    let prover = Prover {
+        loader,
+        ledger,
+        stream: stream.clone(),
+        offset,
+        size,
+        position,
+        allows_other_subjects,
+    };
     let built = reads.on_pool(&caller, move |_| prover.build(signer));
     let (offsets, body) = deadline.bound("the proof", built).await?;
     if stream.identity.data_class == DataClass::Phi {
@@ -84,6 +93,7 @@ struct Prover {
     /// The size of the tree that is signed.
     size: u64,
     position: u64,
+    allows_other_subjects: bool,
 }
 
 /// The ledger record that vouches for a block, and the encoded headers that connect the two.
@@ -116,6 +126,10 @@ impl Prover {
             hash if hash == view.header.content => self.head(&view.header, first_index)?,
             hash => self.erasure(&view.header, hash)?,
         };
+        // This comes before the audit record, because a rejected proof discloses nothing.
+        if !self.allows_other_subjects {
+            check_disclosure(&view, self.offset)?;
+        }
         let (record, mut hashes) = (record.encode(), TreeReader::new(loader, ledger));
         let mut subtree = |level, index| hashes.subtree(level, index);
         if subtree(0, index)? != tree::leaf_hash(&record) {

@@ -60,6 +60,8 @@ pub(crate) struct AppliedState {
     pub(crate) may_lag: bool,
     /// A local setting, which governs only what this engine decides.
     pub(crate) removal_enabled: AtomicBool,
+    /// A local setting, which governs only the layout of the blocks that this engine writes.
+    pub(crate) has_signing_key: AtomicBool,
     /// Set while a restore or repair adds its records, which frozen tenants need too.
     pub(crate) is_recovering: AtomicBool,
 }
@@ -82,6 +84,7 @@ impl AppliedState {
             failure: OnceLock::new(),
             may_lag: false,
             removal_enabled: AtomicBool::new(false),
+            has_signing_key: AtomicBool::new(false),
             is_recovering: AtomicBool::new(false),
         }
     }
@@ -108,6 +111,11 @@ impl AppliedState {
 
     pub(crate) fn is_removal_enabled(&self) -> bool {
         self.removal_enabled.load(Ordering::Relaxed)
+    }
+
+    /// Whether this engine has a signing key.
+    pub(crate) fn signs(&self) -> bool {
+        self.has_signing_key.load(Ordering::Relaxed)
     }
 
     /// Fails while applied blocks await their removal records.

@@ -1,4 +1,4 @@
-//! The hash chain covers the writer of events without attributes, in streams that ask for it.
+//! The hash chain covers the writer of events without attributes, in a database that signs.
 
 use bytes::Bytes;
 use kimberlite_engine::{Engine, EngineOptions};
@@ -38,8 +38,8 @@ impl Client {
     }
 }
 
-/// Writers are hashed only if the client asks, the database signs and no policy packs the blocks.
-/// A stream keeps its choice without the key, and whether or not it starts from a checkpoint.
+/// Writers are hashed while the database signs, unless a policy packs the blocks. A stream that
+/// asked for it then keeps that without the key, whether or not it starts from a checkpoint.
 #[test]
 fn streams_keep_their_choice() {
     let disk = FaultyDisk::new(1);
@@ -57,14 +57,14 @@ fn streams_keep_their_choice() {
             admin.unhashed_writers(name)
         })
     };
-    assert_eq!(append_and_count(&admin), [0, 2, 2, 2]);
+    assert_eq!(append_and_count(&admin), [0, 0, 0, 2]);
     assert_eq!(admin.unhashed_writers("_audit"), 0);
     admin.sign().unwrap();
     let proven = admin.proven(admin.id_of("hashed").unwrap(), 0).unwrap();
     assert_eq!(proven.written_by.as_deref(), Some(admin.caller.principal()));
     admin.engine.close();
     for disk in [disk.duplicate(), segments_only(&disk)] {
-        assert_eq!(append_and_count(&root(&open(on(&disk)))), [0, 4, 4, 4]);
+        assert_eq!(append_and_count(&root(&open(on(&disk)))), [0, 2, 2, 4]);
     }
 }
 

@@ -76,14 +76,6 @@ static void put_ProvenEvent_fields(cJSON *list, KmbField record) {
 
 __attribute__((unused)) static void convert_ProvenEvent(cJSON *list, KmbField record) { put_ProvenEvent_fields(put_list(list), record); }
 
-static void put_IssuedProof_fields(cJSON *list, KmbField record) {
-  convert_string(list, field_of(record, "proof", NULL));
-  convert_number(list, field_of(record, "other_events", NULL));
-  convert_number(list, field_of(record, "other_subjects", NULL));
-}
-
-__attribute__((unused)) static void convert_IssuedProof(cJSON *list, KmbField record) { put_IssuedProof_fields(put_list(list), record); }
-
 static void put_VerifiedCheckpoint_fields(cJSON *list, KmbField record) {
   convert_string(list, field_of(record, "origin", NULL));
   convert_number(list, field_of(record, "size", NULL));
@@ -388,19 +380,13 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "prove") == 0) {
-    const char *const names[] = { "stream", "stream", "offset", "offset", "stream_name", "stream_name", NULL };
+    const char *const names[] = { "stream", "stream", "offset", "offset", "allow_other_subjects", "allow_other_subjects", "stream_name", "stream_name", NULL };
     TRY(invoke(KMB_INVOKE_PROVE, false, names, a, &out));
     convert_string(result, field_of(out, "value", NULL));
     return KMB_OK;
   }
-  if (strcmp(op, "issue_proof") == 0) {
-    const char *const names[] = { "stream", "stream", "offset", "offset", "single_subject", "single_subject", "stream_name", "stream_name", NULL };
-    TRY(invoke(KMB_INVOKE_ISSUE_PROOF, false, names, a, &out));
-    put_IssuedProof_fields(result, out);
-    return KMB_OK;
-  }
   if (strcmp(op, "verify_history") == 0) {
-    const char *const names[] = { "checkpoint", "checkpoint", "public_key", "public_key", NULL };
+    const char *const names[] = { "checkpoint", "checkpoint", "public_key", "public_key", "allow_unverifiable", "allow_unverifiable", NULL };
     TRY(invoke(KMB_INVOKE_VERIFY_HISTORY, false, names, a, &out));
     put_HistoryReport_fields(result, out);
     return KMB_OK;

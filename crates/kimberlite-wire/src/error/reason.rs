@@ -20,7 +20,9 @@ impl ErrorReason {
             Self::UnknownTable => ErrorCode::QuerySyntax,
             Self::DamagedBlock => ErrorCode::Corruption,
             Self::UnknownRelayedWrite => ErrorCode::Protocol,
+            Self::UnverifiableEvents => ErrorCode::ProofInvalid,
             Self::AddressInUse
+            | Self::OtherSubjects
             | Self::InsecureListener
             | Self::UnknownType
             | Self::InvalidData

@@ -2,7 +2,10 @@
 
 use kimberlite::blocking::Client;
 use kimberlite::{Config, DataClass, ErrorCode, NewEvent, Role, SignedCheckpointOptions};
-use kimberlite::{IssueProofOptions, SetPolicyOptions, verify_checkpoint, verify_proof};
+use kimberlite::{
+    ErrorReason, ProveOptions, SetPolicyOptions, VerifyHistoryOptions, verify_checkpoint,
+    verify_proof,
+};
 use kimberlite_server::{Server, ServerConfig, Tenants, TokenConfig};
 
 const KEY_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../test-fixtures/proofs/sign.key");
@@ -64,17 +67,22 @@ fn events_and_histories_verify() {
     }
 }
 
-/// What a role may not read is reported, and a tenant cannot use another's checkpoint.
+/// Events that a role may not read are an error or listed, and a tenant cannot use another's checkpoint.
 #[test]
 fn roles_and_tenants() {
     let server = server();
     let [admin, reader, auditor] = ["admin", "reader", "auditor"]
         .map(|token| Client::connect(config(&server, token)).unwrap());
     let visits = admin.create_stream("visits", DataClass::Phi).unwrap();
-    admin.append(visits, ["a", "b"]).unwrap();
+    admin.append(visits, ["a", "b"].map(|data| NewEvent::new(data).subject("ann"))).unwrap();
     let signed = sign(&auditor);
-    let [all, events, audit] =
-        [&admin, &reader, &auditor].map(|c| c.verify_history(&signed, KEY).unwrap());
+    let listing = VerifyHistoryOptions::default().allow_unverifiable(true);
+    let [all, events, audit] = [&admin, &reader, &auditor]
+        .map(|client| client.verify_history_with(&signed, KEY, &listing).unwrap());
+    for (client, count) in [(&reader, all.events - 2), (&auditor, 2)] {
+        let error = client.verify_history(&signed, KEY).unwrap_err();
+        assert_eq!((error.reason(), error.value), (ErrorReason::UnverifiableEvents, count));
+    }
     assert_eq!([&all, &events, &audit].map(|report| report.unverifiable.len()), [0, 1, 1]);
     assert_eq!((events.events, audit.events + 2), (2, all.events));
     assert_eq!(audit.unverifiable[0].stream_id, visits);
@@ -110,7 +118,8 @@ fn many_streams() {
     assert_eq!((report.streams, report.unverifiable), (1201, vec![]));
 }
 
-/// The issuer and the verifier count a batch's other subjects once, and each event without one.
+/// A shared block is disclosed only on request. The verifier counts its other subjects once, and
+/// each event without one.
 #[test]
 fn disclosures_are_counted() {
     let address = format!("memory:?allow_removal=true&signing_key_file={KEY_FILE}");
@@ -119,13 +128,13 @@ fn disclosures_are_counted() {
     client.set_policy(&SetPolicyOptions::default().pack_blocks(true)).unwrap();
     let named = ["ann", "bob", "ann", "bob"].map(|subject| NewEvent::new("x").subject(subject));
     client.append(visits, named.into_iter().chain(["y", "z"].map(NewEvent::new))).unwrap();
-    let (signed, options) = (sign(&client), IssueProofOptions::default());
+    let signed = sign(&client);
+    let accepting = ProveOptions::default().allow_other_subjects(true);
     for offset in 0..6u64 {
-        let issued = client.issue_proof(visits, offset, &options).unwrap();
-        let proven = verify_proof(&issued.proof, KEY, origin(&signed)).unwrap();
-        assert_eq!((issued.other_events, issued.other_subjects), (5, 3));
+        let error = client.prove(visits, offset).unwrap_err();
+        assert_eq!((error.reason(), error.value), (ErrorReason::OtherSubjects, 5));
+        let proof = client.prove_with(visits, offset, &accepting).unwrap();
+        let proven = verify_proof(&proof, KEY, origin(&signed)).unwrap();
         assert_eq!((proven.other_events, proven.other_subjects), (5, 3));
-        let refused = client.issue_proof(visits, offset, &options.clone().single_subject(true));
-        assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidArgument);
     }
 }

@@ -70,7 +70,10 @@ fn the_remaining_history_verifies() {
         };
         assert_eq!(is_removed(false), is_embedded);
         for _ in 0..2 {
-            let [then, now] = [&before, &sign()].map(|at| client.verify_history(at, KEY).unwrap());
+            let listing = kimberlite::VerifyHistoryOptions::default().allow_unverifiable(true);
+            let now = sign();
+            let then = client.verify_history_with(&before, KEY, &listing).unwrap();
+            let now = client.verify_history(&now, KEY).unwrap();
             assert_eq!(offsets(&then.erased), [(own, 0, 1), (packed, 0, 1)]);
             assert_eq!([&then.expired, &now.expired].map(|list| offsets(list)), [[(old, 0, 3)]; 2]);
             assert_eq!(offsets(&then.unverifiable), [(packed, 1, 2)]);

@@ -33,8 +33,8 @@ struct SetPolicyOptions {
   std::optional<std::chrono::milliseconds> expire_after = std::nullopt;
   /// Expires a stream's events only when all of them are due. Requires an expiry period.
   bool whole_stream = false;
-  /// Uses the denser block layout, in which subjects can share blocks and so appear in each other's
-  /// proofs.
+  /// Uses the denser block layout, in which subjects can share blocks. Proofs of such blocks need
+  /// `allow_other_subjects`.
   bool pack_blocks = false;
   /// Clears the settings that this call omits. Without any setting, removes the policy.
   bool replace = false;
@@ -68,10 +68,18 @@ struct SignedCheckpointOptions {
   Timeout timeout = std::nullopt;
 };
 
-/// The options of `issue_proof`. Set them by name, because later versions may add more.
-struct IssueProofOptions {
-  /// Fails with INVALID_ARGUMENT if the proof would disclose other subjects.
-  bool single_subject = false;
+/// The options of `prove`. Set them by name, because later versions may add more.
+struct ProveOptions : private internal::Extensible {
+  /// Returns the proof even if it discloses events that have another subject or none.
+  bool allow_other_subjects = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `verify_history`. Set them by name, because later versions may add more.
+struct VerifyHistoryOptions : private internal::Extensible {
+  /// Lists the events that cannot be verified in the result, instead of failing.
+  bool allow_unverifiable = false;
   /// The call's deadline.
   Timeout timeout = std::nullopt;
 };
@@ -272,7 +280,7 @@ struct EventRange {
   Offset end_offset{};
 };
 
-/// The result of verifying a tenant's history. Check that no events are unverifiable.
+/// The result of verifying a tenant's history.
 struct HistoryReport {
   /// The signed checkpoint's origin.
   std::string origin{};
@@ -291,7 +299,7 @@ struct HistoryReport {
   /// that erasure.
   std::vector<EventRange> rewritten{};
   /// Covered events that your role may not read, or whose block an erasure rewrote after the signed
-  /// checkpoint. They could have been altered.
+  /// checkpoint. They could have been altered. Empty unless `allow_unverifiable` is set.
   std::vector<EventRange> unverifiable{};
   /// All expired events, including those that expired since the signed checkpoint.
   std::vector<EventRange> expired{};
@@ -332,16 +340,6 @@ struct ProvenEvent {
   bool rewritten{};
   /// The size of the signed checkpoint in the proof.
   std::uint64_t checkpoint_size{};
-  /// The number of other events that can be read from the proof.
-  std::uint64_t other_events{};
-  /// The number of other subjects among them. Each event without a subject counts as one.
-  std::uint64_t other_subjects{};
-};
-
-/// A proof, and what it discloses in addition to its event.
-struct IssuedProof {
-  /// The text of the proof.
-  std::string proof{};
   /// The number of other events that can be read from the proof.
   std::uint64_t other_events{};
   /// The number of other subjects among them. Each event without a subject counts as one.
@@ -802,14 +800,6 @@ inline ProvenEvent read_proven_event(RecordReader r) {
   return result;
 }
 
-inline IssuedProof read_issued_proof(RecordReader r) {
-  IssuedProof result;
-  result.proof = std::string(r.data());
-  result.other_events = r.number();
-  result.other_subjects = r.number();
-  return result;
-}
-
 inline VerifiedCheckpoint read_verified_checkpoint(RecordReader r) {
   VerifiedCheckpoint result;
   result.origin = std::string(r.data());
@@ -1200,51 +1190,40 @@ class AdminCalls {
   }
 
   /// Returns a proof that an event is part of the signed history. The proof contains the event's
-  /// whole block.
+  /// whole block, so the call fails with the reason `OtherSubjects` unless the block's other events
+  /// have the same subject.
   /// @param stream The event's stream.
   /// @param offset The event's offset.
   /// @param options The options.
   /// @return `std::string`
-  auto prove(const StreamRef &stream, Offset offset, const CallOptions &options = {}) {
+  auto prove(const StreamRef &stream, Offset offset, const ProveOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add_stream("stream", stream);
     arguments.add("offset", offset);
+    if (options.allow_other_subjects) arguments.add("allow_other_subjects", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_PROVE, arguments, options.timeout, internal::read_string);
   }
 
-  /// Returns the same proof as prove, and counts the other events and subjects that it discloses.
-  /// @param stream The event's stream.
-  /// @param offset The event's offset.
-  /// @param options The options.
-  /// @return `IssuedProof`
-  auto issue_proof(const StreamRef &stream, Offset offset, const IssueProofOptions &options = {}) {
-    internal::RecordWriter arguments;
-    arguments.add_stream("stream", stream);
-    arguments.add("offset", offset);
-    if (options.single_subject) arguments.add("single_subject", 1U);
-    return static_cast<Derived &>(*this).invoke(
-        KMB_INVOKE_ISSUE_PROOF, arguments, options.timeout, internal::read_issued_proof);
-  }
-
   /// Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-  /// removals. Reads every signed event; the timeout applies to each read.
+  /// removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be verified.
+  /// Reads every signed event; the timeout applies to each read.
   /// @param checkpoint A signed checkpoint that was stored outside the database.
   /// @param public_key The database's public key. Further lines may add alternative keys, and
   /// witnesses that must have cosigned.
   /// @param options The options.
   /// @return `HistoryReport`
-  auto verify_history(std::string_view checkpoint, std::string_view public_key, const CallOptions &options = {}) {
+  auto verify_history(std::string_view checkpoint, std::string_view public_key, const VerifyHistoryOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("checkpoint", checkpoint);
     arguments.add("public_key", public_key);
+    if (options.allow_unverifiable) arguments.add("allow_unverifiable", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_VERIFY_HISTORY, arguments, options.timeout, internal::read_history_report);
   }
 
-  /// Verifies a stream's hash chain on every cluster member, or on a single node. Unlike `verify`,
-  /// it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching up, and with
-  /// `CORRUPTION` if any copy is damaged.
+  /// Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged, and
+  /// counts the events that the hash chain does not fully cover. It also works on a single node.
   /// @param stream The stream.
   /// @param options The options.
   /// @return `VerifiedStream`
@@ -1723,8 +1702,9 @@ class AdminCalls {
         KMB_INVOKE_DELETE_READER, arguments, options.timeout, internal::read_nothing);
   }
 
-  /// Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
-  /// cluster members are skipped with a logged warning; `verify_cluster` fails instead.
+  /// Verifies a stream's hash chain on the server. Damage is reported in the result. In a cluster
+  /// it verifies every member's copy, and fails with `CLUSTER_UNAVAILABLE` if a member is
+  /// unreachable or still catching up.
   /// @param stream The stream.
   /// @param options The options.
   /// @return `Verification`

@@ -145,6 +145,12 @@ enum class ErrorReason : std::uint32_t {
   /// value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
   /// exists.
   SubjectWithoutEvents = 20,
+  /// INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+  /// `allow_other_subjects` is not set. The value is the number of other events in the block.
+  OtherSubjects = 21,
+  /// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The
+  /// value is their number.
+  UnverifiableEvents = 22,
 };
 
 /// The name in the contract, the same in every language.
@@ -171,6 +177,8 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::ScopeWidened: return "ScopeWidened";
     case ErrorReason::HistoryChanged: return "HistoryChanged";
     case ErrorReason::SubjectWithoutEvents: return "SubjectWithoutEvents";
+    case ErrorReason::OtherSubjects: return "OtherSubjects";
+    case ErrorReason::UnverifiableEvents: return "UnverifiableEvents";
   }
   return "unknown";
 }

@@ -87,7 +87,8 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Returns a proof that an event is part of the signed history. The proof contains
-        /// the event's whole block.</summary>
+        /// the event's whole block, so the call fails with the reason <c>OtherSubjects</c> unless
+        /// the block's other events have the same subject.</summary>
         /// <param name="stream">The event's stream.</param>
         /// <param name="offset">The event's offset.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -96,6 +97,21 @@ namespace Kimberlite.Client
             StreamId stream,
             long offset,
             CancellationToken cancellationToken = default) =>
+            ProveAsync(stream, offset, null, cancellationToken);
+
+        /// <summary>Returns a proof that an event is part of the signed history. The proof contains
+        /// the event's whole block, so the call fails with the reason <c>OtherSubjects</c> unless
+        /// the block's other events have the same subject.</summary>
+        /// <param name="stream">The event's stream.</param>
+        /// <param name="offset">The event's offset.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<string> ProveAsync(
+            StreamId stream,
+            long offset,
+            ProveOptions? options,
+            CancellationToken cancellationToken = default) =>
             InvokeAsync(
                 connection.Trace("prove"),
                 2,
@@ -103,12 +119,14 @@ namespace Kimberlite.Client
                 {
                     call.Add("stream", stream);
                     call.Add("offset", offset);
+                    options?.AddTo(call);
                 },
                 r => r.Text(),
                 cancellationToken);
 
         /// <summary>Returns a proof that an event is part of the signed history. The proof contains
-        /// the event's whole block.</summary>
+        /// the event's whole block, so the call fails with the reason <c>OtherSubjects</c> unless
+        /// the block's other events have the same subject.</summary>
         /// <param name="stream">The event's stream. It is given by its name or its id.</param>
         /// <param name="offset">The event's offset.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -117,6 +135,21 @@ namespace Kimberlite.Client
             StreamArgument stream,
             long offset,
             CancellationToken cancellationToken = default) =>
+            ProveAsync(stream, offset, null, cancellationToken);
+
+        /// <summary>Returns a proof that an event is part of the signed history. The proof contains
+        /// the event's whole block, so the call fails with the reason <c>OtherSubjects</c> unless
+        /// the block's other events have the same subject.</summary>
+        /// <param name="stream">The event's stream. It is given by its name or its id.</param>
+        /// <param name="offset">The event's offset.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<string> ProveAsync(
+            StreamArgument stream,
+            long offset,
+            ProveOptions? options,
+            CancellationToken cancellationToken = default) =>
             InvokeAsync(
                 connection.Trace("prove"),
                 2,
@@ -124,60 +157,14 @@ namespace Kimberlite.Client
                 {
                     call.Add("stream", stream);
                     call.Add("offset", offset);
+                    options?.AddTo(call);
                 },
                 r => r.Text(),
                 cancellationToken);
 
-        /// <summary>Returns the same proof as prove, and counts the other events and subjects that
-        /// it discloses.</summary>
-        /// <param name="stream">The event's stream.</param>
-        /// <param name="offset">The event's offset.</param>
-        /// <param name="options">The options.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The result.</returns>
-        public Task<IssuedProof> IssueProofAsync(
-            StreamId stream,
-            long offset,
-            IssueProofOptions? options = null,
-            CancellationToken cancellationToken = default) =>
-            InvokeAsync(
-                connection.Trace("issue_proof"),
-                15,
-                call =>
-                {
-                    call.Add("stream", stream);
-                    call.Add("offset", offset);
-                    options?.AddTo(call);
-                },
-                r => IssuedProof.Read(r),
-                cancellationToken);
-
-        /// <summary>Returns the same proof as prove, and counts the other events and subjects that
-        /// it discloses.</summary>
-        /// <param name="stream">The event's stream. It is given by its name or its id.</param>
-        /// <param name="offset">The event's offset.</param>
-        /// <param name="options">The options.</param>
-        /// <param name="cancellationToken">Cancels the call.</param>
-        /// <returns>The result.</returns>
-        public Task<IssuedProof> IssueProofAsync(
-            StreamArgument stream,
-            long offset,
-            IssueProofOptions? options = null,
-            CancellationToken cancellationToken = default) =>
-            InvokeAsync(
-                connection.Trace("issue_proof"),
-                15,
-                call =>
-                {
-                    call.Add("stream", stream);
-                    call.Add("offset", offset);
-                    options?.AddTo(call);
-                },
-                r => IssuedProof.Read(r),
-                cancellationToken);
-
         /// <summary>Verifies in this process that the tenant's history extends a signed checkpoint,
-        /// and lists removals. Reads every signed event; the timeout applies to each
+        /// and lists removals. Fails with the reason <c>UnverifiableEvents</c> if some signed
+        /// events cannot be verified. Reads every signed event; the timeout applies to each
         /// read.</summary>
         /// <param name="checkpoint">A signed checkpoint that was stored outside the
         /// database.</param>
@@ -189,6 +176,24 @@ namespace Kimberlite.Client
             string checkpoint,
             string publicKey,
             CancellationToken cancellationToken = default) =>
+            VerifyHistoryAsync(checkpoint, publicKey, null, cancellationToken);
+
+        /// <summary>Verifies in this process that the tenant's history extends a signed checkpoint,
+        /// and lists removals. Fails with the reason <c>UnverifiableEvents</c> if some signed
+        /// events cannot be verified. Reads every signed event; the timeout applies to each
+        /// read.</summary>
+        /// <param name="checkpoint">A signed checkpoint that was stored outside the
+        /// database.</param>
+        /// <param name="publicKey">The database's public key. Further lines may add alternative
+        /// keys, and witnesses that must have cosigned.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<HistoryReport> VerifyHistoryAsync(
+            string checkpoint,
+            string publicKey,
+            VerifyHistoryOptions? options,
+            CancellationToken cancellationToken = default) =>
             InvokeAsync(
                 connection.Trace("verify_history"),
                 3,
@@ -196,14 +201,14 @@ namespace Kimberlite.Client
                 {
                     call.Add("checkpoint", checkpoint);
                     call.Add("public_key", publicKey);
+                    options?.AddTo(call);
                 },
                 r => HistoryReport.Read(r),
                 cancellationToken);
 
-        /// <summary>Verifies a stream's hash chain on every cluster member, or on a single node.
-        /// Unlike <c>verify</c>, it fails with <c>CLUSTER_UNAVAILABLE</c> if a member is
-        /// unreachable or still catching up, and with <c>CORRUPTION</c> if any copy is
-        /// damaged.</summary>
+        /// <summary>Verifies a stream as <c>verify</c> does, but fails with <c>CORRUPTION</c> if
+        /// any copy is damaged, and counts the events that the hash chain does not fully cover. It
+        /// also works on a single node.</summary>
         /// <param name="stream">The stream.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -220,10 +225,9 @@ namespace Kimberlite.Client
                 r => VerifiedStream.Read(r),
                 cancellationToken);
 
-        /// <summary>Verifies a stream's hash chain on every cluster member, or on a single node.
-        /// Unlike <c>verify</c>, it fails with <c>CLUSTER_UNAVAILABLE</c> if a member is
-        /// unreachable or still catching up, and with <c>CORRUPTION</c> if any copy is
-        /// damaged.</summary>
+        /// <summary>Verifies a stream as <c>verify</c> does, but fails with <c>CORRUPTION</c> if
+        /// any copy is damaged, and counts the events that the hash chain does not fully cover. It
+        /// also works on a single node.</summary>
         /// <param name="stream">The stream. It is given by its name or its id.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -1075,8 +1079,8 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Verifies a stream's hash chain on the server. Damage is reported in the result.
-        /// Unavailable cluster members are skipped with a logged warning; <c>verify_cluster</c>
-        /// fails instead.</summary>
+        /// In a cluster it verifies every member's copy, and fails with <c>CLUSTER_UNAVAILABLE</c>
+        /// if a member is unreachable or still catching up.</summary>
         /// <param name="stream">The stream.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -1094,8 +1098,8 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Verifies a stream's hash chain on the server. Damage is reported in the result.
-        /// Unavailable cluster members are skipped with a logged warning; <c>verify_cluster</c>
-        /// fails instead.</summary>
+        /// In a cluster it verifies every member's copy, and fails with <c>CLUSTER_UNAVAILABLE</c>
+        /// if a member is unreachable or still catching up.</summary>
         /// <param name="stream">The stream. It is given by its name or its id.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The result.</returns>
@@ -1267,8 +1271,8 @@ namespace Kimberlite.Client
         /// period.</summary>
         public bool WholeStream { get; set; }
 
-        /// <summary>Uses the denser block layout, in which subjects can share blocks and so appear
-        /// in each other's proofs.</summary>
+        /// <summary>Uses the denser block layout, in which subjects can share blocks. Proofs of
+        /// such blocks need <c>allow_other_subjects</c>.</summary>
         public bool PackBlocks { get; set; }
 
         /// <summary>Clears the settings that this call omits. Without any setting, removes the
@@ -1414,18 +1418,34 @@ namespace Kimberlite.Client
         }
     }
 
-    /// <summary>The options of <c>KimberliteClient.IssueProofAsync</c>.</summary>
-    public sealed class IssueProofOptions
+    /// <summary>The options of <c>KimberliteClient.ProveAsync</c>.</summary>
+    public sealed class ProveOptions
     {
-        /// <summary>Fails with INVALID_ARGUMENT if the proof would disclose other
-        /// subjects.</summary>
-        public bool SingleSubject { get; set; }
+        /// <summary>Returns the proof even if it discloses events that have another subject or
+        /// none.</summary>
+        public bool AllowOtherSubjects { get; set; }
 
         internal void AddTo(Invocation call)
         {
-            if (SingleSubject)
+            if (AllowOtherSubjects)
             {
-                call.Add("single_subject", true);
+                call.Add("allow_other_subjects", true);
+            }
+        }
+    }
+
+    /// <summary>The options of <c>KimberliteClient.VerifyHistoryAsync</c>.</summary>
+    public sealed class VerifyHistoryOptions
+    {
+        /// <summary>Lists the events that cannot be verified in the result, instead of
+        /// failing.</summary>
+        public bool AllowUnverifiable { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (AllowUnverifiable)
+            {
+                call.Add("allow_unverifiable", true);
             }
         }
     }
@@ -1987,8 +2007,7 @@ namespace Kimberlite.Client
         };
     }
 
-    /// <summary>The result of verifying a tenant's history. Check that no events are
-    /// unverifiable.</summary>
+    /// <summary>The result of verifying a tenant's history.</summary>
     public sealed class HistoryReport
     {
         /// <summary>The signed checkpoint's origin.</summary>
@@ -2017,7 +2036,8 @@ namespace Kimberlite.Client
         public IReadOnlyList<EventRange> Rewritten { get; init; } = Array.Empty<EventRange>();
 
         /// <summary>Covered events that your role may not read, or whose block an erasure rewrote
-        /// after the signed checkpoint. They could have been altered.</summary>
+        /// after the signed checkpoint. They could have been altered. Empty unless
+        /// <c>allow_unverifiable</c> is set.</summary>
         public IReadOnlyList<EventRange> Unverifiable { get; init; } = Array.Empty<EventRange>();
 
         /// <summary>All expired events, including those that expired since the signed
@@ -2119,27 +2139,6 @@ namespace Kimberlite.Client
             Purpose = r.Text(),
             Rewritten = r.Number() != 0,
             CheckpointSize = r.Number(),
-            OtherEvents = r.Number(),
-            OtherSubjects = r.Number(),
-        };
-    }
-
-    /// <summary>A proof, and what it discloses in addition to its event.</summary>
-    public sealed class IssuedProof
-    {
-        /// <summary>The text of the proof.</summary>
-        public string Proof { get; init; } = "";
-
-        /// <summary>The number of other events that can be read from the proof.</summary>
-        public long OtherEvents { get; init; }
-
-        /// <summary>The number of other subjects among them. Each event without a subject counts as
-        /// one.</summary>
-        public long OtherSubjects { get; init; }
-
-        internal static IssuedProof Read(RecordReader r) => new IssuedProof
-        {
-            Proof = r.Text(),
             OtherEvents = r.Number(),
             OtherSubjects = r.Number(),
         };

@@ -373,6 +373,15 @@ namespace Kimberlite.Client
         /// first, so that the hold exists.</summary>
         internal const uint ReasonSubjectWithoutEvents = 20;
 
+        /// <summary>INVALID_ARGUMENT: the proof would disclose events that have another subject or
+        /// none, and <c>allow_other_subjects</c> is not set. The value is the number of other
+        /// events in the block.</summary>
+        internal const uint ReasonOtherSubjects = 21;
+
+        /// <summary>PROOF_INVALID: some signed events cannot be verified, and
+        /// <c>allow_unverifiable</c> is not set. The value is their number.</summary>
+        internal const uint ReasonUnverifiableEvents = 22;
+
         /// <summary>The handler succeeded.</summary>
         internal const uint HandlerHandled = 0;
 

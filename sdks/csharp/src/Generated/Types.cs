@@ -85,6 +85,13 @@ namespace Kimberlite.Client
         /// is not set. The value is 0 if nothing was placed, and 1 if the server could not check
         /// first, so that the hold exists.</summary>
         SubjectWithoutEvents = 20,
+        /// <summary>INVALID_ARGUMENT: the proof would disclose events that have another subject or
+        /// none, and <c>allow_other_subjects</c> is not set. The value is the number of other
+        /// events in the block.</summary>
+        OtherSubjects = 21,
+        /// <summary>PROOF_INVALID: some signed events cannot be verified, and
+        /// <c>allow_unverifiable</c> is not set. The value is their number.</summary>
+        UnverifiableEvents = 22,
     }
 
     /// <summary>The severity of a log message.</summary>

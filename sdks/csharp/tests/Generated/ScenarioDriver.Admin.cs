@@ -17,7 +17,6 @@ namespace Kimberlite.Client.Tests.Scenarios
             "ReleaseHoldAsync",
             "SignedCheckpointAsync",
             "ProveAsync",
-            "IssueProofAsync",
             "VerifyHistoryAsync",
             "VerifyClusterAsync",
             "EraseSubjectAsync",
@@ -94,23 +93,18 @@ namespace Kimberlite.Client.Tests.Scenarios
             }
             if (op == "prove")
             {
+                var options = new ProveOptions();
+                if (a.Has("allow_other_subjects")) options.AllowOtherSubjects = a.Flag("allow_other_subjects");
                 var result = a.Has("stream_name")
-                    ? await client.ProveAsync(a.Text("stream_name"), a.Number("offset"))
-                    : await client.ProveAsync(a.Stream("stream"), a.Number("offset"));
+                    ? await client.ProveAsync(a.Text("stream_name"), a.Number("offset"), options)
+                    : await client.ProveAsync(a.Stream("stream"), a.Number("offset"), options);
                 return new object[] { result };
-            }
-            if (op == "issue_proof")
-            {
-                var options = new IssueProofOptions();
-                if (a.Has("single_subject")) options.SingleSubject = a.Flag("single_subject");
-                var result = a.Has("stream_name")
-                    ? await client.IssueProofAsync(a.Text("stream_name"), a.Number("offset"), options)
-                    : await client.IssueProofAsync(a.Stream("stream"), a.Number("offset"), options);
-                return result;
             }
             if (op == "verify_history")
             {
-                var result = await client.VerifyHistoryAsync(a.Text("checkpoint"), a.Text("public_key"));
+                var options = new VerifyHistoryOptions();
+                if (a.Has("allow_unverifiable")) options.AllowUnverifiable = a.Flag("allow_unverifiable");
+                var result = await client.VerifyHistoryAsync(a.Text("checkpoint"), a.Text("public_key"), options);
                 return result;
             }
             if (op == "verify_proof")
@@ -399,7 +393,6 @@ namespace Kimberlite.Client.Tests.Scenarios
             EventRange r => new object[] { r.StreamId, r.FirstOffset, r.EndOffset },
             HistoryReport r => new object[] { r.Origin, r.CheckpointSize, r.Streams, r.Events, r.Restores, r.Erased, r.Rewritten, r.Unverifiable, r.Expired },
             ProvenEvent r => new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize, r.OtherEvents, r.OtherSubjects },
-            IssuedProof r => new object[] { r.Proof, r.OtherEvents, r.OtherSubjects },
             VerifiedCheckpoint r => new object[] { r.Origin, r.Size, r.Root, r.Witnesses },
             VerifiedStream r => new object[] { r.Count, r.Head, r.UnhashedWriters, r.GivenUp },
             ErasureSettlement r => new object[] { r.Calls, r.Kept },

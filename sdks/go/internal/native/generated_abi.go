@@ -215,6 +215,10 @@ const (
 	ReasonHistoryChanged = 19
 	// INVALID_ARGUMENT: no event has the subject of a new hold, and `in_advance` is not set. The value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold exists.
 	ReasonSubjectWithoutEvents = 20
+	// INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and `allow_other_subjects` is not set. The value is the number of other events in the block.
+	ReasonOtherSubjects = 21
+	// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The value is their number.
+	ReasonUnverifiableEvents = 22
 )
 
 // The result of a worker's handler.

@@ -74,17 +74,18 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		result, err := client.SignedCheckpoint(ctx, options)
 		return list{result}, err
 	case "prove":
-		result, err := client.Prove(ctx, a.stream("stream"), a.offset("offset"))
-		return list{result}, err
-	case "issue_proof":
-		var options kimberlite.IssueProofOptions
-		if a.has("single_subject") {
-			options.SingleSubject = a["single_subject"] == true
+		var options kimberlite.ProveOptions
+		if a.has("allow_other_subjects") {
+			options.AllowOtherSubjects = a["allow_other_subjects"] == true
 		}
-		result, err := client.IssueProof(ctx, a.stream("stream"), a.offset("offset"), options)
-		return result, err
+		result, err := client.Prove(ctx, a.stream("stream"), a.offset("offset"), options)
+		return list{result}, err
 	case "verify_history":
-		result, err := client.VerifyHistory(ctx, a.text("checkpoint"), a.text("public_key"))
+		var options kimberlite.VerifyHistoryOptions
+		if a.has("allow_unverifiable") {
+			options.AllowUnverifiable = a["allow_unverifiable"] == true
+		}
+		result, err := client.VerifyHistory(ctx, a.text("checkpoint"), a.text("public_key"), options)
 		return result, err
 	case "verify_proof":
 		result, err := kimberlite.VerifyProof(a.text("proof"), a.text("public_key"), a.text("origin"))

@@ -110,7 +110,6 @@ if TYPE_CHECKING:
         GroupStatus,
         HistoryReport,
         IndexChange,
-        IssuedProof,
         MemberRemoval,
         ParkedEvent,
         ParkedResult,
@@ -154,11 +153,10 @@ else:
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
             CreateViewResult DeleteStreamResult DropViewResult ErasureOutcome ErasureReaders
             ErasureReceipt ErasureSettlement EventRange ExpireResult GivenUpBlock GroupStatus
-            HistoryReport IndexChange IssuedProof MemberRemoval ParkedEvent ParkedResult
-            PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
-            RemovalStatus RewindResult SetPolicyResult SubjectMatch TenantUsage TokenIdentity
-            VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult parse_removal_notice
-            verify_checkpoint verify_proof
+            HistoryReport IndexChange MemberRemoval ParkedEvent ParkedResult PartitionStatus
+            PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult
+            SetPolicyResult SubjectMatch TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream
+            ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -232,7 +230,6 @@ __all__ = [
     "InvalidArgumentError",
     "InvalidDataClassError",
     "InvalidUtf8Error",
-    "IssuedProof",
     "KeyUnavailableError",
     "KimberliteError",
     "LimitExceededError",

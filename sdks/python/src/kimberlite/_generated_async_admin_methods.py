@@ -28,7 +28,6 @@ if TYPE_CHECKING:
         GroupStatus,
         HistoryReport,
         IndexChange,
-        IssuedProof,
         ParkedResult,
         PlaceHoldResult,
         ReleaseHoldResult,
@@ -82,8 +81,8 @@ class AsyncAdminMethods:
         :param whole_stream:
             Expires a stream's events only when all of them are due. Requires an expiry period.
         :param pack_blocks:
-            Uses the denser block layout, in which subjects can share blocks and so appear in each
-            other's proofs.
+            Uses the denser block layout, in which subjects can share blocks. Proofs of such blocks
+            need `allow_other_subjects`.
         :param replace:
             Clears the settings that this call omits. Without any setting, removes the policy.
         :param delete_empty:
@@ -195,68 +194,49 @@ class AsyncAdminMethods:
         stream: StreamId | str,
         offset: int,
         *,
+        allow_other_subjects: bool = False,
         timeout_ms: int | None = None,
     ) -> str:
         """Returns a proof that an event is part of the signed history. The proof contains the
-        event's whole block.
+        event's whole block, so the call fails with the reason `OtherSubjects` unless the block's
+        other events have the same subject.
 
         :param stream:
             The event's stream.
         :param offset:
             The event's offset.
+        :param allow_other_subjects:
+            Returns the proof even if it discloses events that have another subject or none.
         """
         from kimberlite._records import Invocation, Reader
 
         call = Invocation(2)
         call.stream("stream", stream)
         call.number("offset", offset)
+        if allow_other_subjects is not False:
+            call.flag("allow_other_subjects", allow_other_subjects)
         operation = call.operation("prove", self._handle, timeout_ms)
         return Reader.text(await self._queue.run(operation))
-
-    async def issue_proof(
-        self: Any,
-        stream: StreamId | str,
-        offset: int,
-        *,
-        single_subject: bool = False,
-        timeout_ms: int | None = None,
-    ) -> IssuedProof:
-        """Returns the same proof as prove, and counts the other events and subjects that it
-        discloses.
-
-        :param stream:
-            The event's stream.
-        :param offset:
-            The event's offset.
-        :param single_subject:
-            Fails with INVALID_ARGUMENT if the proof would disclose other subjects.
-        """
-        from kimberlite._records import Invocation
-        from kimberlite.admin import read_issued_proof
-
-        call = Invocation(15)
-        call.stream("stream", stream)
-        call.number("offset", offset)
-        if single_subject is not False:
-            call.flag("single_subject", single_subject)
-        operation = call.operation("issue_proof", self._handle, timeout_ms)
-        return read_issued_proof(await self._queue.run(operation))
 
     async def verify_history(
         self: Any,
         checkpoint: str,
         public_key: str,
         *,
+        allow_unverifiable: bool = False,
         timeout_ms: int | None = None,
     ) -> HistoryReport:
         """Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-        removals. Reads every signed event; the timeout applies to each read.
+        removals. Fails with the reason `UnverifiableEvents` if some signed events cannot be
+        verified. Reads every signed event; the timeout applies to each read.
 
         :param checkpoint:
             A signed checkpoint that was stored outside the database.
         :param public_key:
             The database's public key. Further lines may add alternative keys, and witnesses that
             must have cosigned.
+        :param allow_unverifiable:
+            Lists the events that cannot be verified in the result, instead of failing.
         """
         from kimberlite._records import Invocation
         from kimberlite.admin import read_history_report
@@ -264,6 +244,8 @@ class AsyncAdminMethods:
         call = Invocation(3)
         call.text("checkpoint", checkpoint)
         call.text("public_key", public_key)
+        if allow_unverifiable is not False:
+            call.flag("allow_unverifiable", allow_unverifiable)
         operation = call.operation("verify_history", self._handle, timeout_ms)
         return read_history_report(await self._queue.run(operation))
 
@@ -273,9 +255,9 @@ class AsyncAdminMethods:
         *,
         timeout_ms: int | None = None,
     ) -> VerifiedStream:
-        """Verifies a stream's hash chain on every cluster member, or on a single node. Unlike
-        `verify`, it fails with `CLUSTER_UNAVAILABLE` if a member is unreachable or still catching
-        up, and with `CORRUPTION` if any copy is damaged.
+        """Verifies a stream as `verify` does, but fails with `CORRUPTION` if any copy is damaged,
+        and counts the events that the hash chain does not fully cover. It also works on a single
+        node.
 
         :param stream:
             The stream.
@@ -1163,9 +1145,9 @@ class AsyncAdminMethods:
         *,
         timeout_ms: int | None = None,
     ) -> Verification:
-        """Verifies a stream's hash chain on the server. Damage is reported in the result.
-        Unavailable cluster members are skipped with a logged warning; `verify_cluster` fails
-        instead.
+        """Verifies a stream's hash chain on the server. Damage is reported in the result. In a
+        cluster it verifies every member's copy, and fails with `CLUSTER_UNAVAILABLE` if a member is
+        unreachable or still catching up.
 
         :param stream_id:
             The stream.

@@ -76,6 +76,14 @@ class ErrorReason(enum.IntEnum):
     value is 0 if nothing was placed, and 1 if the server could not check first, so that the hold
     exists."""
 
+    OTHER_SUBJECTS = 21
+    """INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+    `allow_other_subjects` is not set. The value is the number of other events in the block."""
+
+    UNVERIFIABLE_EVENTS = 22
+    """PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set.
+    The value is their number."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

@@ -99,7 +99,7 @@ def read_event_range(r: Reader) -> EventRange:
 
 @dataclasses.dataclass(frozen=True)
 class HistoryReport:
-    """The result of verifying a tenant's history. Check that no events are unverifiable."""
+    """The result of verifying a tenant's history."""
 
     origin: str
     """The signed checkpoint's origin."""
@@ -119,7 +119,7 @@ class HistoryReport:
     that erasure."""
     unverifiable: tuple[EventRange, ...]
     """Covered events that your role may not read, or whose block an erasure rewrote after the
-    signed checkpoint. They could have been altered."""
+    signed checkpoint. They could have been altered. Empty unless `allow_unverifiable` is set."""
     expired: tuple[EventRange, ...]
     """All expired events, including those that expired since the signed checkpoint."""
 
@@ -204,26 +204,6 @@ def read_proven_event(r: Reader) -> ProvenEvent:
         purpose=r.text(),
         rewritten=bool(r.number()),
         checkpoint_size=r.number(),
-        other_events=r.number(),
-        other_subjects=r.number(),
-    )
-
-
-@dataclasses.dataclass(frozen=True)
-class IssuedProof:
-    """A proof, and what it discloses in addition to its event."""
-
-    proof: str
-    """The text of the proof."""
-    other_events: int
-    """The number of other events that can be read from the proof."""
-    other_subjects: int
-    """The number of other subjects among them. Each event without a subject counts as one."""
-
-
-def read_issued_proof(r: Reader) -> IssuedProof:
-    return IssuedProof(
-        proof=r.text(),
         other_events=r.number(),
         other_subjects=r.number(),
     )
@@ -1068,7 +1048,6 @@ __all__ = [
     "GroupStatus",
     "HistoryReport",
     "IndexChange",
-    "IssuedProof",
     "MemberRemoval",
     "ParkedEvent",
     "ParkedResult",

@@ -62,20 +62,10 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.number('offset'),
         {
           ...a.call,
+          ...(a.has('allow_other_subjects') && { allowOtherSubjects: a.flag('allow_other_subjects') }),
         },
       );
       return [result];
-    }
-    case 'issue_proof': {
-      const result = await client.issueProof(
-        a.nameOrId(),
-        a.number('offset'),
-        {
-          ...a.call,
-          ...(a.has('single_subject') && { singleSubject: a.flag('single_subject') }),
-        },
-      );
-      return result;
     }
     case 'verify_history': {
       const result = await client.verifyHistory(
@@ -83,6 +73,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.text('public_key'),
         {
           ...a.call,
+          ...(a.has('allow_unverifiable') && { allowUnverifiable: a.flag('allow_unverifiable') }),
         },
       );
       return result;

@@ -59,21 +59,14 @@ pub const CALLS: &[Shape] = &[
         name: "prove",
         shows: "",
         required: 2,
-        arguments: &[("stream", Stream), ("offset", Number)],
+        arguments: &[("stream", Stream), ("offset", Number), ("allow_other_subjects", Bool)],
         results: &[("value", Text), ("first_line", Text)],
-    },
-    Shape {
-        name: "issue_proof",
-        shows: "",
-        required: 2,
-        arguments: &[("stream", Stream), ("offset", Number), ("single_subject", Bool)],
-        results: &[("proof", Text), ("other_events", Number), ("other_subjects", Number)],
     },
     Shape {
         name: "verify_history",
         shows: "",
         required: 2,
-        arguments: &[("checkpoint", Text), ("public_key", Text)],
+        arguments: &[("checkpoint", Text), ("public_key", Text), ("allow_unverifiable", Bool)],
         results: &[
             ("origin", Text),
             ("checkpoint_size", Number),

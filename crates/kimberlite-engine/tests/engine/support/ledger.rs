@@ -8,7 +8,7 @@ use kimberlite_proof::{
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use kimberlite_wire::*;
 
-use super::{Client, drain, parse};
+use super::{Client, block_on, drain, parse};
 
 const KEY_NAME: &str = "clinic.example";
 
@@ -47,9 +47,12 @@ impl Client {
         Checkpoint::parse_unverified(&signed)
     }
 
-    /// The text of a proof.
+    /// The text of a proof, which may disclose other subjects.
     pub fn proof(&self, stream_id: u64, offset: u64, tree_size: u64) -> Result<String, Error> {
-        let response = self.call(Request::Prove(ProveRequest { stream_id, offset, tree_size }))?;
+        let request = Request::Prove(ProveRequest { stream_id, offset, tree_size });
+        let request = Tagged::from(request).with(tag::ALLOW_OTHER_SUBJECTS, true);
+        let done = self.engine.execute(&self.caller, request, Default::default(), None, false);
+        let response = block_on(done)?;
         let Response::Prove(parts) = response.body else { panic!("another response") };
         let block = drain(response.payload.unwrap(), 1 << 18)?;
         let link = |header: &[u8]| ChainLink::from(&BlockHeader::decode(header).unwrap());

@@ -367,7 +367,14 @@ fn reads(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
         &["77"],
         || block_on(f.client.verify_tagged(NOWHERE, &NONE)),
     );
-    refused!(t, f, verify_history_and_writers("x", "x", &NONE), "no key", InvalidArgument, ["key"]);
+    refused!(
+        t,
+        f,
+        verify_history_and_writers("x", "x", &Default::default(), &NONE),
+        "no key",
+        InvalidArgument,
+        ["key"]
+    );
     refused!(t, f, verify_locally(NOWHERE, &NONE), "another stream", StreamNotFound, ["77"]);
     let invalid = ErrorCode::InvalidArgument;
     t.refused("Client::pages", "no events", invalid, &["page_events is 0", "at least 1"], || {

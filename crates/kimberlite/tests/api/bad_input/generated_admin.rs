@@ -117,20 +117,44 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::prove", "stream", blocking.prove(StreamId(0), 1));
     rejects(
         t,
-        "Client::issue_proof",
+        "Client::prove_with",
         "stream",
-        block_on(client.issue_proof(StreamId(0), 1, &IssueProofOptions::default())),
+        block_on(client.prove_with(StreamId(0), 1, &ProveOptions::default())),
     );
     rejects(
         t,
-        "blocking::Client::issue_proof",
+        "blocking::Client::prove_with",
         "stream",
-        blocking.issue_proof(StreamId(0), 1, &IssueProofOptions::default()),
+        blocking.prove_with(StreamId(0), 1, &ProveOptions::default()),
     );
     rejects(t, "Client::verify_history", "checkpoint", block_on(client.verify_history("", "x")));
     rejects(t, "blocking::Client::verify_history", "checkpoint", blocking.verify_history("", "x"));
+    rejects(
+        t,
+        "Client::verify_history_with",
+        "checkpoint",
+        block_on(client.verify_history_with("", "x", &VerifyHistoryOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history_with",
+        "checkpoint",
+        blocking.verify_history_with("", "x", &VerifyHistoryOptions::default()),
+    );
     rejects(t, "Client::verify_history", "public_key", block_on(client.verify_history("x", "")));
     rejects(t, "blocking::Client::verify_history", "public_key", blocking.verify_history("x", ""));
+    rejects(
+        t,
+        "Client::verify_history_with",
+        "public_key",
+        block_on(client.verify_history_with("x", "", &VerifyHistoryOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history_with",
+        "public_key",
+        blocking.verify_history_with("x", "", &VerifyHistoryOptions::default()),
+    );
     rejects(t, "Client::verify_cluster", "stream", block_on(client.verify_cluster(StreamId(0))));
     rejects(t, "blocking::Client::verify_cluster", "stream", blocking.verify_cluster(StreamId(0)));
     rejects(
@@ -742,15 +766,15 @@ pub fn of_client(t: &mut Table) {
     rejects(t, "blocking::Client::prove", "stream", blocking.prove(StreamId(0), 1, &call));
     rejects(
         t,
-        "Client::issue_proof",
+        "Client::prove_with",
         "stream",
-        block_on(client.issue_proof(StreamId(0), 1, &IssueProofOptions::default(), &call)),
+        block_on(client.prove_with(StreamId(0), 1, &ProveOptions::default(), &call)),
     );
     rejects(
         t,
-        "blocking::Client::issue_proof",
+        "blocking::Client::prove_with",
         "stream",
-        blocking.issue_proof(StreamId(0), 1, &IssueProofOptions::default(), &call),
+        blocking.prove_with(StreamId(0), 1, &ProveOptions::default(), &call),
     );
     rejects(
         t,
@@ -766,6 +790,18 @@ pub fn of_client(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::verify_history_with",
+        "checkpoint",
+        block_on(client.verify_history_with("", "x", &VerifyHistoryOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history_with",
+        "checkpoint",
+        blocking.verify_history_with("", "x", &VerifyHistoryOptions::default(), &call),
+    );
+    rejects(
+        t,
         "Client::verify_history",
         "public_key",
         block_on(client.verify_history("x", "", &call)),
@@ -775,6 +811,18 @@ pub fn of_client(t: &mut Table) {
         "blocking::Client::verify_history",
         "public_key",
         blocking.verify_history("x", "", &call),
+    );
+    rejects(
+        t,
+        "Client::verify_history_with",
+        "public_key",
+        block_on(client.verify_history_with("x", "", &VerifyHistoryOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::verify_history_with",
+        "public_key",
+        blocking.verify_history_with("x", "", &VerifyHistoryOptions::default(), &call),
     );
     rejects(
         t,
@@ -1455,8 +1503,11 @@ fn builders(t: &mut Table) {
     t.holds("SignedCheckpointOptions::since", "any value", || {
         SignedCheckpointOptions::default().since("").since.is_some()
     });
-    t.holds("IssueProofOptions::single_subject", "any value", || {
-        IssueProofOptions::default().single_subject(true).single_subject
+    t.holds("ProveOptions::allow_other_subjects", "any value", || {
+        ProveOptions::default().allow_other_subjects(true).allow_other_subjects
+    });
+    t.holds("VerifyHistoryOptions::allow_unverifiable", "any value", || {
+        VerifyHistoryOptions::default().allow_unverifiable(true).allow_unverifiable
     });
     t.holds("EraseSubjectOptions::stream", "any value", || {
         EraseSubjectOptions::default().stream(StreamId(0)).stream.is_some()
@@ -1574,9 +1625,8 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 8, 1, 2, 15, 3, 4, 5, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 40, 12, 13, 14,
-        32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57,
-        58,
+        6, 7, 8, 1, 2, 3, 4, 5, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 40, 12, 13, 14, 32,
+        33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

@@ -538,6 +538,19 @@ final class Abi {
     static final int REASON_SUBJECT_WITHOUT_EVENTS = 20;
 
     /**
+     * INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+     * {@code allow_other_subjects} is not set. The value is the number of other events in the
+     * block.
+     */
+    static final int REASON_OTHER_SUBJECTS = 21;
+
+    /**
+     * PROOF_INVALID: some signed events cannot be verified, and {@code allow_unverifiable} is not
+     * set. The value is their number.
+     */
+    static final int REASON_UNVERIFIABLE_EVENTS = 22;
+
+    /**
      * The handler succeeded.
      */
     static final int HANDLER_HANDLED = 0;

@@ -98,16 +98,32 @@ abstract class AdminMethods {
 
     /**
      * Returns a proof that an event is part of the signed history. The proof contains the event's
-     * whole block.
+     * whole block, so the call fails with the reason {@code OtherSubjects} unless the block's other
+     * events have the same subject.
      *
      * @param stream The event's stream.
      * @param offset The event's offset.
      * @return the result
      */
     public String prove(StreamId stream, long offset) {
+        return prove(stream, offset, ProveOptions.DEFAULT);
+    }
+
+    /**
+     * Returns a proof that an event is part of the signed history. The proof contains the event's
+     * whole block, so the call fails with the reason {@code OtherSubjects} unless the block's other
+     * events have the same subject.
+     *
+     * @param stream The event's stream.
+     * @param offset The event's offset.
+     * @param options the options
+     * @return the result
+     */
+    public String prove(StreamId stream, long offset, ProveOptions options) {
         Invocation call = new Invocation(2);
         call.add("stream", stream);
         call.add("offset", offset);
+        options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, String>() {
             @Override
             public String apply(Invocation.Reader r) {
@@ -120,7 +136,8 @@ abstract class AdminMethods {
 
     /**
      * Returns a proof that an event is part of the signed history. The proof contains the event's
-     * whole block.
+     * whole block, so the call fails with the reason {@code OtherSubjects} unless the block's other
+     * events have the same subject.
      *
      * @param stream The event's stream. It is given by its name.
      * @param offset The event's offset.
@@ -129,9 +146,26 @@ abstract class AdminMethods {
      */
     @kotlin.internal.LowPriorityInOverloadResolution
     public String prove(String stream, long offset, Void... none) {
+        return prove(stream, offset, ProveOptions.DEFAULT);
+    }
+
+    /**
+     * Returns a proof that an event is part of the signed history. The proof contains the event's
+     * whole block, so the call fails with the reason {@code OtherSubjects} unless the block's other
+     * events have the same subject.
+     *
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
+     * @return the result
+     */
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public String prove(String stream, long offset, ProveOptions options, Void... none) {
         Invocation call = new Invocation(2);
         call.add("stream_name", stream);
         call.add("offset", offset);
+        options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, String>() {
             @Override
             public String apply(Invocation.Reader r) {
@@ -143,67 +177,9 @@ abstract class AdminMethods {
     }
 
     /**
-     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-     *
-     * @param stream The event's stream.
-     * @param offset The event's offset.
-     * @return the result
-     */
-    public IssuedProof issueProof(StreamId stream, long offset) {
-        return issueProof(stream, offset, IssueProofOptions.DEFAULT);
-    }
-
-    /**
-     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-     *
-     * @param stream The event's stream.
-     * @param offset The event's offset.
-     * @param options the options
-     * @return the result
-     */
-    public IssuedProof issueProof(StreamId stream, long offset, IssueProofOptions options) {
-        Invocation call = new Invocation(15);
-        call.add("stream", stream);
-        call.add("offset", offset);
-        options.addTo(call);
-        var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
-            @Override
-            public IssuedProof apply(Invocation.Reader r) {
-                return IssuedProof.read(r);
-            }
-        };
-        return Waiting.run(
-                call.operation("issue_proof", 0, operations(), read));
-    }
-
-    /**
-     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-     *
-     * @param stream The event's stream. It is given by its name.
-     * @param offset The event's offset.
-     * @param options the options
-     * @param none omit it; it makes null and mock matchers select the overload for ids
-     * @return the result
-     */
-    @kotlin.internal.LowPriorityInOverloadResolution
-    public IssuedProof issueProof(String stream, long offset, IssueProofOptions options, Void... none) {
-        Invocation call = new Invocation(15);
-        call.add("stream_name", stream);
-        call.add("offset", offset);
-        options.addTo(call);
-        var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
-            @Override
-            public IssuedProof apply(Invocation.Reader r) {
-                return IssuedProof.read(r);
-            }
-        };
-        return Waiting.run(
-                call.operation("issue_proof", 0, operations(), read));
-    }
-
-    /**
      * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-     * removals. Reads every signed event; the timeout applies to each read.
+     * removals. Fails with the reason {@code UnverifiableEvents} if some signed events cannot be
+     * verified. Reads every signed event; the timeout applies to each read.
      *
      * @param checkpoint A signed checkpoint that was stored outside the database.
      * @param publicKey The database's public key. Further lines may add alternative keys, and
@@ -211,9 +187,25 @@ abstract class AdminMethods {
      * @return the result
      */
     public HistoryReport verifyHistory(String checkpoint, String publicKey) {
+        return verifyHistory(checkpoint, publicKey, VerifyHistoryOptions.DEFAULT);
+    }
+
+    /**
+     * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+     * removals. Fails with the reason {@code UnverifiableEvents} if some signed events cannot be
+     * verified. Reads every signed event; the timeout applies to each read.
+     *
+     * @param checkpoint A signed checkpoint that was stored outside the database.
+     * @param publicKey The database's public key. Further lines may add alternative keys, and
+     * witnesses that must have cosigned.
+     * @param options the options
+     * @return the result
+     */
+    public HistoryReport verifyHistory(String checkpoint, String publicKey, VerifyHistoryOptions options) {
         Invocation call = new Invocation(3);
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
+        options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, HistoryReport>() {
             @Override
             public HistoryReport apply(Invocation.Reader r) {
@@ -225,9 +217,9 @@ abstract class AdminMethods {
     }
 
     /**
-     * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike {@code
-     * verify}, it fails with {@code CLUSTER_UNAVAILABLE} if a member is unreachable or still
-     * catching up, and with {@code CORRUPTION} if any copy is damaged.
+     * Verifies a stream as {@code verify} does, but fails with {@code CORRUPTION} if any copy is
+     * damaged, and counts the events that the hash chain does not fully cover. It also works on a
+     * single node.
      *
      * @param stream The stream.
      * @return the result
@@ -246,9 +238,9 @@ abstract class AdminMethods {
     }
 
     /**
-     * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike {@code
-     * verify}, it fails with {@code CLUSTER_UNAVAILABLE} if a member is unreachable or still
-     * catching up, and with {@code CORRUPTION} if any copy is damaged.
+     * Verifies a stream as {@code verify} does, but fails with {@code CORRUPTION} if any copy is
+     * damaged, and counts the events that the hash chain does not fully cover. It also works on a
+     * single node.
      *
      * @param stream The stream. It is given by its name.
      * @param none omit it; it makes null and mock matchers select the overload for ids
@@ -1238,8 +1230,9 @@ abstract class AdminMethods {
     }
 
     /**
-     * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
-     * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
+     * Verifies a stream's hash chain on the server. Damage is reported in the result. In a cluster
+     * it verifies every member's copy, and fails with {@code CLUSTER_UNAVAILABLE} if a member is
+     * unreachable or still catching up.
      *
      * @param stream The stream.
      * @return the result
@@ -1258,8 +1251,9 @@ abstract class AdminMethods {
     }
 
     /**
-     * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
-     * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
+     * Verifies a stream's hash chain on the server. Damage is reported in the result. In a cluster
+     * it verifies every member's copy, and fails with {@code CLUSTER_UNAVAILABLE} if a member is
+     * unreachable or still catching up.
      *
      * @param stream The stream. It is given by its name.
      * @param none omit it; it makes null and mock matchers select the overload for ids

@@ -102,16 +102,32 @@ abstract class AsyncAdminMethods {
 
     /**
      * Returns a proof that an event is part of the signed history. The proof contains the event's
-     * whole block.
+     * whole block, so the call fails with the reason {@code OtherSubjects} unless the block's other
+     * events have the same subject.
      *
      * @param stream The event's stream.
      * @param offset The event's offset.
      * @return the result
      */
     public CompletableFuture<String> prove(StreamId stream, long offset) {
+        return prove(stream, offset, ProveOptions.DEFAULT);
+    }
+
+    /**
+     * Returns a proof that an event is part of the signed history. The proof contains the event's
+     * whole block, so the call fails with the reason {@code OtherSubjects} unless the block's other
+     * events have the same subject.
+     *
+     * @param stream The event's stream.
+     * @param offset The event's offset.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<String> prove(StreamId stream, long offset, ProveOptions options) {
         Invocation call = new Invocation(2);
         call.add("stream", stream);
         call.add("offset", offset);
+        options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, String>() {
             @Override
             public String apply(Invocation.Reader r) {
@@ -124,7 +140,8 @@ abstract class AsyncAdminMethods {
 
     /**
      * Returns a proof that an event is part of the signed history. The proof contains the event's
-     * whole block.
+     * whole block, so the call fails with the reason {@code OtherSubjects} unless the block's other
+     * events have the same subject.
      *
      * @param stream The event's stream. It is given by its name.
      * @param offset The event's offset.
@@ -133,9 +150,26 @@ abstract class AsyncAdminMethods {
      */
     @kotlin.internal.LowPriorityInOverloadResolution
     public CompletableFuture<String> prove(String stream, long offset, Void... none) {
+        return prove(stream, offset, ProveOptions.DEFAULT);
+    }
+
+    /**
+     * Returns a proof that an event is part of the signed history. The proof contains the event's
+     * whole block, so the call fails with the reason {@code OtherSubjects} unless the block's other
+     * events have the same subject.
+     *
+     * @param stream The event's stream. It is given by its name.
+     * @param offset The event's offset.
+     * @param options the options
+     * @param none omit it; it makes null and mock matchers select the overload for ids
+     * @return the result
+     */
+    @kotlin.internal.LowPriorityInOverloadResolution
+    public CompletableFuture<String> prove(String stream, long offset, ProveOptions options, Void... none) {
         Invocation call = new Invocation(2);
         call.add("stream_name", stream);
         call.add("offset", offset);
+        options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, String>() {
             @Override
             public String apply(Invocation.Reader r) {
@@ -147,67 +181,9 @@ abstract class AsyncAdminMethods {
     }
 
     /**
-     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-     *
-     * @param stream The event's stream.
-     * @param offset The event's offset.
-     * @return the result
-     */
-    public CompletableFuture<IssuedProof> issueProof(StreamId stream, long offset) {
-        return issueProof(stream, offset, IssueProofOptions.DEFAULT);
-    }
-
-    /**
-     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-     *
-     * @param stream The event's stream.
-     * @param offset The event's offset.
-     * @param options the options
-     * @return the result
-     */
-    public CompletableFuture<IssuedProof> issueProof(StreamId stream, long offset, IssueProofOptions options) {
-        Invocation call = new Invocation(15);
-        call.add("stream", stream);
-        call.add("offset", offset);
-        options.addTo(call);
-        var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
-            @Override
-            public IssuedProof apply(Invocation.Reader r) {
-                return IssuedProof.read(r);
-            }
-        };
-        return start(
-                call.operation("issue_proof", 0, operations(), read));
-    }
-
-    /**
-     * Returns the same proof as prove, and counts the other events and subjects that it discloses.
-     *
-     * @param stream The event's stream. It is given by its name.
-     * @param offset The event's offset.
-     * @param options the options
-     * @param none omit it; it makes null and mock matchers select the overload for ids
-     * @return the result
-     */
-    @kotlin.internal.LowPriorityInOverloadResolution
-    public CompletableFuture<IssuedProof> issueProof(String stream, long offset, IssueProofOptions options, Void... none) {
-        Invocation call = new Invocation(15);
-        call.add("stream_name", stream);
-        call.add("offset", offset);
-        options.addTo(call);
-        var read = new java.util.function.Function<Invocation.Reader, IssuedProof>() {
-            @Override
-            public IssuedProof apply(Invocation.Reader r) {
-                return IssuedProof.read(r);
-            }
-        };
-        return start(
-                call.operation("issue_proof", 0, operations(), read));
-    }
-
-    /**
      * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
-     * removals. Reads every signed event; the timeout applies to each read.
+     * removals. Fails with the reason {@code UnverifiableEvents} if some signed events cannot be
+     * verified. Reads every signed event; the timeout applies to each read.
      *
      * @param checkpoint A signed checkpoint that was stored outside the database.
      * @param publicKey The database's public key. Further lines may add alternative keys, and
@@ -215,9 +191,25 @@ abstract class AsyncAdminMethods {
      * @return the result
      */
     public CompletableFuture<HistoryReport> verifyHistory(String checkpoint, String publicKey) {
+        return verifyHistory(checkpoint, publicKey, VerifyHistoryOptions.DEFAULT);
+    }
+
+    /**
+     * Verifies in this process that the tenant's history extends a signed checkpoint, and lists
+     * removals. Fails with the reason {@code UnverifiableEvents} if some signed events cannot be
+     * verified. Reads every signed event; the timeout applies to each read.
+     *
+     * @param checkpoint A signed checkpoint that was stored outside the database.
+     * @param publicKey The database's public key. Further lines may add alternative keys, and
+     * witnesses that must have cosigned.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<HistoryReport> verifyHistory(String checkpoint, String publicKey, VerifyHistoryOptions options) {
         Invocation call = new Invocation(3);
         call.add("checkpoint", checkpoint);
         call.add("public_key", publicKey);
+        options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, HistoryReport>() {
             @Override
             public HistoryReport apply(Invocation.Reader r) {
@@ -229,9 +221,9 @@ abstract class AsyncAdminMethods {
     }
 
     /**
-     * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike {@code
-     * verify}, it fails with {@code CLUSTER_UNAVAILABLE} if a member is unreachable or still
-     * catching up, and with {@code CORRUPTION} if any copy is damaged.
+     * Verifies a stream as {@code verify} does, but fails with {@code CORRUPTION} if any copy is
+     * damaged, and counts the events that the hash chain does not fully cover. It also works on a
+     * single node.
      *
      * @param stream The stream.
      * @return the result
@@ -250,9 +242,9 @@ abstract class AsyncAdminMethods {
     }
 
     /**
-     * Verifies a stream's hash chain on every cluster member, or on a single node. Unlike {@code
-     * verify}, it fails with {@code CLUSTER_UNAVAILABLE} if a member is unreachable or still
-     * catching up, and with {@code CORRUPTION} if any copy is damaged.
+     * Verifies a stream as {@code verify} does, but fails with {@code CORRUPTION} if any copy is
+     * damaged, and counts the events that the hash chain does not fully cover. It also works on a
+     * single node.
      *
      * @param stream The stream. It is given by its name.
      * @param none omit it; it makes null and mock matchers select the overload for ids
@@ -1244,8 +1236,9 @@ abstract class AsyncAdminMethods {
     }
 
     /**
-     * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
-     * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
+     * Verifies a stream's hash chain on the server. Damage is reported in the result. In a cluster
+     * it verifies every member's copy, and fails with {@code CLUSTER_UNAVAILABLE} if a member is
+     * unreachable or still catching up.
      *
      * @param stream The stream.
      * @return the result
@@ -1264,8 +1257,9 @@ abstract class AsyncAdminMethods {
     }
 
     /**
-     * Verifies a stream's hash chain on the server. Damage is reported in the result. Unavailable
-     * cluster members are skipped with a logged warning; {@code verify_cluster} fails instead.
+     * Verifies a stream's hash chain on the server. Damage is reported in the result. In a cluster
+     * it verifies every member's copy, and fails with {@code CLUSTER_UNAVAILABLE} if a member is
+     * unreachable or still catching up.
      *
      * @param stream The stream. It is given by its name.
      * @param none omit it; it makes null and mock matchers select the overload for ids

@@ -114,7 +114,20 @@ public enum ErrorReason {
      * The value is 0 if nothing was placed, and 1 if the server could not check first, so that the
      * hold exists.
      */
-    SUBJECT_WITHOUT_EVENTS;
+    SUBJECT_WITHOUT_EVENTS,
+
+    /**
+     * INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+     * {@code allow_other_subjects} is not set. The value is the number of other events in the
+     * block.
+     */
+    OTHER_SUBJECTS,
+
+    /**
+     * PROOF_INVALID: some signed events cannot be verified, and {@code allow_unverifiable} is not
+     * set. The value is their number.
+     */
+    UNVERIFIABLE_EVENTS;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -138,6 +151,8 @@ public enum ErrorReason {
             case 18 -> SCOPE_WIDENED;
             case 19 -> HISTORY_CHANGED;
             case 20 -> SUBJECT_WITHOUT_EVENTS;
+            case 21 -> OTHER_SUBJECTS;
+            case 22 -> UNVERIFIABLE_EVENTS;
             default -> UNSPECIFIED;
         };
     }

@@ -3,7 +3,7 @@
 package com.kimberlite;
 
 /**
- * The result of verifying a tenant's history. Check that no events are unverifiable.
+ * The result of verifying a tenant's history.
  *
  * @param origin The signed checkpoint's origin.
  * @param checkpointSize The number of ledger records that the signed checkpoint covers.
@@ -16,7 +16,8 @@ package com.kimberlite;
  * @param rewritten Events whose block an erasure rewrote before the signed checkpoint. They are
  * unchanged since that erasure.
  * @param unverifiable Covered events that your role may not read, or whose block an erasure rewrote
- * after the signed checkpoint. They could have been altered.
+ * after the signed checkpoint. They could have been altered. Empty unless {@code
+ * allow_unverifiable} is set.
  * @param expired All expired events, including those that expired since the signed checkpoint.
  */
 public record HistoryReport(

@@ -120,8 +120,8 @@ public final class SetPolicyOptions {
     }
 
     /**
-     * Uses the denser block layout, in which subjects can share blocks and so appear in each
-     * other's proofs.
+     * Uses the denser block layout, in which subjects can share blocks. Proofs of such blocks need
+     * {@code allow_other_subjects}.
      *
      * @param packBlocks the option's value
      * @return a copy with this option

@@ -85,28 +85,25 @@ final class ScenarioGeneratedAdmin {
             case "prove" -> {
                 var stream = a.stream("stream");
                 var offset = a.number("offset");
-                var result = a.has("stream_name")
-                        ? scenario.of(c -> c.prove(a.text("stream_name"), offset), c -> c.prove(a.text("stream_name"), offset))
-                        : scenario.of(c -> c.prove(stream, offset), c -> c.prove(stream, offset));
-                return List.of(result);
-            }
-            case "issue_proof" -> {
-                var stream = a.stream("stream");
-                var offset = a.number("offset");
-                var chosen = IssueProofOptions.DEFAULT;
-                if (a.has("single_subject")) {
-                    chosen = chosen.withSingleSubject(a.flag("single_subject"));
+                var chosen = ProveOptions.DEFAULT;
+                if (a.has("allow_other_subjects")) {
+                    chosen = chosen.withAllowOtherSubjects(a.flag("allow_other_subjects"));
                 }
                 var options = chosen;
                 var result = a.has("stream_name")
-                        ? scenario.of(c -> c.issueProof(a.text("stream_name"), offset, options), c -> c.issueProof(a.text("stream_name"), offset, options))
-                        : scenario.of(c -> c.issueProof(stream, offset, options), c -> c.issueProof(stream, offset, options));
-                return result;
+                        ? scenario.of(c -> c.prove(a.text("stream_name"), offset, options), c -> c.prove(a.text("stream_name"), offset, options))
+                        : scenario.of(c -> c.prove(stream, offset, options), c -> c.prove(stream, offset, options));
+                return List.of(result);
             }
             case "verify_history" -> {
                 var checkpoint = a.text("checkpoint");
                 var publicKey = a.text("public_key");
-                var result = scenario.of(c -> c.verifyHistory(checkpoint, publicKey), c -> c.verifyHistory(checkpoint, publicKey));
+                var chosen = VerifyHistoryOptions.DEFAULT;
+                if (a.has("allow_unverifiable")) {
+                    chosen = chosen.withAllowUnverifiable(a.flag("allow_unverifiable"));
+                }
+                var options = chosen;
+                var result = scenario.of(c -> c.verifyHistory(checkpoint, publicKey, options), c -> c.verifyHistory(checkpoint, publicKey, options));
                 return result;
             }
             case "verify_proof" -> {
@@ -498,9 +495,6 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof ProvenEvent r) {
             return List.<Object>of(r.tenantId(), r.streamId(), r.streamName(), r.offset(), r.timestampNs(), r.data(), r.eventType(), r.subject(), r.eventId(), r.eventTime(), r.metadata(), r.writtenBy(), r.actingFor(), r.purpose(), r.rewritten(), r.checkpointSize(), r.otherEvents(), r.otherSubjects());
-        }
-        if (value instanceof IssuedProof r) {
-            return List.<Object>of(r.proof(), r.otherEvents(), r.otherSubjects());
         }
         if (value instanceof VerifiedCheckpoint r) {
             return List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses());
