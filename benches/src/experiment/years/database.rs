@@ -167,12 +167,8 @@ impl Database {
         let public_key =
             self.session.engine.public_keys().pop().ok_or("there is no signing key")?;
         let call = CallOptions { timeout_ms: Some(VERIFY_TIMEOUT_MS), ..Default::default() };
-        let report = self.while_closed(|database| {
+        self.while_closed(|database| {
             Ok(database.reader()?.verify_history(&database.checkpoint, &public_key, &call)?)
-        })?;
-        match report.unverifiable.len() {
-            0 => Ok(report),
-            ranges => Err(format!("{ranges} ranges of events are unverifiable").into()),
-        }
+        })
     }
 }

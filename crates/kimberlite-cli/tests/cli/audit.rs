@@ -194,7 +194,8 @@ fn successful_commands_are_never_denied() {
         run("append orders gloves --create phi");
         run("streams list --token own");
         let verify = || home.run(&words("verify --token own"));
-        assert_eq!(verify().code, 0);
+        // An append grant lists a stream that the token cannot verify.
+        assert_eq!(verify().code, if options.contains("append:") { 4 } else { 0 }, "{options}");
         home.write("signed", run("sign"));
         let allowed = kimberlite::core::block_on(async {
             let config = kimberlite::Config::new([home.address.clone()]).token("own");

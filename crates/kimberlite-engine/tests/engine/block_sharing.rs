@@ -76,20 +76,20 @@ fn other_subjects_are_disclosed_only_on_request() {
     let root = root(&signing(memory()));
     root.pack_blocks("");
     let stream_id = root.create_stream("visits", DataClass::Phi).unwrap().stream_id;
-    for subjects in [&["ann", "bob", "ann"][..], &["", ""], &["eve", ""], &["joe", "joe"], &[""]] {
+    for subjects in [&["ann", "bob", "ann"][..], &["", ""], &["zoe", ""], &["joe", "joe"], &[""]] {
         append_about(&root, stream_id, subjects);
     }
     root.sign().unwrap();
     for (offset, other_events) in [2, 2, 2, 1, 1, 1, 1].into_iter().enumerate() {
         let error = prove(&root, stream_id, offset as u64).unwrap_err();
         assert_eq!((error.reason(), error.value), (ErrorReason::OtherSubjects, other_events));
-        assert!(["ann", "bob", "eve"].iter().all(|name| !error.detail.contains(name)), "{error}");
+        assert!(["ann", "bob", "zoe"].iter().all(|name| !error.detail.contains(name)), "{error}");
     }
     let audited = "SELECT count(*) FROM _audit WHERE operation = 'prove'";
     assert_eq!(root.count(audited), 0);
     root.proven(stream_id, 0).unwrap();
     let accesses = "SELECT count(*) FROM _access WHERE operation = 'prove' AND subject =";
-    let counts = ["ann", "bob", "eve"].map(|name| root.count(&format!("{accesses} '{name}'")));
+    let counts = ["ann", "bob", "zoe"].map(|name| root.count(&format!("{accesses} '{name}'")));
     assert_eq!(counts, [1, 1, 0]);
     for offset in 7..10 {
         prove(&root, stream_id, offset).unwrap();

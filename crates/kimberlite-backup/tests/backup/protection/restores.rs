@@ -82,7 +82,9 @@ impl World {
             restore("plain", Encryption::Plaintext).unwrap();
             let client = embedded(&place.path("plain"));
             for (signed_at, checkpoint) in &self.checkpoints {
-                let verified = client.verify_history(checkpoint, PUBLIC_KEY);
+                // A later erasure may have rewritten a signed block.
+                let listing = kimberlite::VerifyHistoryOptions::default().allow_unverifiable(true);
+                let verified = client.verify_history_with(checkpoint, PUBLIC_KEY, &listing);
                 assert!(verified.is_ok() || *signed_at > position, "{verified:?}");
             }
             client.close().unwrap();
