@@ -274,15 +274,15 @@ impl Client {
         block_on(self.inner.consistency_proof(old_size, size, call))
     }
 
-    /// See [`crate::Client::verify_history_and_writers`].
-    pub fn verify_history_and_writers(
+    /// See [`crate::Client::verify_history_in_detail`].
+    pub fn verify_history_in_detail(
         &self,
         checkpoint: &str,
         public_key: &str,
         options: &VerifyHistoryOptions,
         call: &CallOptions,
     ) -> Result<(HistoryReport, u64, Vec<EventRange>), Error> {
-        block_on(self.inner.verify_history_and_writers(checkpoint, public_key, options, call))
+        block_on(self.inner.verify_history_in_detail(checkpoint, public_key, options, call))
     }
 
     /// See [`crate::Client::report_backup`].

@@ -193,7 +193,7 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
     // The ranges are printed before the command fails.
     let listing = VerifyHistoryOptions::default().allow_unverifiable(true);
     let call = Default::default();
-    let report = client.as_core().verify_history_and_writers(text, keys, &listing, &call).await;
+    let report = client.as_core().verify_history_in_detail(text, keys, &listing, &call).await;
     spinner.finish_and_clear();
     let (report, unhashed_writers, given_up) = report?;
     let HistoryReport {

@@ -150,7 +150,7 @@ pub(super) async fn verify_history(
     call: &CallOptions,
 ) -> Result<HistoryReport, Error> {
     let (mut report, _, given_up) =
-        client.verify_history_and_writers(checkpoint, public_key, options, call).await?;
+        client.verify_history_in_detail(checkpoint, public_key, options, call).await?;
     // The result has a fixed shape in some languages, and so no list of its own for these.
     let start = |range: &EventRange| (range.stream_id.0, range.first_offset);
     for range in given_up {
@@ -163,7 +163,7 @@ pub(super) async fn verify_history(
 impl Client {
     /// Like [`Client::verify_history`], but also returns the number of covered events whose writer
     /// the signature does not cover. It lists the events that were given up apart from the erased.
-    pub async fn verify_history_and_writers(
+    pub async fn verify_history_in_detail(
         &self,
         checkpoint: &str,
         public_key: &str,

@@ -370,7 +370,7 @@ fn reads(t: &mut Table, f: &Clients<'_>, stream: StreamId) {
     refused!(
         t,
         f,
-        verify_history_and_writers("x", "x", &Default::default(), &NONE),
+        verify_history_in_detail("x", "x", &Default::default(), &NONE),
         "no key",
         InvalidArgument,
         ["key"]
