@@ -67,7 +67,8 @@ fn events_and_histories_verify() {
     }
 }
 
-/// Events that a role may not read are an error or listed, and a tenant cannot use another's checkpoint.
+/// Events that a role may not read are an error or listed, and a tenant cannot use the checkpoint
+/// of another.
 #[test]
 fn roles_and_tenants() {
     let server = server();
