@@ -26,7 +26,7 @@ use crate::read::fetch::fetch_page;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::read::pages::Pages;
-use crate::read::verify::{ChainWalk, genesis_of};
+use crate::read::verify::{ChainWalk, check_none_skipped, genesis_of};
 use crate::subscription::Subscription;
 use crate::subscription::leases::Leases;
 use crate::subscription::options::SubscribeOptions;
@@ -448,7 +448,7 @@ impl Client {
         options: &CallOptions,
     ) -> Result<VerifyResponse, Error> {
         let (found, skipped) = self.verify_members(stream, options).await?;
-        crate::admin::check_none_skipped(&skipped)?;
+        check_none_skipped(&skipped)?;
         Ok(found)
     }
 

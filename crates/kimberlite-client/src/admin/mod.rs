@@ -26,4 +26,3 @@ pub use generated_methods::*;
 pub use generated_types::*;
 #[doc(hidden)]
 pub use removal::move_step;
-pub(crate) use verification::check_none_skipped;

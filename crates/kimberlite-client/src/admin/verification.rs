@@ -8,6 +8,7 @@ use kimberlite_wire::{
 use super::generated_types::VerifiedStream;
 use crate::client::Client;
 use crate::config::CallOptions;
+use crate::read::verify::check_none_skipped;
 use crate::types::{StreamId, unexpected_response};
 
 impl Client {
@@ -42,13 +43,4 @@ pub(super) async fn verify_cluster(
     let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).ok_or_else(missing)?;
     let given_up = tags.or_default(tag::GIVEN_UP);
     Ok(VerifiedStream { count: found.count, head: found.head.to_vec(), unhashed_writers, given_up })
-}
-
-pub(crate) fn check_none_skipped(members: &[String]) -> Result<(), Error> {
-    let Some(member) = members.first() else { return Ok(()) };
-    let detail = format!(
-        "could not verify the copy at {member}; the copies that were verified are intact. Retry \
-         when every member is available"
-    );
-    Err(Error::new(ErrorCode::ClusterUnavailable, detail))
 }

@@ -65,6 +65,16 @@ fn check_not_erased(block: &BlockView<'_>) -> Result<(), Error> {
         .with_value(offset))
 }
 
+/// CLUSTER_UNAVAILABLE if a verification has skipped members, each given as `address: reason`.
+pub(crate) fn check_none_skipped(members: &[String]) -> Result<(), Error> {
+    let Some(member) = members.first() else { return Ok(()) };
+    let detail = format!(
+        "could not verify the copy at {member}; the copies that were verified are intact. Retry \
+         when every member is available"
+    );
+    Err(Error::new(ErrorCode::ClusterUnavailable, detail))
+}
+
 /// Verifies a stream's chain block by block, up to the end that the database named before.
 pub(crate) struct ChainWalk {
     chain: ChainVerifier,

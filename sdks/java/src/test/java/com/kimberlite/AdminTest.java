@@ -61,7 +61,7 @@ class AdminTest {
                         () -> client.verifyLocally(any()),
                         () -> client.prove(any(), 0),
                         () -> client.skipEvent("group", any(), 0),
-                        () -> client.prove(any(), 0, any()),
+                        () -> client.prove(any(), 0, ProveOptions.DEFAULT),
                         () -> client.eraseOffsets("case", any(), any()),
                         () -> client.eraseOffsets("case", any(), any(), any()),
                         () -> client.eraseStream("case", any()),
