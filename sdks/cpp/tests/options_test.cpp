@@ -68,10 +68,9 @@ TEST_F(OptionsTest, AdministrativeCallsHaveMemberPointers) {
   using kimberlite::CallOptions;
   using kimberlite::Client;
   using kimberlite::StreamId;
-  static_assert(are_member_functions(&Client::prove, &Client::verify,
-                                     &Client::verify_cluster, &Client::verify_locally,
-                                     &Client::erase_offsets, &Client::erase_stream,
-                                     &Client::delete_stream, &Client::skip_event));
+  static_assert(are_member_functions(
+      &Client::prove, &Client::verify, &Client::verify_cluster, &Client::verify_locally,
+      &Client::erase_offsets, &Client::erase_stream, &Client::delete_stream, &Client::skip_event));
   client.append(stream, {"a"});
   const CallOptions options;
   const std::function<kimberlite::Verification(Client &, StreamId, const CallOptions &)> verify =
