@@ -8,6 +8,7 @@ use kimberlite_wire::{
 use super::generated_types::VerifiedStream;
 use crate::client::Client;
 use crate::config::CallOptions;
+use crate::read::verify::check_none_skipped;
 use crate::types::{StreamId, unexpected_response};
 
 impl Client {
@@ -35,19 +36,11 @@ pub(super) async fn verify_cluster(
     if !found.valid {
         let offset = found.first_bad_offset;
         let detail = format!("the block at offset {offset} does not match the hash chain");
-        Err(Error::new(ErrorCode::Corruption, detail))
-    } else if let Some(member) = tags.or_default(tag::SKIPPED_MEMBERS).first() {
-        let detail = format!("could not verify the copy at {member}");
-        Err(Error::new(ErrorCode::ClusterUnavailable, detail))
-    } else {
-        let missing = || Error::protocol("the response to verify omits unhashed_writers");
-        let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).ok_or_else(missing)?;
-        let given_up = tags.or_default(tag::GIVEN_UP);
-        Ok(VerifiedStream {
-            count: found.count,
-            head: found.head.to_vec(),
-            unhashed_writers,
-            given_up,
-        })
+        return Err(Error::new(ErrorCode::Corruption, detail));
     }
+    check_none_skipped(&tags.or_default(tag::SKIPPED_MEMBERS))?;
+    let missing = || Error::protocol("the response to verify omits unhashed_writers");
+    let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).ok_or_else(missing)?;
+    let given_up = tags.or_default(tag::GIVEN_UP);
+    Ok(VerifiedStream { count: found.count, head: found.head.to_vec(), unhashed_writers, given_up })
 }

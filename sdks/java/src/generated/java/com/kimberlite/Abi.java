@@ -544,10 +544,17 @@ final class Abi {
     static final int REASON_SUBJECT_WITHOUT_EVENTS = 20;
 
     /**
-     * STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
-     * effect.
+     * INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+     * {@code allow_other_subjects} is not set. The value is the number of other events in the
+     * block.
      */
-    static final int REASON_NAME_CASE_MISMATCH = 23;
+    static final int REASON_OTHER_SUBJECTS = 21;
+
+    /**
+     * PROOF_INVALID: some signed events cannot be verified, and {@code allow_unverifiable} is not
+     * set. The value is their number.
+     */
+    static final int REASON_UNVERIFIABLE_EVENTS = 22;
 
     /**
      * The handler succeeded.

@@ -117,10 +117,17 @@ public enum ErrorReason {
     SUBJECT_WITHOUT_EVENTS,
 
     /**
-     * STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
-     * effect.
+     * INVALID_ARGUMENT: the proof would disclose events that have another subject or none, and
+     * {@code allow_other_subjects} is not set. The value is the number of other events in the
+     * block.
      */
-    NAME_CASE_MISMATCH;
+    OTHER_SUBJECTS,
+
+    /**
+     * PROOF_INVALID: some signed events cannot be verified, and {@code allow_unverifiable} is not
+     * set. The value is their number.
+     */
+    UNVERIFIABLE_EVENTS;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -144,7 +151,8 @@ public enum ErrorReason {
             case 18 -> SCOPE_WIDENED;
             case 19 -> HISTORY_CHANGED;
             case 20 -> SUBJECT_WITHOUT_EVENTS;
-            case 23 -> NAME_CASE_MISMATCH;
+            case 21 -> OTHER_SUBJECTS;
+            case 22 -> UNVERIFIABLE_EVENTS;
             default -> UNSPECIFIED;
         };
     }
