@@ -39,6 +39,14 @@ kimberlite verify || echo "exit code $?"
 kimberlite repair ./clinic --dry-run || echo "exit code $?"
 # cut-end
 
+# cut-begin parity
+kimberlite repair ./clinic
+# cut-end
+
+# Lose the parity file, and damage the segment again.
+rm clinic/parity-00000000000000000001
+printf 'XXXXXXXX' | dd of=clinic/segment-00000000000000000001 bs=1 seek=5000 conv=notrunc 2> /dev/null
+
 # cut-begin repair
 kimberlite repair ./clinic --from ./clinic-backup
 kimberlite verify

@@ -57,10 +57,19 @@ const say = (sentence: string): Step[] => [{ sentence }];
 
 const LOST_CALL = 'The database has lost part of a call, so an operator must repeat and settle it.';
 const DISABLED = 'The database continues once an operator enables removal.';
+const DAMAGED = 'The database continues once an operator repairs damaged data or gives it up.';
+
+/** The database's own work has a name only while something stops it. */
+function ownWork(sentence: string): (group: Group) => Step[] {
+  return ({ names }) => {
+    if (names === 'damaged') return say(DAMAGED);
+    return say(names ? DISABLED : sentence);
+  };
+}
 
 const STEPS: Readonly<Record<string, (group: Group) => Step[]>> = {
-  erasing: ({ names }) => say(names ? DISABLED : 'The database is erasing the events.'),
-  search: ({ names }) => say(names ? DISABLED : 'The database will search once more for events.'),
+  erasing: ownWork('The database is erasing the events.'),
+  search: ownWork('The database will search once more for events.'),
   hold: ({ names, events, streams }) =>
     say(`The legal hold ${names} protects ${events} in ${streams} until it is released.`),
   period: ({ events, streams, until }) =>

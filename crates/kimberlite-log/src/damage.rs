@@ -8,7 +8,8 @@ use crate::format::file_names;
 pub const REPAIR_ADVICE: &str = "close the database, and take this file from a backup or another \
                                  member with `kimberlite repair DIRECTORY --from \
                                  BACKUP_OR_ADDRESS` (a running cluster member first tries to \
-                                 repair it automatically)";
+                                 repair it automatically); without a copy, `kimberlite repair \
+                                 DIRECTORY --dry-run` shows whether its parity file can repair it";
 
 /// Where a segment is damaged, or that it is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]

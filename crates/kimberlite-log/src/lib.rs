@@ -55,9 +55,10 @@
 //! - `state-<index>`: the checkpoint at an entry.
 //! - `footer-0-<number>`: the contents of a segment.
 //! - `index-<first>-<last>`: the sorted run that indexes these segments.
+//! - `parity-<number>`: repairs a few damaged pages of a complete segment.
 //!
-//! Checkpoints, footers and runs are made from the segments, and made again if they are missing or
-//! damaged.
+//! Checkpoints, footers, runs and parity files are made from the segments, and made again if they
+//! are missing or damaged.
 
 mod block_scan;
 mod bounded_cache;
@@ -246,6 +247,29 @@ pub fn salvage_with_new_id(
     options: SalvageOptions,
 ) -> Result<SalvageReport, Error> {
     salvage_with(disk, options, true)
+}
+
+/// Repairs the segments of a closed log from their parity files, and returns their numbers. Damage
+/// that exceeds a parity file stays as it is. STORAGE if the folder has no log or the log is open.
+#[doc(hidden)]
+pub fn repair_from_parity(disk: Arc<dyn Disk>, dry_run: bool) -> Result<Vec<u64>, Error> {
+    recovery::folder::list_existing(&*disk)?;
+    check_all_decrypted(&*disk)?;
+    let _lock = disk.lock().map_err(|e| errors::lock_failed(&disk.description(), &e))?;
+    let listed = recovery::folder::list_existing(&*disk)?;
+    // An interrupted truncation may have shortened a segment on purpose.
+    if PendingRepair::check_absent(&*disk).is_err() {
+        return Ok(Vec::new());
+    }
+    let disk = disk::packing::PackingDisk::new(disk);
+    let mut repaired = Vec::new();
+    for segment in listed.iter().filter_map(|name| file_names::parity_number(name)) {
+        if scrub::parity_repair::repair(&disk, segment, dry_run)? {
+            repaired.push(segment);
+        }
+    }
+    repaired.sort_unstable();
+    Ok(repaired)
 }
 
 fn salvage_with(

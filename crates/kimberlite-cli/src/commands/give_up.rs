@@ -12,7 +12,8 @@ use crate::signals::Signals;
 ///
 /// Reads, erasures, backups and compaction can then pass the block, and `verify` reports its events
 /// as given up. Try `kimberlite repair --from` with every backup first, because a later restore
-/// erases these events too. Shows a dry run and asks first. Needs allow_removal.
+/// erases these events too. If the segment's parity file can repair the damage, the command does
+/// that instead, and erases nothing. Shows a dry run and asks first. Needs allow_removal.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite give-up visits --offset 1200 --dry-run
@@ -61,6 +62,9 @@ async fn give_up(args: &Args, client: &Client) -> CliResult<()> {
     let dry_run = GiveUpBlockOptions::default().dry_run(true);
     let preview = client.give_up_block(stream, args.offset, &dry_run).await?;
     out.line(&format!("dry run: events to give up: {}", describe(&preview)))?;
+    if preview.events == 0 {
+        out.line("nothing is lost: the block can be repaired, or its events were removed before")?;
+    }
     out.flush()?;
     if args.dry_run {
         return Ok(());

@@ -17,11 +17,13 @@ const BLOCKERS_SQL: &str = "SELECT coalesce(CASE blocker WHEN 'new_events' THEN 
     ELSE 'kept in ' || stream END || ': ' || events || '; ', '') || detail \
     FROM _erasures WHERE reference = ? AND blocker <> 'member'";
 
-const BLOCKER_NAMES_SQL: &str =
-    "SELECT DISTINCT blocker FROM _erasures WHERE reference = ? AND blocker IS NOT NULL";
+/// The database's own work counts as `damaged` while damage stops it.
+const BLOCKER_NAMES_SQL: &str = "SELECT DISTINCT CASE WHEN blocker IN ('erasing', 'search') \
+    AND name = 'damaged' THEN name ELSE blocker END \
+    FROM _erasures WHERE reference = ? AND blocker IS NOT NULL";
 
 /// The work that the database does without anyone's help. It lists `search` only when nothing else
-/// delays that search, and the detail differs while removal is disabled.
+/// delays that search, and it has a name while removal is disabled or damage stops it.
 pub(super) const OWN_WORK_SQL: &str = "SELECT blocker FROM _erasures WHERE reference = ? \
     AND blocker IN ('erasing', 'search') AND name IS NULL";
 
@@ -131,6 +133,13 @@ impl Blockers {
 
     /// Fails if the database has yet to erase or to search.
     pub(super) fn check_searched(&self) -> CliResult<()> {
+        if self.has_any(&["damaged"]) {
+            return Err(Failure::new(exit::UNAVAILABLE, "damaged data has stopped the request")
+                .hint(
+                    "`kimberlite verify` names it; run `kimberlite repair`, or as a last resort \
+                 `kimberlite give-up`",
+                ));
+        }
         if !self.has_any(&["erasing", "search"]) {
             return Ok(());
         }

@@ -264,7 +264,7 @@ async fn request_status(client: &Client, reference: &str, now: bool) -> CliResul
         let result = status(client, Some(reference), now).await;
         if result.is_err()
             && let Ok(blockers) = Blockers::load(client, reference).await
-            && blockers.has_any(&["erasing"])
+            && blockers.has_any(&["erasing", "damaged"])
         {
             // The database reports no status until it has erased the events.
             blockers.check_searched()?;
@@ -319,8 +319,11 @@ async fn check_finished(
     status: &RemovalStatus,
 ) -> CliResult<()> {
     let pending = |message: &str| Failure::new(exit::UNAVAILABLE, message);
+    let is_blocked = status.members.iter().any(|it| !it.is_removed && !it.obstacle.is_empty());
     let compacted = match status.is_removed || status.position == 0 {
         true => Ok(()),
+        false if is_blocked => Err(pending("compaction is pending, and has met an obstacle")
+            .hint("resolve the obstacle above, such as a damaged segment; --now then finishes it")),
         false => Err(pending("compaction is pending").hint("--now starts it and waits")),
     };
     let Some(reference) = reference else { return compacted };

@@ -19,7 +19,8 @@ use crate::stores::{BucketOptions, directory_failure, failure, with_source};
 /// With --from, replaces corrupt and missing segments from a copy of the same database. Nothing is
 /// changed unless all of them can be repaired.
 ///
-/// Without --from, checks every segment and truncates the log before any corruption that prevents
+/// Without --from, first repairs the complete segments from their parity files, which loses
+/// nothing. It then checks every segment and truncates the log before any corruption that prevents
 /// the database from opening. A copy of a running database needs this. The truncated data is set
 /// aside in the directory.
 ///

@@ -1,10 +1,10 @@
-//! The command `kimberlite repair` without `--from`: ends a log before damage that keeps it from
-//! opening, as a copy of a running database needs.
+//! The command `kimberlite repair` without `--from`: repairs segments from their parity files, and
+//! ends a log before damage that keeps it from opening, as a copy of a running database needs.
 
 use std::sync::Arc;
 
 use kimberlite_backup::salvage_database;
-use kimberlite_log::{Disk, SalvageOptions, SalvageReport, SetAsideFile};
+use kimberlite_log::{Disk, SalvageOptions, SalvageReport, SetAsideFile, repair_from_parity};
 
 use super::restore::{print_reapplied, print_rules};
 use crate::failure::{CliResult, Failure, exit};
@@ -15,7 +15,7 @@ use crate::time::rfc3339;
 #[derive(Debug, clap::Args)]
 #[group(id = "salvage")]
 pub(crate) struct Options {
-    /// Reports what would be set aside, without changing anything
+    /// Reports what would be repaired or set aside, without changing anything
     #[arg(long, conflicts_with = "from")]
     pub(super) dry_run: bool,
 
@@ -33,10 +33,20 @@ pub(crate) struct Options {
 /// Repairs the folder and says what was done. Fails if damage remains.
 pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
     let Options { dry_run, at_first_damage, new_origin } = *options;
+    let repaired = repair_from_parity(disk.clone(), dry_run)?;
+    let mut out = Output::stdout();
+    for segment in &repaired {
+        let verb = if dry_run { "would repair" } else { "repaired" };
+        out.line(&format!("{verb} segment {segment} from its parity file, without any loss"))?;
+    }
+    if dry_run && !repaired.is_empty() {
+        out.line("without that repair:")?;
+    }
+    out.flush()?;
     let outcome = salvage_database(disk, SalvageOptions { dry_run, at_first_damage }, new_origin)?;
     let report = &outcome.report;
-    let mut out = Output::stdout();
-    for line in describe(report, options, outcome.new_id.is_some()) {
+    let is_changed = outcome.new_id.is_some() || !(dry_run || repaired.is_empty());
+    for line in describe(report, options, is_changed) {
         out.line(&line)?;
     }
     if let Some(log_id) = outcome.new_id {
@@ -60,6 +70,10 @@ pub(crate) fn run(disk: Arc<dyn Disk>, options: &Options) -> CliResult<()> {
         return Ok(());
     }
     let message = "the database opens, but any events in these damaged parts cannot be read";
+    if dry_run && report.remaining.iter().all(|damage| repaired.contains(&damage.segment)) {
+        let hint = "repeat the command without --dry-run to repair them";
+        return Err(Failure::new(exit::NOT_VERIFIED, message).hint(hint));
+    }
     Err(Failure::new(exit::NOT_VERIFIED, message).hint(
         "`kimberlite verify` shows whether there are any, and `kimberlite repair DIRECTORY --from \
          BACKUP_OR_ADDRESS` restores them; --at-first-damage also discards all later, intact events",

@@ -107,7 +107,8 @@ async fn repair_damage(node: &Node) -> Result<Infallible, Error> {
     }
 }
 
-/// Repairs as many ranges as possible, and returns the first error.
+/// Repairs as many ranges as possible from other members, or else the whole segment from its parity
+/// file. Returns the first error.
 async fn repair_segment(node: &Node, segment: u64) -> Result<(), Error> {
     let check = || with_scrubber(node, move |scrubber| scrubber.check(segment));
     let (mut peers, mut result, mut has_written) = (PeerCopies::new(node), Ok(()), false);
@@ -120,6 +121,10 @@ async fn repair_segment(node: &Node, segment: u64) -> Result<(), Error> {
     if has_written {
         // The damage is forgotten only if the disk returns what was written.
         check().await??;
+    }
+    let from_parity = move |scrubber: &Scrubber| scrubber.repair_from_parity(segment, false);
+    if result.is_err() && with_scrubber(node, from_parity).await?? {
+        return Ok(());
     }
     result
 }

@@ -54,10 +54,19 @@ pub fn start(world: &mut World, machines: &[usize], scrubs: bool) {
     }
 }
 
+/// Leaves the other members as the only source for a segment's repair.
+pub fn lose_parity(world: &World, machine: usize, segment: u64) {
+    let (disk, name) = (&world.machines[machine].disk.faulty, format!("parity-{segment:020}"));
+    if disk.content(&name).is_some() {
+        disk.remove(&name).and_then(|()| disk.sync_names()).unwrap();
+    }
+}
+
 pub fn damage(world: &World, machine: usize, segment: u64, change: impl FnOnce(&mut Vec<u8>)) {
     let (disk, name) = (&world.machines[machine].disk, segment_file(segment));
     let mut bytes = disk.faulty.content(&name).unwrap();
     change(&mut bytes);
+    lose_parity(world, machine, segment);
     disk.faulty.set_content(&name, &bytes);
     disk.state().was_corrupted = true;
 }
@@ -66,6 +75,19 @@ pub fn damage(world: &World, machine: usize, segment: u64, change: impl FnOnce(&
 pub fn flip_event(bytes: &mut [u8]) {
     let at = bytes.windows(16).position(|window| window == [b'.'; 16]).unwrap();
     bytes[at] ^= 1;
+}
+
+/// All members have lost the same event, and one of them still has the segment's parity file.
+pub fn parity_repairs_what_no_member_has(world: &mut World, [last, ..]: [usize; 3]) {
+    fill_and_stop(world);
+    let name = format!("parity-{:020}", 2);
+    let parity = world.machines[last].disk.faulty.content(&name).unwrap();
+    (0..3).for_each(|machine| damage(world, machine, 2, |bytes| flip_event(bytes)));
+    world.machines[last].disk.faulty.set_content(&name, &parity);
+    start(world, &[0, 1, 2], true);
+    (0..3).for_each(|machine| wait_for_repair(world, machine));
+    wait_for_append(world);
+    check_streams(world);
 }
 
 /// No client reads the damage, and no member has an intact log.

@@ -8,7 +8,7 @@ use kimberlite_wire::ErrorCode;
 use crate::machine::{ELECTION_MS, address};
 use crate::network::Cut;
 use crate::recovery_stories::{assert_recovers, hold_down};
-use crate::repair_stories::{engine, start, wait_for_repair};
+use crate::repair_stories::{engine, lose_parity, start, wait_for_repair};
 use crate::run::wait_for_append;
 use crate::stories::{leads, problem, wait, write};
 use crate::world::World;
@@ -29,6 +29,7 @@ pub fn damage_entry(world: &World, machine: usize, index: u64) -> u64 {
     let log = ReadOnlyLog::open(Arc::new(disk.duplicate())).unwrap();
     let (_, at) = log.reader.entries(index..index + 1).unwrap().next().unwrap().unwrap();
     assert!(disk.flip(&segment_file(at.segment), at.position + u64::from(at.entry_len) - 1, 1));
+    lose_parity(world, machine, at.segment);
     at.segment
 }
 

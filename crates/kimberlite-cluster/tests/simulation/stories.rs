@@ -71,6 +71,7 @@ pub const ALL: [(&str, Story); 55] = [
     ("the scrub heals every member", repair_stories::the_scrub_heals_every_member),
     ("a member joins two damaged ones", repair_stories::a_member_joins_two_damaged_ones),
     ("a member joins two unrepairable ones", repair_stories::a_member_joins_two_unrepairable_ones),
+    ("parity repairs what no member has", repair_stories::parity_repairs_what_no_member_has),
     (
         "damage stays known until a copy returns",
         repair_stories::damage_stays_known_until_a_copy_returns,

@@ -20,6 +20,7 @@ use crate::removal::removal_path::RemovalPath;
 use crate::removal::resent::CallStart;
 use crate::removal::task::Task;
 use crate::state::{ClosingNote, Command, ErasureNote, Filing, Stage, Transition};
+use crate::sync::lock;
 
 /// The longest wait for a commit on behalf of a query, which cannot be cancelled meanwhile.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -149,7 +150,9 @@ async fn advance_all(
         }
         let mut has_changed = false;
         for (_, reference) in requests {
-            match advance(&mut task, reference, effort).await {
+            let advanced = advance(&mut task, reference, effort).await;
+            note_damage(path, (task.tenant_id, reference.clone()), &advanced, effort);
+            match advanced {
                 Ok(changed) => has_changed |= changed,
                 // This member does not lead, or is shutting down.
                 Err(e) if matches!(e.code, ErrorCode::ClusterUnavailable | ErrorCode::Closed) => {
@@ -163,6 +166,26 @@ async fn advance_all(
         }
     }
     result
+}
+
+/// Remembers whether damage has stopped a request, for its blockers.
+fn note_damage(
+    path: &RemovalPath,
+    request: (u64, String),
+    advanced: &Result<bool, Error>,
+    effort: Effort,
+) {
+    let mut stopped = lock(&path.stopped_requests);
+    match advanced {
+        Err(error) if error.code == ErrorCode::Corruption => {
+            stopped.insert(request, error.detail.clone());
+        }
+        // A query does not resume an erasure, so it may not have reached the damage.
+        Ok(has_changed) if *has_changed || effort != Effort::ForQuery => {
+            stopped.remove(&request);
+        }
+        Ok(_) | Err(_) => {}
+    }
 }
 
 pub(super) fn may_advance(task: &Task) -> bool {

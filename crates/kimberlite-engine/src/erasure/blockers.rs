@@ -17,6 +17,7 @@ use crate::removal::members::MemberProgress;
 use crate::removal::removal_path::RemovalPath;
 use crate::sql::Blocker;
 use crate::state::{ErasureRequest, Filing, Selection, Stage, Stream, stream_not_found};
+use crate::sync::lock;
 use crate::wait::block_on;
 
 /// A request with its blockers. It is complete if there are none.
@@ -59,6 +60,7 @@ pub(super) fn examine(
     let backups = known_backups(path, reports.files)?.0.all().cloned().collect();
     let rules = path.rules(tenant_id);
     let mut situation = Situation {
+        path,
         reads,
         tenant_id,
         protections: Protections::new(reads, &rules, check),
@@ -77,6 +79,7 @@ pub(super) fn examine(
 
 /// Everything that can block a tenant's requests.
 struct Situation<'a> {
+    path: &'a RemovalPath,
     reads: &'a ReadPath,
     tenant_id: u64,
     protections: Protections<'a>,
@@ -134,9 +137,15 @@ impl Situation<'_> {
     /// Adds the work that the database has yet to do. A blocker in `all` may already explain why
     /// the last search waits.
     fn add_own_work(&self, request: &ErasureRequest, all: &mut Vec<Blocker>) {
-        let (name, when) = match self.reads.applied.is_removal_enabled() {
-            true => ("", "by itself"),
-            false => ("disabled", "once removal is enabled"),
+        let key = (self.tenant_id, request.reference.clone());
+        let stopped = lock(&self.path.stopped_requests).get(&key).cloned();
+        let damage = stopped.filter(|_| !self.reads.loader.damage().places().is_empty());
+        let (name, when) = match (self.reads.applied.is_removal_enabled(), damage) {
+            (true, None) => ("", "by itself".to_owned()),
+            (true, Some(damage)) => {
+                ("damaged", format!("only once this damage is repaired or given up: {damage}"))
+            }
+            (false, _) => ("disabled", "once removal is enabled".to_owned()),
         };
         let own_work = |kind, what: &str| Blocker {
             name: name.to_string(),

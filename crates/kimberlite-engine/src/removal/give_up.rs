@@ -1,9 +1,9 @@
 //! The operation `give_up_block`, the last resort for a damaged block that no copy can repair.
 //!
-//! An `erase` record under a reserved reference removes the block's events. A block without events
-//! needs only its header, so this member then writes that form over the damaged bytes. Readers,
-//! compaction and backups see an ordinary erased block, and the other members repair their copies
-//! from this one.
+//! If the segment's parity file can repair the damage, that is all it does. Otherwise, an `erase`
+//! record under a reserved reference removes the block's events. A block without events needs only
+//! its header, so this member then writes that form over the damaged bytes. Readers, compaction and
+//! backups see an ordinary erased block, and the other members repair their copies from this one.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -38,6 +38,9 @@ pub(crate) async fn give_up_block(
     let mut task = Task::new(path, caller, deadline);
     task.activity = "giving up the block, which continues if you repeat the call,";
     task.authorize(Operation::GiveUpBlock)?;
+    if let Some(response) = repair(&mut task, stream_id, offset, dry_run).await? {
+        return Ok(TaggedResponse::new(Response::GiveUpBlock(response)));
+    }
     let block = loop {
         let (tenant_id, rules) = (task.tenant_id, task.begin().await?);
         let block = task.run(move |reads| examine(reads, &rules, tenant_id, stream_id, offset));
@@ -57,6 +60,47 @@ pub(crate) async fn give_up_block(
         replace(task, block.location, replacement).await?;
     }
     Ok(TaggedResponse::new(Response::GiveUpBlock(response)))
+}
+
+/// Repairs the block's segment from its parity file, which loses nothing and so needs no rule's
+/// consent and no record. `None` if that file cannot repair anything.
+async fn repair(
+    task: &mut Task,
+    stream_id: u64,
+    offset: u64,
+    dry_run: bool,
+) -> Result<Option<GiveUpBlockResponse>, Error> {
+    task.begin().await?;
+    let (path, tenant_id) = (task.path.clone(), task.tenant_id);
+    let repaired = task.run(move |reads| {
+        let (_, location) = locate(reads, tenant_id, stream_id, offset)?;
+        if !Scrubber::from(&path.log).repair_from_parity(location.segment.into(), dry_run)? {
+            return Ok(None);
+        }
+        Ok(Some(GiveUpBlockResponse {
+            first_offset: location.first_offset,
+            end_offset: location.end_offset(),
+            events: 0,
+            position: reads.applied.position(),
+        }))
+    });
+    repaired.await
+}
+
+fn locate(
+    reads: &ReadPath,
+    tenant_id: u64,
+    stream_id: u64,
+    offset: u64,
+) -> Result<(Arc<Stream>, BlockLocation), Error> {
+    let stream = reads.applied.catalogue().client_stream(tenant_id, stream_id)?.clone();
+    let end = stream.head().0;
+    if offset >= end {
+        let name = &stream.identity.name;
+        return Err(Error::invalid(format!("offset is {offset}, but {name:?} has {end} events")));
+    }
+    let location = reads.loader.block_at(&stream, offset)?;
+    Ok((stream, location))
 }
 
 /// A block that may be given up.
@@ -90,13 +134,8 @@ fn examine(
     stream_id: u64,
     offset: u64,
 ) -> Result<ExaminedBlock, Error> {
-    let stream = reads.applied.catalogue().client_stream(tenant_id, stream_id)?.clone();
-    let (loader, end) = (&reads.loader, stream.head().0);
-    if offset >= end {
-        let name = &stream.identity.name;
-        return Err(Error::invalid(format!("offset is {offset}, but {name:?} has {end} events")));
-    }
-    let location = loader.block_at(&stream, offset)?;
+    let (stream, location) = locate(reads, tenant_id, stream_id, offset)?;
+    let loader = &reads.loader;
     let offsets = location.first_offset..location.end_offset();
     let batch = BlockBatch::read(loader, &[location])?;
     let stored = match batch.stored(loader, &stream, (0, &location)) {
@@ -210,7 +249,8 @@ fn recover_header(
         }
     }
     let reason = "the damage has also destroyed its hashes, without which no later event could be \
-                  verified; repair the segment from a copy, or restore a backup";
+                  verified, and the segment has no parity file that can repair it; repair it from \
+                  a copy, or restore a backup";
     Err(rejected(stream, block, ErrorCode::Corruption, reason))
 }
 

@@ -86,6 +86,8 @@ pub(crate) struct RemovalPath {
     pub(crate) compression_age: Mutex<Option<Duration>>,
     /// A tenant's removals take turns, because they would invalidate each other's searches.
     pub(crate) turns: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<()>>>>,
+    /// The damage that has last stopped the work on an erasure request, by tenant and reference.
+    pub(crate) stopped_requests: Mutex<HashMap<(u64, String), String>>,
     /// The commit time of the oldest removal that awaits compaction; 0 for none.
     pub(crate) pending_since_ns: AtomicU64,
     pub(crate) expiry_failures: AtomicU64,
@@ -119,6 +121,7 @@ impl RemovalPath {
             configured: Mutex::default(),
             compression_age: Mutex::default(),
             turns: Mutex::default(),
+            stopped_requests: Mutex::default(),
             pending_since_ns: AtomicU64::new(0),
             expiry_failures: AtomicU64::new(0),
             is_used: AtomicBool::new(false),

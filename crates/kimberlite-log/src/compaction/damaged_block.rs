@@ -61,7 +61,9 @@ pub(super) fn overwrite(
     }
     let segment = u64::from(location.segment);
     let file = index.reopen_segment(segment)?;
-    let written = file.write_at(location.start.into(), bytes).and_then(|()| file.sync_data());
+    let written = index.change_segment(segment, || {
+        file.write_at(location.start.into(), bytes).and_then(|()| file.sync_data())
+    });
     // Even a failed write may have unpacked the segment.
     index.known_damage().repairs += 1;
     written.map_err(|e| storage(format_args!("replace a block of segment {segment}"), &e))

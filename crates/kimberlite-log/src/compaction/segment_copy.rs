@@ -9,6 +9,7 @@ use super::edit::{self, InvalidBlock};
 use super::plan::Plan;
 use super::removals::StreamRemovals;
 use crate::damage::SegmentDamage;
+use crate::disk::atomic_write::unthrottled;
 use crate::disk::packed_writer::{MAX_WRITE_BYTES, PackedWriter};
 use crate::errors::storage;
 use crate::format::entry::{EntryLocation, EntryView, block_headers};
@@ -224,7 +225,7 @@ impl SegmentCopy {
         Ok(len)
     }
 
-    /// Replaces the segment, its footer and its run, unless the copy only reads.
+    /// Replaces the segment, its footer, run and parity file, unless the copy only reads.
     pub(super) fn commit(self) -> Result<(), Error> {
         let SegmentCopy { index, extent, writer, footer, .. } = self;
         let Some((mut writer, summary)) = writer.zip(extent.summary) else { return Ok(()) };
@@ -232,7 +233,9 @@ impl SegmentCopy {
         writer.finish().map_err(|e| failed(segment, &e))?;
         let files = footer.map(|footer| footer.finish(&summary));
         let replaced = index.replace_segment(segment, files.as_ref(), || writer.commit());
-        replaced.map_err(|e| failed(segment, &e))
+        replaced.map_err(|e| failed(segment, &e))?;
+        index.write_parity(segment, &mut unthrottled);
+        Ok(())
     }
 
     fn damaged(&self, why: &str) -> Error {

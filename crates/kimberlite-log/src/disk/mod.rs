@@ -17,6 +17,7 @@ pub(crate) mod open_files;
 pub(crate) mod packed_reader;
 pub(crate) mod packed_writer;
 pub(crate) mod packing;
+pub(crate) mod parity_file;
 pub(crate) mod read_only;
 pub(crate) mod replacement;
 pub(crate) mod reserve;

@@ -19,6 +19,8 @@ pub(crate) const CONVERSION: &str = "conversion.unfinished";
 /// The copies of segments that are being packed or unpacked.
 pub(crate) const PACKING: &str = "packing.unfinished";
 pub(crate) const UNPACKING: &str = "unpacking.unfinished";
+/// The copy of a segment that is being repaired from its parity file.
+pub(crate) const RECONSTRUCTING: &str = "repaired-from-parity.unfinished";
 /// The run that a merge is writing.
 pub(crate) const MERGING: &str = "index.unfinished";
 /// The progress of compaction.
@@ -79,6 +81,17 @@ pub(crate) fn footer(segment: u64) -> String {
 pub(crate) fn footer_number(name: &str) -> Option<u64> {
     let segment = name.strip_prefix("footer-0-")?.parse().ok()?;
     (footer(segment) == name).then_some(segment)
+}
+
+/// The name of a segment's parity file.
+pub(crate) fn parity(segment: u64) -> String {
+    format!("parity-{segment:020}")
+}
+
+/// The segment whose parity is in a file with this name.
+pub(crate) fn parity_number(name: &str) -> Option<u64> {
+    let segment = name.strip_prefix("parity-")?.parse().ok()?;
+    (parity(segment) == name).then_some(segment)
 }
 
 /// Whether this is a footer of many segments, which 0.1.0 wrote instead of runs. It is never read,
@@ -142,9 +155,10 @@ pub(crate) fn unfinished(name: &str) -> String {
     format!("{name}{UNFINISHED}")
 }
 
-/// Whether this is the name of a checkpoint, footer, run or vote that was never finished.
+/// Whether this is the name of a checkpoint, footer, parity file, run or vote that was never
+/// finished.
 pub(crate) fn is_unfinished(name: &str) -> bool {
-    if [CONVERSION, MERGING, PACKING, UNPACKING].contains(&name) {
+    if [CONVERSION, MERGING, PACKING, RECONSTRUCTING, UNPACKING].contains(&name) {
         return true;
     }
     name.strip_suffix(UNFINISHED).is_some_and(|name| {
@@ -153,6 +167,7 @@ pub(crate) fn is_unfinished(name: &str) -> bool {
             || name == VOTE
             || checkpoint_index(name).is_some()
             || footer_number(name).is_some()
+            || parity_number(name).is_some()
             || run_id(name).is_some()
     })
 }
@@ -163,6 +178,7 @@ pub(crate) fn is_data(name: &str) -> bool {
         || checkpoint_index(name).is_some()
         || footer_number(name).is_some()
         || is_merged_footer(name)
+        || parity_number(name).is_some()
         || run_id(name).is_some()
 }
 

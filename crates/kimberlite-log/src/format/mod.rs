@@ -16,6 +16,7 @@ mod key_hash;
 pub(crate) mod log_entry;
 pub(crate) mod packed;
 pub(crate) mod padding;
+pub(crate) mod parity;
 pub(crate) mod placement;
 pub(crate) mod run;
 pub(crate) mod run_key;

@@ -15,6 +15,8 @@ mod footer_parts;
 pub(crate) mod footer_reader;
 pub(crate) mod listing_check;
 mod lookup;
+mod parity_files;
+mod parity_state;
 mod rebuild;
 mod recent_list;
 pub(crate) mod recent_search;

@@ -275,7 +275,8 @@ impl SegmentIndex {
             self.forget_footer(id);
             self.replace_run(&mut runs, segment, run.as_deref())
         };
-        let replaced = files.map_or(Ok(()), replace_index).and_then(|()| rename());
+        let replaced =
+            files.map_or(Ok(()), replace_index).and_then(|()| self.change_segment(segment, rename));
         self.forget_footer(id);
         replaced
     }

@@ -9,6 +9,7 @@ use kimberlite_wire::Error;
 
 use super::fields::{FieldSource, IndexedField};
 use super::footer_cache::FooterCache;
+use super::parity_state::ParityState;
 use super::run_set::Run;
 use super::run_state::Runs;
 use crate::damage::SegmentDamage;
@@ -32,6 +33,7 @@ pub(crate) struct SegmentIndex {
     pub(super) hasher: KeyHasher,
     pub(super) cache: FooterCache,
     pub(super) runs: Runs,
+    pub(super) parity: Mutex<ParityState>,
     pub(super) field_source: OnceLock<Arc<dyn FieldSource>>,
     complete: RwLock<Vec<SegmentSummary>>,
     /// The files that lookups use. They cover all indexed segments, the newest first.
@@ -120,6 +122,7 @@ impl SegmentIndex {
             hasher: KeyHasher::new(identity),
             cache: FooterCache::new(cache_bytes),
             runs: Runs::new(listed),
+            parity: Mutex::new(ParityState::new(listed, indexed)),
             field_source: OnceLock::new(),
             complete: RwLock::new(complete),
             roots: RwLock::default(),

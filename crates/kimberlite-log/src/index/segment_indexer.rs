@@ -1,6 +1,6 @@
-//! Indexes complete segments beside the commits: writes their footers, runs and checkpoints, and
-//! merges the runs. It works in steps, with pauses, in the thread that prepares segments, or at
-//! once on a disk without that thread.
+//! Indexes complete segments beside the commits: writes their footers, runs, parity files and
+//! checkpoints, and merges the runs. It works in steps, with pauses, in the thread that prepares
+//! segments, or at once on a disk without that thread.
 //!
 //! An error here never fails the log: what is missing is made later, or when it is needed.
 
@@ -235,7 +235,9 @@ impl SegmentIndexer {
                 if !self.index.has_root(footer) {
                     self.index.rebuild(footer, false)?;
                 }
-            } else if !self.index.maintain_runs(throttle)? {
+            } else if !self.index.maintain_runs(throttle)?
+                && !self.index.write_missing_parity(throttle)
+            {
                 return Ok(true);
             }
             if throttle().is_break() {
@@ -285,6 +287,7 @@ impl SegmentIndexer {
             return Ok(false);
         }
         self.index.add_run(segment, run.as_deref(), throttle);
+        self.index.add_parity(segment, throttle);
         self.index.set_indexed(segment);
         self.database.segments_indexed(segment);
         self.update_backlog();

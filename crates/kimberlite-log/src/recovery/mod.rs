@@ -179,6 +179,7 @@ impl<'a> Recovery<'a> {
         let log = self.read(machine, database.is_some())?;
         let ReadableLog { identity, cursor, tail, index, last, .. } = log;
         let ends_cleanly = last.end.ends_cleanly;
+        self.remove_later_parity(index.segments.complete_count())?;
         let (active, prepared) = self.prepare_files(last, &identity)?;
         let (missing_footers, checkpoint) = (log.missing_footers, log.last_checkpoint);
         let indexer = segment_indexer(self.options, &index, database, missing_footers, checkpoint);
@@ -358,6 +359,18 @@ impl<'a> Recovery<'a> {
         let footers = self.listed.iter().filter_map(|name| file_names::footer_number(name));
         let existing: BTreeSet<u64> = footers.collect();
         (1..=indexed).filter(|number| !existing.contains(number)).collect()
+    }
+
+    /// Removes the parity files that a longer version of the log has left. They could reveal
+    /// removed events, and a repair from one would replace the entries that are written now.
+    fn remove_later_parity(&self, complete: u64) -> Result<(), Error> {
+        let disk = self.files.disk();
+        let is_later = |name: &&String| file_names::parity_number(name) > Some(complete);
+        for name in self.listed.iter().filter(is_later) {
+            let removed = disk.remove(name).and_then(|()| disk.sync_names());
+            removed.map_err(|e| storage(format_args!("remove {name}"), &e))?;
+        }
+        Ok(())
     }
 
     /// Removes files that a crash has left half written, and merged footers.

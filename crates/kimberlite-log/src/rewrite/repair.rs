@@ -424,7 +424,8 @@ impl LogRepair {
 
     /// Whether a file holds byte positions in a rewritten segment, which depend on its frames.
     fn holds_old_positions(&self, name: &str) -> bool {
-        let covered = file_names::footer_number(name).map(|segment| segment..=segment);
+        let covered = file_names::footer_number(name).or(file_names::parity_number(name));
+        let covered = covered.map(|segment| segment..=segment);
         let covered = covered.or(file_names::run_id(name).map(RunId::segments));
         self.rewritten.iter().any(|(segment, entry_before)| {
             // A checkpoint at the entry before may lie after the segment, if that is empty.

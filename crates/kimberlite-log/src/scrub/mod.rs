@@ -4,6 +4,7 @@
 //! so none of this synchronizes with them.
 
 mod layout;
+pub(crate) mod parity_repair;
 pub(crate) mod repair;
 pub(crate) mod scrubber;
 mod state_file;

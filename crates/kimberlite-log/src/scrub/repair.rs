@@ -91,7 +91,7 @@ impl DamagedRange {
         if known.rejects(self.gap.bytes.start, &bytes) {
             return Err(self.error("the copy does not match the hash chain either"));
         }
-        let written = self.write(file, &bytes);
+        let written = self.index.change_segment(segment, || self.write(file, &bytes));
         written.map_err(|e| storage(format_args!("repair segment {segment}"), &e))?;
         self.index.known_damage().repairs += 1;
         Ok(None)

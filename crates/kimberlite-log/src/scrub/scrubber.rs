@@ -1,11 +1,13 @@
 //! Reads all committed data in small steps, and keeps the known damage up to date.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use kimberlite_wire::Error;
 
+use super::parity_repair;
 use super::repair::DamagedRange;
 use super::state_file::{self, ScrubCursor};
 use super::walk::{self, Gap, SegmentWalk};
@@ -208,6 +210,7 @@ impl Scrubber {
             if reached.position < extent.end {
                 *cursor = reached;
             } else {
+                self.index.check_parity(from.segment);
                 index_check.finish(&self.index, from.segment)?;
             }
             Ok(reached.position - from.position)
@@ -269,11 +272,48 @@ impl Scrubber {
             }
         };
         replace_damage(&mut self.index.known_damage(), extent, &before, &gaps);
+        if gaps.is_empty() && !before.ranges.is_empty() {
+            // Its parity file may date from the time of the damage.
+            self.index.request_parity(segment);
+        }
         Ok(gaps.into_iter().map(|gap| DamagedRange::new(self.index.clone(), extent, gap)).collect())
     }
 
-    /// Loads the saved state and scrubs in the background until [`Scrubber::stop`]. Does nothing if
-    /// the log is read-only or in memory, or if it is being scrubbed.
+    /// Repairs a complete segment from its parity file. Returns `false` if the segment is intact,
+    /// or if that file cannot repair all of its damage.
+    #[doc(hidden)]
+    pub fn repair_from_parity(&self, segment: u64, dry_run: bool) -> Result<bool, Error> {
+        if self.index.summary(segment).is_none() {
+            return Ok(false);
+        }
+        let disk = self.index.files.packing();
+        let is_repairable =
+            self.index.with_parity_locked(|| parity_repair::repair(disk, segment, dry_run))?;
+        if is_repairable && !dry_run {
+            self.index.known_damage().repairs += 1;
+            self.check(segment)?;
+            self.index.files.scheduler.retry_now(JobKind::Compaction);
+        }
+        Ok(is_repairable)
+    }
+
+    /// Repairs one damaged segment that was not `tried` during this pass of the scrub.
+    fn repair_next(&self, tried: &mut BTreeSet<(u64, u64)>) {
+        let pass = self.passes.load(Ordering::Relaxed);
+        tried.retain(|(tried_in, _)| *tried_in == pass);
+        let damaged = self.index.damage().into_iter().map(|damage| damage.segment);
+        let mut complete = damaged.filter(|segment| self.index.summary(*segment).is_some());
+        let Some(segment) = complete.find(|segment| tried.insert((pass, *segment))) else { return };
+        match self.repair_from_parity(segment, false) {
+            Ok(true) => _ = tried.remove(&(pass, segment)),
+            Ok(false) => {}
+            Err(error) => tracing::warn!(%error, "a damaged segment stays unrepaired"),
+        }
+    }
+
+    /// Loads the saved state, and then scrubs and repairs from parity files in the background until
+    /// [`Scrubber::stop`]. Does nothing if the log is read-only or in memory, or if it is being
+    /// scrubbed.
     pub fn start(self: &Arc<Scrubber>) -> Result<(), Error> {
         let jobs = &mut *lock(&self.jobs);
         if !jobs.is_empty() || self.index.files.disk().preallocation() == Preallocation::None {
@@ -282,12 +322,14 @@ impl Scrubber {
         self.load();
         // An operator may have repaired these segments while the log was closed.
         let mut unconfirmed = self.index.damage();
+        let mut tried = BTreeSet::new();
         self.add_job(jobs, move |scrubber| {
             if let Some(damage) = unconfirmed.pop() {
                 // The next pass reports a segment that cannot be opened.
                 let _ = scrubber.check(damage.segment);
                 return JobStep::again_after(Duration::ZERO);
             }
+            scrubber.repair_next(&mut tried);
             scrubber.save_damage();
             JobStep::again_after(POLL_INTERVAL)
         })?;

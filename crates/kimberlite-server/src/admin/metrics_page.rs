@@ -253,7 +253,7 @@ fn operation(page: &mut MetricsPage, shared: &SharedState, is_healthy: bool, dis
     page.counter("kimberlite_scrub_bytes_total", help, scrub.bytes);
     let help = "Completed passes of the background scrub over the log.";
     page.counter("kimberlite_scrub_passes_total", help, scrub.passes);
-    let help = "Damaged ranges of the log that this member has rewritten.";
+    let help = "Damaged ranges of the log that this server has rewritten.";
     page.counter("kimberlite_repairs_total", help, scrub.repairs);
     let help = "Index files that had valid checksums, but did not agree with the log.";
     page.counter("kimberlite_index_mismatches_total", help, scrub.index_mismatches);

@@ -3,15 +3,20 @@
 use std::sync::Arc;
 
 use kimberlite_engine::RemovalSettings;
-use kimberlite_log::segment_file;
+use kimberlite_log::{Disk, segment_file};
 use kimberlite_wire::*;
 use memchr::memmem;
 
 use super::site::*;
+use crate::state::names;
 use crate::support::*;
 
-/// Flips a bit in the first segment, at a distance from the start of some text.
+/// Flips a bit in the first segment, at a distance from the start of some text. Its parity file is
+/// lost too, so that only a copy can repair it.
 pub fn flip(site: &Site, text: &str, distance: isize) {
+    for name in names(&site.disk, "parity-00000000000000000001") {
+        site.disk.remove(&name).unwrap();
+    }
     let name = segment_file(1);
     let at = memmem::find(&site.disk.content(&name).unwrap(), text.as_bytes()).unwrap();
     site.disk.flip(&name, at.strict_add_signed(distance) as u64, 1);
@@ -53,7 +58,7 @@ fn is_removed(client: &Client, reference: &str) -> bool {
     call!(client, RemovalStatus, request).unwrap().members[0].is_removed
 }
 
-fn second_tenant(site: &Site) -> Client {
+pub fn second_tenant(site: &Site) -> Client {
     site.engine.ensure_tenant(2).unwrap();
     let caller = site.engine.caller("officer", 2, Role::Admin, false);
     Client { caller: Arc::new(caller.allowing_removal(true)), ..root(&site.engine) }

@@ -16,6 +16,7 @@ mod given_up;
 pub mod mentions;
 mod model;
 mod notices;
+mod parity;
 mod quotas;
 mod reads;
 mod report_files;
