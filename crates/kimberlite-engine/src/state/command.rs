@@ -79,7 +79,8 @@ pub(crate) enum Command {
     MarkGaps { tenant_id: u64, marks: GapMarks },
     /// Replaces what is known about a backup. It needs member format 3.
     SetBackup(BackupState),
-    /// Only makes earlier releases refuse the log, so that the index may hold copies of events.
+    /// Only makes earlier releases refuse the log, so that the index may hold copies of events, and
+    /// segments may have parity files.
     RequireFormat5,
 }
 

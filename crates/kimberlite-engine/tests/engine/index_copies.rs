@@ -11,6 +11,7 @@ use kimberlite_wire::*;
 use crate::audit_subjects::filter;
 use crate::command_cost::received;
 use crate::derived_files::{scrub, with_edited_file};
+use crate::removal::parity::assert_parity_is_current;
 use crate::removal::site::*;
 use crate::sql_index::Random;
 use crate::state::names;
@@ -161,6 +162,7 @@ fn reads_are_the_same_with_and_without_copies() {
         check();
         site.compact();
         check();
+        assert_parity_is_current(&site.disk, None);
         let files = names(&site.disk, "").into_iter().filter_map(|name| site.disk.content(&name));
         let stored =
             Vec::from_iter(files.flat_map(|it| kimberlite_testbed::with_decompressed(&it)));
@@ -325,12 +327,13 @@ fn an_earlier_database_gets_copies() {
     };
     for setting in [Some(false), None] {
         let (has_written, engine) = reopen(setting);
-        assert!(!has_written && !engine.has_index_copies());
+        // Parity files need the entry that excludes earlier releases, even without copies.
+        assert_eq!((has_written, engine.has_index_copies()), (setting.is_some(), false));
         engine.close();
     }
     std::fs::remove_file(folder.path().join(".index-copies-off")).unwrap();
     let (has_written, engine) = reopen(None);
-    assert!(has_written);
+    assert!(!has_written);
     wait_until("the index has copies", || engine.has_index_copies());
     engine.close();
     let (has_written, engine) = reopen(None);

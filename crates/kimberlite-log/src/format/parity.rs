@@ -8,6 +8,9 @@
 //! A page is 4 KiB of the segment as it is stored: packed, but not encrypted. Page `n` belongs to
 //! stripe `n % stripes`, and each stripe can lose one page. Adjacent pages are therefore in
 //! different stripes. Another layout needs another magic number.
+//!
+//! If there are more pages than stripes, the stripes are stored inverted. The XOR of similar texts
+//! could otherwise spell an erased one, and mislead someone who searches the files for it.
 
 use std::ops::Range;
 
@@ -75,7 +78,8 @@ impl Parity {
         out.extend(self.stored_len.to_le_bytes());
         out.extend(self.header.encode());
         out.extend(self.crcs.iter().flat_map(|crc| crc.to_le_bytes()));
-        out.extend_from_slice(&self.stripes);
+        let mask = mask(self.stored_len);
+        out.extend(self.stripes.iter().map(|byte| byte ^ mask));
         let crc = crc32c::crc32c(&out[8..]);
         out[4..8].copy_from_slice(&crc.to_le_bytes());
         out
@@ -94,8 +98,14 @@ impl Parity {
             return None;
         }
         let crcs = crcs.chunks_exact(4).map(|crc| u32_at(crc, 0)).collect();
-        Some(Parity { header, stored_len, crcs, stripes: stripes.to_vec() })
+        let mask = mask(stored_len);
+        let stripes = stripes.iter().map(|byte| byte ^ mask).collect();
+        Some(Parity { header, stored_len, crcs, stripes })
     }
+}
+
+fn mask(stored_len: u64) -> u8 {
+    if stripes_len(stored_len) as u64 == stored_len { 0 } else { 0xff }
 }
 
 fn page_count(stored_len: u64) -> usize {

@@ -207,13 +207,12 @@ impl LogIndex {
         self.segments.set_copies(is_on)
     }
 
-    /// Whether runs would get copies now, if only earlier releases refused the log.
+    /// Whether segments would get parity files now, and runs their copies, if only earlier releases
+    /// refused the log.
     #[doc(hidden)]
     pub fn awaits_exclusion(&self) -> bool {
         let index = &self.segments;
-        !index.is_exclusive()
-            && index.runs.wants_copies.load(Ordering::SeqCst)
-            && index.complete_count() > 0
+        !index.is_exclusive() && index.complete_count() > 0
     }
 
     /// Notes that the log has an entry which earlier releases refuse. From then on, runs may have

@@ -16,7 +16,7 @@ mod given_up;
 pub mod mentions;
 mod model;
 mod notices;
-mod parity;
+pub mod parity;
 mod quotas;
 mod reads;
 mod report_files;

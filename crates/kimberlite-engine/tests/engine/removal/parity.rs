@@ -38,9 +38,16 @@ fn stored(is_compressed: bool, keys: Option<&KeyRing>) -> FaultyDisk {
         site.write(scans, &[NewEvent::new(Vec::from_iter(noise.chain([b'.'; 200])))]);
         number += 40;
     }
+    // Like a server, this lets the engine exclude earlier releases.
+    site.engine.configure_index_copies(Some(false)).unwrap();
+    // The next segment makes the indexer run.
+    while names(&site.disk, "segment-").len() < 3 {
+        site.write(scans, &[NewEvent::new([b'.'; 8_000])]);
+    }
     if is_compressed {
         site.engine.compress_now(Duration::ZERO, &mut |_, _| true).unwrap();
     }
+    assert_eq!(names(&site.disk, PARITY), [PARITY]);
     site.engine.close();
     site.disk.duplicate()
 }
@@ -77,6 +84,19 @@ fn invert(disk: &FaultyDisk, start: usize, len: usize) {
     disk.set_content(&segment_file(1), &bytes);
 }
 
+/// Each parity file must describe its segment as it is now. A search for removed events would miss
+/// those that an older one has in the XOR of several pages.
+pub fn assert_parity_is_current(disk: &FaultyDisk, keys: Option<&KeyRing>) {
+    for name in names(disk, "parity-") {
+        let parity = content(disk, keys, &name);
+        let segment = content(disk, keys, &name.replace("parity", "segment"));
+        let len = u64::from_le_bytes(*parity[8..].first_chunk().unwrap()) as usize;
+        let pages = segment[..len].chunks(SECTOR_BYTES);
+        let crcs = Vec::from_iter(pages.flat_map(|page| crc32c::crc32c(page).to_le_bytes()));
+        assert!(parity[80..].starts_with(&crcs), "{name}");
+    }
+}
+
 fn give_up(site: &Site, dry_run: bool) -> Result<u64, Error> {
     let request =
         GiveUpBlockRequest { stream_id: site.id_of("visits").unwrap(), offset: 0, dry_run };
@@ -91,6 +111,7 @@ fn check_erasures(site: &Site, keys: Option<&KeyRing>) {
     assert_eq!([settled(site), settled(&other)], ["ours complete", "theirs complete"]);
     site.engine.close();
     assert_eq!(names(&site.disk, PARITY), [PARITY]);
+    assert_parity_is_current(&site.disk, keys);
     for name in names(&site.disk, "") {
         let bytes = kimberlite_testbed::with_decompressed(&content(&site.disk, keys, &name));
         assert!(!contains(&bytes, b"<a>") && !contains(&bytes, b"<x>"), "{name}");
@@ -224,6 +245,16 @@ fn outdated_parity_files_change_nothing() {
     assert_eq!(names(&site.on(shorter).disk, PARITY), [""; 0]);
 }
 
+/// Lets a reader with removal notices pass everything so far.
+fn commit_notices(site: &Site) {
+    let claim = ClaimReaderRequest { name: "mail".into(), owner: 1, ..Default::default() };
+    let claim = Tagged::from(Request::ClaimReader(claim)).with(tag::REMOVAL_NOTICES, true);
+    block_on(site.engine.execute(&site.caller, claim, Default::default(), None, true)).unwrap();
+    let place = Place::before(site.engine.position() + 1);
+    let commit = CommitReaderRequest { name: "mail".into(), owner: 1, place, release: true };
+    call!(site, CommitReader, commit).unwrap();
+}
+
 /// A last search that damage has stopped says so, and runs once the block is given up.
 #[test]
 fn a_stopped_search_names_the_damage() {
@@ -231,14 +262,10 @@ fn a_stopped_search_names_the_damage() {
     let visits = site.stream("visits");
     site.visit(visits, "a");
     // The search waits for this reader.
-    let claim = ClaimReaderRequest { name: "mail".into(), owner: 1, ..Default::default() };
-    let claim = Tagged::from(Request::ClaimReader(claim)).with(tag::REMOVAL_NOTICES, true);
-    block_on(site.engine.execute(&site.caller, claim, Default::default(), None, true)).unwrap();
+    commit_notices(&site);
     site.erase(request("r", "a")).unwrap();
     site.write(visits, &[event("a", "<late>")]);
-    let place = Place::before(site.engine.position() + 1);
-    let commit = CommitReaderRequest { name: "mail".into(), owner: 1, place, release: true };
-    call!(site, CommitReader, commit).unwrap();
+    commit_notices(&site);
     let site = restarted(&site);
     flip(&site, "<late>", 1);
     let search =
@@ -248,5 +275,6 @@ fn a_stopped_search_names_the_damage() {
     assert!(!detail.contains("by itself"), "{detail}");
     let request = GiveUpBlockRequest { stream_id: visits, offset: 1, dry_run: false };
     assert_eq!(call!(site, GiveUpBlock, request).unwrap().events, 1);
+    commit_notices(&site);
     assert_eq!(settled(&site), "r complete");
 }
