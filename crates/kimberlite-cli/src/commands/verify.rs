@@ -121,7 +121,8 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
     Err(Failure::new(exit::NOT_VERIFIED, message).hint(
         "events before the given offsets are intact; a cluster repairs the others automatically, \
          and otherwise `kimberlite repair DIRECTORY --from BACKUP_OR_ADDRESS` restores them. \
-         Without any copy, `kimberlite give-up` erases a damaged block",
+         Without any copy, `kimberlite give-up` repairs a damaged block from its segment's parity \
+         file, or else erases it",
     ))
 }
 

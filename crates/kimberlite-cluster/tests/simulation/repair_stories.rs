@@ -79,6 +79,8 @@ pub fn flip_event(bytes: &mut [u8]) {
 
 /// All members have lost the same event, and one of them still has the segment's parity file.
 pub fn parity_repairs_what_no_member_has(world: &mut World, [last, ..]: [usize; 3]) {
+    // Like a server, this lets the leader exclude earlier releases.
+    (0..3).for_each(|machine| engine(world, machine).configure_index_copies(None).unwrap());
     fill_and_stop(world);
     let name = format!("parity-{:020}", 2);
     let parity = world.machines[last].disk.faulty.content(&name).unwrap();
