@@ -27,7 +27,7 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 55] = [
+pub const ALL: [(&str, Story); 56] = [
     ("a replacement copies files", join_stories::a_replacement_copies_files),
     ("a copy resumes", join_stories::a_copy_resumes),
     ("a voter survives a crash in its copy", join_stories::a_voter_survives_a_crash_in_its_copy),
@@ -71,6 +71,7 @@ pub const ALL: [(&str, Story); 55] = [
     ("the scrub heals every member", repair_stories::the_scrub_heals_every_member),
     ("a member joins two damaged ones", repair_stories::a_member_joins_two_damaged_ones),
     ("a member joins two unrepairable ones", repair_stories::a_member_joins_two_unrepairable_ones),
+    ("parity repairs what no member has", repair_stories::parity_repairs_what_no_member_has),
     (
         "damage stays known until a copy returns",
         repair_stories::damage_stays_known_until_a_copy_returns,
