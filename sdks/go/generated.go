@@ -119,6 +119,9 @@ const (
 	// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set.
 	// The value is their number.
 	ErrorReasonUnverifiableEvents ErrorReason = 22
+	// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+	// effect.
+	ErrorReasonNameCaseMismatch ErrorReason = 23
 )
 
 // String returns the value's name, which is the same in every language.
@@ -170,6 +173,8 @@ func (v ErrorReason) String() string {
 		return "OtherSubjects"
 	case ErrorReasonUnverifiableEvents:
 		return "UnverifiableEvents"
+	case ErrorReasonNameCaseMismatch:
+		return "NameCaseMismatch"
 	}
 	return unknown("ErrorReason", uint64(v))
 }

@@ -702,11 +702,13 @@ pub enum ErrorReason {
     OtherSubjects = 21,
     /// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The value is their number.
     UnverifiableEvents = 22,
+    /// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no effect.
+    NameCaseMismatch = 23,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 23] = [
+    pub const ALL: [ErrorReason; 24] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -730,6 +732,7 @@ impl ErrorReason {
         ErrorReason::SubjectWithoutEvents,
         ErrorReason::OtherSubjects,
         ErrorReason::UnverifiableEvents,
+        ErrorReason::NameCaseMismatch,
     ];
 
     /// The value with this number, if there is one.
@@ -758,6 +761,7 @@ impl ErrorReason {
             20 => Some(ErrorReason::SubjectWithoutEvents),
             21 => Some(ErrorReason::OtherSubjects),
             22 => Some(ErrorReason::UnverifiableEvents),
+            23 => Some(ErrorReason::NameCaseMismatch),
             _ => None,
         }
     }
@@ -793,6 +797,7 @@ impl ErrorReason {
             ErrorReason::SubjectWithoutEvents => "SubjectWithoutEvents",
             ErrorReason::OtherSubjects => "OtherSubjects",
             ErrorReason::UnverifiableEvents => "UnverifiableEvents",
+            ErrorReason::NameCaseMismatch => "NameCaseMismatch",
         }
     }
 }

@@ -48,6 +48,8 @@ export const ErrorReason = {
   OtherSubjects: 21,
   /** PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The value is their number. */
   UnverifiableEvents: 22,
+  /** STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no effect. */
+  NameCaseMismatch: 23,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

@@ -151,6 +151,9 @@ enum class ErrorReason : std::uint32_t {
   /// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The
   /// value is their number.
   UnverifiableEvents = 22,
+  /// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+  /// effect.
+  NameCaseMismatch = 23,
 };
 
 /// The name in the contract, the same in every language.
@@ -179,6 +182,7 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::SubjectWithoutEvents: return "SubjectWithoutEvents";
     case ErrorReason::OtherSubjects: return "OtherSubjects";
     case ErrorReason::UnverifiableEvents: return "UnverifiableEvents";
+    case ErrorReason::NameCaseMismatch: return "NameCaseMismatch";
   }
   return "unknown";
 }

@@ -386,6 +386,10 @@ namespace Kimberlite.Client
         /// <c>allow_unverifiable</c> is not set. The value is their number.</summary>
         internal const uint ReasonUnverifiableEvents = 22;
 
+        /// <summary>STREAM_EXISTS: the name differs only in case from that of an existing stream.
+        /// The call had no effect.</summary>
+        internal const uint ReasonNameCaseMismatch = 23;
+
         /// <summary>The handler succeeded.</summary>
         internal const uint HandlerHandled = 0;
 

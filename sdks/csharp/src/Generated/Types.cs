@@ -92,6 +92,9 @@ namespace Kimberlite.Client
         /// <summary>PROOF_INVALID: some signed events cannot be verified, and
         /// <c>allow_unverifiable</c> is not set. The value is their number.</summary>
         UnverifiableEvents = 22,
+        /// <summary>STREAM_EXISTS: the name differs only in case from that of an existing stream.
+        /// The call had no effect.</summary>
+        NameCaseMismatch = 23,
     }
 
     /// <summary>The severity of a log message.</summary>

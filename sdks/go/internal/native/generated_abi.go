@@ -221,6 +221,8 @@ const (
 	ReasonOtherSubjects = 21
 	// PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set. The value is their number.
 	ReasonUnverifiableEvents = 22
+	// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no effect.
+	ReasonNameCaseMismatch = 23
 )
 
 // The result of a worker's handler.

@@ -84,6 +84,10 @@ class ErrorReason(enum.IntEnum):
     """PROOF_INVALID: some signed events cannot be verified, and `allow_unverifiable` is not set.
     The value is their number."""
 
+    NAME_CASE_MISMATCH = 23
+    """STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+    effect."""
+
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":
         return cls.UNSPECIFIED

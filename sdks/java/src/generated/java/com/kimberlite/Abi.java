@@ -557,6 +557,12 @@ final class Abi {
     static final int REASON_UNVERIFIABLE_EVENTS = 22;
 
     /**
+     * STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+     * effect.
+     */
+    static final int REASON_NAME_CASE_MISMATCH = 23;
+
+    /**
      * The handler succeeded.
      */
     static final int HANDLER_HANDLED = 0;

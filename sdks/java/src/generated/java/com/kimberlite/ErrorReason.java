@@ -127,7 +127,13 @@ public enum ErrorReason {
      * PROOF_INVALID: some signed events cannot be verified, and {@code allow_unverifiable} is not
      * set. The value is their number.
      */
-    UNVERIFIABLE_EVENTS;
+    UNVERIFIABLE_EVENTS,
+
+    /**
+     * STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
+     * effect.
+     */
+    NAME_CASE_MISMATCH;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -153,6 +159,7 @@ public enum ErrorReason {
             case 20 -> SUBJECT_WITHOUT_EVENTS;
             case 21 -> OTHER_SUBJECTS;
             case 22 -> UNVERIFIABLE_EVENTS;
+            case 23 -> NAME_CASE_MISMATCH;
             default -> UNSPECIFIED;
         };
     }
