@@ -684,8 +684,9 @@ type GiveUpBlockOptions struct {
 }
 
 // GiveUpBlock permanently erases the events of a damaged block that no copy can repair, so that
-// reads, erasures and compaction can pass it. Fails if any member has the block intact, or if a
-// hold or retention period may protect its events. Repeating a call finishes its work.
+// reads, erasures and compaction can pass it. If the segment's parity file can repair the damage,
+// it does that instead and erases nothing. Fails if any member has the block intact, or if a hold
+// or retention period may protect its events. Repeating a call finishes its work.
 //
 // stream: the stream.
 //

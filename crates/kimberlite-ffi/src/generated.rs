@@ -660,7 +660,8 @@ pub const KMB_INVOKE_RESOLVE_ERASURE: u32 = 83;
 pub const KMB_INVOKE_DELETE_STREAM: u32 = 80;
 
 /// Permanently erases the events of a damaged block that no copy can repair, so that reads,
-/// erasures and compaction can pass it. Fails if any member has the block intact, or if a hold or
+/// erasures and compaction can pass it. If the segment's parity file can repair the damage, it does
+/// that instead and erases nothing. Fails if any member has the block intact, or if a hold or
 /// retention period may protect its events. Repeating a call finishes its work.
 pub const KMB_INVOKE_GIVE_UP_BLOCK: u32 = 96;
 

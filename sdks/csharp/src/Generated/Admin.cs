@@ -525,7 +525,8 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Permanently erases the events of a damaged block that no copy can repair, so
-        /// that reads, erasures and compaction can pass it. Fails if any member has the block
+        /// that reads, erasures and compaction can pass it. If the segment's parity file can repair
+        /// the damage, it does that instead and erases nothing. Fails if any member has the block
         /// intact, or if a hold or retention period may protect its events. Repeating a call
         /// finishes its work.</summary>
         /// <param name="stream">The stream.</param>
@@ -552,7 +553,8 @@ namespace Kimberlite.Client
                 cancellationToken);
 
         /// <summary>Permanently erases the events of a damaged block that no copy can repair, so
-        /// that reads, erasures and compaction can pass it. Fails if any member has the block
+        /// that reads, erasures and compaction can pass it. If the segment's parity file can repair
+        /// the damage, it does that instead and erases nothing. Fails if any member has the block
         /// intact, or if a hold or retention period may protect its events. Repeating a call
         /// finishes its work.</summary>
         /// <param name="stream">The stream. It is given by its name or its id.</param>

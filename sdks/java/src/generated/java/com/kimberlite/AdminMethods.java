@@ -621,7 +621,8 @@ abstract class AdminMethods {
 
     /**
      * Permanently erases the events of a damaged block that no copy can repair, so that reads,
-     * erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+     * erasures and compaction can pass it. If the segment's parity file can repair the damage, it
+     * does that instead and erases nothing. Fails if any member has the block intact, or if a hold
      * or retention period may protect its events. Repeating a call finishes its work.
      *
      * @param stream The stream.
@@ -634,7 +635,8 @@ abstract class AdminMethods {
 
     /**
      * Permanently erases the events of a damaged block that no copy can repair, so that reads,
-     * erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+     * erasures and compaction can pass it. If the segment's parity file can repair the damage, it
+     * does that instead and erases nothing. Fails if any member has the block intact, or if a hold
      * or retention period may protect its events. Repeating a call finishes its work.
      *
      * @param stream The stream.
@@ -659,7 +661,8 @@ abstract class AdminMethods {
 
     /**
      * Permanently erases the events of a damaged block that no copy can repair, so that reads,
-     * erasures and compaction can pass it. Fails if any member has the block intact, or if a hold
+     * erasures and compaction can pass it. If the segment's parity file can repair the damage, it
+     * does that instead and erases nothing. Fails if any member has the block intact, or if a hold
      * or retention period may protect its events. Repeating a call finishes its work.
      *
      * @param stream The stream. It is given by its name.
