@@ -7,6 +7,7 @@ mod backup_keys;
 mod commands;
 mod connect;
 mod consistency;
+mod delivery;
 mod event_writer;
 mod failure;
 mod key_options;

@@ -7,10 +7,10 @@ use kimberlite::{Client, EventFilter, FROM_NOW, Page, Place, SubscribeOptions, S
 use super::appender::Class;
 use super::filter_options::FilterOptions;
 use crate::connect::{ConnectionOptions, DatabaseMode};
+use crate::delivery::Delivery;
 use crate::event_writer::{EventFormat, EventWriter};
 use crate::failure::{CliResult, Failure};
 use crate::output::cloud_events::default_source;
-use crate::output::delivery::Delivery;
 use crate::output::{self, Output};
 use crate::signals::Signals;
 use crate::time;

@@ -2,7 +2,6 @@
 
 pub(crate) mod cloud_events;
 pub(crate) mod confirm;
-pub(crate) mod delivery;
 pub(crate) mod escape;
 pub(crate) mod events;
 mod id_set;

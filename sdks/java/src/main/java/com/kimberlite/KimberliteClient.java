@@ -624,8 +624,7 @@ public final class KimberliteClient extends StreamNameMethods implements AutoClo
          * The address of the database: {@code host:port}, {@code tls://host:port}, {@code
          * embedded:<folder>} for one in this process, {@code memory:} for one in memory that lasts
          * as long as its client, or {@code memory:<name>} for one that clients in this process
-         * share.
-         * A bare host uses TLS except on loopback; {@code tcp://} opts out.
+         * share. A bare host uses TLS except on loopback; {@code tcp://} opts out.
          *
          * @param addresses one address, or several of members of the same database
          * @return this builder

@@ -9,8 +9,8 @@ import java.util.Properties;
 import java.util.logging.Logger;
 
 /**
- * The read-only JDBC driver, for URLs such as {@code jdbc:kimberlite://HOST:PORT/TENANT}.
- * The password is the token. {@link DriverManager} finds the driver automatically.
+ * The read-only JDBC driver, for URLs such as {@code jdbc:kimberlite://HOST:PORT/TENANT}. The
+ * password is the token. {@link DriverManager} finds the driver automatically.
  *
  * @see JdbcScope
  */

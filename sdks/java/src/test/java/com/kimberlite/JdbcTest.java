@@ -418,9 +418,10 @@ class JdbcTest {
     /** Invalid settings are rejected without quoting a value or creating a database. */
     @Test
     void invalidSettings(@TempDir Path directory) throws SQLException {
-        for (String option :
-                "as_of=secret as_of= asof=1 purpose=secret tls=secret secret password=secret keepalive_ms=secret timeout_ms=1 acting_for=%secret"
-                        .split(" ", -1)) {
+        String options =
+                "as_of=secret as_of= asof=1 purpose=secret tls=secret secret password=secret"
+                        + " keepalive_ms=secret timeout_ms=1 acting_for=%secret";
+        for (String option : options.split(" ", -1)) {
             var error = fails("22023", () -> DriverManager.getConnection(url + "&" + option));
             assertFalse(error.toString().contains("secret"), option);
         }

@@ -6,8 +6,8 @@ use std::io::{self, IsTerminal};
 
 use kimberlite_log::os;
 
-use super::failure;
 use crate::failure::CliResult;
+use crate::output::failure;
 use crate::signals::Signals;
 
 const NAME: &str = "standard output";
