@@ -115,7 +115,8 @@ async fn remove_again(
         let log_ns = ReadOnlyLog::open(directory.disk()?)?.last_timestamp_ns;
         let engine = directory.open_engine(RecoveryClock::new(None, (log_ns, 0), &later))?;
         // The copy supplies only the records of the later entries.
-        let removed = engine.reapply_erasures(&later, &[0..=u64::MAX]).and_then(|_| {
+        let unread = 0..=u64::MAX;
+        let removed = engine.reapply_erasures(&later, &[unread]).and_then(|_| {
             if engine.is_complete() {
                 // Removals that only the copy has show that the directory has lost entries.
                 if may_lack_entries || !later.is_empty() {

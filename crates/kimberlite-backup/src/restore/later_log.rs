@@ -91,7 +91,8 @@ impl LaterLog {
 
     /// The positions that were not read, including all after the backup's last entry.
     pub(super) fn unread(&self) -> Vec<RangeInclusive<u64>> {
-        self.unreadable.iter().cloned().chain([self.position + 1..=u64::MAX]).collect()
+        let after_end = self.position + 1..=u64::MAX;
+        self.unreadable.iter().cloned().chain([after_end]).collect()
     }
 
     fn add(&mut self, object: &Object, history: &mut VerifiedHistory) -> Result<(), Error> {

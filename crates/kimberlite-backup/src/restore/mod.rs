@@ -165,7 +165,8 @@ pub async fn verify_with(
     };
     if proven_end > position && objects.catalogue.relist_until(proven_end).await?.end() < proven_end
     {
-        return Err(loss(store.location(), &[position + 1..=proven_end], position));
+        let missing = position + 1..=proven_end;
+        return Err(loss(store.location(), &[missing], position));
     }
     Ok(history.report(position))
 }

@@ -388,7 +388,8 @@ fn a_restore_keeps_the_subjects() {
             worker(&site, true);
             assert!(statement(&site).is_ok());
             let records = site.engine.removal_records(restored.engine.position()).unwrap();
-            restored.engine.reapply_erasures(&records, &[0..=u64::MAX]).unwrap();
+            let unread = 0..=u64::MAX;
+            restored.engine.reapply_erasures(&records, &[unread]).unwrap();
             restored.pass_hours(1);
             worker(&restored, true);
             assert_eq!(blockers(&restored), "interrupted, member");
@@ -423,7 +424,8 @@ fn a_restore_with_only_the_records_leaves_the_request_open() {
         let restored = site.on(site.disk.duplicate());
         file(&site, &["person/b", "persno/c"]);
         let records = site.engine.removal_records(restored.engine.position()).unwrap();
-        restored.engine.reapply_erasures(&records, &[0..=u64::MAX]).unwrap();
+        let unread = 0..=u64::MAX;
+        restored.engine.reapply_erasures(&records, &[unread]).unwrap();
         restored.compact();
         let restored = restored.on(restored.disk.duplicate());
         assert!(!restored.stores("person/b"));

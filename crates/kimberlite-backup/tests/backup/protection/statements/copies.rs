@@ -108,7 +108,8 @@ impl World {
             records.retain(|record| record.position <= cut);
         }
         self.node = self.node.on(disk).unwrap();
-        self.node.engine.reapply_erasures(&records, &[position + 1..=u64::MAX]).unwrap();
+        let unread = position + 1..=u64::MAX;
+        self.node.engine.reapply_erasures(&records, &[unread]).unwrap();
         let known = self.node.column("SELECT lower(hex(reference_hash)) FROM _erasures").unwrap();
         let hex = |reference: &str| -> String {
             kimberlite_proof::reference_hash(reference).map(|byte| format!("{byte:02x}")).concat()
