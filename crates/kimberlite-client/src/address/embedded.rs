@@ -53,14 +53,16 @@ fn is_path(address: &str) -> bool {
     address == "~" || drive || starts.iter().any(|start| address.starts_with(start))
 }
 
-/// Parses the text after `memory:`. By itself, `?read_only` is part of the name.
+/// Parses the text after `memory:`.
 fn parse_memory(address: &str, text: &str) -> Result<(EmbeddedAddress, EmbeddedParameters), Error> {
-    let split = match text.contains("key_file") || text.contains("allow_removal") {
-        true => parameters::split(text, std::env::home_dir().as_deref()),
-        false => Ok(None),
-    };
+    let split = parameters::split(text, std::env::home_dir().as_deref());
     let split = split.map_err(|why| invalid(address, &why))?;
     let (name, parameters) = split.unwrap_or((text, EmbeddedParameters::default()));
+    // As part of the name, a mistyped parameter would have no effect, and its value would be shown.
+    if name.contains('?') {
+        let why = "has an unknown parameter; it takes only signing_key_file and allow_removal";
+        return Err(invalid(address, why));
+    }
     let database = match name {
         "" => EmbeddedAddress::PrivateMemory,
         name => EmbeddedAddress::SharedMemory(name.to_string()),
@@ -262,9 +264,11 @@ mod tests {
     fn address_parameters_must_suit_the_database() {
         assert_eq!(embedded("embedded:a?key_file=k&allow_removal=true"), folder("a"));
         assert_eq!(embedded("memory:?signing_key_file=k"), EmbeddedAddress::PrivateMemory);
-        for (text, name) in [("x?allow_removal", "x"), ("x?read_only=1", "x?read_only=1")] {
-            let expected = EmbeddedAddress::SharedMemory(name.to_string());
-            assert_eq!(embedded(&format!("memory:{text}")), expected);
+        assert_eq!(embedded("memory:x?allow_removal"), EmbeddedAddress::SharedMemory("x".into()));
+        for text in ["x?read_only", "?allow_removel=true", "?signing_key=SECRET", "x?token=SECRET"]
+        {
+            let error = parse_embedded(&format!("memory:{text}")).err().expect(text);
+            assert!(!error.detail.contains("SECRET"), "{error}");
         }
         for address in ["memory:?key_file=k", "embedded:a&key_file=k", "embedded:a?keyfile=k"] {
             assert!(parse_embedded(address).is_err(), "{address}");

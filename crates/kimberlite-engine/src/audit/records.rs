@@ -163,6 +163,9 @@ pub(crate) struct RecordedFilter {
     types: Vec<String>,
     /// Whether the filter omits events that the offsets and `subjects` cover.
     is_partial: bool,
+    /// Whether the filter has types and subjects, even if their lists are too long to record.
+    has_types: bool,
+    has_subjects: bool,
     /// For each partition, `1` if it is read and otherwise `0`; empty if all are read.
     pub(crate) partitions: String,
     /// A search by type covers no older events.
@@ -174,18 +177,26 @@ impl RecordedFilter {
         let subjects = recorded(&filter.subjects).to_vec();
         let lacks_subjects = subjects.len() < filter.subjects.len();
         let types = if lacks_subjects { Vec::new() } else { recorded(&filter.types).to_vec() };
-        let is_partial = lacks_subjects || !filter.types.is_empty();
-        RecordedFilter { subjects, types, is_partial, partitions: String::new(), from_ns: 0 }
+        let has_types = !filter.types.is_empty();
+        RecordedFilter {
+            subjects,
+            types,
+            is_partial: lacks_subjects || has_types,
+            has_types,
+            has_subjects: !filter.subjects.is_empty(),
+            partitions: String::new(),
+            from_ns: 0,
+        }
     }
 
     /// Whether the offsets of its matches would tell the types of those events.
     pub(crate) fn is_by_type(&self) -> bool {
-        !self.types.is_empty()
+        self.has_types
     }
 
     /// Whether even one match would tell that a named subject had an event of a named type.
     pub(crate) fn hides_matches(&self) -> bool {
-        self.is_by_type() && !self.subjects.is_empty()
+        self.has_types && self.has_subjects
     }
 }
 
@@ -231,8 +242,6 @@ struct AccessStarted<'a> {
     stream_id: u64,
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
     subjects: &'a [String],
-    #[serde(skip_serializing_if = "<[String]>::is_empty")]
-    types: &'a [String],
     #[serde(skip_serializing_if = "Option::is_none")]
     until_ns: Option<u64>,
     window_ms: u64,
@@ -267,7 +276,6 @@ pub(super) fn access_started(
         stream: access.stream,
         stream_id: access.stream_id,
         subjects: access.filter.map_or(&[], |filter| &filter.subjects),
-        types: access.filter.map_or(&[], |filter| &filter.types),
         until_ns: is_open.then_some(terms.until_ns),
         window_ms: terms.window_ms,
     };
@@ -300,7 +308,6 @@ pub(super) fn search_started(
         "data_class": DataClass::Phi.name(),
         "searched": true,
         "partial": true,
-        "types": types,
         "from_ns": from_ns,
         "until_ns": terms.until_ns,
         "window_ms": terms.window_ms,
@@ -317,6 +324,7 @@ pub(super) fn search_started(
         add_list(&mut fields, "grants", recorded(&grants));
     }
     add_list(&mut fields, "subjects", subjects);
+    add_list(&mut fields, "types", types);
     if !partitions.is_empty() {
         fields["partitions"] = json!(partitions);
     }

@@ -295,6 +295,14 @@ fn searches_by_subject_and_type_do_not_record_whether_they_match() {
         let labs = user.id_of("labs").unwrap();
         // A client that has got a match reads the next page.
         (0..=positive).for_each(|_| read_filtered(&user, labs, wanted()));
+        // These lists are too long to be recorded.
+        let padding = || (0..150).map(|number| format!("{number:040}"));
+        let mut many_types = wanted();
+        many_types.types.extend(padding());
+        let mut many_subjects = wanted();
+        many_subjects.subjects.extend(padding());
+        read_filtered(&client(&engine, "types", 1, Role::Reader), labs, many_types);
+        read_filtered(&client(&engine, "subjects", 1, Role::Reader), labs, many_subjects);
         let follow = |name, stream_id, stream_prefix: &str| {
             let filter = EventFilter { stream_prefix: stream_prefix.into(), ..wanted() };
             let request =
@@ -316,17 +324,19 @@ fn searches_by_subject_and_type_do_not_record_whether_they_match() {
         }
         let sql = "SELECT DISTINCT principal, seen FROM _access \
                    WHERE subject = 'p/1' AND stream = 'labs' ORDER BY 1";
-        let expected = ["all possible", "one possible", "user possible"];
+        let expected =
+            ["all", "one", "subjects", "types", "user"].map(|it| format!("{it} possible"));
         assert!(positive == 0 || run(&root(&engine), sql, &[]) == expected);
         drop((payloads, user));
         engine.close();
         drop(engine);
         let engine = open(options());
         let sql = "SELECT text FROM _audit WHERE principal = ?";
-        ["user", "one", "all", "mailer"].map(|name| run(&root(&engine), sql, &[name]))
+        ["user", "types", "subjects", "one", "all", "mailer"]
+            .map(|name| run(&root(&engine), sql, &[name]))
     });
     assert_eq!(written[0], written[1]);
-    assert_eq!(written[0].each_ref().map(Vec::len), [1, 2, 2, 0]);
+    assert_eq!(written[0].each_ref().map(Vec::len), [1, 1, 1, 2, 2, 0]);
 }
 
 /// An idle subscription renews its record by time, so that no match has to trigger a record.
