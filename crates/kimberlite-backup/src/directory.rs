@@ -1,6 +1,6 @@
 //! A data directory, which may be encrypted.
 
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
 use kimberlite_crypto::KeyRing;
@@ -34,10 +34,18 @@ pub(crate) fn inspect(disk: Arc<dyn Disk>) -> Result<Engine, Error> {
 
 /// The data directory that is or contains a path, which need not exist.
 pub fn enclosing_database(path: &Path) -> Option<PathBuf> {
-    let path = Path::new(".").join(path);
-    let existing = path.ancestors().find_map(|path| path.canonicalize().ok())?;
+    // `..` can lead from a directory that will be created back to an existing one.
+    let mut resolved = PathBuf::new();
+    for component in std::path::absolute(path).ok()?.components() {
+        if component == Component::ParentDir {
+            resolved.pop();
+        } else {
+            resolved.push(component);
+            resolved = resolved.canonicalize().unwrap_or(resolved);
+        }
+    }
     let is_database = |path: &&Path| path.read_dir().is_ok() && has_database_files(path);
-    existing.ancestors().find(is_database).map(Path::to_owned)
+    resolved.ancestors().find(is_database).map(Path::to_owned)
 }
 
 /// Examines the destination rather than the source, whose address may not reveal its directory.

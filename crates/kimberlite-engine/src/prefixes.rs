@@ -8,9 +8,10 @@ use crate::grants::Action;
 use crate::permissions;
 use crate::state::{AppliedState, PolicyScope, stream_names};
 
-/// Accepts a prefix with `*` only if the caller can read a stream whose name starts with it.
+/// Accepts a prefix that looks like a glob, a `LIKE` pattern or a regular expression only if the
+/// caller can read a stream whose name starts with it.
 pub(crate) fn check(applied: &AppliedState, caller: &Caller, prefix: &str) -> Result<(), Error> {
-    if !prefix.contains('*') {
+    if !(prefix.contains('*') || prefix.ends_with('%') || prefix.starts_with('^')) {
         return Ok(());
     }
     let folded = stream_names::fold(prefix);
@@ -46,7 +47,7 @@ pub(crate) fn check_policy(
 
 fn not_a_pattern(prefix: &str) -> Error {
     Error::invalid(format!(
-        "the prefix {prefix:?} contains *, but a prefix is not a pattern; give only the start of \
-         the names"
+        "the prefix {prefix:?} has a wildcard, but a prefix is not a pattern; give only the start \
+         of the names"
     ))
 }

@@ -277,6 +277,7 @@ impl LogWriter {
             if let Err(error) = indexer.write_final_checkpoint(&header, &body) {
                 tracing::warn!(%error, "no checkpoint at shutdown; the next start takes longer");
             }
+            indexer.write_final_parity();
         }
         Ok(())
     }

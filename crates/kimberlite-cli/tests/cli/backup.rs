@@ -57,13 +57,33 @@ fn killed_backups_and_restores_go_on() {
     }
 }
 
+/// Commands that exit at once leave a parity file for every complete segment, and so does a restore.
+#[test]
+fn short_commands_and_restores_write_parity_files() {
+    let home = Home::new();
+    home.write("scan", "x".repeat(600_000));
+    for _ in 0..7 {
+        home.ok(&words("append scans --file scan --format lines --create non-phi --quiet"));
+    }
+    home.ok(&words("backup offsite"));
+    home.ok(&words("restore offsite restored"));
+    for directory in ["db", "restored"] {
+        let count = |prefix: &str| {
+            let files = home.path(directory).read_dir().unwrap().map(|it| it.unwrap().file_name());
+            files.filter(|name| name.to_string_lossy().starts_with(prefix)).count()
+        };
+        assert!(count("segment-") > 2, "{directory}");
+        assert_eq!(count("parity-"), count("segment-") - 1, "{directory}");
+    }
+}
+
 /// A backup into a data directory is rejected, however its path is written.
 #[test]
 fn a_backup_into_the_database_is_rejected() {
     let home = Home::new();
     home.ok(&["append", "visits", "first", "--create", "non-phi", "--quiet"]);
     std::os::unix::fs::symlink("db", home.path("link")).unwrap();
-    for to in ["db/a/b", "link/c"] {
+    for to in ["db/a/b", "link/c", "missing/../db/e"] {
         failed(&home.run(&["backup", to]), 6, &["inside the data directory"]);
         assert!(!exists(home.path(to)));
     }

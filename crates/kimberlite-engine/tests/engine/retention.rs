@@ -77,7 +77,7 @@ fn a_pattern_is_no_prefix() {
     for name in ["visits-1", "a*b"] {
         writer(&engine).stream(name);
     }
-    for prefix in ["visits-*", "*", "*-1", "a*"] {
+    for prefix in ["visits-*", "*", "*-1", "a*", "visits%", "^visits"] {
         let error = set(&officer, keep(prefix, 1)).unwrap_err();
         assert!(error.code == InvalidArgument && error.detail.contains("not a pattern"), "{error}");
     }

@@ -4,6 +4,7 @@
 //! changes, and is never written from an earlier version of the segment.
 
 use std::io;
+use std::time::Instant;
 
 use super::segment_index::{SegmentIndex, lock};
 use crate::disk::atomic_write::{Throttle, unthrottled, write_atomically};
@@ -74,6 +75,23 @@ impl SegmentIndex {
         self.note_run_work();
         self.write_parity(segment, throttle);
         true
+    }
+
+    /// Writes missing parity files until a deadline, because a short-lived program may never run
+    /// the indexer. Each file is finished, so that every call makes progress.
+    pub(super) fn write_parity_until(&self, deadline: Instant) {
+        if self.is_parity_paused() {
+            return;
+        }
+        for segment in self.indexed() + 1..=self.complete_count() {
+            if self.files.disk().open_for_reading(&file_names::parity(segment)).is_err() {
+                lock(&self.parity).pending.insert(segment);
+            }
+        }
+        let pending = lock(&self.parity).pending.clone();
+        for segment in pending.into_iter().rev().take_while(|_| Instant::now() < deadline) {
+            self.write_parity(segment, &mut unthrottled);
+        }
     }
 
     /// During a key conversion, only compaction may copy segments that have removed events.

@@ -32,6 +32,8 @@ const CHECKPOINT_INTERVAL: u64 = 8;
 const SMALL_CHECKPOINT_RATIO: u64 = 4;
 /// How long a clean shutdown may take to write its checkpoint.
 const MAX_FINAL_CHECKPOINT: Duration = Duration::from_secs(1);
+/// After this long, a clean shutdown begins no further parity file.
+const MAX_FINAL_PARITY: Duration = Duration::from_secs(1);
 
 pub(crate) struct SegmentIndexer {
     index: Arc<SegmentIndex>,
@@ -386,6 +388,11 @@ impl SegmentIndexer {
             checkpoint_files::remove_old(disk);
         }
         Ok(completed)
+    }
+
+    /// Writes the parity files that are missing at a clean shutdown, as far as time permits.
+    pub(crate) fn write_final_parity(&self) {
+        self.index.write_parity_until(Instant::now() + MAX_FINAL_PARITY);
     }
 
     /// Writes the checkpoint of a clean shutdown, which it must not delay for long: without it, the
