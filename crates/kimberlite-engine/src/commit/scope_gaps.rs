@@ -7,6 +7,7 @@ use kimberlite_wire::{Error, ErrorCode, ErrorReason, EventFilter, Place};
 
 use super::sequencer::CommitGroup;
 use super::type_gaps::TypeGapSearch;
+use crate::blocks::{BlockLoader, LogRole};
 use crate::caller::Caller;
 use crate::state::{LackedTypes, ReaderRecord, ReaderScope, ReceivedScope, Stream};
 
@@ -84,7 +85,9 @@ impl CommitGroup<'_> {
             return Ok(None);
         }
         let Some(log) = self.applied.log.get() else { return Ok(Some(lacked.from.position)) };
-        let search = TypeGapSearch::new(log, lacked, &filter.subjects);
+        // This is rare, so the committer keeps no loader. Readers report any damage that it meets.
+        let loader = BlockLoader::new(log.clone(), LogRole::Member, self.applied, 0);
+        let search = TypeGapSearch::new(&loader, lacked, &filter.subjects);
         search.run(streams, passed, self.applied.position())
     }
 

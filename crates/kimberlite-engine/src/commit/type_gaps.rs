@@ -3,12 +3,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_log::{AttributeFilter, BlockLocation, LogReader};
+use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::attributes::ERASED_TYPE;
-use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Attribute, Error, Place};
 
-use crate::state::{LackedTypes, Stream, column_values, parse_block};
+use crate::blocks::BlockLoader;
+use crate::state::{LackedTypes, Stream, column_values};
 
 /// Writes wait while the committer searches, so it assumes a gap once it has read this much.
 const BUDGET_BYTES: usize = 64 << 20;
@@ -18,7 +18,7 @@ const ITEM_BYTES: usize = 4 << 10;
 const FEW_STREAMS: usize = 64;
 
 pub(super) struct TypeGapSearch<'a> {
-    log: &'a LogReader,
+    loader: &'a BlockLoader,
     lacked: &'a LackedTypes<'a>,
     /// The subjects of the reader's filter; empty for any.
     subjects: &'a [String],
@@ -28,12 +28,12 @@ pub(super) struct TypeGapSearch<'a> {
 
 impl<'a> TypeGapSearch<'a> {
     pub(super) fn new(
-        log: &'a LogReader,
+        loader: &'a BlockLoader,
         lacked: &'a LackedTypes<'a>,
         subjects: &'a [String],
     ) -> TypeGapSearch<'a> {
         let filter = AttributeFilter::new(&lacked.names, subjects);
-        TypeGapSearch { log, lacked, subjects, filter, spent_bytes: 0 }
+        TypeGapSearch { loader, lacked, subjects, filter, spent_bytes: 0 }
     }
 
     /// A position that is not after any lacked event before `passed`; `None` if there is no such
@@ -44,7 +44,7 @@ impl<'a> TypeGapSearch<'a> {
         passed: Place,
         position: u64,
     ) -> Result<Option<u64>, Error> {
-        let index = self.log.index();
+        let index = self.loader.index();
         // Stream ids ascend in order of creation.
         streams.sort_unstable_by_key(|stream| stream.identity.stream_id);
         // The index does not list tombstones.
@@ -76,7 +76,8 @@ impl<'a> TypeGapSearch<'a> {
     fn first_in(&mut self, stream: &Stream, offsets: Range<u64>) -> Result<Option<u64>, Error> {
         let mut rest = offsets.clone();
         while !rest.is_empty() && self.spend(ITEM_BYTES) {
-            let found = stream.candidates((self.log.index(), None), &self.filter, rest, false)?;
+            let found =
+                stream.candidates((self.loader.index(), None), &self.filter, rest, false)?;
             for block in &found.blocks {
                 if !self.spend(block.len().max(ITEM_BYTES)) {
                     return Ok(None);
@@ -104,29 +105,19 @@ impl<'a> TypeGapSearch<'a> {
         block: &BlockLocation,
         offsets: &Range<u64>,
     ) -> Result<bool, Error> {
-        let mut bytes = vec![0; block.len()];
-        self.log.read_at(block.segment.into(), block.start.into(), &mut bytes)?;
-        let stored = StoredBlock::parse(&bytes)?;
-        if !block.describes(stream.identity.stream_id, &stored.header) {
-            return Ok(true);
-        }
-        let erased = stream.erased(block.first_offset..block.end_offset());
-        let tombstone;
-        let view = match stored.original() {
-            Some(view) if erased.is_empty() => view,
-            _ => {
-                tombstone = stored.tombstone(&erased)?;
-                parse_block(&tombstone)?
-            }
-        };
-        let types = column_values(view.attributes(), Attribute::Type, block.count)?;
-        let subjects = column_values(view.attributes(), Attribute::Subject, block.count)?;
         let is_wanted = |subject: &[u8]| {
             self.subjects.is_empty() || self.subjects.iter().any(|one| one.as_bytes() == subject)
         };
-        let mut events = (block.first_offset..).zip(types.into_iter().zip(subjects));
-        Ok(events.any(|(offset, (event_type, subject))| {
-            offsets.contains(&offset) && is_wanted(subject) && self.lacked.includes(event_type)
-        }))
+        let mut has_lacked = false;
+        self.loader.visit(stream, &[*block], |view| {
+            let types = column_values(view.attributes(), Attribute::Type, block.count)?;
+            let subjects = column_values(view.attributes(), Attribute::Subject, block.count)?;
+            let mut events = (block.first_offset..).zip(types.into_iter().zip(subjects));
+            has_lacked = events.any(|(offset, (event_type, subject))| {
+                offsets.contains(&offset) && is_wanted(subject) && self.lacked.includes(event_type)
+            });
+            Ok(())
+        })?;
+        Ok(has_lacked)
     }
 }

@@ -491,11 +491,11 @@ fn the_audit_stream_is_verified_by_admins() {
     let database = test_database();
     for role in Role::ALL {
         let caller = client(&database.engine, "someone", 1, role);
-        for name in ["_audit", "_AUDIT"] {
+        for (name, found) in [("_audit", ErrorCode::Ok), ("_AUDIT", ErrorCode::StreamExists)] {
             let name = name.to_string();
             let request = Request::StreamInfo(StreamInfoRequest { stream_id: 0, name });
             let wanted = match role {
-                Role::Admin | Role::Auditor => ErrorCode::Ok,
+                Role::Admin | Role::Auditor => found,
                 _ => ErrorCode::PermissionDenied,
             };
             assert_eq!(outcome(&caller, request), wanted, "{role:?}");

@@ -23,6 +23,7 @@ fn settings(directory: &Path, section: &str, purpose: Purpose) -> Result<ServerC
         settings.listen = development.listen;
         settings.tokens = development.tokens;
         settings.data_dir = directory.join("data");
+        settings.require_init = false;
         Vec::new()
     })
 }

@@ -66,7 +66,7 @@ fn databases() -> [(Client, StreamId, StateSource<Vec<i64>>); 2] {
     [false, true].map(|by_subject| {
         let client = kimberlite::testing::database().unwrap();
         let id = client.create_stream("accounts", DataClass::NonPhi).unwrap();
-        (client, id, if by_subject { ("Accounts", "account/7").into() } else { id.into() })
+        (client, id, if by_subject { ("accounts", "account/7").into() } else { id.into() })
     })
 }
 

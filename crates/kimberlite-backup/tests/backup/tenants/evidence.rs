@@ -132,8 +132,8 @@ fn bad_terms_are_rejected() {
             MoveTenantRequest { tenant_id, action, addresses, successor_key, ..Default::default() },
         )
     };
-    check(MOVING, &"a".repeat(1024), &key).unwrap();
-    assert_refused(check(MOVING, &"a".repeat(1025), &key), ErrorCode::LimitExceeded, "addresses");
+    check(MOVING, &"x".repeat(1024), &key).unwrap();
+    assert_refused(check(MOVING, &"x".repeat(1025), &key), ErrorCode::LimitExceeded, "addresses");
     assert_refused(check(MOVING, " ", &key), ErrorCode::InvalidArgument, "addresses");
     assert_refused(check(MOVING, "a\x1b", &key), ErrorCode::InvalidArgument, "addresses");
     assert_refused(check(MOVING, "a", &key_file("new")), ErrorCode::InvalidArgument, "private key");

@@ -34,6 +34,9 @@ fn log() {
     table.refused("salvage", "no log", ErrorCode::Storage, &["no database"], || {
         kimberlite_log::salvage(Arc::new(MemoryDisk::new()), Default::default())
     });
+    table.refused("repair_from_parity", "no log", ErrorCode::Storage, &["no database"], || {
+        kimberlite_log::repair_from_parity(Arc::new(MemoryDisk::new()), false)
+    });
     for segment_bytes in [0, 4095] {
         let words = [&format!("segment_bytes is {segment_bytes}")[..], "4096"];
         table.refused("open", "other segments", ErrorCode::InvalidArgument, &words, || {
