@@ -171,6 +171,7 @@ fn a_rotation_leaves_no_erased_events() {
         let mut home = Home::new();
         let settings = |home: &Home| {
             let mut settings = settings(home, "key_file = 'keys'", Purpose::Check).unwrap();
+            settings.require_init = false;
             settings.removal.enabled = true;
             for token in &mut settings.tokens {
                 token.allow_removal = true;
