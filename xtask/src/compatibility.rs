@@ -120,11 +120,15 @@ fn run_example(tree: &Tree<'_>, program: &mut Command) -> Result<(), String> {
 
 fn cli(tree: &Tree<'_>) -> Result<(), String> {
     let path = path_with(&[native::built(tree.root)])?;
-    // This is the changelog's upgrade step for a proof that discloses events without a subject.
-    let proofs = tree.folder.join("examples/cli/proofs.sh");
-    let upgraded =
-        files::read(&proofs)?.replace("prove rooms 0", "prove rooms 0 --allow-other-subjects");
-    files::write(&proofs, &upgraded)?;
+    // These are the changelog's upgrade steps for commands that now need a confirmation.
+    for (name, command, option) in [
+        ("proofs.sh", "prove rooms 0", "--allow-other-subjects"),
+        ("audit.sh", "audit --subject Patient/7", "--accept-unmatched"),
+    ] {
+        let script = tree.folder.join("examples/cli").join(name);
+        let upgraded = files::read(&script)?.replace(command, &format!("{command} {option}"));
+        files::write(&script, &upgraded)?;
+    }
     let scripts = tree.examples("cli", ".sh")?;
     // These two need a Vault server, and a database that a Python program has filled.
     let needs_more =
