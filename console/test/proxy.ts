@@ -2,7 +2,6 @@
 
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
-import { pipeline } from 'node:stream';
 
 export async function startProxy(
   prefix: string,
@@ -21,7 +20,10 @@ export async function startProxy(
       }
       const server = connect(Number(port), hostname);
       server.write(request.replace(prefix, '/'), 'latin1');
-      pipeline(client, server, client, () => server.destroy());
+      // A pipeline would destroy the client once the server closes, even with unsent data.
+      client.pipe(server).pipe(client);
+      server.on('error', () => client.destroy());
+      client.on('close', () => server.destroy());
     });
   });
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
