@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::Poll;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::{Context, Wake, Waker};
 
 use kimberlite_engine::{Engine, EngineOptions};
+use kimberlite_testbed::wait_until;
 use kimberlite_wire::*;
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
@@ -347,10 +348,19 @@ fn a_subscription_by_subject_and_type_renews_its_record_while_idle() {
     let request = Request::Follow(FollowRequest { filter, ..Default::default() });
     let response = client(&engine, "worker", 1, Role::Reader).call(request);
     let mut payload = response.unwrap().payload.unwrap();
-    block_on(std::future::poll_fn(|cx| {
-        while payload.poll_chunk(cx, 1 << 20).is_ready() {}
-        if records(&engine, "worker").len() < 3 { Poll::Pending } else { Poll::Ready(()) }
-    }));
+    struct Woken(AtomicBool);
+    impl Wake for Woken {
+        fn wake(self: Arc<Woken>) {
+            self.0.store(true, Ordering::SeqCst);
+        }
+    }
+    let woken = Arc::new(Woken(AtomicBool::new(true)));
+    let waker = Waker::from(woken.clone());
+    let mut context = Context::from_waker(&waker);
+    while records(&engine, "worker").len() < 3 {
+        wait_until("a wakeup", || woken.0.swap(false, Ordering::SeqCst));
+        while payload.poll_chunk(&mut context, 1 << 20).is_ready() {}
+    }
 }
 
 /// The guide's statement lists the records in which a released commit may have stored findings,
