@@ -99,7 +99,7 @@ class Server:
         config = self.directory / f"{self.name}.toml"
         config.write_text("\n".join([*lines, self._token]))
         command = [f"{self.programs}/kimberlite-server", "--config", str(config)]
-        if not self.data.exists():
+        if not (self.directory / self.name).exists():
             run(command[0], "init", *command[1:], directory=self.directory)
         with self.log.open("w") as log:
             command += ["--scrub-mib-per-second", "0"]

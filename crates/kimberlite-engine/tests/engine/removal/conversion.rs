@@ -33,6 +33,8 @@ fn compare(stored: &std::path::Path) {
         let reader = root(&Engine::open(options).unwrap());
         let read_only = records(&reader);
         reader.engine.close();
+        // Wine cannot replace a file that is still open.
+        drop(reader);
         let admin = open_directory(directory.path(), only_segments);
         assert_eq!(records(&admin), read_only, "{stored:?}");
         admin.compact();
