@@ -184,6 +184,8 @@ fn runs_of_released_databases_get_the_keys() {
         let blocks = index.candidates(visits, &filter, 0..1, false).unwrap().unwrap().blocks;
         assert_eq!([streams.contains(&visits), !blocks.is_empty()], [is_candidate; 2]);
     }
+    // Wine cannot replace a file that is still open.
+    drop((reader, log));
 
     let admin = open_directory(directory.path(), false);
     admin.visit(phi_stream(&admin, "new"), "a");
