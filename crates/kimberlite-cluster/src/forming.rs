@@ -83,10 +83,13 @@ pub(crate) async fn become_member(
     publish(&mut own, kind, among(kind, founding()), &[]);
     loop {
         let answers = join_all(links.iter().map(|link| link.call(Request::Describe))).await;
+        // The consent comes first. A restore that ends between the two would otherwise leave the
+        // server neither busy nor with a database.
+        let consent = founding();
         // After the answers, so that consent to a request never rests on an earlier inspection.
         let inspected = engine.clone();
         let kind = run_blocking(&**environment, move || member::folder_kind(&inspected)).await?;
-        let (kind, founding) = match (kind, founding()) {
+        let (kind, founding) = match (kind, consent) {
             (_, busy @ Founding::Busy(_)) => (FolderKind::Empty, busy),
             (Ok(FolderKind::Member), _) => return Ok(()),
             (Ok(kind), founding) => (kind, among(kind, founding)),
