@@ -267,7 +267,7 @@ mod tests {
         assert_eq!(embedded("memory:x?allow_removal"), EmbeddedAddress::SharedMemory("x".into()));
         for text in ["x?read_only", "?allow_removel=true", "?signing_key=SECRET", "x?token=SECRET"]
         {
-            let error = parse_embedded(&format!("memory:{text}")).err().expect(text);
+            let error = parse_embedded(&format!("memory:{text}")).expect_err(text);
             assert!(!error.detail.contains("SECRET"), "{error}");
         }
         for address in ["memory:?key_file=k", "embedded:a&key_file=k", "embedded:a?keyfile=k"] {
