@@ -57,7 +57,7 @@ fn killed_backups_and_restores_go_on() {
     }
 }
 
-/// Commands that exit at once leave a parity file for every complete segment, and so does a restore.
+/// Short commands and restores leave a parity file for every complete segment.
 #[test]
 fn short_commands_and_restores_write_parity_files() {
     let home = Home::new();
