@@ -203,12 +203,12 @@ pub(crate) fn check_request_id(request_id: &str) -> Result<(), Error> {
 }
 
 /// The values of an attribute; none if no event has it.
-pub(crate) fn column(events: &EventBatch, attribute: Attribute) -> Vec<&[u8]> {
+fn column(events: &EventBatch, attribute: Attribute) -> Vec<&[u8]> {
     events.attributes().column(attribute).into_iter().flatten().collect()
 }
 
 /// Gives the events ids that consist of a request id and their index.
-pub(crate) fn with_ids(events: &EventBatch, request_id: &str) -> Result<EventBatch, Error> {
+fn with_ids(events: &EventBatch, request_id: &str) -> Result<EventBatch, Error> {
     let [types, subjects, own, times, metadata] = Attribute::ALL.map(|one| column(events, one));
     if own.iter().any(|id| !id.is_empty()) {
         return Err(Error::invalid("request_id is set, but an event has its own id"));

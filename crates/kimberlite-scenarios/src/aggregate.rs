@@ -44,6 +44,8 @@ fn source(stream: &Json, subject: &Json, snapshot: &[Json]) -> StateSource<u64> 
             event_count: s[3].number(),
             last_offset: s[4].number(),
             last_timestamp_ns: s[5].number(),
+            version: s.get(6).map_or(0, Argument::number),
+            whole: s.get(7).is_some_and(|whole| whole.number() != 0),
         }),
     }
 }

@@ -51,7 +51,7 @@ static BUILTINS: &[MethodDef] = builtins![
     batches::batch_of,
     batches::packed,
     batches::to_packed,
-    calls::aggregate_step,
+    calls::command_step,
     calls::completion_free,
     calls::queue_poll,
     calls::stream_append,
