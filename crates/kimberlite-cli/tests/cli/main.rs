@@ -56,5 +56,7 @@ mod tenants;
 mod terminal;
 mod transact;
 #[cfg(unix)]
+mod transfer_model;
+#[cfg(unix)]
 mod vault;
 mod views;
