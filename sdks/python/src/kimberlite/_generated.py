@@ -198,7 +198,7 @@ class CompletionKind:
     """kmb_submit_stream_append; values: first offset, position, timestamp_ns."""
 
     READ_PAGE = 4
-    """kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage."""
+    """kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step; result: KmbPage."""
 
     SUBSCRIBE = 5
     """kmb_submit_subscription_open; result: KmbSubscription."""
