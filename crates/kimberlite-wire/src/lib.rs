@@ -11,6 +11,7 @@ pub mod attributes;
 pub mod block;
 mod checksum;
 pub mod codec;
+mod command;
 #[doc(hidden)]
 pub mod endpoint;
 mod error;
