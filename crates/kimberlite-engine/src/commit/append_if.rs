@@ -88,6 +88,11 @@ impl CommitGroup<'_> {
             {
                 stream.check_retained(since_offset)?;
             }
+            // No mark would show that the new events continue a history which has expired.
+            let first_retained = self.first_retained(stream_id);
+            if is_history && (1..=first_retained).contains(&since_offset) {
+                return Err(expired_after_read(stream_id, first_retained));
+            }
             let newest = self.find_subject(&tails, guard)?;
             if let Some(offset) = newest.filter(|offset| *offset >= since_offset) {
                 let matched = MatchedEvent { stream_id, offset, index };
@@ -144,7 +149,7 @@ impl CommitGroup<'_> {
         let stream_id = guard.stream_id;
         let max_ids = if guards.lists_used_ids { MAX_LISTED_IDS } else { 1 };
         let mut erased = self.find_erased_ids(guard, next_offset, max_ids)?;
-        let mut used_ids = self.find_ids(tails, guard, next_offset, max_ids)?;
+        let mut used_ids = self.find_ids(tails, guard, max_ids)?;
         let Some((&index, &offset)) = erased.first_key_value().or(used_ids.first_key_value())
         else {
             return Ok(());
@@ -160,26 +165,24 @@ impl CommitGroup<'_> {
         Err(error)
     }
 
-    /// Finds at least the first `max_ids` ids that are in the window. If plain appends have
+    /// Finds at least the first `max_ids` ids that retained events have. If plain appends have
     /// repeated one, its oldest use counts.
     fn find_ids(
         &mut self,
         tails: &TailCache,
         guard: &IdGuard,
-        next_offset: u64,
         max_ids: usize,
     ) -> Result<UsedIds, Error> {
         let stream_id = guard.stream_id;
         let applied = tails.get((stream_id, Attribute::EventId))?.window();
-        let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
-        // An event may have been removed, or have left the window, since the lookup found it.
+        debug_assert!(applied.start() <= guard.tail_start);
+        // An event may have been removed since the lookup found it.
         let stream = self.catalogue.stream(stream_id);
-        let counts = |at: u64| at >= start && stream.is_some_and(|s| !s.has_removed(at..at + 1));
+        let counts = |at: u64| stream.is_some_and(|s| !s.has_removed(at..at + 1));
         let looked_up = Vec::from_iter(guard.found.iter().copied().filter(|(_, at)| counts(*at)));
         let staged = self.staged_values(stream_id, Attribute::EventId)?;
         let recent = guard.ids.iter().enumerate().filter_map(|(index, id)| {
-            let oldest =
-                |window: &ValueWindow| window.offsets(*id).filter(|at| *at >= start).last();
+            let oldest = |window: &ValueWindow| window.offsets(*id).last();
             Some((index, oldest(applied).or_else(|| oldest(staged?))?))
         });
         let mut used = UsedIds::new();
@@ -246,7 +249,7 @@ impl CommitGroup<'_> {
         Ok(staged.or(applied).or(guard.found))
     }
 
-    fn staged_values(
+    pub(super) fn staged_values(
         &mut self,
         stream_id: u64,
         attribute: Attribute,
@@ -279,6 +282,15 @@ fn erased_after_read(stream_id: u64, position: u64) -> Error {
          was read and read it again"
     );
     Error::new(ErrorCode::Removed, detail).without_effect()
+}
+
+fn expired_after_read(stream_id: u64, first_retained: u64) -> Error {
+    let detail = format!(
+        "the events that were read from stream {stream_id} have expired; discard them and read it \
+         again"
+    );
+    let error = Error::new(ErrorCode::Removed, detail).with_reason(ErrorReason::EventsExpired);
+    error.with_value(first_retained).without_effect()
 }
 
 fn created_after_read(stream_id: u64, position: u64) -> Error {

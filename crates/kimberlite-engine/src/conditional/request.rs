@@ -102,6 +102,8 @@ fn id_guard((stream_id, batch): &(u64, EventBatch)) -> Result<IdGuard, Error> {
         stream_id: *stream_id,
         ids,
         batch: batch.clone(),
+        tail_start: 0,
+        searched_ids: 0,
         unsearched: 0..0,
         found: vec![],
     })

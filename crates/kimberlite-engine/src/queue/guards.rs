@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_wire::{Attribute, EventBatch, SubjectCondition, Tags, limit, tag};
+use kimberlite_wire::{Attribute, EventBatch, SubjectCondition, Tags, tag};
 
 use crate::state::{AppliedState, ValueHash};
 use crate::sync::{Mutex, lock};
@@ -14,9 +14,13 @@ use crate::sync::{Mutex, lock};
 pub(crate) struct IdGuard {
     pub(crate) stream_id: u64,
     pub(crate) ids: Vec<ValueHash>,
-    /// Erased ids have another hash, which is computed only if the window contains any.
+    /// Erased ids have another hash, which is computed only if the stream remembers any.
     pub(crate) batch: EventBatch,
-    /// The offsets in the window, but before the stream's tail, that remain to be searched.
+    /// The stream's tail has the events from this offset on.
+    pub(crate) tail_start: u64,
+    /// The number of ids whose search has ended.
+    pub(crate) searched_ids: usize,
+    /// The offsets before `tail_start` that remain to be searched for the next ids.
     pub(crate) unsearched: Range<u64>,
     /// The index of each id that the search has found, and the offset at which it has.
     pub(crate) found: Vec<(usize, u64)>,
@@ -83,10 +87,9 @@ impl WriteGuards {
         // A lagging member may not have the stream yet. Its tail then receives all of its events.
         let end = |stream_id| catalogue.stream(stream_id).map_or(0, |stream| stream.head().0);
         for guard in &mut ids {
-            let next_offset = end(guard.stream_id);
-            let tail = tails.pin((guard.stream_id, Attribute::EventId), None, next_offset);
-            let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
-            guard.unsearched = start..tail.window().start();
+            let key = (guard.stream_id, Attribute::EventId);
+            guard.tail_start = tails.hold(key, end(guard.stream_id));
+            guard.unsearched = 0..guard.tail_start;
         }
         let mut subjects = Vec::with_capacity(conditions.len());
         for condition in conditions {
@@ -133,7 +136,7 @@ impl Drop for WriteGuards {
     fn drop(&mut self) {
         let mut tails = lock(&self.applied.tails);
         for guard in &self.ids {
-            tails.unpin((guard.stream_id, Attribute::EventId), None);
+            tails.release((guard.stream_id, Attribute::EventId), guard.tail_start);
         }
         for guard in &self.subjects {
             tails.unpin((guard.condition.stream_id, Attribute::Subject), Some(guard.hash));

@@ -9,6 +9,7 @@ mod deadline;
 mod guards;
 mod job;
 pub(crate) mod reply;
+mod subject_watch;
 
 pub(crate) use self::batch_contents::BatchContents;
 pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
@@ -20,3 +21,4 @@ pub(crate) use self::job::{
     RemovalBatch, RemovalChange, ReplyTo, RetentionChange, StreamEvents, Transaction,
     WriteOperation,
 };
+pub(crate) use self::subject_watch::{ExpirySurvivors, SubjectWatch};

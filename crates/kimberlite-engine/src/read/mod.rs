@@ -24,6 +24,7 @@ mod reader_wait;
 mod removal_records;
 mod snapshot;
 mod stream_finder;
+pub(crate) mod subject_history;
 mod subscription;
 mod transactions;
 pub(crate) mod usage;
