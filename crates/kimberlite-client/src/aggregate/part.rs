@@ -12,7 +12,7 @@ pub struct Progress {
     pub resume_offset: u64,
     /// The position up to which the state reflects removals.
     pub position: u64,
-    /// The number of events that the state reflects, including ignored ones.
+    /// The number of events that the state reflects, including ignored ones; 0 if that is unknown.
     pub event_count: u64,
     /// The offset of the last of those events, or 0.
     pub last_offset: u64,
@@ -86,8 +86,8 @@ impl Part {
 
     /// Whether a commit can validate the caller's state. One of an earlier release has no version.
     pub(super) fn has_usable_snapshot(&self) -> bool {
-        let Progress { version, event_count, position, .. } = self.progress;
-        let is_empty_history = event_count == 0 && position != 0 && self.has(PART_WHOLE);
+        let Progress { version, last_timestamp_ns, position, .. } = self.progress;
+        let is_empty_history = last_timestamp_ns == 0 && position != 0 && self.has(PART_WHOLE);
         (version != 0 || is_empty_history)
             && self.has(PART_WHOLE | PART_SKIP_REMOVED)
             && !self.has(PART_MODIFIED)

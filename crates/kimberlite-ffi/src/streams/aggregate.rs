@@ -44,6 +44,8 @@ const FLAGS: u32 = KMB_AGGREGATE_SKIP_REMOVED
 /// tells it from the position that a snapshot of an earlier release has there.
 const HOLDS_VERSION: u64 = 1 << 62;
 const HOLDS_WHOLE_HISTORY: u64 = 1 << 61;
+/// The database has lost count of the events. Programs take 0 for none, so `event_count` is 1.
+const HOLDS_NO_COUNT: u64 = 1 << 60;
 
 /// The progress of an aggregate's command. For the first step, zero the struct and set size. To
 /// continue from a saved state, also set the five fields from resume_offset on to those of that state.
@@ -116,11 +118,14 @@ impl KmbAggregate {
             version: 0,
         };
         if self.position & HOLDS_VERSION != 0 {
-            part.progress.version = self.position & (HOLDS_WHOLE_HISTORY - 1);
+            part.progress.version = self.position & (HOLDS_NO_COUNT - 1);
             // A saved state has lost its position, for which the first one is a safe lower bound.
             part.progress.position = if part.new_events > 0 { self.commit_position } else { 1 };
             if self.position & HOLDS_WHOLE_HISTORY != 0 {
                 part.flags |= PART_WHOLE;
+            }
+            if self.position & HOLDS_NO_COUNT != 0 {
+                part.progress.event_count = 0;
             }
         }
         Ok(Command {
@@ -148,15 +153,23 @@ impl KmbAggregate {
             flags |= KMB_AGGREGATE_DECIDE
                 | translated(command.flags, COMMAND_REPEATED, KMB_AGGREGATE_REPEATED);
         }
-        let whole = if part_flags & PART_WHOLE == 0 { 0 } else { HOLDS_WHOLE_HISTORY };
+        let mut position = HOLDS_VERSION | progress.version;
+        if part_flags & PART_WHOLE != 0 {
+            position |= HOLDS_WHOLE_HISTORY;
+        }
+        let mut event_count = progress.event_count;
+        if event_count == 0 && progress.version != 0 {
+            position |= HOLDS_NO_COUNT;
+            event_count = 1;
+        }
         KmbAggregate {
             size: size_of::<KmbAggregate>() as u32,
             flags,
             max_attempts,
             conflicts: command.conflicts,
             resume_offset: progress.resume_offset,
-            position: HOLDS_VERSION | whole | progress.version,
-            event_count: progress.event_count,
+            position,
+            event_count,
             last_offset: progress.last_offset,
             last_timestamp_ns: progress.last_timestamp_ns,
             commit_position: command.commit_position,

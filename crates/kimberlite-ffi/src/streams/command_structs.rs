@@ -63,7 +63,7 @@ pub struct KmbCommandPart {
     pub resume_offset: u64,
     /// The position up to which the state reflects removals.
     pub position: u64,
-    /// The number of events that the state reflects.
+    /// The number of events that the state reflects; 0 if expiry has made it unknown.
     pub event_count: u64,
     /// The offset of the last of those events, or 0.
     pub last_offset: u64,

@@ -17,7 +17,7 @@ pub struct Snapshot<S> {
     pub resume_offset: u64,
     /// The position up to which the state reflects removals.
     pub position: u64,
-    /// The number of events, including ignored ones.
+    /// The number of events, including ignored ones; 0 if expiry has made it unknown.
     pub event_count: u64,
     /// The offset of the last of them, or 0.
     pub last_offset: u64,
