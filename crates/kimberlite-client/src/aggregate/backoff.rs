@@ -14,7 +14,7 @@ pub(super) fn pause_after(conflicts: u64) -> Duration {
     if conflicts <= 1 {
         return Duration::ZERO;
     }
-    let longest_ms = 1 << (conflicts - 1).min(MAX_PAUSE_MS.ilog2().into());
+    let longest_ms: u64 = 1 << (conflicts - 1).min(MAX_PAUSE_MS.ilog2().into());
     Duration::from_millis(random() % (longest_ms + 1))
 }
 

@@ -85,7 +85,7 @@ fn numbers_of<T: Copy, const N: usize>(value: &T, flags: u32) -> [u64; N] {
 /// Returns the first word of a struct, which has its size and its flags.
 fn first_word<T>(flags: u64) -> u64 {
     // SAFETY: any eight bytes are a number.
-    unsafe { std::mem::transmute([size_of::<T>() as u32, flags as u32]) }
+    unsafe { std::mem::transmute::<[u32; 2], u64>([size_of::<T>() as u32, flags as u32]) }
 }
 
 /// Replaces the flags in the numbers of a command and its parts with the structs' first words.
