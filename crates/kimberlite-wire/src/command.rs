@@ -32,8 +32,8 @@ impl CommandPart {
         }
         parts.iter().try_for_each(CommandPart::check)?;
         CommandPart::check_distinct(parts, |a, b| {
-            let (a, b) = (&parts[a], &parts[b]);
-            a.stream_id == b.stream_id && (a.stream_id != 0 || a.stream == b.stream)
+            parts[a].stream_id == parts[b].stream_id
+                && (parts[a].stream_id != 0 || parts[a].stream == parts[b].stream)
         })
     }
 

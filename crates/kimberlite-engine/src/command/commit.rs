@@ -115,14 +115,15 @@ impl Commit {
             let look = ReaderChange::Look(Operation::CommitCommand);
             let look = checks::change_reader(&reads.applied, caller, look)?;
             let confirmed = self.lookups.writes.run_on_commit_thread(look, self.deadline.at());
-            confirmed.await.and_then(|result| result).map_err(Error::without_effect)?;
+            confirmed.await.flatten().map_err(Error::without_effect)?;
             self.is_confirmed = true;
         }
     }
 
     async fn prepare(&mut self) -> Result<(Vec<Arc<Stream>>, Prepared), Error> {
         let streams = self.streams().await?;
-        let (command, guards_append_only) = (self.command.clone(), self.guards_append_only);
+        let command = self.command.clone();
+let guards_append_only = self.guards_append_only;
         let prepared = match without_waiting(|| command.prepare(&streams, guards_append_only)) {
             Some(prepared) => prepared,
             None => {

@@ -86,8 +86,8 @@ impl CommandDigest {
 
     /// The member of the metadata of a part's first event.
     pub(super) fn member(&self, salt: &Salt) -> String {
-        let fingerprint = self.fingerprint.as_ref().map_or(&[][..], |hash| hash);
-        let bytes = [salt, &self.parts[..], fingerprint].concat();
+        let fingerprint = self.fingerprint.as_ref().map_or(&[][..], |hash| &hash[..]);
+        let bytes = [&salt[..], &self.parts[..], fingerprint].concat();
         format!("\"{DIGEST_FIELD}\":\"{}\"", BASE64URL_NOPAD.encode(&bytes))
     }
 

@@ -43,7 +43,8 @@ pub(crate) async fn load_histories(
     let Loaded { parts, runs, accesses, earlier } = match inline {
         Some(loaded) => loaded?,
         None => {
-            let (shared, owner) = (reads.clone(), caller.clone());
+            let shared = reads.clone();
+let owner = caller.clone();
             let pooled = reads.on(&lookups.pool, &caller, move |pipe| {
                 load(&shared, &owner, &request, position, &Budget::Pooled(pipe))
             });

@@ -46,12 +46,12 @@ pub(super) fn with_members(given: &[u8], members: &[String]) -> Result<Vec<u8>, 
     if members.is_empty() {
         return Ok(given.to_vec());
     }
-    let rest = match given {
+    let rest: &[u8] = match given {
         [] => b"}",
         json => json.trim_ascii_start().strip_prefix(b"{").ok_or_else(invalid)?.trim_ascii_start(),
     };
     let separator: &[u8] = if rest.starts_with(b"}") { b"" } else { b"," };
-    Ok([b"{", members.join(",").as_bytes(), separator, rest].concat())
+    Ok([&b"{"[..], members.join(",").as_bytes(), separator, rest].concat())
 }
 
 #[cfg(test)]

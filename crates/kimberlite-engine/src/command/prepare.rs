@@ -76,7 +76,7 @@ impl Command {
             next_terms[index] = terms;
             if !part.subject.is_empty() {
                 version.condition = Some(conditions.len());
-                conditions.push(subject_condition(part, version.stream_id));
+                conditions.push(subject_condition(part, &streams[index]));
             }
             // No read has recorded that the caller uses this state.
             if let Some(last) = part.known.last().filter(|_| part.is_snapshot && !version.is_outdated)
@@ -209,8 +209,7 @@ impl Command {
             let ids = Vec::from_iter((0..part.count.max(1)).map(|index| format!("{prefix}/{index}")));
             let ids = Vec::from_iter(ids.iter().map(String::as_bytes));
             let batch = EventBatch::from_slices(&vec![&[][..]; ids.len()], [&[], &[], &ids, &[], &[]])?;
-            let is_loaded = !part.is_append_only && !part.is_snapshot;
-            let searched_end = if is_loaded { part.known.resume_offset } else { 0 };
+            let searched_end = searched_end(part, stream).unwrap_or(0);
             guards.push((id_guard(&(stream.identity.stream_id, batch))?, searched_end));
         }
         Ok(guards)
@@ -223,12 +222,18 @@ fn unique_prefix(request_id: &str, salt: &Salt) -> String {
     format!("{request_id}/{:016x}", u64::from_be_bytes(hash.as_chunks().0[0]))
 }
 
-/// A load has searched the stream up to its end. A snapshot may come from a history that a restore
-/// has replaced, so the search must find its last event again.
-fn subject_condition(part: &CommandPart, stream_id: u64) -> SubjectCondition {
-    let since_offset =
-        if part.is_snapshot { part.known.last().unwrap_or(0) } else { part.known.resume_offset };
-    SubjectCondition::new(part.subject.clone(), since_offset).in_stream(stream_id)
+/// The offset up to which the command's own load has searched this stream, if it has.
+fn searched_end(part: &CommandPart, stream: &Stream) -> Option<u64> {
+    let is_loaded = !part.is_append_only && !part.is_snapshot;
+    // A later stream may have replaced the one that was loaded.
+    (is_loaded && stream.identity.created_at <= part.known.position).then_some(part.known.resume_offset)
+}
+
+/// A snapshot may come from a history that a restore has replaced, so its search must find its last
+/// event again.
+fn subject_condition(part: &CommandPart, stream: &Stream) -> SubjectCondition {
+    let since_offset = searched_end(part, stream).or(part.known.last()).unwrap_or(0);
+    SubjectCondition::new(part.subject.clone(), since_offset).in_stream(stream.identity.stream_id)
 }
 
 /// Compares a part's version with that of its history, except for newer events, which the committer
@@ -264,9 +269,10 @@ fn check_version(
         let was_empty = history.is_whole_stream() && known.resume_offset == 0;
         return Ok((guard, if was_empty { 0 } else { next_erasure_term }));
     };
-    let expired_at = stream.removed().map_or(0, |removed| removed.gaps.expired_at);
+    // The command's own load needs no second lookup. Its member may also have other stamps for
+    // removals from before an upgrade, and the command would then conflict forever.
     let is_just_computed =
-        !part.is_snapshot && !history.is_whole_stream() && (1..=known.position).contains(&expired_at);
+        !part.is_snapshot && (1..=known.position).contains(&stream.removal_stamp());
     let expiry = if is_just_computed {
         Expiry { term: removal_terms(known).wrapping_sub(erasure_term(erasure_stamp)), oldest: None }
     } else {

@@ -66,7 +66,7 @@ impl History<'_> {
 
     /// The version that the history has now, if its last event has this offset and commit time.
     pub(super) fn version(&self, last_offset: u64, timestamp_ns: u64, expiry: Expiry) -> u64 {
-        let terms = erasure_term(self.erasure_stamp(last_offset)) + expiry.term;
+        let terms = erasure_term(self.erasure_stamp(last_offset)).wrapping_add(expiry.term);
         version(last_offset, timestamp_ns, terms)
     }
 }

@@ -39,6 +39,9 @@ impl CommitGroup<'_> {
                     [first] if !is_transaction => self.accept(request, appends, first)?,
                     _ => self.accept_alone(request, appends)?,
                 };
+                for record in guards.command.iter().flat_map(|command| &command.access_records) {
+                    self.audit(request.caller.tenant_id(), record)?;
+                }
                 (first_offsets, outcome)
             }
         };
@@ -57,6 +60,10 @@ impl CommitGroup<'_> {
         for guard in &guards.ids {
             let next_offset = self.next_offset(&write.request, guard.stream_id)?;
             self.check_ids(&tails, guard, guards, next_offset)?;
+        }
+        if let Some(command) = &guards.command {
+            self.check_versions(&tails, guards, command)?;
+            return self.check_conditions(write);
         }
         // An erasure changes no offset, so the other conditions cannot detect it.
         if let Some(position) = guards.read_position {
@@ -237,7 +244,7 @@ impl CommitGroup<'_> {
     }
 
     /// The offset of the subject's newest event, if the lookup has reached it.
-    fn find_subject(
+    pub(super) fn find_subject(
         &mut self,
         tails: &TailCache,
         guard: &SubjectGuard,

@@ -51,7 +51,7 @@ impl CommitGroup<'_> {
         Ok(())
     }
 
-    fn is_overtaken_by_removal(&mut self, guard: &VersionGuard) -> bool {
+    fn is_overtaken_by_removal(&self, guard: &VersionGuard) -> bool {
         let stream_id = guard.stream_id;
         if self.is_deleted(stream_id) {
             return true;

@@ -23,7 +23,7 @@ const MAX_INLINE_IDS: usize = 32;
 
 /// Finishes a short lookup on the calling thread if it needs only cached data, which takes less
 /// time than waking another thread.
-pub(super) fn try_inline(reads: &ReadPath, caller: &Caller, guards: &mut WriteGuards) {
+pub(crate) fn try_inline(reads: &ReadPath, caller: &Caller, guards: &mut WriteGuards) {
     let id_count: usize = guards.ids.iter().map(|guard| guard.ids.len()).sum();
     if guards.needs_lookup() && id_count <= MAX_INLINE_IDS {
         // A step that fails changes nothing, so the lookup queue repeats it and reports the error.

@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, Operation, ReadLogRequest, Request, SentTwice, Tagg
 use super::{Engine, EngineInner};
 use crate::audit::{Attempt, AuditedCall};
 use crate::caller::Caller;
+use crate::command;
 use crate::commit::{change_retention, checks};
 use crate::conditional;
 use crate::ledger;
@@ -100,6 +101,13 @@ impl Engine {
                 let write = (request, payload, &tags);
                 conditional::append_if(lookups, caller, write, deadline, may_block)
                     .unwrap_or_else(|error| ready(Err(error)))
+            }
+            Request::LoadHistories(request) => {
+                Box::pin(command::load_histories(lookups.clone(), caller.clone(), request, tags, deadline))
+            }
+            Request::CommitCommand(request) => {
+                let write = (request, payload);
+                Box::pin(command::commit_command(lookups.clone(), caller.clone(), write, deadline))
             }
             Request::ClaimReader(claim) => {
                 let removal_notices = tags.or_default(tag::REMOVAL_NOTICES);

@@ -36,6 +36,34 @@ pub(crate) struct SubjectGuard {
     pub(crate) found: Option<u64>,
 }
 
+/// The version of one loaded part of a command.
+#[derive(Debug)]
+pub(crate) struct VersionGuard {
+    /// The part's index in its command.
+    pub(crate) part: usize,
+    pub(crate) stream_id: u64,
+    /// The index of its [`SubjectGuard`]; `None` for a whole stream.
+    pub(crate) condition: Option<usize>,
+    /// The offset of the state's last event.
+    pub(crate) last: Option<u64>,
+    /// Whether the subject's guard has searched back to that event.
+    pub(crate) must_find_last: bool,
+    /// The stream's stamp for that event when the version was compared.
+    pub(crate) erasure_stamp: u64,
+    /// An expiry up to this offset leaves the version as it is.
+    pub(crate) retained_from: u64,
+    /// Whether the comparison has failed already.
+    pub(crate) is_outdated: bool,
+}
+
+/// Replaces the usual meaning of a write's subject conditions.
+#[derive(Debug, Default)]
+pub(crate) struct CommandGuard {
+    pub(crate) versions: Vec<VersionGuard>,
+    /// Audit records that commit with the events.
+    pub(crate) access_records: Vec<EventBatch>,
+}
+
 /// The stored event because of which a write was rejected.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MatchedEvent {
@@ -69,6 +97,7 @@ pub(crate) struct WriteGuards {
     pub(crate) read_position: Option<u64>,
     /// The same for every stream of the write, but only for the subjects if a stream has any.
     pub(crate) history_position: Option<u64>,
+    pub(crate) command: Option<CommandGuard>,
     /// Whether the writer wants to know all of its ids that are in use.
     pub(crate) lists_used_ids: bool,
     /// The committer sets it whenever it validates the write, which may happen more than once.
@@ -113,6 +142,7 @@ impl WriteGuards {
             subjects,
             read_position: tags.get(tag::READ_POSITION),
             history_position: tags.get(tag::HISTORY_POSITION),
+            command: None,
             lists_used_ids: tags.or_default(tag::LISTS_USED_IDS),
             matched: Arc::default(),
         }
@@ -128,7 +158,8 @@ impl WriteGuards {
     pub(super) fn bytes(&self) -> usize {
         let ids = self.ids.iter().map(|guard| size_of_val(guard.ids.as_slice()));
         let subjects = self.subjects.iter().map(|s| size_of_val(s) + s.condition.subject.len());
-        ids.chain(subjects).sum()
+        let records = self.command.iter().flat_map(|command| &command.access_records);
+        ids.chain(subjects).chain(records.map(|record| record.payload().len())).sum()
     }
 }
 

@@ -14,6 +14,7 @@ mod block_sharing;
 mod caller_commits;
 mod catalogue;
 mod command_cost;
+mod commands;
 mod conditional;
 mod conditional_model;
 mod damage;

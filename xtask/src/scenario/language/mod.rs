@@ -110,6 +110,8 @@ const SOURCED_PAGE: &[Key] = &[
 
 /// The operations of the contract that a step shows when it has a certain argument.
 pub const SHOWN_BY_ARGUMENT: &[(&str, &str, &str)] = &[
+    ("aggregate", "request_id", "commit_command"),
+    ("aggregate", "subject", "load_histories"),
     ("append", "idempotent", "append_if"),
     ("read", "backwards", "read_backwards"),
     ("reader", "prefix", "check_reader"),
