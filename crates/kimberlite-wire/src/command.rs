@@ -19,7 +19,8 @@ impl HistoryVersion {
 impl CommandPart {
     /// The data class with which a missing stream is created.
     pub fn created_class(&self) -> Option<DataClass> {
-        DataClass::from_number(self.data_class).filter(|_| self.creates_stream && self.stream_id == 0)
+        DataClass::from_number(self.data_class)
+            .filter(|_| self.creates_stream && self.stream_id == 0)
     }
 
     /// Rejects parts that no state of the database would allow.

@@ -1938,6 +1938,10 @@ pub enum Operation {
     SetAppendRule = 74,
     /// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
     MoveTenant = 90,
+    /// Reads the histories of a command's parts at one position, and finds its request id. The payload has the parts' events in order.
+    LoadHistories = 97,
+    /// Appends a command's events atomically, if each loaded part still has its version and the request id is new.
+    CommitCommand = 98,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1955,7 +1959,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 56] = [
+    pub const ALL: [Operation; 58] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -2012,6 +2016,8 @@ impl Operation {
         Operation::SetIndex,
         Operation::SetAppendRule,
         Operation::MoveTenant,
+        Operation::LoadHistories,
+        Operation::CommitCommand,
     ];
 
     /// The operation with this number, if there is one.
@@ -2073,6 +2079,8 @@ impl Operation {
             73 => Some(Operation::SetIndex),
             74 => Some(Operation::SetAppendRule),
             90 => Some(Operation::MoveTenant),
+            97 => Some(Operation::LoadHistories),
+            98 => Some(Operation::CommitCommand),
             _ => None,
         }
     }
@@ -2141,6 +2149,8 @@ impl Operation {
             Operation::SetIndex => "set_index",
             Operation::SetAppendRule => "set_append_rule",
             Operation::MoveTenant => "move_tenant",
+            Operation::LoadHistories => "load_histories",
+            Operation::CommitCommand => "commit_command",
         }
     }
 
@@ -2203,6 +2213,8 @@ impl Operation {
             Operation::SetIndex => Role::Admin,
             Operation::SetAppendRule => Role::Admin,
             Operation::MoveTenant => Role::Admin,
+            Operation::LoadHistories => Role::Reader,
+            Operation::CommitCommand => Role::Writer,
         }
     }
 
@@ -2265,6 +2277,8 @@ impl Operation {
             Operation::SetIndex => SentTwice::Same,
             Operation::SetAppendRule => SentTwice::Same,
             Operation::MoveTenant => SentTwice::Same,
+            Operation::LoadHistories => SentTwice::Read,
+            Operation::CommitCommand => SentTwice::Producer,
         }
     }
 }

@@ -10,7 +10,13 @@ use crate::operations::{Auditor, Grant, Routing};
 impl Operation {
     /// Whether its request has events as its payload, and its producer's numbers.
     pub const fn has_events(self) -> bool {
-        matches!(self, Operation::Append | Operation::Transact | Operation::AppendIf)
+        matches!(
+            self,
+            Operation::Append
+                | Operation::Transact
+                | Operation::AppendIf
+                | Operation::CommitCommand
+        )
     }
 
     /// Whether its payload is a finite sequence of blocks, of which any prefix is useful.
@@ -37,6 +43,7 @@ impl Operation {
                 | Operation::ReadBackwards
                 | Operation::Prove
                 | Operation::ReadLedger
+                | Operation::LoadHistories
         )
     }
 
@@ -68,6 +75,8 @@ impl Operation {
                 | Operation::DeleteStream
                 | Operation::GiveUpBlock
                 | Operation::MoveTenant
+                | Operation::LoadHistories
+                | Operation::CommitCommand
         )
     }
 
@@ -99,6 +108,7 @@ impl Operation {
                 | Operation::ListTenants
                 | Operation::ListReaders
                 | Operation::DescribeGroup
+                | Operation::LoadHistories
         )
     }
 
@@ -162,6 +172,8 @@ impl Operation {
             Operation::SetIndex => Auditor::No,
             Operation::SetAppendRule => Auditor::No,
             Operation::MoveTenant => Auditor::No,
+            Operation::LoadHistories => Auditor::No,
+            Operation::CommitCommand => Auditor::No,
         }
     }
 
@@ -225,6 +237,8 @@ impl Operation {
             Operation::SetIndex => Grant::Unrestricted,
             Operation::SetAppendRule => Grant::Unrestricted,
             Operation::MoveTenant => Grant::Unrestricted,
+            Operation::LoadHistories => Grant::Read,
+            Operation::CommitCommand => Grant::Any,
         }
     }
 
@@ -288,6 +302,8 @@ impl Operation {
             Operation::SetIndex => Routing::CatchUp,
             Operation::SetAppendRule => Routing::CatchUp,
             Operation::MoveTenant => Routing::CatchUp,
+            Operation::LoadHistories => Routing::CatchUp,
+            Operation::CommitCommand => Routing::Direct,
         }
     }
 
@@ -297,6 +313,8 @@ impl Operation {
         match self {
             Operation::ReadFiltered => "read",
             Operation::ReadBackwards => "read",
+            Operation::LoadHistories => "read",
+            Operation::CommitCommand => "append_if",
             other => other.name(),
         }
     }
@@ -375,6 +393,7 @@ impl Request {
             Request::Query(body) => body.stale,
             Request::ReadFiltered(body) => body.stale,
             Request::ReadBackwards(body) => body.stale,
+            Request::LoadHistories(body) => body.stale,
 
             _ => false,
         }
@@ -815,7 +834,7 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
     TaggedField {
         name: "as_of",
         number: tag::AS_OF.number,
-        requests: &[Operation::ReadFiltered, Operation::ReadBackwards],
+        requests: &[Operation::ReadFiltered, Operation::ReadBackwards, Operation::LoadHistories],
         is_valid: |bytes| is_valid(tag::AS_OF, bytes),
     },
     TaggedField {

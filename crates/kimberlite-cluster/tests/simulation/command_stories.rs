@@ -28,7 +28,8 @@ fn load(
     stale: bool,
 ) -> Result<LoadHistoriesResponse, Error> {
     let parts = vec![account(class, HistoryVersion::default())];
-    let request = Request::LoadHistories(LoadHistoriesRequest { parts, stale, ..Default::default() });
+    let request =
+        Request::LoadHistories(LoadHistoriesRequest { parts, stale, ..Default::default() });
     let connection = Connection::new(world.machines[machine].server().unwrap(), "teller");
     let (Response::LoadHistories(body), _) = world.finish(connection.call(request))? else {
         panic!("another response")
@@ -51,7 +52,9 @@ fn commit(
     });
     let connection = Connection::new(world.machines[machine].server().unwrap(), "teller");
     let sent = connection.send(request, batch.payload().clone());
-    let (Response::CommitCommand(body), _) = world.finish(sent)? else { panic!("another response") };
+    let (Response::CommitCommand(body), _) = world.finish(sent)? else {
+        panic!("another response")
+    };
     Ok(body)
 }
 
@@ -81,7 +84,10 @@ pub fn a_deposed_leader_commits_no_command(world: &mut World, [old, one, other]:
     // Its own state would reject the newest version, and accept the outdated one.
     for version in [second, known] {
         let refused = commit(world, old, NonPhi, version).unwrap_err();
-        assert!(matches!(refused.code, ErrorCode::ClusterUnavailable | ErrorCode::Closed), "{refused}");
+        assert!(
+            matches!(refused.code, ErrorCode::ClusterUnavailable | ErrorCode::Closed),
+            "{refused}"
+        );
     }
     assert_eq!(commit(world, new, NonPhi, known).unwrap_err().code, ErrorCode::OffsetMismatch);
 

@@ -8,8 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kimberlite_log::without_waiting;
 use kimberlite_wire::{
-    CommandPart, CommitCommandRequest, CommitCommandResponse, CreateStreamRequest, Error, ErrorCode,
-    ErrorReason, EventBatch, HistoryVersion, Operation, Response, TransactRequest, TransactResponse,
+    CommandPart, CommitCommandRequest, CommitCommandResponse, CreateStreamRequest, Error,
+    ErrorCode, ErrorReason, EventBatch, HistoryVersion, Operation, Response, TransactRequest,
+    TransactResponse,
 };
 
 use super::access;
@@ -45,7 +46,9 @@ pub(crate) async fn commit_command(
     let counted: u64 = command.request.parts.iter().map(|part| u64::from(part.count)).sum();
     if counted != u64::from(command.request.count) {
         let given = command.request.count;
-        return Err(Error::invalid(format!("the parts have {counted} events, but {given} are given")));
+        return Err(Error::invalid(format!(
+            "the parts have {counted} events, but {given} are given"
+        )));
     }
     let is_confirmed = !command.reads.applied.may_lag;
     let commit = Commit { lookups, command, deadline, is_confirmed, guards_append_only: true };
@@ -75,7 +78,8 @@ impl Commit {
             let may_block = std::mem::take(&mut self.deadline.may_block);
             let operation = WriteOperation::AppendIf(write, guards);
             let committed = self.lookups.submit(operation, self.deadline.at(), may_block);
-            let committed = with_first_offsets(reads.clone(), caller.clone(), plain.clone(), committed);
+            let committed =
+                with_first_offsets(reads.clone(), caller.clone(), plain.clone(), committed);
             let error = match committed.await.map(|response| response.body) {
                 Ok(Response::Transact(body)) => {
                     return Ok(self.response(&streams, &plain, &next_terms, &body));
@@ -123,7 +127,7 @@ impl Commit {
     async fn prepare(&mut self) -> Result<(Vec<Arc<Stream>>, Prepared), Error> {
         let streams = self.streams().await?;
         let command = self.command.clone();
-let guards_append_only = self.guards_append_only;
+        let guards_append_only = self.guards_append_only;
         let prepared = match without_waiting(|| command.prepare(&streams, guards_append_only)) {
             Some(prepared) => prepared,
             None => {
@@ -159,7 +163,12 @@ let guards_append_only = self.guards_append_only;
                 let creation =
                     CreateStreamRequest { name: part.stream.clone(), data_class: part.data_class };
                 let hashes_writers = reads.applied.signs();
-                creations.push(checks::create_stream(&reads.applied, caller, creation, hashes_writers)?);
+                creations.push(checks::create_stream(
+                    &reads.applied,
+                    caller,
+                    creation,
+                    hashes_writers,
+                )?);
             }
         }
         if !creations.is_empty() {
@@ -170,7 +179,8 @@ let guards_append_only = self.guards_append_only;
             }
             streams = find()?;
         }
-        let streams = request.parts.iter().zip(streams).map(|(part, it)| it.ok_or_else(|| deleted(part)));
+        let streams =
+            request.parts.iter().zip(streams).map(|(part, it)| it.ok_or_else(|| deleted(part)));
         let streams: Vec<Arc<Stream>> = streams.collect::<Result<_, _>>()?;
         let emitting = request.parts.iter().zip(&streams).filter(|(part, _)| part.count > 0);
         let appended = emitting.map(|(_, stream)| stream.identity.stream_id);
@@ -235,7 +245,9 @@ let guards_append_only = self.guards_append_only;
         let TransactResponse { timestamp_ns, position, .. } = *committed;
         let mut ends = committed.first_offsets.clone();
         let mut versions = Vec::with_capacity(streams.len());
-        for ((part, stream), terms) in self.command.request.parts.iter().zip(streams).zip(next_terms) {
+        for ((part, stream), terms) in
+            self.command.request.parts.iter().zip(streams).zip(next_terms)
+        {
             let stream_id = stream.identity.stream_id;
             let append = plain.appends.iter().position(|append| append.stream_id == stream_id);
             let mut after = part.known;

@@ -57,7 +57,8 @@ impl History<'_> {
                 check == check_value(&identity.name, self.subject, data)
                     || check == check_value(&identity.stream_id.to_string(), self.subject, data)
             };
-            let number = members.subjectsequence.filter(|_| members.subjectcheck.is_none_or(is_own));
+            let number =
+                members.subjectsequence.filter(|_| members.subjectcheck.is_none_or(is_own));
             (found.offset(index), number)
         };
         found.values(Attribute::Metadata).map(number).collect()
@@ -83,7 +84,11 @@ impl History<'_> {
     }
 
     /// Compares the numbers of all events from an offset on. The first should have `first_number`.
-    pub(super) fn count_from(&self, start: u64, first_number: Option<u64>) -> Result<Counted, Error> {
+    pub(super) fn count_from(
+        &self,
+        start: u64,
+        first_number: Option<u64>,
+    ) -> Result<Counted, Error> {
         let mut expected = first_number;
         let mut previous = None;
         let gap = self.scan(start..self.stream.head().0, Order::OldestFirst, |found| {

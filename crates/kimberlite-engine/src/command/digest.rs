@@ -36,7 +36,10 @@ impl History<'_> {
         let batch = BlockBatch::read(loader, &[block])?;
         let mut tombstone = Vec::new();
         let view = batch.visible(loader, self.stream, (0, &block), &mut tombstone)?;
-        Ok(view.attributes().salt().map_or(PartKey::Missing, |salt| PartKey::Unchanged(salt.into())))
+        Ok(view
+            .attributes()
+            .salt()
+            .map_or(PartKey::Missing, |salt| PartKey::Unchanged(salt.into())))
     }
 }
 

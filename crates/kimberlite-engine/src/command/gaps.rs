@@ -54,7 +54,11 @@ impl History<'_> {
     }
 
     /// The gap of a whole stream's events before `end`.
-    pub(super) fn stream_gap(&self, summary: Option<Summary>, end: u64) -> Result<Option<Gap>, Error> {
+    pub(super) fn stream_gap(
+        &self,
+        summary: Option<Summary>,
+        end: u64,
+    ) -> Result<Option<Gap>, Error> {
         let start = summary.map_or(0, |summary| summary.offset);
         if summary.is_none() && self.stream.first_offset() > 0 {
             return Ok(Some(Gap::Expired));
@@ -92,7 +96,9 @@ impl History<'_> {
             Counted::Unnumbered | Counted::MissingBefore(_) if expired == Expired::Unknown => {
                 Some(Gap::Expired)
             }
-            Counted::MissingBefore(offset) if self.stream.has_removed(0..offset) => Some(Gap::Erased),
+            Counted::MissingBefore(offset) if self.stream.has_removed(0..offset) => {
+                Some(Gap::Erased)
+            }
             Counted::Erased => Some(Gap::Erased),
             Counted::Unnumbered | Counted::MissingBefore(_) | Counted::Complete => None,
         })

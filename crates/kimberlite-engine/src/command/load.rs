@@ -44,7 +44,7 @@ pub(crate) async fn load_histories(
         Some(loaded) => loaded?,
         None => {
             let shared = reads.clone();
-let owner = caller.clone();
+            let owner = caller.clone();
             let pooled = reads.on(&lookups.pool, &caller, move |pipe| {
                 load(&shared, &owner, &request, position, &Budget::Pooled(pipe))
             });
@@ -97,9 +97,12 @@ fn load(
         match stream {
             None => {
                 page.loaded.resets = true;
-                page.loaded.version = HistoryVersion { position, is_whole: true, ..Default::default() };
+                page.loaded.version =
+                    HistoryVersion { position, is_whole: true, ..Default::default() };
             }
-            Some(stream) if part.is_append_only => page.loaded.stream_id = stream.identity.stream_id,
+            Some(stream) if part.is_append_only => {
+                page.loaded.stream_id = stream.identity.stream_id
+            }
             Some(stream) => {
                 let history = History { reads, stream, subject: &part.subject, budget };
                 let prefix = event_id_prefix(command.request_id, &part.subject);

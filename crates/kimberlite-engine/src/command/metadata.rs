@@ -66,7 +66,10 @@ mod tests {
             ("", r#"{"subjectsequence":1}"#),
             (" { } ", r#"{"subjectsequence":1} "#),
             (r#"{"a":1.0}"#, r#"{"subjectsequence":1,"a":1.0}"#),
-            (r#"{"commanddigest":"x","a":1.0,"subjectcheck":2}"#, r#"{"subjectsequence":1,"a":1.0}"#),
+            (
+                r#"{"commanddigest":"x","a":1.0,"subjectcheck":2}"#,
+                r#"{"subjectsequence":1,"a":1.0}"#,
+            ),
         ] {
             assert_eq!(with_members(given.as_bytes(), &own).unwrap(), expected.as_bytes());
         }

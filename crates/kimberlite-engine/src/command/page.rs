@@ -259,7 +259,12 @@ impl PageReader<'_> {
         Ok(events)
     }
 
-    fn write_run(&self, found: &Matches<'_>, sent: &[u32], runs: &mut Vec<u8>) -> Result<(), Error> {
+    fn write_run(
+        &self,
+        found: &Matches<'_>,
+        sent: &[u32],
+        runs: &mut Vec<u8>,
+    ) -> Result<(), Error> {
         let History { reads, stream, .. } = self.history;
         let Matches { block, view, .. } = found;
         let principal;

@@ -63,7 +63,8 @@ fn stream_of(
     let mut stream_id = part.stream_id;
     if stream_id == 0 {
         let found = catalogue.live(caller.tenant_id())?.by_name(&part.stream);
-        let is_known = |stream: &&Arc<Stream>| permissions::allows(caller.grants(), Action::Any, stream);
+        let is_known =
+            |stream: &&Arc<Stream>| permissions::allows(caller.grants(), Action::Any, stream);
         let Some(stream) = found.filter(is_known) else {
             return check_creatable(caller, part).map(|()| None);
         };

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{
-    CommandPart, CommitCommandRequest, Error, EventBatch, HistoryVersion, StreamAppend, StreamOffset,
-    SubjectCondition, Tags, TransactRequest,
+    CommandPart, CommitCommandRequest, Error, EventBatch, HistoryVersion, StreamAppend,
+    StreamOffset, SubjectCondition, Tags, TransactRequest,
 };
 
 use super::access::PartAccess;
@@ -79,7 +79,8 @@ impl Command {
                 conditions.push(subject_condition(part, &streams[index]));
             }
             // No read has recorded that the caller uses this state.
-            if let Some(last) = part.known.last().filter(|_| part.is_snapshot && !version.is_outdated)
+            if let Some(last) =
+                part.known.last().filter(|_| part.is_snapshot && !version.is_outdated)
                 && let Some(access) = PartAccess::new(&streams[index], part, last..last + 1, 1)
             {
                 guard.access_records.push(access.encode(&self.caller)?);
@@ -115,7 +116,9 @@ impl Command {
         };
         let mut digest = self.request.payload_crc;
         let mut ordered = Vec::new();
-        for (events, history) in self.part_events(histories, is_outdated)?.into_iter().zip(histories) {
+        for (events, history) in
+            self.part_events(histories, is_outdated)?.into_iter().zip(histories)
+        {
             let part = events.part;
             digest = crc32c::crc32c_append(digest, part.subject.as_bytes());
             digest = crc32c::crc32c_append(digest, &part.count.to_le_bytes());
@@ -139,7 +142,8 @@ impl Command {
         let batch = events::complete(&self.events, &ordered)?;
         plain.payload_crc = batch.crc();
         let payload = batch.payload().clone();
-        let (mut write, _) = checks::transaction(&self.reads.applied, &self.caller, &plain, payload)?;
+        let (mut write, _) =
+            checks::transaction(&self.reads.applied, &self.caller, &plain, payload)?;
         // The salts differ each time, so a resent request is recognized by what it has sent.
         write.request.digest = digest;
         // Several parts need a position of their own, by which a retry finds their keys.
@@ -206,9 +210,11 @@ impl Command {
                 continue;
             };
             // A part without new events may have had some in the first call.
-            let ids = Vec::from_iter((0..part.count.max(1)).map(|index| format!("{prefix}/{index}")));
+            let ids =
+                Vec::from_iter((0..part.count.max(1)).map(|index| format!("{prefix}/{index}")));
             let ids = Vec::from_iter(ids.iter().map(String::as_bytes));
-            let batch = EventBatch::from_slices(&vec![&[][..]; ids.len()], [&[], &[], &ids, &[], &[]])?;
+            let batch =
+                EventBatch::from_slices(&vec![&[][..]; ids.len()], [&[], &[], &ids, &[], &[]])?;
             let searched_end = searched_end(part, stream).unwrap_or(0);
             guards.push((id_guard(&(stream.identity.stream_id, batch))?, searched_end));
         }
@@ -226,7 +232,8 @@ fn unique_prefix(request_id: &str, salt: &Salt) -> String {
 fn searched_end(part: &CommandPart, stream: &Stream) -> Option<u64> {
     let is_loaded = !part.is_append_only && !part.is_snapshot;
     // A later stream may have replaced the one that was loaded.
-    (is_loaded && stream.identity.created_at <= part.known.position).then_some(part.known.resume_offset)
+    (is_loaded && stream.identity.created_at <= part.known.position)
+        .then_some(part.known.resume_offset)
 }
 
 /// A snapshot may come from a history that a restore has replaced, so its search must find its last
@@ -274,7 +281,10 @@ fn check_version(
     let is_just_computed =
         !part.is_snapshot && (1..=known.position).contains(&stream.removal_stamp());
     let expiry = if is_just_computed {
-        Expiry { term: removal_terms(known).wrapping_sub(erasure_term(erasure_stamp)), oldest: None }
+        Expiry {
+            term: removal_terms(known).wrapping_sub(erasure_term(erasure_stamp)),
+            oldest: None,
+        }
     } else {
         history.expiry(None)?
     };

@@ -113,7 +113,13 @@ impl RequestSearch<'_> {
     ) -> Result<Option<(u64, BlockLocation)>, Error> {
         let prefix = event_id_prefix(self.command.request_id, history.subject).unwrap_or_default();
         let subject = history.subjects().first().map(String::as_bytes);
-        find_event_id(self.reads, history.stream, format!("{prefix}/0").as_bytes(), subject, offsets)
+        find_event_id(
+            self.reads,
+            history.stream,
+            format!("{prefix}/0").as_bytes(),
+            subject,
+            offsets,
+        )
     }
 
     /// Whether the command repeats the one that has stored an event at this offset and position.
@@ -134,7 +140,9 @@ impl RequestSearch<'_> {
         let mut keys = Vec::with_capacity(self.streams.len());
         for (index, stream) in self.streams.iter().enumerate() {
             keys.push(match stream {
-                Some(stream) => (&stream.identity.name[..], self.key(index, stream, &stored, position)?),
+                Some(stream) => {
+                    (&stream.identity.name[..], self.key(index, stream, &stored, position)?)
+                }
                 None => ("", PartKey::Missing),
             });
         }

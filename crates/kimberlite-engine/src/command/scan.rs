@@ -95,7 +95,9 @@ impl<'a> Matches<'a> {
 pub(super) enum Order<'a> {
     OldestFirst,
     /// With any types, it visits only the events that have one of them.
-    NewestFirst { types: &'a [String] },
+    NewestFirst {
+        types: &'a [String],
+    },
 }
 
 impl<'a> History<'a> {
@@ -226,7 +228,8 @@ impl<'a> History<'a> {
             let erased = Vec::from_iter(erased.offsets().map(index_of));
             indexes.retain(|index| erased.binary_search(index).is_err());
         }
-        for (attribute, wanted) in [(Attribute::Subject, self.subjects()), (Attribute::Type, types)] {
+        for (attribute, wanted) in [(Attribute::Subject, self.subjects()), (Attribute::Type, types)]
+        {
             if wanted.is_empty() {
                 continue;
             }

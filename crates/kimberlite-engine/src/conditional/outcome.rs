@@ -174,26 +174,30 @@ impl PendingOutcome {
     }
 }
 
-    /// A match confirms that a subject, an id or an event exists. Without a record, writers could
-    /// probe PHI streams and leave no trace.
-pub(crate) async fn audit_matches(reads: &ReadPath, caller: &Caller, disclosed: Vec<(u64, Range<u64>)>) -> Result<(), Error> {
-        let mut audited = Vec::new();
-        for (stream_id, offsets) in disclosed {
-            let stream = reads.known_stream(caller, stream_id)?;
-            if stream.identity.data_class == DataClass::Phi {
-                audited.push((stream, offsets));
-            }
+/// A match confirms that a subject, an id or an event exists. Without a record, writers could
+/// probe PHI streams and leave no trace.
+pub(crate) async fn audit_matches(
+    reads: &ReadPath,
+    caller: &Caller,
+    disclosed: Vec<(u64, Range<u64>)>,
+) -> Result<(), Error> {
+    let mut audited = Vec::new();
+    for (stream_id, offsets) in disclosed {
+        let stream = reads.known_stream(caller, stream_id)?;
+        if stream.identity.data_class == DataClass::Phi {
+            audited.push((stream, offsets));
         }
-        let accesses = audited.iter().map(|(stream, offsets)| {
-            stream_access(stream, Operation::AppendIf, Delivery::exactly(offsets.clone()))
-        });
-        let accesses: Vec<_> = accesses.collect();
-        let tickets = reads.audit.accesses(caller, &accesses).await?;
-        for (ticket, (_, offsets)) in tickets.iter().zip(&audited) {
-            ticket.add(offsets.start, offsets.end);
-        }
-        Ok(())
     }
+    let accesses = audited.iter().map(|(stream, offsets)| {
+        stream_access(stream, Operation::AppendIf, Delivery::exactly(offsets.clone()))
+    });
+    let accesses: Vec<_> = accesses.collect();
+    let tickets = reads.audit.accesses(caller, &accesses).await?;
+    for (ticket, (_, offsets)) in tickets.iter().zip(&audited) {
+        ticket.add(offsets.start, offsets.end);
+    }
+    Ok(())
+}
 
 /// Whether the stream has these data and attributes, starting at an offset.
 fn is_stored(

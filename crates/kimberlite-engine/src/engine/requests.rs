@@ -102,9 +102,13 @@ impl Engine {
                 conditional::append_if(lookups, caller, write, deadline, may_block)
                     .unwrap_or_else(|error| ready(Err(error)))
             }
-            Request::LoadHistories(request) => {
-                Box::pin(command::load_histories(lookups.clone(), caller.clone(), request, tags, deadline))
-            }
+            Request::LoadHistories(request) => Box::pin(command::load_histories(
+                lookups.clone(),
+                caller.clone(),
+                request,
+                tags,
+                deadline,
+            )),
             Request::CommitCommand(request) => {
                 let write = (request, payload);
                 Box::pin(command::commit_command(lookups.clone(), caller.clone(), write, deadline))

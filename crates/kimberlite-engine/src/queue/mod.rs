@@ -14,7 +14,9 @@ mod subject_watch;
 pub(crate) use self::batch_contents::BatchContents;
 pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
 pub(crate) use self::deadline::Deadline;
-pub(crate) use self::guards::{CommandGuard, IdGuard, MatchedEvent, Matches, SubjectGuard, UsedIds, VersionGuard, WriteGuards};
+pub(crate) use self::guards::{
+    CommandGuard, IdGuard, MatchedEvent, Matches, SubjectGuard, UsedIds, VersionGuard, WriteGuards,
+};
 pub(crate) use self::job::{
     AppendEvents, AppendOperation, BlockBodies, BlockBody, CommitJob, CommitResult, EventsRequest,
     FilingBatch, Heartbeat, MeasuredUsage, MoveKind, MoveRequest, QuotaRequest, ReaderChange,

@@ -234,7 +234,8 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
         }),
         Operation::CommitCommand => {
             let known = HistoryVersion { is_whole: true, ..Default::default() };
-            let part = CommandPart { stream_id, stream: name, known, count: 1, ..Default::default() };
+            let part =
+                CommandPart { stream_id, stream: name, known, count: 1, ..Default::default() };
             Request::CommitCommand(CommitCommandRequest {
                 parts: vec![CommandPart { subject: "patient/1".into(), ..part }],
                 count: 1,

@@ -189,8 +189,10 @@ const fn settles_earlier_copies(request: &Request, error: &Error) -> bool {
 /// A server of 0.1.1 reports an operation that it lacks as a violation of the protocol.
 fn explain_unsupported(request: &Request, error: Error) -> Error {
     let is_command = matches!(request, Request::LoadHistories(_) | Request::CommitCommand(_));
-    if is_command && error.code == ErrorCode::Protocol && error.detail.contains("does not support") {
-        let detail = "the server does not support aggregates of this release; upgrade the server first";
+    if is_command && error.code == ErrorCode::Protocol && error.detail.contains("does not support")
+    {
+        let detail =
+            "the server does not support aggregates of this release; upgrade the server first";
         return Error::new(ErrorCode::VersionMismatch, detail);
     }
     error

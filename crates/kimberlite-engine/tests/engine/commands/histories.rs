@@ -18,7 +18,8 @@ fn expire_before(site: &Site, later: impl FnOnce()) {
 }
 
 fn numbers(site: &Site, subject: &str) -> Vec<Option<u64>> {
-    let load = command([CommandPart { skips_removed: true, ..without_summaries(subject) }]).load(site);
+    let load =
+        command([CommandPart { skips_removed: true, ..without_summaries(subject) }]).load(site);
     let number = |json: &String| {
         serde_json::from_str::<serde_json::Value>(json).ok()?["subjectsequence"].as_u64()
     };
@@ -112,7 +113,8 @@ fn a_new_summary_repairs_an_erasure() {
     for subject in ["a", ""] {
         let site = Site::new(1);
         emit(&site, subject, "1S2");
-        let other = CommandPart { stream: if subject.is_empty() { "t" } else { "s" }.into(), ..part("b") };
+        let other =
+            CommandPart { stream: if subject.is_empty() { "t" } else { "s" }.into(), ..part("b") };
         command([other.clone()]).run(&site, &["9"]).unwrap();
         site.erase(at_offsets(site.stream("s"), &[0])).unwrap();
         assert_eq!([state(&site, part(subject)), state(&site, other)], ["erased", "9"]);

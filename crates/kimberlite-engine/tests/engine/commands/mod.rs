@@ -92,7 +92,9 @@ impl Command {
         let mut metadata = Vec::new();
         while let Some((run, len)) = RunView::parse(rest).unwrap() {
             data.extend(run.events.iter().map(lossy));
-            metadata.extend(run.attributes.column(Attribute::Metadata).into_iter().flatten().map(lossy));
+            metadata.extend(
+                run.attributes.column(Attribute::Metadata).into_iter().flatten().map(lossy),
+            );
             rest = &rest[len..];
         }
         let mut data = data.into_iter();
@@ -128,7 +130,8 @@ impl Command {
         let mut parts = self.parts.clone();
         parts.iter_mut().zip(texts).for_each(|(part, text)| part.count = text.len() as u32);
         let all = texts.concat();
-        let batch = EventBatch::from_events(all.chars().map(|it| decided(&it.to_string()))).unwrap();
+        let batch =
+            EventBatch::from_events(all.chars().map(|it| decided(&it.to_string()))).unwrap();
         let request = CommitCommandRequest {
             parts,
             request_id: self.request_id.clone(),
@@ -141,7 +144,9 @@ impl Command {
         };
         let response = client.start(Request::CommitCommand(request), batch.payload().clone());
         async move {
-            let Response::CommitCommand(body) = response.await?.body else { panic!("another response") };
+            let Response::CommitCommand(body) = response.await?.body else {
+                panic!("another response")
+            };
             Ok(body)
         }
     }

@@ -31,7 +31,10 @@ fn a_repeat_has_the_same_parts() {
         for other in [transfer("bob", "shop"), transfer("shop", "ann")] {
             assert_eq!(repeats(&site, &other, &["1", "1"]), Err(EventIdConflict));
         }
-        assert_eq!(repeats(&site, &command([part("shop")]).id("order-1"), &["1"]), Err(EventIdConflict));
+        assert_eq!(
+            repeats(&site, &command([part("shop")]).id("order-1"), &["1"]),
+            Err(EventIdConflict)
+        );
         command([part("ann"), part("shop")]).run(&site, &["S", "S"]).unwrap();
     }
     assert_eq!(repeats(&site, &transfer("bob", "cafe"), &["1", "1"]), Ok(0));
@@ -75,7 +78,10 @@ fn an_erased_party_cannot_be_confirmed() {
         site.erase(of_subject("ann")).unwrap();
         let [right, wrong] = ["ann", "bob"].map(|guess| {
             let retry = transfer(guess, "shop").body(&format!("{guess} pays"));
-            [retry.load(&site).unwrap_err(), retry.with_snapshots(&site).commit(&site, &["1", "1"]).unwrap_err()]
+            [
+                retry.load(&site).unwrap_err(),
+                retry.with_snapshots(&site).commit(&site, &["1", "1"]).unwrap_err(),
+            ]
         });
         assert_eq!((right[0].code, &right), (EventIdConflict, &wrong));
         assert_eq!(state(&site, part("shop")), "1");

@@ -70,7 +70,9 @@ fn a_commit_returns_the_next_version() {
         for _ in 0..2 {
             assert_eq!(version_of(&site, part(subject)).version, known.version);
             let outdated = known;
-            known = command([snapshot(part(subject), known)]).commit(&site, &["3"]).unwrap().versions[0];
+            known =
+                command([snapshot(part(subject), known)]).commit(&site, &["3"]).unwrap().versions
+                    [0];
             assert_outdated(&site, part(subject), outdated);
         }
     }
@@ -99,7 +101,10 @@ fn only_the_whole_state_of_its_part_validates() {
     let site = Site::new(1);
     emit(&site, "a", "12");
     let of_other = emit(&site, "b", "1");
-    assert_eq!(code(command([snapshot(part("a"), of_other)]).commit(&site, &["x"])), OffsetMismatch);
+    assert_eq!(
+        code(command([snapshot(part("a"), of_other)]).commit(&site, &["x"])),
+        OffsetMismatch
+    );
     assert_outdated(&site, part("b"), HistoryVersion { version: 0, ..of_other });
     site.erase(at_offsets(site.stream("s"), &[0])).unwrap();
     let with_gap = command([lenient("a")]).run(&site, &["3"]).unwrap().versions[0];
