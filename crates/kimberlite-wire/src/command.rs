@@ -19,7 +19,8 @@ impl HistoryVersion {
 impl CommandPart {
     /// The data class with which a missing stream is created.
     pub fn created_class(&self) -> Option<DataClass> {
-        DataClass::from_number(self.data_class).filter(|_| self.creates_stream && self.stream_id == 0)
+        DataClass::from_number(self.data_class)
+            .filter(|_| self.creates_stream && self.stream_id == 0)
     }
 
     /// Rejects parts that no state of the database would allow.
@@ -32,8 +33,8 @@ impl CommandPart {
         }
         parts.iter().try_for_each(CommandPart::check)?;
         CommandPart::check_distinct(parts, |a, b| {
-            let (a, b) = (&parts[a], &parts[b]);
-            a.stream_id == b.stream_id && (a.stream_id != 0 || a.stream == b.stream)
+            parts[a].stream_id == parts[b].stream_id
+                && (parts[a].stream_id != 0 || parts[a].stream == parts[b].stream)
         })
     }
 

@@ -36,7 +36,10 @@ impl History<'_> {
         let batch = BlockBatch::read(loader, &[block])?;
         let mut tombstone = Vec::new();
         let view = batch.visible(loader, self.stream, (0, &block), &mut tombstone)?;
-        Ok(view.attributes().salt().map_or(PartKey::Missing, |salt| PartKey::Unchanged(salt.into())))
+        Ok(view
+            .attributes()
+            .salt()
+            .map_or(PartKey::Missing, |salt| PartKey::Unchanged(salt.into())))
     }
 }
 
@@ -86,8 +89,8 @@ impl CommandDigest {
 
     /// The member of the metadata of a part's first event.
     pub(super) fn member(&self, salt: &Salt) -> String {
-        let fingerprint = self.fingerprint.as_ref().map_or(&[][..], |hash| hash);
-        let bytes = [salt, &self.parts[..], fingerprint].concat();
+        let fingerprint = self.fingerprint.as_ref().map_or(&[][..], |hash| &hash[..]);
+        let bytes = [&salt[..], &self.parts[..], fingerprint].concat();
         format!("\"{DIGEST_FIELD}\":\"{}\"", BASE64URL_NOPAD.encode(&bytes))
     }
 
