@@ -2041,7 +2041,7 @@ typedef struct {
    */
   uint64_t position;
   /**
-   * The number of events that the state reflects.
+   * The number of events that the state reflects; 0 if expiry has made it unknown.
    */
   uint64_t event_count;
   /**
