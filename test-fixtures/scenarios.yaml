@@ -1289,6 +1289,28 @@ scenarios:
       - append: {stream: s, events: [b]}
       - query: {sql: "SELECT COUNT(*) FROM s", at_timestamp_ns: $t+999999, expected_values: [[1]]}
 
+  - name: read_as_of_a_time
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: [a], save_timestamp_ns: t1, save_position: p1}}, {append: {stream: s, events: [b], save_timestamp_ns: t2}}]
+    steps:
+      - read: {stream: s, as_of_time_ns: $t1, expected_events: [a], expected_stream_end_offset: 1}
+      - read: {stream: s, as_of_time_ns: $t2-1, backwards: true, expected_offsets: [0]}
+      - read: {stream: s, as_of_time_ns: $t2, expected_events: [a, b]}
+      - append: {stream: s, events: [c]}
+      - read_all: {stream: s, as_of_time_ns: $t2, page_events: 1, expected_count: 2}
+      - read: {stream: s, as_of_time_ns: 9000000000000000000, expected_error: INVALID_ARGUMENT}
+      - read: {stream: s, as_of_time_ns: $t1, as_of: $p1, expected_error: INVALID_ARGUMENT}
+
+  - name: read_as_of_a_moment_before_the_first_entry
+    doc: No result has the position 0, which a read in Go or C would take for unset.
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: [a], subjects: [ann]}}]
+    steps:
+      - query: {sql: "SELECT 1", at_position: 0, expected_position: 1}
+      - query: {sql: "SELECT 1", at_timestamp_ns: 978307200000000000, expected_position: 1, save_position: early}
+      - read: {stream: s, as_of: $early, expected_count: 0}
+      - read: {stream: s, as_of: $early, backwards: true, expected_count: 0}
+      - read_filtered: {stream: s, with_subjects: [ann], as_of: $early, expected_count: 0}
+      - read: {stream: s, as_of_time_ns: 978307200000000000, expected_count: 0}
+
   - name: query_at_a_time_to_come
     setup: [{create_stream: {name: s, data_class: NonPHI}}]
     steps:

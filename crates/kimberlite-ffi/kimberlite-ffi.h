@@ -501,6 +501,12 @@ struct ArrowArrayStream {
 #define KMB_FOREVER UINT64_MAX
 
 /**
+ * The lowest position that a result has. No stream exists at it, so a read as of it returns no
+ * events.
+ */
+#define KMB_FIRST_POSITION 1
+
+/**
  * The starting position that selects only new events.
  */
 #define KMB_FROM_NOW UINT64_MAX
@@ -1121,7 +1127,8 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_SUBJECT_CONDITIONS 256
 
 /**
- * The number of a stream's newest events whose ids an idempotent append is compared with.
+ * An idempotent append detects the id of an erased event while that is among this many of the
+ * stream's newest events. The ids of retained events are always detected.
  */
 #define KMB_LIMIT_IDEMPOTENCY_WINDOW_EVENTS 100000
 
@@ -2307,7 +2314,8 @@ typedef struct {
    */
   uint64_t last_timestamp_ns;
   /**
-   * Omits the events after this position. Removed events stay removed.
+   * Omits the events after this position. Removed events stay removed. 0 means unset; no result
+   * has that position.
    */
   uint64_t as_of;
   /**
@@ -2316,6 +2324,11 @@ typedef struct {
    * the last event that was read.
    */
   uint64_t history_position;
+  /**
+   * Omits the events that were committed after this time. It cannot be combined with as_of. In
+   * nanoseconds since the Unix epoch; 0 means unset.
+   */
+  uint64_t as_of_time_ns;
 } KmbReadOptions;
 
 /**

@@ -51,6 +51,8 @@ pub enum Experiment {
     Removal,
     /// An erasure and its reports after ten times the erasures, or among ten times the streams.
     ErasureScaling,
+    /// Marking the survivors of an expiry among a million subjects.
+    ExpiryMarks,
     /// The space that compression saves, and what reading compressed segments costs.
     Compression,
     /// Finding events by type, subject and JSON field among 10 million.

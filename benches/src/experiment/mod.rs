@@ -12,6 +12,8 @@ mod encryption;
 mod erasure_scaling;
 #[cfg(target_os = "linux")]
 pub mod everyday;
+#[cfg(target_os = "linux")]
+mod expiry_marks;
 mod follow;
 mod grants;
 #[cfg(target_os = "linux")]
@@ -67,6 +69,8 @@ pub enum Experiment {
     Removal,
     /// An erasure and its reports after ten times the erasures, or among ten times the streams.
     ErasureScaling,
+    /// Marking the survivors of an expiry among a million subjects.
+    ExpiryMarks,
     /// The space that compression saves, and what reading compressed segments costs.
     Compression,
     /// Finding events by type and subject among 10 million.
@@ -111,6 +115,7 @@ impl Experiment {
             | Experiment::SqlJoins
             | Experiment::Compression
             | Experiment::ErasureScaling
+            | Experiment::ExpiryMarks
             | Experiment::Http
             | Experiment::Years => Err("measuring CPU time requires Linux".into()),
             Experiment::Base => base::run(context),
@@ -126,6 +131,8 @@ impl Experiment {
             Experiment::Removal => removal::run(context),
             #[cfg(target_os = "linux")]
             Experiment::ErasureScaling => erasure_scaling::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::ExpiryMarks => expiry_marks::run(context),
             #[cfg(target_os = "linux")]
             Experiment::Compression => compression::run(context),
             Experiment::Index => index::run(context),

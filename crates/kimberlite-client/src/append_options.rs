@@ -16,9 +16,9 @@ pub struct AppendOptions {
     pub expected_offset: Option<u64>,
     /// Retries the append whose error carried this key, or numbers a producer's append.
     pub key: Option<AppendKey>,
-    /// Every event needs an event id. If the stream's last `limit::IDEMPOTENCY_WINDOW_EVENTS`
-    /// events include these events, the original result is returned. If they include one of the ids
-    /// in any other way, the error is EVENT_ID_CONFLICT.
+    /// Every event needs an event id. If the stream's retained events include these events, the
+    /// original result is returned. If they include one of the ids in any other way, the error is
+    /// EVENT_ID_CONFLICT.
     pub idempotent: bool,
     /// Subjects that must have no new events; otherwise OFFSET_MISMATCH.
     pub conditions: Vec<SubjectCondition>,

@@ -17,6 +17,8 @@ pub mod constant {
     pub const NO_OFFSET: u64 = u64::MAX;
     /// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
     pub const FOREVER: u64 = u64::MAX;
+    /// The lowest position that a result has. No stream exists at it, so a read as of it returns no events.
+    pub const FIRST_POSITION: u64 = 1;
     /// The starting position that selects only new events.
     pub const FROM_NOW: u64 = u64::MAX;
     /// How long a named reader's owner may be unresponsive before another can take over.
@@ -373,7 +375,7 @@ pub mod limit {
     pub const TRANSACTION_STREAMS: u64 = 256;
     /// Subject conditions in one append or transaction.
     pub const SUBJECT_CONDITIONS: u64 = 256;
-    /// The number of a stream's newest events whose ids an idempotent append is compared with.
+    /// An idempotent append detects the id of an erased event while that is among this many of the stream's newest events. The ids of retained events are always detected.
     pub const IDEMPOTENCY_WINDOW_EVENTS: u64 = 100000;
     /// Event types in one filter; also applies to subjects.
     pub const FILTER_VALUES: u64 = 256;

@@ -505,6 +505,8 @@ pub mod tag {
     pub const LEAVES_HANDLER: Tag<bool> = Tag::new(61, false);
     /// The stream ends where it did at this position.
     pub const AS_OF: Tag<u64> = Tag::new(53, true);
+    /// Instead of `as_of`: the last position at or before this time in nanoseconds, as in a query.
+    pub const AS_OF_TIME: Tag<u64> = Tag::new(67, true);
     /// Fails with REMOVED if an erasure has left a gap in the history of the subjects, or without any, of the stream.
     pub const WHOLE_HISTORY: Tag<bool> = Tag::new(54, false);
     /// Fails with REMOVED if the events that the caller has read were erased after this position. In a read, they must not have expired either.
@@ -817,6 +819,12 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::AS_OF.number,
         requests: &[Operation::ReadFiltered, Operation::ReadBackwards],
         is_valid: |bytes| is_valid(tag::AS_OF, bytes),
+    },
+    TaggedField {
+        name: "as_of_time",
+        number: tag::AS_OF_TIME.number,
+        requests: &[Operation::ReadFiltered, Operation::ReadBackwards],
+        is_valid: |bytes| is_valid(tag::AS_OF_TIME, bytes),
     },
     TaggedField {
         name: "whole_history",

@@ -95,7 +95,7 @@ const read: Call<Step> = async (client, { stream, subject, options }, response) 
   const optional = {
     types: onlyType && [onlyType],
     beforeOffset: response.number(),
-    asOf: response.exact(),
+    asOf: response.exact() || undefined,
     wholeHistory: response.number() !== 0,
     historyPosition: response.number(),
   };

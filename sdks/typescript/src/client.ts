@@ -13,6 +13,7 @@ import {
   dataClassOf,
   expectedOffsetOf,
   flag,
+  lastNanosecond,
   nameOrId,
   targetStream,
   parameters,
@@ -142,12 +143,7 @@ function momentOf(moment: Moment): [number, U64] {
   if (moment.timestampNs !== undefined) {
     return [AtKind.Timestamp, storedU64(moment.timestampNs, 'timestampNs')];
   }
-  const milliseconds = moment.timestamp.getTime();
-  if (Number.isNaN(milliseconds)) {
-    throw new InvalidArgumentError('timestamp is an invalid Date');
-  }
-  // The end of the millisecond, so that a query at an event's own time includes the event.
-  return [AtKind.Timestamp, u64(BigInt(milliseconds) * 1_000_000n + 999_999n, 'timestamp')];
+  return [AtKind.Timestamp, u64(lastNanosecond(moment.timestamp, 'timestamp'), 'timestamp')];
 }
 
 /**

@@ -328,9 +328,9 @@ export interface RangeOptions extends ConsistencyOptions, EventFilter {
    */
   lastTimestampNs?: bigint | undefined;
   /**
-   * Omits the events after this position. Removed events stay removed.
+   * Omits the events after this position. Removed events stay removed. It also takes a `Date`.
    */
-  asOf?: number | bigint | undefined;
+  asOf?: number | bigint | Date | undefined;
   /**
    * Fails with {@link RemovedError} if an erasure took some events of the subjects and left others;
    * a forward read checks only those from its start on. Without subjects, a forward read fails if
@@ -344,6 +344,11 @@ export interface RangeOptions extends ConsistencyOptions, EventFilter {
    * the last event that was read.
    */
   historyPosition?: number | bigint | undefined;
+  /**
+   * Omits the events that were committed after this time. It cannot be combined with `asOf`. In
+   * nanoseconds since the Unix epoch.
+   */
+  asOfTimeNs?: bigint | undefined;
   // /generated
   /**
    * The approximate size limit of a page in bytes, but at least one event is read; by default the

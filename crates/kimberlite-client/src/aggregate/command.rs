@@ -61,7 +61,8 @@ impl<C: Calls> Command<'_, C> {
         let Some(summary_type) = &self.scope.append.summary_type else { return Ok(None) };
         let read = ReadOptions::backwards().max_events(1).skip_expired(true);
         let filter = EventFilter::default().event_type(summary_type);
-        let page = self.read(progress, read.filter(filter).as_of(self.as_of())).await?;
+        let page =
+            self.read(progress, ReadOptions { as_of: self.as_of(), ..read.filter(filter) }).await?;
         Ok(Some(page).filter(|page| page.count() > 0))
     }
 

@@ -115,7 +115,7 @@ impl<C: Calls> Command<'_, C> {
             false => ReadOptions::from_offset(progress.resume_offset),
         };
         let page = self
-            .read(progress, read.as_of(self.as_of()))
+            .read(progress, ReadOptions { as_of: self.as_of(), ..read })
             .await
             .map_err(|error| if error.code == ErrorCode::Removed { changed() } else { error })?;
         if is_checked {
@@ -157,7 +157,8 @@ impl<C: Calls> Command<'_, C> {
         // A read of a whole stream from its beginning returns its erased events.
         let is_partial = self.scope.subject.is_some() || read.from_offset > 0;
         let is_strict = !progress.has(AGGREGATE_SKIP_REMOVED | AGGREGATE_UNCHECKED);
-        let read = read.whole_history(is_partial && is_strict).as_of(self.as_of());
+        let read =
+            ReadOptions { as_of: self.as_of(), ..read.whole_history(is_partial && is_strict) };
         self.read(progress, read).await.map_err(|error| match error.reason() {
             ErrorReason::EventErased => self.removed("an event of the aggregate", false),
             _ => error,

@@ -139,8 +139,7 @@ impl PendingOutcome {
         (!may_read).then(|| self.caller.principal())
     }
 
-    /// The result of the write that this one repeats. One match locates all of its events,
-    /// including those that have left the window.
+    /// The result of the write that this one repeats. One match locates all of its events.
     fn original(&self, matched: MatchedEvent) -> Result<Option<AppendIfResponse>, Error> {
         let reads = &self.lookups.reads;
         let stream = reads.known_stream(&self.caller, matched.stream_id)?;

@@ -24,6 +24,10 @@ namespace Kimberlite.Client
         /// subscription.</summary>
         internal const ulong Forever = ulong.MaxValue;
 
+        /// <summary>The lowest position that a result has. No stream exists at it, so a read as of
+        /// it returns no events.</summary>
+        internal const ulong FirstPosition = 1;
+
         /// <summary>The starting position that selects only new events.</summary>
         internal const ulong FromNow = ulong.MaxValue;
 
@@ -892,7 +896,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbReadOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 88;
+        internal const int LayoutBytes = 96;
 
         internal uint Size;
         internal uint Flags;
@@ -906,6 +910,7 @@ namespace Kimberlite.Client
         internal ulong LastTimestampNs;
         internal ulong AsOf;
         internal ulong HistoryPosition;
+        internal ulong AsOfTimeNs;
     }
 
     /// <summary>The events that kmb_client_read returned.</summary>

@@ -19,6 +19,8 @@ const (
 	NoOffset = 0xffffffffffffffff
 	// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
 	Forever = 0xffffffffffffffff
+	// The lowest position that a result has. No stream exists at it, so a read as of it returns no events.
+	FirstPosition = 0x1
 	// The starting position that selects only new events.
 	FromNow = 0xffffffffffffffff
 	// How long a named reader's owner may be unresponsive before another can take over.
@@ -531,6 +533,7 @@ type ReadOptions struct {
 	LastTimestampNS uint64
 	AsOf            uint64
 	HistoryPosition uint64
+	AsOfTimeNS      uint64
 }
 
 // ReaderInfo is KmbReaderInfo: A named reader's description.

@@ -153,7 +153,7 @@ class RelayedStep(Relay[tuple[bytes, Iterable[Event]]]):
             "types": only_type,
             "backwards": response.flag(),
             "before_offset": response.number(),
-            "as_of": response.number(),
+            "as_of": response.number() or None,
             "whole_history": response.flag(),
             "history_position": response.number(),
         }

@@ -774,7 +774,7 @@ class Limit:
     """Subject conditions in one append or transaction."""
 
     IDEMPOTENCY_WINDOW_EVENTS: Final = 100000
-    """The number of a stream's newest events whose ids an idempotent append is compared with."""
+    """An idempotent append detects the id of an erased event while that is among this many of the stream's newest events. The ids of retained events are always detected."""
 
     FILTER_VALUES: Final = 256
     """Event types in one filter; also applies to subjects."""

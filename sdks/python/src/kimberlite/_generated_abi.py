@@ -16,6 +16,8 @@ NO_OFFSET: Final = 18446744073709551615
 """No offset: the first_bad_offset of a successful verification."""
 FOREVER: Final = 18446744073709551615
 """A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription."""
+FIRST_POSITION: Final = 1
+"""The lowest position that a result has. No stream exists at it, so a read as of it returns no events."""
 FROM_NOW: Final = 18446744073709551615
 """The starting position that selects only new events."""
 READER_LEASE_MS: Final = 4000
@@ -186,8 +188,8 @@ QUERY_RESULT: Final = Struct("=QQQ")
 """KmbQueryResult: _internal, row_count, column_count."""
 READ_INTO: Final = Struct("=QQQQQII")
 """KmbReadInto: first_offset, next_offset, end_offset, position, data_len, count, reserved."""
-READ_OPTIONS: Final = Struct("=IIQQQQQQQQQQ")
-"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len, last_timestamp_ns, as_of, history_position."""
+READ_OPTIONS: Final = Struct("=IIQQQQQQQQQQQ")
+"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len, last_timestamp_ns, as_of, history_position, as_of_time_ns."""
 READ_RESULT: Final = Struct("=QQ")
 """KmbReadResult: events, event_count."""
 READER_INFO: Final = Struct("=QQQQQQQQQII")

@@ -343,9 +343,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
-        as_of: int = 0,
+        as_of: int | datetime.datetime | None = None,
         whole_history: bool = False,
         history_position: int = 0,
+        as_of_time_ns: int | None = None,
         # /generated
         max_bytes: int = 0,
         min_position: int = 0,
@@ -374,7 +375,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
               has read from the stream. The read fails with ``OffsetOutOfRangeError`` if the stream
               was recreated or restored, and no longer has that event. In nanoseconds since the Unix
               epoch; 0 means unset.
-            - ``as_of``: Omits the events after this position. Removed events stay removed.
+            - ``as_of``: Omits the events after this position. Removed events stay removed. It also
+              takes an aware ``datetime``.
             - ``whole_history``: Fails with ``RemovedError`` if an erasure took some events of the
               subjects and left others; a forward read checks only those from its start on. Without
               subjects, a forward read fails if earlier events were erased after its first one was
@@ -382,6 +384,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             - ``history_position``: Fails a forward read with ``RemovedError`` if events before its
               start were removed after this position. With subjects, only their erasures count, and
               the read must start directly after the last event that was read.
+            - ``as_of_time_ns``: Omits the events that were committed after this time. It cannot be
+              combined with ``as_of``. In nanoseconds since the Unix epoch.
 
         A read sees every append that was acknowledged before it began. ``min_position`` waits for a
         position that another call returned; ``stale`` allows older data from a member that lags
@@ -389,6 +393,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         """
         call = operations.call_options(timeout_ms, min_position, stale)
         # generated: python_tuple(read_options)
+        as_of, as_of_time_ns = reads.past(as_of, as_of_time_ns)
         options = (
             backwards,
             before_offset,
@@ -397,6 +402,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             as_of,
             whole_history,
             history_position,
+            as_of_time_ns,
         )
         # /generated
         read = reads.Read(
@@ -417,9 +423,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
-        as_of: int = 0,
+        as_of: int | datetime.datetime | None = None,
         whole_history: bool = False,
         history_position: int = 0,
+        as_of_time_ns: int | None = None,
         # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
@@ -431,6 +438,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         or a cancellation, the iterator continues where it stopped.
         """
         # generated: python_tuple(read_options)
+        as_of, as_of_time_ns = reads.past(as_of, as_of_time_ns)
         options = (
             backwards,
             before_offset,
@@ -439,6 +447,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             as_of,
             whole_history,
             history_position,
+            as_of_time_ns,
         )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
@@ -456,9 +465,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
-        as_of: int = 0,
+        as_of: int | datetime.datetime | None = None,
         whole_history: bool = False,
         history_position: int = 0,
+        as_of_time_ns: int | None = None,
         # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
@@ -466,6 +476,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
     ) -> AsyncGenerator[Page, None]:
         """Iterates like ``events``, but over whole pages."""
         # generated: python_tuple(read_options)
+        as_of, as_of_time_ns = reads.past(as_of, as_of_time_ns)
         options = (
             backwards,
             before_offset,
@@ -474,6 +485,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             as_of,
             whole_history,
             history_position,
+            as_of_time_ns,
         )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
@@ -499,9 +511,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
-        as_of: int = 0,
+        as_of: int | datetime.datetime | None = None,
         whole_history: bool = False,
         history_position: int = 0,
+        as_of_time_ns: int | None = None,
         # /generated
         attributes: bool = False,
         page_events: int = PAGE_EVENTS,
@@ -516,6 +529,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             frame = await client.event_table(visits).to_polars()
         """
         # generated: python_tuple(read_options)
+        as_of, as_of_time_ns = reads.past(as_of, as_of_time_ns)
         options = (
             backwards,
             before_offset,
@@ -524,6 +538,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             as_of,
             whole_history,
             history_position,
+            as_of_time_ns,
         )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)

@@ -31,6 +31,12 @@ final class Abi {
     static final long FOREVER = -1L;
 
     /**
+     * The lowest position that a result has. No stream exists at it, so a read as of it returns no
+     * events.
+     */
+    static final long FIRST_POSITION = 1L;
+
+    /**
      * The starting position that selects only new events.
      */
     static final long FROM_NOW = -1L;
