@@ -5,8 +5,8 @@
 //! look at the applied state alone and take no part in that.
 //!
 //! Each folder uses only those after it: `query`, `removal`, `command`, `conditional`, `ledger`,
-//! `read`, `pool`, `commit`, `audit`, `queue`, `sql`, `blocks`, `state`. `engine.rs` stands above them
-//! all, and [`member`] above that.
+//! `read`, `pool`, `commit`, `audit`, `queue`, `sql`, `blocks`, `state`. `engine.rs` stands above
+//! them all, and [`member`] above that.
 //!
 //! Items that are hidden from this documentation are internal, and may change in any release.
 #![deny(unsafe_code)]

@@ -1,9 +1,9 @@
 //! The digest by which a retry is told from another command with the same request id.
 //!
 //! It covers the command's parts and its fingerprint, and is stored in the first new event of each
-//! part. Its key has a secret from every part that it names, and each secret is stored only with that
-//! part's events. Once a party is erased, nobody can compute the digest, so what remains in the
-//! other parties' events confirms no guess about it.
+//! part. Its key has a secret from every part that it names, and each secret is stored only with
+//! that part's events. Once a party is erased, nobody can compute the digest, so what remains in
+//! the other parties' events confirms no guess about it.
 
 use data_encoding::BASE64URL_NOPAD;
 use kimberlite_wire::Error;

@@ -260,7 +260,7 @@ fn check_version(
         stream_id: stream.identity.stream_id,
         condition: None,
         last: known.last(),
-        must_find_last: part.is_snapshot,
+        must_find_last: searched_end(part, stream).is_none(),
         erasure_stamp,
         retained_from: first_offset,
         is_outdated: true,

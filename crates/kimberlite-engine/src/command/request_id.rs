@@ -47,9 +47,9 @@ impl EarlierCommand {
         if self.is_same {
             return Ok(self);
         }
-        let rest = "has this request id, but its command had other parts or another fingerprint, or \
-                    can no longer be compared because events were removed; nothing was stored. Use \
-                    a new id for a new command";
+        let rest = "has this request id, but its command had other parts or another fingerprint, \
+                    or can no longer be compared because events were removed; nothing was stored. \
+                    Use a new id for a new command";
         let error = Error::conflict(ErrorCode::EventIdConflict, "an event", self.stream_id, rest);
         Err(error.without_effect())
     }
@@ -66,8 +66,8 @@ pub(super) struct RequestSearch<'a> {
 impl RequestSearch<'_> {
     /// Searches the events up to a position, in the parts that `may_have_id`.
     ///
-    /// Unless `append_only_counts`, another command's id in an append-only part is ignored. A repeat
-    /// is still found there, because the first call may have had events for no other part.
+    /// Unless `append_only_counts`, another command's id in an append-only part is ignored. A
+    /// repeat is still found there, because the first call may have had events for no other part.
     pub(super) fn find(
         &self,
         position: u64,
@@ -132,7 +132,7 @@ impl RequestSearch<'_> {
             Ok(ControlFlow::Break((is_own, stored)))
         })?;
         let Some((is_own, stored)) = event else { return Ok(false) };
-        // A caller that cannot read the stream could otherwise confirm guesses about others' events.
+        // A caller without a read grant could otherwise confirm guesses about others' events.
         if !is_own && !permissions::allows(self.caller.grants(), Action::Read, history.stream) {
             return Ok(false);
         }

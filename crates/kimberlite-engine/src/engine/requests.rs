@@ -102,13 +102,13 @@ impl Engine {
                 conditional::append_if(lookups, caller, write, deadline, may_block)
                     .unwrap_or_else(|error| ready(Err(error)))
             }
-            Request::LoadHistories(request) => Box::pin(command::load_histories(
-                lookups.clone(),
-                caller.clone(),
-                request,
-                tags,
-                deadline,
-            )),
+            Request::LoadHistories(request) => {
+                let call = (Operation::LoadHistories, 0);
+                let lookups = lookups.clone();
+                self.read_as_of(caller, call, tags, deadline, |_, caller, tags, deadline| {
+                    command::load_histories(lookups, caller, request, tags, deadline)
+                })
+            }
             Request::CommitCommand(request) => {
                 let write = (request, payload);
                 Box::pin(command::commit_command(lookups.clone(), caller.clone(), write, deadline))

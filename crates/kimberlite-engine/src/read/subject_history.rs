@@ -42,22 +42,8 @@ pub(crate) fn may_lack_erasure_mark(stream: &Stream, offset: u64) -> bool {
     stream.removed().is_some_and(|removed| removed.gaps.may_lack_mark(offset, 0))
 }
 
-/// A number that changes whenever a subject loses events to expiry and keeps others.
-pub(crate) fn expiry_stamp(
-    reads: &ReadPath,
-    stream: &Stream,
-    subject: &[u8],
-) -> Result<u64, Error> {
-    if stream.first_offset() == 0 {
-        return Ok(0);
-    }
-    match oldest_event(reads, stream, subject)? {
-        Some(oldest) => expiry_stamp_of(reads, stream, oldest),
-        None => Ok(0),
-    }
-}
-
-/// [`expiry_stamp`] of the subject whose oldest retained event is at `oldest`.
+/// A number that changes whenever a subject loses events to expiry and keeps others. Its oldest
+/// retained event is at `oldest`.
 pub(crate) fn expiry_stamp_of(
     reads: &ReadPath,
     stream: &Stream,

@@ -577,6 +577,7 @@ fn exactly_the_access_to_health_data_is_recorded() {
                         operation,
                         Read | ReadFiltered
                             | ReadBackwards
+                            | LoadHistories
                             | Subscribe
                             | Follow
                             | Query

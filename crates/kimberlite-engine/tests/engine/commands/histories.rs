@@ -67,6 +67,21 @@ fn pages_continue_at_one_position() {
     assert_eq!((&before_all.texts[0][..], before_all.body.parts[0].version.version), ("", 0));
 }
 
+/// A time selects the events up to it, and one before the first entry selects none.
+#[test]
+fn a_load_takes_a_time() {
+    let site = Site::new(1);
+    let first_ns = emit(&site, "a", "1").last_timestamp_ns;
+    site.pass_hours(1);
+    emit(&site, "a", "S");
+    for (time_ns, count) in [(0, 0), (START_NS - 1, 0), (first_ns, 1)] {
+        let load = LoadHistoriesRequest { parts: vec![part("a")], ..Default::default() };
+        let request = Tagged::from(Request::LoadHistories(load)).with(tag::AS_OF_TIME, time_ns);
+        let Response::LoadHistories(body) = site.call(request).unwrap().body else { panic!() };
+        assert_eq!((body.parts[0].count, body.parts[0].version.last_offset), (count, 0));
+    }
+}
+
 /// A search that is too long for a connection's thread finishes on another.
 #[test]
 fn a_long_search_finishes() {
@@ -147,6 +162,35 @@ fn expiry_is_a_gap_without_a_summary() {
     assert_eq!(state(&site, without_summaries("closed")), "expired");
     assert_eq!(state(&site, without_summaries("")), "expired");
     assert_eq!(state(&site, snapshot(part("gone"), gone)), "expired");
+}
+
+/// After an expiry without marks, as release 0.1.1 makes them, the numbers decide for the subjects
+/// that existed then. A damaged block causes such an expiry.
+#[test]
+fn numbers_reveal_an_expiry_without_marks() {
+    let site = Site::new(1);
+    let stream = site.stream("s");
+    site.visit(stream, "damaged");
+    emit(&site, "cut", "1");
+    emit(&site, "closed", "12");
+    expire_before(&site, || {
+        emit(&site, "cut", "2");
+        emit(&site, "whole", "12");
+        let copied = command([part("whole")]).load(&site).unwrap().metadata.remove(1);
+        emit(&site, "copy", "1");
+        let inflated = copied.replace("\"subjectsequence\":1", "\"subjectsequence\":7");
+        site.write(stream, &[decided("2").subject("copy").metadata(inflated)]);
+        site.write(stream, &[decided("S").subject("closed")]);
+        emit(&site, "closed", "3");
+        site.visit(stream, "plain");
+        crate::damage::flip(&site.disk, b"<damaged>");
+    });
+    site.visit(stream, "later");
+    let states =
+        ["cut", "whole", "copy", "closed", "plain", "later"].map(|it| state(&site, part(it)));
+    assert_eq!(states, ["expired", "12", "12", "S3", "expired", "<later>"]);
+    assert_eq!(state(&site, without_summaries("closed")), "expired");
+    assert_eq!(numbers(&site, "closed").last(), Some(&Some(3)));
 }
 
 /// The numbers that release 0.1.1 checks count plain and append-only events, and keep a gap visible.
