@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use kimberlite_wire::constant::{
-    COMMAND_AS_OF_POSITION, COMMAND_AS_OF_TIME, COMMAND_LOAD_ONLY, PART_SKIP_REMOVED,
+    COMMAND_AS_OF_POSITION, COMMAND_AS_OF_TIME, COMMAND_LOAD_ONLY, FIRST_POSITION,
+    PART_SKIP_REMOVED,
 };
 use kimberlite_wire::runs::RawRun;
 use kimberlite_wire::{
@@ -52,7 +53,7 @@ pub(super) async fn load(
         stale,
     };
     // On the wire, 0 means the present. Nothing precedes position 1, or the first nanosecond.
-    let as_of = |flag: u32| if command.has(flag) { command.as_of.max(1) } else { 0 };
+    let as_of = |flag: u32| if command.has(flag) { command.as_of.max(FIRST_POSITION) } else { 0 };
     let request = Tagged::from(Request::LoadHistories(request))
         .with(tag::AS_OF, as_of(COMMAND_AS_OF_POSITION))
         .with(tag::AS_OF_TIME, as_of(COMMAND_AS_OF_TIME));
