@@ -35,6 +35,12 @@ pub(super) fn members(stream: &str, subject: &str, data: &[u8], number: u64) -> 
     members
 }
 
+/// The number of an event at this offset that has no numbered one nearby. Too low a number suggests
+/// no gap, and too high a number hides none, so the estimate depends on whether there is one.
+pub(super) fn estimate_at(offset: u64, has_expired: bool) -> u64 {
+    if has_expired { offset } else { MAX_EVENTS_BEFORE_SUMMARY }
+}
+
 /// What the numbers of a subject's events say about removed ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Counted {

@@ -22,8 +22,7 @@ pub(super) struct PartEvents<'a> {
 
 /// The number of a part's next event. Events without one count like those of a plain append.
 pub(super) fn next_number(part: &CommandPart) -> Option<u64> {
-    let is_known = part.known.event_count > 0 || part.known.last().is_none();
-    let is_numbered = is_known && !part.is_append_only && !part.subject.is_empty();
+    let is_numbered = !part.is_append_only && !part.subject.is_empty();
     is_numbered.then_some(part.known.event_count)
 }
 

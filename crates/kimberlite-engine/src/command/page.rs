@@ -8,6 +8,7 @@ use kimberlite_wire::{
     Attribute, CommandPart, Error, ErrorCode, ErrorReason, HistoryVersion, LoadedHistory, Origin,
 };
 
+use super::counter::estimate_at;
 use super::gaps::Gap;
 use super::scan::{History, Matches, Order};
 use super::version::Expiry;
@@ -110,8 +111,7 @@ impl PageReader<'_> {
                 false => self.history.subject_gap(summary, expiry, true)?,
             };
         }
-        let first_number = Some(known.event_count).filter(|count| *count > 0);
-        let mut page = self.finish(events, (first_number, expiry), gap, position);
+        let mut page = self.finish(events, (known.event_count, expiry), gap, position);
         if let Some(page) = &mut page {
             page.loaded.version.is_whole &= known.is_whole;
         }
@@ -142,6 +142,7 @@ impl PageReader<'_> {
         let gap = gap.or(events.has_placeholder.then_some(Gap::Erased));
         let lacks_request_id = summary.is_none() && !events.has_more && !events.has_request_id;
         let first_number = history.first_number(summary, expiry)?;
+        let first_number = first_number.unwrap_or_else(|| estimate_at(start, expiry.term != 0));
         let page = self.finish(events, (first_number, expiry), gap, position);
         Ok(page.map(|mut page| {
             page.loaded.resets = true;
@@ -154,7 +155,7 @@ impl PageReader<'_> {
     fn finish(
         &self,
         events: ReadEvents,
-        (first_number, expiry): (Option<u64>, Expiry),
+        (first_number, expiry): (u64, Expiry),
         gap: Option<Gap>,
         position: u64,
     ) -> Option<Page> {
@@ -171,7 +172,10 @@ impl PageReader<'_> {
             version.last_timestamp_ns = timestamp_ns;
             // A number that matched the remaining events would hide the gap from release 0.1.1.
             let added = events.count + u64::from(gap.is_some());
-            version.event_count = first_number.map_or(0, |number| number.saturating_add(added));
+            version.event_count = match self.history.is_whole_stream() {
+                true => last + 1,
+                false => first_number.saturating_add(added),
+            };
             if events.has_more {
                 version.resume_offset = last + 1;
             }

@@ -193,7 +193,7 @@ fn numbers_reveal_an_expiry_without_marks() {
     assert_eq!(numbers(&site, "closed").last(), Some(&Some(3)));
 }
 
-/// The numbers that release 0.1.1 checks count plain and append-only events, and keep a gap visible.
+/// The numbers that 0.1.1 checks count plain and append-only events, and keep a gap visible.
 #[test]
 fn numbers_count_all_events() {
     let site = Site::new(1);
@@ -211,6 +211,18 @@ fn numbers_count_all_events() {
     site.erase(at_offsets(stream, &[8])).unwrap();
     command([lenient("b")]).run(&site, &["3"]).unwrap();
     assert_eq!(numbers(&site, "b"), [Some(0), Some(2)]);
+}
+
+/// Programs take an event count of 0 for a missing aggregate.
+#[test]
+fn a_history_with_events_has_a_count() {
+    let site = Site::new(1);
+    assert_eq!(emit(&site, "", "1S2").event_count, 3);
+    assert_eq!(version_of(&site, part("")).event_count, 3);
+    let stream = site.stream("s");
+    site.write(stream, &vec![decided("1").subject("plain"); 100]);
+    site.write(stream, &[decided("S").subject("plain")]);
+    assert!((1..=101).contains(&version_of(&site, part("plain")).event_count));
 }
 
 /// An imported history keeps its gaps.
