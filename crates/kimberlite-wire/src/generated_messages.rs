@@ -282,7 +282,7 @@ pub struct HistoryVersion {
     pub resume_offset: u64,
     /// The position up to which the state reflects removals.
     pub position: u64,
-    /// The `subjectsequence` of the subject's next event; 0 after an event if that is unknown.
+    /// The `subjectsequence` of the subject's next event, or a whole stream's offset after its last one.
     pub event_count: u64,
     /// The offset of the last event.
     pub last_offset: u64,

@@ -259,7 +259,8 @@ impl Commit {
                     version: version(last_offset, timestamp_ns, *terms),
                     resume_offset: ends[append],
                     position,
-                    event_count: next_number(part).map_or(ends[append], |it| it.saturating_add(count)),
+                    event_count: next_number(part)
+                        .map_or(ends[append], |it| it.saturating_add(count)),
                     last_offset,
                     last_timestamp_ns: timestamp_ns,
                     is_whole: part.known.is_whole,
