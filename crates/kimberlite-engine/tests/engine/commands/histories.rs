@@ -74,7 +74,7 @@ fn a_load_takes_a_time() {
     let first_ns = emit(&site, "a", "1").last_timestamp_ns;
     site.pass_hours(1);
     emit(&site, "a", "S");
-    for (time_ns, count) in [(0, 0), (START_NS - 1, 0), (first_ns, 1)] {
+    for (time_ns, count) in [(1, 0), (START_NS - 1, 0), (first_ns, 1)] {
         let load = LoadHistoriesRequest { parts: vec![part("a")], ..Default::default() };
         let request = Tagged::from(Request::LoadHistories(load)).with(tag::AS_OF_TIME, time_ns);
         let Response::LoadHistories(body) = site.call(request).unwrap().body else { panic!() };
