@@ -147,7 +147,7 @@ impl Bank {
         }
     }
 
-    /// Uses the id of an earlier transfer: for the same one, for another amount, or for another payer.
+    /// Uses the id of an earlier transfer: for the same one, another amount or another payer.
     fn reuse_id(&self, client: &Client, rng: &mut fastrand::Rng, saved: &mut Saved) {
         let earlier = rng.choice(self.transfers.lock().unwrap().iter()).copied();
         let Some((first, position)) = earlier else { return };

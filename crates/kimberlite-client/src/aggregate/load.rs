@@ -16,7 +16,7 @@ use super::part::Part;
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::read::page::{Page, PageBuilder};
-use crate::types::{StreamId, unexpected_response};
+use crate::types::{StreamId, StreamRef, unexpected_response};
 
 /// The response to one load.
 pub(super) struct Loaded {
@@ -72,6 +72,15 @@ pub(super) async fn load(
     if count != page.count() as u64 || response.parts.len() != command.parts.len() || !is_confirmed
     {
         return Err(Error::protocol("the loaded histories do not match the request"));
+    }
+    // The program may go on to read or subscribe at a snapshot's offset, which is of this stream.
+    for (part, history) in command.parts.iter().zip(&response.parts) {
+        if let StreamRef::Name(name) = &part.stream
+            && part.is_loaded()
+            && history.stream_id != 0
+        {
+            backend.read_streams().set(name, part.subject.is_some(), history.stream_id);
+        }
     }
     Ok(Loaded { page, response })
 }

@@ -22,11 +22,11 @@ mod packed;
 mod part;
 mod steps;
 
+pub use command::Command;
 use kimberlite_wire::{Error, EventBatch};
+pub use packed::{COMMAND_NUMBERS, PART_NUMBERS, packed_attributes};
+pub use part::{Part, Progress};
 
-pub use self::command::Command;
-pub use self::packed::{COMMAND_NUMBERS, PART_NUMBERS, packed_attributes};
-pub use self::part::{Part, Progress};
 use self::steps::Step;
 use crate::cancellation::Stop;
 use crate::client::Client;

@@ -48,7 +48,7 @@ const HOLDS_WHOLE_HISTORY: u64 = 1 << 61;
 const HOLDS_NO_COUNT: u64 = 1 << 60;
 
 /// The progress of an aggregate's command. For the first step, zero the struct and set size. To
-/// continue from a saved state, also set the five fields from resume_offset on to those of that state.
+/// continue from a saved state, also set the five fields from resume_offset on to its own.
 #[repr(C)]
 #[derive(Clone, Copy, Default)]
 pub struct KmbAggregate {
@@ -62,7 +62,7 @@ pub struct KmbAggregate {
     pub conflicts: u64,
     /// The offset at which the next read continues.
     pub resume_offset: u64,
-    /// Identifies the removals that the state reflects. It is opaque; commit_position is a position.
+    /// Identifies the removals that the state reflects. It is opaque, unlike commit_position.
     pub position: u64,
     /// The number of events that the state reflects.
     pub event_count: u64,
@@ -249,8 +249,8 @@ unsafe fn step(
 /// After each step, reset the state if aggregate.flags has KMB_AGGREGATE_RESET, and apply the page.
 /// With KMB_AGGREGATE_COMMITTED, apply the appended events and stop. With KMB_AGGREGATE_DECIDE,
 /// decide, and pass the events to the next step, but stop if KMB_AGGREGATE_REPEATED is set too.
-/// Otherwise take the next step without events. To reject a bad event before it is stored, apply the
-/// events to the state before that step instead, and set KMB_AGGREGATE_MODIFIED.
+/// Otherwise take the next step without events. To reject a bad event before it is stored, apply
+/// the events to the state before that step instead, and set KMB_AGGREGATE_MODIFIED.
 ///
 /// subject: subject_len bytes of UTF-8, or NULL for the whole stream. data, lens, count: as for
 /// kmb_stream_append, or count is 0; with a subject, the library sets it, and adds to the metadata.

@@ -112,8 +112,8 @@ unsafe fn step(
 ///
 /// command, parts: both are updated on success. text: the request id, the fingerprint, then each
 /// part's stream name, subject and summary types, and last the trace context. All but the
-/// fingerprint are UTF-8. data, data_len, lens: the events of all parts in order, as for one call of
-/// kmb_stream_append; the library sets their subjects, and adds to their metadata. page_out:
+/// fingerprint are UTF-8. data, data_len, lens: the events of all parts in order, as for one call
+/// of kmb_stream_append; the database sets their subjects, and adds to their metadata. page_out:
 /// receives the page; the caller frees it with kmb_page_free.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn kmb_command_step(

@@ -118,7 +118,7 @@ pub fn command_structs(numbers: &[u64]) -> (KmbCommand, Vec<KmbCommandPart>) {
     (*command, parts.to_vec())
 }
 
-/// For bindings: returns the [`command_numbers`] of a step's completion, given its first two values.
+/// For bindings: returns the [`command_numbers`] of a step's completion, given its values.
 ///
 /// # Safety
 /// The completion's page must not be freed yet.

@@ -68,8 +68,8 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         Aggregate(Definition { create_stream: Some(class), ..self.0 })
     }
 
-    /// Loads from the newest event of this type, or of a type that is upcast to it. Applying such an
-    /// event to the initial state must give the whole state.
+    /// Loads from the newest event of this type, or of a type that is upcast to it. Applying such
+    /// an event to the initial state must give the whole state.
     pub fn summary_type(self, event_type: &str) -> Result<Self, Error> {
         // A load would start at a summary that the codec skips, and so lose the earlier events.
         if !self.0.codec.is_registered(event_type) {

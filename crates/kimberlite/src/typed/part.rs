@@ -95,8 +95,8 @@ impl<'a, S, E: Serialize + DeserializeOwned> AggregatePart<'a, S, E> {
         &self.state
     }
 
-    /// Adds an event to the decision. The state includes it only after the decision. Unless the part
-    /// belongs to the command, that fails with INVALID_ARGUMENT.
+    /// Adds an event to the decision. The state includes it only after the decision. A command
+    /// that does not have this part fails with INVALID_ARGUMENT.
     pub fn emit(&mut self, event: E) {
         if self.index.is_none() {
             HAS_STRAY_EVENT.set(true);

@@ -35,6 +35,13 @@ fn wire() {
     producers(&mut table);
     rows(&mut table);
     sessions(&mut table);
+    table.refused(
+        "CommandPart::check_all",
+        "no parts",
+        ErrorCode::InvalidArgument,
+        &["part"],
+        || CommandPart::check_all(&[]),
+    );
     super::attributes::of_wire(&mut table);
     let judged = "takes every value; an append judges it";
     super::following::of_wire(&mut table);
