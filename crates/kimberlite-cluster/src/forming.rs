@@ -60,10 +60,10 @@ enum Step {
     Wait(String),
 }
 
-/// Makes a folder that is empty or a single node's that of a member. `kind` is what it holds now.
+/// Makes a folder that is empty or a single node's that of a member.
 pub(crate) async fn become_member(
     options: &MemberOptions,
-    (mut own, kind): (Report, FolderKind),
+    mut own: Report,
     founding: impl Fn() -> Founding + Send + Sync,
     answerer: &Answerer,
     environment: &Arc<dyn Environment>,
@@ -80,20 +80,15 @@ pub(crate) async fn become_member(
         let report = with_consent(own, founding, answers);
         lock(&answerer.forming).insert(report).problem.clone()
     };
-    publish(&mut own, kind, among(kind, founding()), &[]);
+    let Some((kind, consent)) = inspect(options, founding(), environment).await? else {
+        return Ok(());
+    };
+    publish(&mut own, kind, consent, &[]);
     loop {
         let answers = join_all(links.iter().map(|link| link.call(Request::Describe))).await;
-        // The consent comes first. A restore that ends between the two would otherwise leave the
-        // server neither busy nor with a database.
-        let consent = founding();
         // After the answers, so that consent to a request never rests on an earlier inspection.
-        let inspected = engine.clone();
-        let kind = run_blocking(&**environment, move || member::folder_kind(&inspected)).await?;
-        let (kind, founding) = match (kind, consent) {
-            (_, busy @ Founding::Busy(_)) => (FolderKind::Empty, busy),
-            (Ok(FolderKind::Member), _) => return Ok(()),
-            (Ok(kind), founding) => (kind, among(kind, founding)),
-            (Err(error), _) => return Err(error),
+        let Some((kind, founding)) = inspect(options, founding(), environment).await? else {
+            return Ok(());
         };
         if matches!(founding, Founding::Busy(_)) {
             // Exiting would stop a restore that runs in the same container.
@@ -140,6 +135,26 @@ pub(crate) async fn become_member(
         }
         sleep(options.heartbeat()).await;
     }
+}
+
+/// Returns what the folder holds and the resulting consent, or `None` if it is a member's folder.
+///
+/// The inspection follows the consent that it takes. In the other order, a restore that ended
+/// between the two would leave the server neither busy nor with a database.
+async fn inspect(
+    options: &MemberOptions,
+    consent: Founding,
+    environment: &Arc<dyn Environment>,
+) -> Result<Option<(FolderKind, Founding)>, Error> {
+    if matches!(consent, Founding::Busy(_)) {
+        return Ok(Some((FolderKind::Empty, consent)));
+    }
+    let engine = options.engine.clone();
+    let kind = run_blocking(&**environment, move || member::folder_kind(&engine)).await??;
+    if kind == FolderKind::Member {
+        return Ok(None);
+    }
+    Ok(Some((kind, among(kind, consent))))
 }
 
 /// The consent of a server whose folder holds this.

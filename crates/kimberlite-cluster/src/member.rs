@@ -94,7 +94,7 @@ impl Member {
         let mut accepting = JoinSet::new();
         accepting.spawn(accept(environment.clone(), answerer.clone()));
         if kind != FolderKind::Member {
-            become_member(&options, (own, kind), founding, &answerer, &environment).await?;
+            become_member(&options, own, founding, &answerer, &environment).await?;
         }
         let tasks = start(options, info, environment).await?;
         let node = answerer.node.get_or_init(|| tasks.node.clone()).clone();
