@@ -7,6 +7,8 @@ use std::io::{self, IsTerminal};
 use kimberlite_log::os;
 
 use crate::failure::CliResult;
+#[cfg(unix)]
+use crate::failure::Failure;
 use crate::output::failure;
 use crate::signals::Signals;
 
@@ -41,6 +43,7 @@ impl Delivery {
         }
         #[cfg(unix)]
         if std::os::unix::fs::FileTypeExt::is_char_device(&metadata.file_type()) {
+            reject_closed(&file, &metadata)?;
             return Ok(Delivery::Device);
         }
         #[cfg(target_os = "linux")]
@@ -70,6 +73,22 @@ impl Delivery {
             Delivery::Device | Delivery::Unknown => Ok(()),
         }
     }
+}
+
+/// Rust's runtime replaces a closed standard output with the null device, which it opens for
+/// reading and writing. A shell opens that device only for writing, to discard output on purpose.
+#[cfg(unix)]
+fn reject_closed(file: &File, metadata: &std::fs::Metadata) -> CliResult<()> {
+    use std::os::unix::fs::MetadataExt;
+
+    use rustix::fs::{OFlags, fcntl_getfl};
+
+    let is_null = std::fs::metadata("/dev/null").is_ok_and(|null| null.rdev() == metadata.rdev());
+    if is_null && fcntl_getfl(file).is_ok_and(|flags| flags.contains(OFlags::RDWR)) {
+        return Err(Failure::usage("standard output is closed, so --reader would lose its events")
+            .hint("redirect it to a file, or to skip events on purpose, add `> /dev/null`"));
+    }
+    Ok(())
 }
 
 #[cfg(target_os = "linux")]

@@ -183,6 +183,25 @@ fn a_pipe_commits_only_what_was_read() {
     }
 }
 
+/// A closed output commits nothing, whereas a redirection to the null device skips events.
+#[cfg(unix)]
+#[test]
+fn a_closed_output_commits_nothing() {
+    let home = Home::new();
+    fill(&home);
+    let follow = |redirection: &str| {
+        let mut command = std::process::Command::new("sh");
+        let line = format!("\"$0\" follow --reader r --limit 1 {redirection}");
+        command.args(["-c", &line, crate::common::BINARY]);
+        home.environment(&mut command);
+        ran(command.output().expect("it runs"))
+    };
+    let closed = follow(">&-");
+    assert!(closed.code != 0 && closed.err.contains("standard output is closed"), "{}", closed.err);
+    assert_eq!(follow("> /dev/null").code, 0);
+    assert_eq!(data(&home, "--reader r -l 1"), "b");
+}
+
 /// A Unix socket is treated as a pipe, whether its peer closes or a signal arrives with an event
 /// still unread. A network socket does not reveal what was read.
 #[cfg(target_os = "linux")]
