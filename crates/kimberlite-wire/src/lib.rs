@@ -42,6 +42,9 @@ pub mod sql_text;
 pub mod stored_block;
 mod tagged;
 mod tags;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod text;
 mod transaction;
 mod value;
 pub mod varint;

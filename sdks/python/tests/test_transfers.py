@@ -243,7 +243,6 @@ def test_other_lines_are_imported_unchanged(client: Client, stream: StreamId) ->
         b'{"data_base64":"se cret"}',
         b'{"data_base64":"\xc3\xa4"}',
         b'{"data":"\\ud800secret"}',
-        b"\xff\xfe",
         b"[" * 100_000,
     ],
 )

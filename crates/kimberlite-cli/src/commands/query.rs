@@ -12,7 +12,6 @@ use crate::rows::RowFormat;
 use crate::signals::Signals;
 use crate::statements::{self, QueryStyle, statement_rows};
 use crate::time;
-use crate::transfer::encoding::decode_text;
 
 /// Runs SQL, or a SQL shell if no statement is given
 ///
@@ -164,9 +163,11 @@ fn is_workbook_name(path: &Path) -> bool {
 pub(super) fn script() -> CliResult<String> {
     let mut text = Vec::new();
     let read = io::stdin().take(limit::SQL_BYTES + 1).read_to_end(&mut text);
-    read.map_err(|e| Failure::usage(format!("standard input: {e}")))?;
-    let text = decode_text(text).map_err(|e| Failure::usage(format!("standard input {e}")))?;
-    if text.len() as u64 > limit::SQL_BYTES {
+    // The limit applies before decoding too, because UTF-16 that was cut off may become shorter.
+    let bytes = read.map_err(|e| Failure::usage(format!("standard input: {e}")))?;
+    let text = kimberlite_wire::text::decode(&text);
+    let text = text.map_err(|e| Failure::usage(format!("standard input: {e}")))?;
+    if bytes.max(text.len()) as u64 > limit::SQL_BYTES {
         let bound = limit::SQL_BYTES;
         return Err(Failure::usage(format!("standard input is larger than {bound} bytes")));
     }

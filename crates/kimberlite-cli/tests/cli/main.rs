@@ -42,6 +42,7 @@ mod pipes;
 mod proofs;
 #[cfg(unix)]
 mod providers;
+mod records;
 mod released;
 mod removal;
 mod resume;

@@ -3,7 +3,7 @@
 
 use std::ffi::c_char;
 
-use kimberlite_client::import::{ImportEvent, Importer, JsonLines, check_attributes};
+use kimberlite_client::import::{ImportEvent, Importer, JsonLines, LineError, check_attributes};
 use kimberlite_client::record::{FieldValue, put_field};
 use kimberlite_client::{CallOptions, Client, Page, StreamId};
 use kimberlite_wire::{CompletionKind, Error, ErrorCode, ErrorReason, NewEvent};
@@ -37,6 +37,10 @@ struct ImportState {
     skips_erased: u64,
     /// Nonzero for the pass that only checks the source.
     is_check: u64,
+    /// Nonzero if the lines are the records of documents.
+    has_records: u64,
+    /// Nonzero if each line is an event, even if it looks like an export.
+    is_whole: u64,
 }
 
 /// Submits a batch: the lines of the file `name` in `data` if `count` is 0, and otherwise packed
@@ -78,6 +82,22 @@ unsafe extern "C" fn kmb_python_v1_submit_import(
     })
 }
 
+fn explain(error: LineError) -> Error {
+    Error::invalid(match error {
+        LineError::Invalid(what) => format!(
+            "it {what}. Each line must be a JSON value, or an object whose data is text, or whose \
+             data_base64 is base64. Pass records='$' for JSON values of several lines"
+        ),
+        LineError::LosesAttributes(fields) => format!(
+            "it resembles an exported event but is not one, and would lose its {}. An export has \
+             no other fields, a numeric offset, strings as data and attributes, and RFC 3339 times \
+             with an offset. Correct the line, import NewEvent objects, or pass records='$' to \
+             store whole lines without attributes",
+            fields.join(", ")
+        ),
+    })
+}
+
 struct Batch {
     state: ImportState,
     /// The file, unless the caller has passed events.
@@ -90,21 +110,16 @@ impl Batch {
         use JsonLines::{DataAlone, Export, Other, Unknown};
         let kinds = [Unknown, Export, DataAlone, Other];
         let mut lines = kinds.get(self.state.first_line as usize).copied().unwrap_or_default();
-        // Only the last line of a file has no line end, so this byte is the end mark of DOS.
-        for line in text.strip_suffix(b"\x1a").unwrap_or(text).split_inclusive(|b| *b == b'\n') {
+        for line in text.split_inclusive(|b| *b == b'\n') {
             self.state.number += 1;
-            let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
             if line.trim_ascii().is_empty() {
                 continue;
             }
             let line = line.strip_suffix(b"\r\n").or(line.strip_suffix(b"\n")).unwrap_or(line);
-            let utf8 = str::from_utf8(line).map_err(|_| "is not UTF-8".to_string());
-            let event = utf8.and_then(|_| lines.event(line.to_vec())).map_err(|what| {
-                Error::invalid(format!(
-                    "it {what}. Each line must be a JSON value, or an object whose data is text, \
-                     or whose data_base64 is base64"
-                ))
-            });
+            let event = match self.state.is_whole {
+                0 => lines.event(line.to_vec(), &[]).map_err(explain),
+                _ => Ok((NewEvent::new(line), None)),
+            };
             let event =
                 event.and_then(|(event, id)| ImportEvent::new(event, id, self.state.number));
             self.push(event)?;
@@ -135,6 +150,9 @@ impl Batch {
 
     fn error_at(&self, number: u64, error: Error) -> Error {
         let detail = match &self.name {
+            Some(name) if self.state.has_records != 0 => {
+                format!("{name}, record {number}: {}", error.detail)
+            }
             Some(name) => format!("{name}, line {number}: {}", error.detail),
             None => format!("event {number} of the source: {}", error.detail),
         };

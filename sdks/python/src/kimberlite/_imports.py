@@ -27,6 +27,8 @@ class ImportState(NamedTuple):
     may_resume: int
     skips_erased: int
     is_check: int
+    has_records: int
+    is_whole: int
 
     def after(self, result: Reader) -> ImportState:
         """Returns the state after the batch that had this result."""

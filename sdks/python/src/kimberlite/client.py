@@ -289,6 +289,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         stream_id: StreamId | str,
         source: Source,
         *,
+        records: str | None = None,
         first_offset: int | None = None,
         skip_erased: bool = False,
         batch_events: int = BATCH_EVENTS,
@@ -303,9 +304,13 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
         as bytes or ``NewEvent``. Events are read and appended in batches, so little memory is
         needed. If another client appends to the stream meanwhile, the import fails with
         OffsetMismatchError. A file given by name is first read to its end, so that an error in it
-        leaves nothing behind; it may be compressed with gzip or encoded as UTF-16. With any other
-        source, the events before an error are appended. In a PHI stream, each event gets its own
-        block, so that its proof discloses no other event.
+        leaves nothing behind; it may be compressed with gzip. With any other source, the events
+        before an error are appended. In a PHI stream, each event gets its own block, so that its
+        proof discloses no other event. A file is UTF-8, or UTF-16 with a byte order mark.
+
+        A JSON document that is a list of records raises InvalidArgumentError, which names the path
+        to pass as ``records``: ``"$[*]"`` for an array, ``"$.Records[*]"`` for a CloudTrail log, or
+        ``"$.entry[*].resource"`` for a FHIR Bundle. ``"$"`` stores each document whole.
 
         An event that was exported from this database and then erased raises RemovedError, which
         names its line. Nothing is appended from a list or a seekable file, and otherwise only the
@@ -325,7 +330,7 @@ class Client(ClientBase, AdminMethods, WorkerMethods):
 
         stream = transfers.TransferStream(self._queue.step, self._handle, stream_id, timeout_ms)
         self._check_source(source)
-        options = first_offset, skip_erased, batch_events, progress
+        options = records, first_offset, skip_erased, batch_events, progress
         return self._queue.finish(transfers.import_events(stream, source, *options))
 
     # Reading.
