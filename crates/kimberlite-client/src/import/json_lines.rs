@@ -96,13 +96,13 @@ fn intended_attributes(line: &[u8]) -> Vec<&'static str> {
         return Vec::new();
     }
     let Some(members) = str::from_utf8(line).ok().and_then(members_of) else { return Vec::new() };
-    let value = |name: &str| Some(members.get(name)?.get()).filter(|json| *json != "null");
-    let has = |name: &str| value(name).is_some_and(|json| json != "\"\"");
-    let Some(data) = value("data").or(value("data_base64")) else { return Vec::new() };
+    let has = |name: &str| members.get(name).is_some_and(|it| !matches!(it.get(), "null" | "\"\""));
+    let Some(data) = members.get("data").or(members.get("data_base64")) else { return Vec::new() };
+    let is_string = data.get().starts_with('"');
     let is_intended = if members.keys().all(|name| EXPORT_FIELDS.contains(&name.as_str())) {
-        has("offset") || has("subject") || has("event_id") && data.starts_with('"')
+        has("offset") || has("subject") || has("event_id") && is_string
     } else {
-        has("offset") && has("timestamp") && (has("subject") || has("event_id"))
+        has("offset") && has("timestamp") && (has("subject") || has("event_id") || is_string)
     };
     ["subject", "event_id", "type"].into_iter().filter(|name| is_intended && has(name)).collect()
 }
@@ -274,6 +274,7 @@ mod tests {
         let exact = line(valid[0], valid[0]);
         let mut similar = vec![
             exact.replace(r#""a""#, r#"{"a":1}"#),
+            exact.replace(r#""a""#, "null"),
             exact.replace(r#""p/7""#, "7"),
             exact.replace(":0,", r#":"0","#),
             exact.replace(":0,", r#":0,"stream":"s","#),
