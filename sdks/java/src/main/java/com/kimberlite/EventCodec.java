@@ -84,6 +84,7 @@ public final class EventCodec<E> {
         EventCodec<E> copy =
                 with(name, data -> Optional.of(upcaster.apply(type.cast(format.read(data, type)))));
         copy.oldTypes.add(name);
+        EnumValues.note(format, type);
         return copy;
     }
 
