@@ -224,9 +224,9 @@ fn same_number(text: &str) -> Option<Value> {
         return (integer.to_string() == text).then_some(Value::Int64(integer));
     }
     let real: f64 = text.parse().ok()?;
-    // With more digits, and outside this range, SQL may round a real or write an exponent.
+    // SQLite may write a longer or smaller real with 17 digits, as in 0.00099900000000000011.
     let digit_count = text.bytes().filter(u8::is_ascii_digit).count();
-    let is_plain = digit_count <= f64::DIGITS as usize && (1e-4..1e15).contains(&real.abs());
+    let is_plain = digit_count <= 9 && (1e-3..1e9).contains(&real.abs());
     (text == "0.0" || (is_plain && format!("{real:?}") == text)).then_some(Value::Float64(real))
 }
 
@@ -240,7 +240,7 @@ mod tests {
         let string = |text: &str| Ok(Value::String(text.to_string()));
         assert_eq!(parameter("7"), Ok(Value::Int64(7)));
         assert_eq!(parameter("-1.5"), Ok(Value::Float64(-1.5)));
-        for (text, number) in [("1.0", 1.0), ("0.0", 0.0), ("0.0001", 1e-4), ("2.5", 2.5)] {
+        for (text, number) in [("1.0", 1.0), ("0.0", 0.0), ("0.001", 1e-3), ("2.5", 2.5)] {
             assert_eq!(parameter(text), Ok(Value::Float64(number)), "{text}");
         }
         assert_eq!(parameter("float:1.50"), Ok(Value::Float64(1.5)));

@@ -144,7 +144,7 @@ fn numbers_are_numbers() {
 #[test]
 fn parameters_keep_their_spelling() {
     let home = Home::new();
-    let keys = "250.1 250.10 250 250.0 250.00 0250 2.5e2 .5 0.5 0 0.0 0.0001 0.00001 1.0e-05 \
+    let keys = "250.1 250.10 250 250.0 250.00 0250 2.5e2 .5 0.5 0 0.0 0.000999 0.00001 1.0e-05 \
                 true 1 1234567.12345678 1234567.123456781 99999999999999.9 100000000000000.0";
     for key in keys.split(' ') {
         let data = r#"{"amount": 250.1}"#;
