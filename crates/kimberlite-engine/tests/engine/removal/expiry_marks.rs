@@ -4,6 +4,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use kimberlite_log::{CommittedEntries, FaultyDisk, ReadOnlyLog, RestoredLog};
 use kimberlite_wire::*;
@@ -34,13 +35,19 @@ fn shortened(client: &Client, subjects: &str) -> String {
     Vec::from_iter(subjects.split(' ').filter(is_shortened)).join(" ")
 }
 
+/// Passes a little more, so that no event is exactly at the end of its period.
+fn pass_an_hour(site: &Site) {
+    site.pass_hours(1);
+    site.clock.0.fetch_add(1_000_000_000, Ordering::SeqCst);
+}
+
 /// Appends a round of events each hour to the stream `s`, whose events last for `hours`.
 fn with_rounds(site: &Site, hours: u64, rounds: &[&str]) -> u64 {
     let stream = site.stream("s");
     site.policy(expiring("s", hours));
     for round in rounds {
         site.visit(stream, round);
-        site.pass_hours(1);
+        pass_an_hour(site);
     }
     stream
 }
@@ -59,10 +66,10 @@ fn marks_follow_the_oldest_survivors() {
     site.visit(stream, "gone");
     for site in reopened(&site) {
         assert_eq!(shortened(&site, "a b c d gone"), "a b");
-        site.pass_hours(1);
+        pass_an_hour(&site);
         assert_eq!(site.expire().unwrap().expired, 2);
         assert_eq!(shortened(&site, "a b c d gone"), "a b c");
-        site.pass_hours(1);
+        pass_an_hour(&site);
         assert_eq!(site.expire().unwrap().expired, 4);
         site.visit(stream, "a b c d");
         assert_eq!(shortened(&site, "a b c d gone"), "");
@@ -91,7 +98,7 @@ fn versions_change_only_with_their_own_removals() {
         let reference = format!("request-{offset}");
         site.erase(EraseRequest { reference, ..at_offsets(stream, &[offset]) }).unwrap();
         check(1);
-        site.pass_hours(1);
+        pass_an_hour(&site);
     }
     let last = versions(&site);
     assert!(reopened(&site).iter().all(|site| versions(site) == last));
@@ -121,12 +128,12 @@ fn many_subjects_have_one_mark_each() {
         Vec::from_iter(numbers.map(|number| format!("p{number}"))).join(" ")
     };
     site.visit(stream, &round(0..SUBJECTS));
-    site.pass_hours(1);
+    pass_an_hour(&site);
     site.visit(stream, &round(0..100));
     // The scan gives up among these.
     (0..4).for_each(|_| site.write(stream, &vec![event("other", ""); 10_000]));
     site.visit(stream, &round(1_500..SUBJECTS));
-    site.pass_hours(1);
+    pass_an_hour(&site);
     site.expire().unwrap();
     site.visit(stream, "p100 p1499");
     let sample = "p0 p99 p100 p1499 p1500 p2222 p2999 other";
@@ -135,7 +142,7 @@ fn many_subjects_have_one_mark_each() {
     let mut sizes = Vec::new();
     for subjects in [SUBJECTS, SUBJECTS, SUBJECTS, SUBJECTS, 1] {
         site.visit(stream, &round(0..subjects));
-        site.pass_hours(1);
+        pass_an_hour(&site);
         site.expire().unwrap();
         site.compact();
         sizes.push(checkpoint_bytes(&site));
@@ -201,7 +208,8 @@ fn earlier_clients_see_no_expiry_marks() {
         ..Default::default()
     };
     let append = Tagged::from(Request::AppendIf(append)).with(tag::HISTORY_POSITION, position);
-    assert_eq!(code(block_on(site.start(append, batch.payload().clone()))), ErrorCode::Removed);
+    let appended = block_on(site.start(append, batch.payload().clone()));
+    assert_eq!(code(appended.map(drop)), ErrorCode::Removed);
     let plain = write(&site, &[stream_id], &[event("b", "")], Some(SubjectCondition::new("b", 2)));
     assert_eq!(plain, Ok(vec![3]));
 }
@@ -243,7 +251,7 @@ fn a_restore_repeats_the_marks() {
         site.visit(stream, "late x");
         for expired in [3, 2] {
             assert_eq!(site.expire().unwrap().expired, expired);
-            site.pass_hours(1);
+            pass_an_hour(&site);
         }
         // A restore repeats the expiries that precede an erasure.
         site.erase(of_subject("x")).unwrap();
@@ -252,6 +260,7 @@ fn a_restore_repeats_the_marks() {
         }
         let restored = restored_to(&site, position);
         assert_eq!(restored.engine.is_complete(), !is_compacted);
+        assert_eq!(restored.engine.position(), position);
         reapply(&site, &restored, true);
         // This event takes the offset that was marked in the original.
         restored.visit(stream, "late");
