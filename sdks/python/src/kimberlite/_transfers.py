@@ -20,6 +20,7 @@ from kimberlite import _queries as queries
 from kimberlite import _reads as reads
 from kimberlite._attributes import Appendable, NewEvent, values_of
 from kimberlite._batches import BATCH_EVENTS
+from kimberlite._before_write import BeforeWrite, hooked
 from kimberlite._error_base import KimberliteError
 from kimberlite._forks import this_process
 from kimberlite._generated import (
@@ -31,7 +32,7 @@ from kimberlite._generated import (
     RemovedError,
     SystemEventType,
 )
-from kimberlite._imports import ImportState, import_batch
+from kimberlite._imports import ImportState, events_of, import_batch
 from kimberlite._native import u64
 from kimberlite._ndjson import (
     MAX_LINE_BYTES,
@@ -44,7 +45,7 @@ from kimberlite._ndjson import (
 )
 from kimberlite._progress import Progress, ProgressChoice, Reporter
 from kimberlite._steps import RunStep
-from kimberlite.types import Offset, Page, StreamInfo
+from kimberlite.types import Offset, Page, StreamId, StreamInfo
 
 PathOrFile = Union[str, "os.PathLike[str]", BinaryIO, BufferedIOBase]
 """A file name, or a file opened in binary mode."""
@@ -60,6 +61,8 @@ _SourceEvent = Union[bytes, NewEvent]
 # An import reads this far ahead, which is the size of the CLI's batches.
 _APPEND_BYTES: Final = 4 << 20
 _FILE_BUFFER: Final = 1 << 20
+
+_PLACEHOLDER: Final = NewEvent(b"", type=SystemEventType.PLACEHOLDER)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -82,7 +85,7 @@ class TransferStream:
 
     step: RunStep
     client: int
-    stream_id: int | str
+    stream_id: StreamId | str
     timeout_ms: int | None
 
     async def info(self) -> StreamInfo:
@@ -327,6 +330,7 @@ def _decoded(file: BinaryIO, name: str) -> BinaryIO:
 
 async def import_events(
     stream: TransferStream,
+    before_write: BeforeWrite | None,
     source: AsyncSource,
     first_offset: int | None,
     skip_erased: bool,
@@ -350,12 +354,9 @@ async def import_events(
         may_resume = int(first_offset is not None)
         state = ImportState(first, end, 0, 0, 0, 0, info.stream_id, may_resume, skips, is_check=0)
         if batches.rewind():
-            await _check(stream, batches, state._replace(is_check=1))
+            await _check(stream, before_write, batches, state._replace(is_check=1))
         while batch := await batches.next(stream.step):
-            result = await stream.step(
-                import_batch(stream.client, state, batches.file_name, batch, stream.timeout_ms)
-            )
-            state = state.after(result)
+            state = await _advance(stream, before_write, state, batches.file_name, batch)
             done = state.offset - first
             reporter.report(
                 Progress(done, batches.total_events, batches.bytes, batches.total_bytes)
@@ -366,17 +367,41 @@ async def import_events(
         batches.close()
 
 
-async def _check(stream: TransferStream, batches: _Batches, state: ImportState) -> None:
+async def _advance(
+    stream: TransferStream,
+    before_write: BeforeWrite | None,
+    state: ImportState,
+    file_name: str | None,
+    batch: list[_SourceEvent],
+) -> ImportState:
+    """Checks or imports a batch, and returns the state after it."""
+    replacements = None
+    if before_write is not None:
+        # A placeholder has no content; it only keeps the offset of an erased event.
+        replacements = [
+            event if event == _PLACEHOLDER else hooked(before_write, [event], stream.stream_id)[0]
+            for event in events_of(state, file_name, batch)
+        ]
+    step = import_batch(stream.client, state, file_name, batch, replacements, stream.timeout_ms)
+    return state.after(await stream.step(step))
+
+
+async def _check(
+    stream: TransferStream, before_write: BeforeWrite | None, batches: _Batches, state: ImportState
+) -> None:
     """Reads a source to its end and rewinds it, so that an error in it leaves nothing behind."""
     try:
         while batch := await batches.next(stream.step):
-            step = import_batch(stream.client, state, batches.file_name, batch, stream.timeout_ms)
-            state = state.after(await stream.step(step))
+            state = await _advance(stream, before_write, state, batches.file_name, batch)
     except Exception as error:
-        # Except from a named file, the events before an invalid one are imported.
+        # Except from a named file or with a hook, the events before an invalid one are imported.
         is_invalid = isinstance(error, (InvalidArgumentError, LimitExceededError))
         is_named = isinstance(batches, _Lines) and batches.is_owned
-        if is_named or (isinstance(error, KimberliteError) and not is_invalid):
+        if (
+            is_named
+            or before_write is not None
+            or (isinstance(error, KimberliteError) and not is_invalid)
+        ):
             raise
     batches.rewind()
 

@@ -30,8 +30,8 @@ from kimberlite._filters import Classes, Prefix, Texts, packed_filter
 from kimberlite._generated import DataClass
 from kimberlite._generated_abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._generated_async_admin_methods import AsyncAdminMethods
-from kimberlite._handles import remember_methods
 from kimberlite._operations import version
+from kimberlite._overrides import remember_methods
 from kimberlite._pages import Page
 from kimberlite._rows import QueryResult, Row
 
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from kimberlite._attributes import Appendable
+    from kimberlite._before_write import BeforeWrite
     from kimberlite._generated import ClientOptions
     from kimberlite._progress import ProgressChoice
     from kimberlite._results import AppendResult, StreamInfo, TransactResult
@@ -76,6 +77,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         addresses: Sequence[str],
         tenant_id: int,
         auth_token: str | None = None,
+        *,
+        before_write: BeforeWrite | None = None,
         **options: Unpack[ClientOptions],
     ) -> Self:
         """Connects to the first address that responds.
@@ -89,12 +92,20 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         The options are those of ``ClientOptions``, among them ``timeout_ms``, the deadline of calls
         that do not set their own (30 s), ``connect_timeout_ms`` (10 s), and ``tls_ca_file``.
 
+        ``before_write(event, stream)`` receives every event that this client, its acting clients
+        and aggregates are about to write, as a ``NewEvent``, with the stream's id or name as the
+        call gave it. It returns the event to write, or raises to reject the whole write. It may run
+        more than once for an event, and must then return the same result.
+
         Raises ConnectionFailedError if no server can be reached, and AuthFailedError,
         TenantNotFoundError or PermissionDeniedError if a server rejects the client.
         """
+        if not (before_write is None or callable(before_write)):
+            raise TypeError(f"before_write must be a function, not {type(before_write).__name__}")
         chosen = operations.Options(addresses, tenant_id, auth_token, dict(options))
         client = await cls._connect(chosen, tenant_id)
         client._addresses = tuple(addresses)
+        client._before_write = before_write
         return client
 
     # Streams.
@@ -191,7 +202,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         )
         # /generated
         given = expected_offset, key, conditions, options
-        write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, _first_offset)
+        write = StreamAppend(
+            self._handle, self._before_write, stream_id, events, given, timeout_ms, _first_offset
+        )
         return await self._queue.run(write)
 
     async def append_result(
@@ -230,7 +243,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         )
         # /generated
         given = expected_offset, key, conditions, options
-        write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, append_result)
+        write = StreamAppend(
+            self._handle, self._before_write, stream_id, events, given, timeout_ms, append_result
+        )
         return await self._queue.run(write)
 
     async def transact(
@@ -281,7 +296,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         )
         # /generated
         given = None, key, conditions, options
-        write = Transaction(self._handle, appends, unchanged, given, timeout_ms, transact_result)
+        write = Transaction(
+            self._handle, self._before_write, appends, unchanged, given, timeout_ms, transact_result
+        )
         return await self._queue.run(write)
 
     async def import_events(
@@ -326,7 +343,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         stream = transfers.TransferStream(self._queue.step, self._handle, stream_id, timeout_ms)
         self._check_source(source)
         options = first_offset, skip_erased, batch_events, progress
-        return await self._queue.finish(transfers.import_events(stream, source, *options))
+        work = transfers.import_events(stream, self._before_write, source, *options)
+        return await self._queue.finish(work)
 
     # Reading.
 
