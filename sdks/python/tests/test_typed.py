@@ -231,12 +231,12 @@ def test_concurrent_tasks_share_a_snapshot(subject: Optional[str]) -> None:
 
 
 @both_scopes
-def test_conflicts_read_only_new_events_up_to_the_limit(
+def test_conflicts_read_only_new_events_for_an_immutable_state_up_to_the_limit(
     client: Client, subject: Optional[str]
 ) -> None:
-    spy = Mock(wraps=evolve)
+    spy = Mock(wraps=lambda total, _: total + 1)
     with pytest.raises(OffsetMismatchError):
-        replace(AMOUNTS, evolve=spy).execute(
+        Aggregate(CODEC, int, spy).execute(
             client, "events", lambda _: count(deposit(client, subject, [1]).state), subject=subject
         )
     # Each of the 100 attempts applies its own event, and each retry reads one more.
