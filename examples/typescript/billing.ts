@@ -15,8 +15,7 @@ import * as z from 'zod';
 const Charged = z.object({ cents: z.int(), serviceCode: z.string() });
 const Paid = z.object({ cents: z.int() });
 type Entry =
-  | { type: 'charged'; data: z.infer<typeof Charged> }
-  | { type: 'paid'; data: z.infer<typeof Paid> };
+  { type: 'charged'; data: z.infer<typeof Charged> } | { type: 'paid'; data: z.infer<typeof Paid> };
 
 /** The patient, and the id that the caller sends again with each retry. */
 interface Request {

@@ -134,7 +134,10 @@ class Part {
     const repeated = (steps.flags & COMMAND_REPEATED) !== 0;
     const outcome = { commitPosition: steps.commitPosition, repeated };
     // Nothing may continue from the result of a part that was not loaded.
-    const progress = { ...steps.progress(index), ...(isAppendOnly && { version: 0, whole: false }) };
+    const progress = {
+      ...steps.progress(index),
+      ...(isAppendOnly && { version: 0, whole: false }),
+    };
     return { state: this.state, stream, subject, ...progress, ...outcome };
   }
 }

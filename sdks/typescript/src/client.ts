@@ -44,7 +44,13 @@ import { eventsOf, pagesOf, readOf } from './reads.js';
 import { INVOKE, type Invocation, type RecordReader } from './records.js';
 import { NamedReader, Subscription, openFeed } from './subscriptions.js';
 import { TRACEABLE, type Traceable } from './tracer.js';
-import { appendedOf, hookedAppends, packTransaction, transactedOf, writeOptionsOf } from './transactions.js';
+import {
+  appendedOf,
+  hookedAppends,
+  packTransaction,
+  transactedOf,
+  writeOptionsOf,
+} from './transactions.js';
 import type {
   ActingOptions,
   AppendOptions,

@@ -262,7 +262,12 @@ export class EventCodec<E extends TypedEvent> {
    *
    * @internal
    */
-  pageDecoder(page: Page, stream: StreamId | string, first: number, limit: number): (index: number) => E | undefined {
+  pageDecoder(
+    page: Page,
+    stream: StreamId | string,
+    first: number,
+    limit: number,
+  ): (index: number) => E | undefined {
     const { lengths } = page;
     const bytesBefore = (index: number): number =>
       lengths.subarray(0, index).reduce((sum, length) => sum + length, 0);

@@ -14,7 +14,10 @@ import { NS_IN_MS, millisecondsOf } from './times.js';
  * await using client = await testClient();
  * ```
  */
-export async function testClient(tenantId: number | bigint = 1, options: Pick<ConnectOptions, 'beforeWrite'> = {}): Promise<Client> {
+export async function testClient(
+  tenantId: number | bigint = 1,
+  options: Pick<ConnectOptions, 'beforeWrite'> = {},
+): Promise<Client> {
   return Client.connect({ ...options, addresses: ['memory:?allow_removal=lazy'], tenantId });
 }
 

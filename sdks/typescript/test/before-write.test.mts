@@ -103,7 +103,10 @@ test('a hook gets a copy, and its metadata stays exact unless it is changed', as
     const event = { data: Buffer.from('a'), eventId: 'i', timeNs: 1_000_001n, metadataJson };
     await client.append('s', [event], { createStream: DataClass.NonPHI });
     const [read] = await client.read('s');
-    assert.deepEqual([read?.metadataJson, read?.timeNs, read?.eventId], [expected, 1_000_001n, 'i']);
+    assert.deepEqual(
+      [read?.metadataJson, read?.timeNs, read?.eventId],
+      [expected, 1_000_001n, 'i'],
+    );
     assert.equal(event.data.toString(), 'a');
   }
 });

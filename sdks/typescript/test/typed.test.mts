@@ -253,5 +253,8 @@ inBothScopes('a request id makes a command safe to repeat', async (client, id, s
       [true, again.version, first.commitPosition],
     );
   }
-  await assert.rejects(amounts.execute(client, id, count, { requestId: '' }), /request.?id is empty/i);
+  await assert.rejects(
+    amounts.execute(client, id, count, { requestId: '' }),
+    /request.?id is empty/i,
+  );
 });

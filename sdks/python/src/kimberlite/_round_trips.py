@@ -11,6 +11,7 @@ from decimal import Decimal
 from enum import Enum
 from functools import cached_property, lru_cache
 from inspect import getattr_static, isroutine
+from itertools import chain, compress
 from keyword import iskeyword
 from operator import eq, is_
 from typing import Any, Callable, Final, Literal, cast, get_args, get_origin
@@ -29,6 +30,9 @@ _BY_EQUALITY: Final = frozenset(
     {type(None), bool, int, float, str, bytes, Decimal, UUID, date, timedelta}
 )
 """The classes whose equality covers all of their data."""
+
+_flatten: Final = chain.from_iterable
+_values: Final = dict[Any, Any].values
 
 Declared = Sequence[Collection[Any]]
 """The classes that an annotation names: those of the value, of its items, and so on."""
@@ -69,10 +73,7 @@ def _sameness(cls: Any) -> Callable[[Any, Any], bool]:
     if cls in (list, tuple):
         return _are_same_items
     if cls is dict:
-        return lambda written, read: (
-            _are_same_items([*written], [*read])
-            and _are_same_items([*written.values()], [*read.values()])
-        )
+        return lambda written, read: _are_same_of_class(dict, [written], [read])
     if cls in (set, frozenset):
         return _are_same_members
     if _has_fields(cls) and not issubclass(cls, (*_COLLECTIONS, dict)):
@@ -87,7 +88,26 @@ def _are_same_items(written: Sequence[Any], read: Sequence[Any]) -> bool:
     distinct = set(classes)
     if distinct <= _BY_EQUALITY:
         return written == read
-    return all(map(_sameness(classes[0]) if len(distinct) == 1 else _is_same, written, read))
+    if len(distinct) == 1:
+        return _are_same_of_class(classes[0], written, read)
+    for cls in distinct:
+        selected = [one is cls for one in classes]
+        if not _are_same_of_class(cls, [*compress(written, selected)], [*compress(read, selected)]):
+            return False
+    return True
+
+
+def _are_same_of_class(cls: Any, written: Sequence[Any], read: Sequence[Any]) -> bool:
+    """Compares the contents of many collections at once, which keeps the loops in native code."""
+    if cls not in (list, tuple, dict):
+        return all(map(_sameness(cls), written, read))
+    if [*map(len, written)] != [*map(len, read)]:
+        return False
+    if not _are_same_items([*_flatten(written)], [*_flatten(read)]):
+        return False
+    return cls is not dict or _are_same_items(
+        [*_flatten(map(_values, written))], [*_flatten(map(_values, read))]
+    )
 
 
 def _are_same_members(written: set[Any], read: set[Any]) -> bool:
