@@ -62,7 +62,7 @@ def decision(a: dict[str, Any], total: int) -> list[list[Any]]:
     if total < a.get("skip_below", 0):
         return [[], []]
     own = [*([Closed(total)] if a.get("close") else []), *map(Added, a["add"])]
-    lists = [list(map(Added, a.get("other_add", []))), own]
+    lists: list[list[Any]] = [list(map(Added, a.get("other_add", []))), own]
     return [*lists, [Added(1)]] if a.get("stray") else lists
 
 

@@ -234,7 +234,10 @@ class Delegate:
 
 
 def passing(method: Any) -> Any:
-    return lambda *arguments, **options: method(*arguments, **options)
+    def passes(*arguments: Any, **options: Any) -> Any:
+        return method(*arguments, **options)
+
+    return passes
 
 
 @pytest.fixture(params=["append", "append_result", "transact", "read"])

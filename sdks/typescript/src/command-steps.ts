@@ -162,7 +162,7 @@ export class NativeCommandSteps implements plans.CommandSteps {
     const events = parts.flatMap((part) => part.events);
     const isWrite = events.length > 0;
     const start: Start = (client, timeoutMs, tag, span) => {
-      const traceparent = (isWrite && span?.options<WriteOptions>({}).traceparent) || '';
+      const traceparent = isWrite ? (span?.options<WriteOptions>({}).traceparent ?? '') : '';
       const strings = traceparent ? joined([this.#text, utf8.encode(traceparent)]) : this.#text;
       // The call must follow the packing directly, because the next batch reuses the same buffer.
       const packed = pack(events);

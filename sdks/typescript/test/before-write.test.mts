@@ -129,7 +129,7 @@ test('a command returns the stored state, which a hook cannot break', async () =
     await using breaking = await hooked((event) => ({ ...event, ...change }));
     await assert.rejects(
       WRITES.execute(breaking, 'notes'),
-      (error) => error instanceof InvalidArgumentError && /beforeWrite/.test(error.detail),
+      (error) => error instanceof InvalidArgumentError && error.detail.includes('beforeWrite'),
     );
     assert.deepEqual(await breaking.streams(), []);
   }
@@ -191,7 +191,7 @@ test('a subclass keeps its overrides in acting clients, and aggregates reject th
     await assert.rejects(WRITES.execute(acting, 'notes'), /beforeWrite/);
     assert.deepEqual((await notes.load(acting, 'notes')).state, []);
   }
-  await assert.rejects(WRITES.execute({} as Client, 'notes'), /beforeWrite/);
+  await assert.rejects(WRITES.execute({} as never, 'notes'), /beforeWrite/);
   await using detached = await Client.connect.call(undefined, {
     addresses: ['memory:'],
     tenantId: 1,

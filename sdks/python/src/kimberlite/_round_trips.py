@@ -68,17 +68,15 @@ def _sameness(cls: Any) -> Callable[[Any, Any], bool]:
     """Returns ``_is_same`` for two values of one class."""
     if cls in _BY_EQUALITY:
         return eq
-    if cls in (datetime, time):
-        return lambda written, read: written == read and written.utcoffset() == read.utcoffset()
-    if cls in (list, tuple):
-        return _are_same_items
-    if cls is dict:
-        return lambda written, read: _are_same_of_class(dict, [written], [read])
-    if cls in (set, frozenset):
-        return _are_same_members
+    if cls in _SAMENESS:
+        return _SAMENESS[cls]
     if _has_fields(cls) and not issubclass(cls, (*_COLLECTIONS, dict)):
         return _compiled_sameness(cls)
     return is_
+
+
+def _is_same_time(written: Any, read: Any) -> bool:
+    return bool(written == read and written.utcoffset() == read.utcoffset())
 
 
 def _are_same_items(written: Sequence[Any], read: Sequence[Any]) -> bool:
@@ -114,6 +112,17 @@ def _are_same_members(written: set[Any], read: set[Any]) -> bool:
     # With several classes, equal members could differ in their class, as 1 and True do.
     classes = {*map(type, written), *map(type, read)}
     return len(classes) <= 1 and classes <= _BY_EQUALITY and written == read
+
+
+_SAMENESS: Final[dict[Any, Callable[[Any, Any], bool]]] = {
+    datetime: _is_same_time,
+    time: _is_same_time,
+    list: _are_same_items,
+    tuple: _are_same_items,
+    dict: lambda written, read: _are_same_of_class(dict, [written], [read]),
+    set: _are_same_members,
+    frozenset: _are_same_members,
+}
 
 
 def _compiled_sameness(cls: Any) -> Callable[[Any, Any], bool]:

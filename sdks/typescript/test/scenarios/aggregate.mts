@@ -1,7 +1,13 @@
 /** The scenario driver's call `aggregate`, whose state is the sum of the events' amounts. */
 
 import { type Client, InvalidArgumentError } from '@kimberlite/client';
-import { Aggregate, EventCodec, type Snapshot, executeAll } from '@kimberlite/client/typed';
+import {
+  Aggregate,
+  EventCodec,
+  type Executed,
+  type Snapshot,
+  executeAll,
+} from '@kimberlite/client/typed';
 import type { Arguments } from './values.mjs';
 
 interface Added {
@@ -84,7 +90,7 @@ export async function aggregate(
     fingerprint: a.text('fingerprint'),
     metadataJson: a.text('command_metadata'),
   };
-  let s;
+  let s: Executed<number | undefined>;
   if (a.has('other_stream')) {
     const parts = [partOf(sum, a, 'other_'), partOf(sum, a, '')] as const;
     const decideAll = (totals: (number | undefined)[]) => decide(totals) as Promise<never>;
