@@ -303,15 +303,21 @@ def _fields_of(request: Request) -> tuple[CommandFields, bytes]:
         request_id = utf8(request.request_id, "request_id")
     if request.fingerprint is not None:
         flags |= abi.COMMAND_HAS_FINGERPRINT
-        is_bytes = isinstance(request.fingerprint, (bytes, bytearray, memoryview))
-        given: Any = request.fingerprint
-        if not (is_bytes or isinstance(given, str)):
-            raise TypeError(f"fingerprint must be bytes or a str, not {type(given).__name__}")
-        fingerprint = bytes(given) if is_bytes else utf8(given, "fingerprint")
+        fingerprint = _bytes_of(request.fingerprint)
     fields = CommandFields(
         flags=flags, request_id_len=len(request_id), fingerprint_len=len(fingerprint)
     )
     return fields, request_id + fingerprint
+
+
+def _bytes_of(fingerprint: bytes | str) -> bytes:
+    if isinstance(fingerprint, str):
+        return utf8(fingerprint, "fingerprint")
+    try:
+        return bytes(memoryview(fingerprint))
+    except TypeError:
+        kind = type(fingerprint).__name__
+        raise TypeError(f"fingerprint must be bytes or a str, not {kind}") from None
 
 
 def _check_decision(decision: object) -> None:

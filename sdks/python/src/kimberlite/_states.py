@@ -41,10 +41,10 @@ def _copy(value: Any, memo: dict[int, Any]) -> Any:
     if (copied := memo.get(id(value))) is not None:
         return copied
     if cls is list:
-        copied = memo[id(value)] = []
+        copied = memo[id(value)] = list[Any]()
         copied += [_copy(item, memo) for item in value]
     elif cls is dict:
-        copied = memo[id(value)] = {}
+        copied = memo[id(value)] = dict[Any, Any]()
         for key, item in value.items():
             copied[_copy(key, memo)] = _copy(item, memo)
     elif _is_plain_dataclass(cls):
