@@ -118,7 +118,8 @@ impl Bank {
             Ok(done) => {
                 let source = saved[from].insert(done.parts.0.into_snapshot()).state.events;
                 let target = saved[to].insert(done.parts.1.into_snapshot()).state.events;
-                let outcome = Outcome::Committed { position: done.position, repeated: done.repeated };
+                let outcome =
+                    Outcome::Committed { position: done.position, repeated: done.repeated };
                 (outcome, [source, target])
             }
             Err(error) if error.detail == "insufficient funds" => (Outcome::Refused, decided_on),
@@ -126,7 +127,10 @@ impl Bank {
             Err(error) => panic!("{transfer:?}: {error}"),
         };
         for (index, account) in [from, to].into_iter().enumerate() {
-            assert!(events[index] >= earlier[index], "{transfer:?} is {outcome:?} on a stale state");
+            assert!(
+                events[index] >= earlier[index],
+                "{transfer:?} is {outcome:?} on a stale state"
+            );
             self.known_events[account].fetch_max(events[index], SeqCst);
         }
         outcome

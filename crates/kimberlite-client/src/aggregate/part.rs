@@ -1,8 +1,6 @@
 //! One aggregate of a command: which events it has, and which of them its state reflects.
 
-use kimberlite_wire::constant::{
-    PART_APPEND_ONLY, PART_MODIFIED, PART_SKIP_REMOVED, PART_WHOLE,
-};
+use kimberlite_wire::constant::{PART_APPEND_ONLY, PART_MODIFIED, PART_SKIP_REMOVED, PART_WHOLE};
 use kimberlite_wire::{CommandPart, DataClass, Error, HistoryVersion};
 
 use crate::types::StreamRef;

@@ -160,9 +160,8 @@ impl Step<'_> {
 
 /// Whether the first decision can use the caller's snapshots, which its commit then validates.
 fn can_decide_first(command: &Command) -> bool {
-    let is_expected = |part: &Part| {
-        part.expected_version.is_none_or(|version| version == part.progress.version)
-    };
+    let is_expected =
+        |part: &Part| part.expected_version.is_none_or(|version| version == part.progress.version);
     !command.has(COMMAND_STARTED | COMMAND_CONFIRM | COMMAND_LOAD_ONLY)
         && command.loaded_parts().all(|part| part.has_usable_snapshot() && is_expected(part))
 }

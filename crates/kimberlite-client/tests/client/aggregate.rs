@@ -262,7 +262,8 @@ fn saved_offsets_stay_with_their_stream() {
         assert_eq!(read(ReadOptions::from_offset(2u64)), Err(ErrorCode::StreamNotFound));
     }
     assert_eq!([0u64, 2].map(|offset| read(ReadOptions::from_offset(offset))), [Ok(3), Ok(1)]);
-    let saved = ReadOptions::from_offset(2u64).last_timestamp_ns(old.parts[0].progress.last_timestamp_ns);
+    let saved =
+        ReadOptions::from_offset(2u64).last_timestamp_ns(old.parts[0].progress.last_timestamp_ns);
     assert_eq!(read(saved), Err(ErrorCode::OffsetOutOfRange));
 }
 

@@ -93,7 +93,8 @@ impl KmbAggregate {
             flags |= COMMAND_LOAD_ONLY | COMMAND_AS_OF_POSITION;
         }
         if part.new_events > 0 {
-            if self.flags & (KMB_AGGREGATE_DECIDE | KMB_AGGREGATE_REPEATED) != KMB_AGGREGATE_DECIDE {
+            if self.flags & (KMB_AGGREGATE_DECIDE | KMB_AGGREGATE_REPEATED) != KMB_AGGREGATE_DECIDE
+            {
                 return Err(Error::invalid(
                     "events require an aggregate with the flag AGGREGATE_DECIDE, and without \
                      AGGREGATE_REPEATED",

@@ -138,7 +138,8 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         as_of: u64,
     ) -> Result<Snapshot<S>, Error> {
         let mut part = self.part(source);
-        let command = Command { flags: COMMAND_LOAD_ONLY | as_of_flag, as_of, ..Command::default() };
+        let command =
+            Command { flags: COMMAND_LOAD_ONLY | as_of_flag, as_of, ..Command::default() };
         run(client, &mut part, command, None, |_| Ok::<_, Error>(())).await?;
         Ok(part.into_snapshot())
     }

@@ -120,7 +120,11 @@ fn apply_decision(
     Ok(Some(events))
 }
 
-fn apply_step(parts: &mut impl AggregateParts, command: &Command, page: &Page) -> Result<(), Error> {
+fn apply_step(
+    parts: &mut impl AggregateParts,
+    command: &Command,
+    page: &Page,
+) -> Result<(), Error> {
     let mut bounds = vec![0];
     for (index, part) in command.parts.iter().enumerate() {
         bounds.push(bounds[index] + part.page_events as usize);

@@ -9,8 +9,8 @@ use kimberlite_ffi::{
     KMB_COMPLETION_CURSOR_NEXT, KMB_COMPLETION_INVOKE, KMB_COMPLETION_QUERY,
     KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT,
     KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_TRANSACT,
-    KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbRecord, KmbStreamInfo, KmbStreamList,
-    KmbTransacted, kmb_transacted_repeat, stepped_numbers,
+    KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbRecord, KmbStreamInfo, KmbStreamList, KmbTransacted,
+    kmb_transacted_repeat, stepped_numbers,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};

@@ -19,7 +19,8 @@ use crate::response::{CallResponse, CallResult};
 use crate::results::{of_page, of_rows, of_stream, with_columns};
 use crate::tasks;
 use crate::values::{
-    at, batch, columns, filter, options, parameters, place, read_options, stream, transaction, write_options,
+    at, batch, columns, filter, options, parameters, place, read_options, stream, transaction,
+    write_options,
 };
 
 /// Starts an operation.

@@ -90,7 +90,8 @@ fn a_command_with_a_snapshot_only_appends() {
         let cost = counted.cost(|run| {
             let options = request(run);
             let done =
-                account.execute_with_blocking(&counted.client, last.clone(), &options, |_| moved(1));
+                account
+                    .execute_with_blocking(&counted.client, last.clone(), &options, |_| moved(1));
             last = done.unwrap().snapshot;
         });
         assert_eq!(cost, (1, 1), "{class:?}");
@@ -150,9 +151,15 @@ fn a_repeat_with_a_snapshot_returns_the_current_state() {
         account.execute_with_blocking(&client, first.snapshot.clone(), options, |_| moved(5))
     };
     let repeat = again(&request(1).expected_version(0)).unwrap();
-    assert_eq!((repeat.repeated, repeat.position, repeat.snapshot.state), (true, first.position, 5));
+    assert_eq!(
+        (repeat.repeated, repeat.position, repeat.snapshot.state),
+        (true, first.position, 5)
+    );
     let repeat = again(&request(1)).unwrap();
-    assert_eq!((repeat.repeated, repeat.position, repeat.snapshot.state), (true, first.position, 5));
+    assert_eq!(
+        (repeat.repeated, repeat.position, repeat.snapshot.state),
+        (true, first.position, 5)
+    );
     let other = again(&request(1).fingerprint("another body"));
     assert_eq!(other.unwrap_err().code, ErrorCode::EventIdConflict);
 }
