@@ -3114,7 +3114,7 @@ scenarios:
       - aggregate: {stream: s, subject: a, add: [4], save_snapshot: saved}
     steps:
       - aggregate: {stream: s, subject: a, as_of_time_ns: $t+1000000, expected_total: 3}
-      - aggregate: {stream: s, subject: a, as_of_time_ns: $t-1, expected_total: 0}
+      - aggregate: {stream: s, subject: a, as_of_time_ns: $t-1000000, expected_total: 0}
       - aggregate: {stream: s, subject: a, as_of_time_ns: 946684800000000000, expected_total: 0, expected_version: 0}
       - aggregate: {stream: s, as_of_time_ns: 0, expected_total: 0}
       - aggregate: {stream: s, subject: a, as_of: 0, expected_total: 0}

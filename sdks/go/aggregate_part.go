@@ -146,8 +146,17 @@ func (p *AggregatePart[S, E]) start(text *commandText) error {
 	}
 	if p.saved != nil {
 		p.resume(p.saved)
+	} else {
+		p.reset()
 	}
 	return nil
+}
+
+func (p *AggregatePart[S, E]) reset() {
+	p.state = *new(S)
+	if p.aggregate.Initial != nil {
+		p.state = p.aggregate.Initial()
+	}
 }
 
 func (p *AggregatePart[S, E]) resume(saved *Snapshot[S]) {
@@ -176,10 +185,7 @@ func (p *AggregatePart[S, E]) applyStep(events []Event, committed bool) error {
 		p.stored = nil
 	}
 	if p.has(native.PartReset) {
-		p.state = *new(S)
-		if a.Initial != nil {
-			p.state = a.Initial()
-		}
+		p.reset()
 	}
 	for _, event := range events {
 		value, ok, err := a.Codec.decode(event, p.id.stream)

@@ -107,6 +107,10 @@ public final class EventCodec<E> {
         return new EventCodec<>(this, ignoreUnknown);
     }
 
+    boolean hasUpcaster(String name) {
+        return oldTypes.contains(name);
+    }
+
     boolean isRegistered(String name) {
         return names.containsValue(name);
     }
