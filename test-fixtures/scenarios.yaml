@@ -2843,12 +2843,14 @@ scenarios:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, subject: a, add: [1, 2], save_commit_position: early}
       - aggregate: {stream: s, subject: a, add: [4], save_snapshot: saved}
+      # Expiry stops at the held event.
+      - append: {stream: s, events: ['{"amount":0}'], types: [added], subjects: [held]}
+      - place_hold: {name: h, subject: held}
+      - append: {stream: s, events: ['{"amount":7}'], types: [closed], subjects: [a]}
       - set_policy: {stream: s, expire_after_ms: 1}
-      - subscribe: {stream: s, from_offset: 3}
+      - subscribe: {stream: s, from_offset: 5}
       - next: {timeout_ms: 20, expected_count: 0}
       - expire: {expected_expired: 3}
-      - set_policy: {stream: s, expire_after_ms: 86400000}
-      - append: {stream: s, events: ['{"amount":7}'], types: [closed], subjects: [a]}
     steps:
       - aggregate: {stream: s, subject: a, expected_error: REMOVED}
       - aggregate: {stream: s, subject: a, as_of: $early, summaries: true, expected_error: REMOVED}
@@ -3045,14 +3047,14 @@ scenarios:
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - append: {stream: s, events: [{copies: 3, of: '{"amount":70}'}], types: [added, added, added], subjects: [plain, upcast, none]}
-      - subscribe: {stream: s, from_offset: 3}
-      - next: {timeout_ms: 2000, expected_count: 0}
-      # Only the events before the wait have this age.
-      - set_policy: {stream: s, expire_after_ms: 1900}
+      # Expiry stops at the held event.
+      - append: {stream: s, events: ['{"amount":0}'], types: [added], subjects: [held]}
+      - place_hold: {name: h, subject: held}
       - append: {stream: s, events: ['{"amount":70}', '{"total":70}', '{"amount":1}'], types: [closed, ended, added], subjects: [plain, upcast, none]}
-      - expire: {}
-      - set_policy: {stream: s, expire_after_ms: 86400000}
-      - read: {stream: s, from_offset: 3, expected_types: [closed, ended, added]}
+      - set_policy: {stream: s, expire_after_ms: 1}
+      - subscribe: {stream: s, from_offset: 7}
+      - next: {timeout_ms: 20, expected_count: 0}
+      - expire: {expected_expired: 3}
     steps:
       - aggregate: {stream: s, subject: plain, summaries: true, add: [31], expected_decided_on: [70]}
       - aggregate: {stream: s, subject: plain, summaries: true, expected_total: 101, expected_whole: 1}
