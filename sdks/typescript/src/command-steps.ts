@@ -2,18 +2,16 @@
 
 import * as abi from './generated-abi.js';
 import { pack } from './append.js';
-import { dataClassOf, storedU64, targetStream, text, u64, wrongType } from './arguments.js';
+import { dataClassOf, past, storedU64, targetStream, text, u64, wrongType } from './arguments.js';
 import { hooked } from './before-write.js';
 import { TextEncoder } from './builtins.js';
 import type { Caller, Start } from './caller.js';
 import type * as plans from './command-plan.js';
-import { InvalidArgumentError } from './generated.js';
 import type { Position, StreamId } from './ids.js';
 import type { U64 } from './native.js';
 import { type Page, pageOf } from './page.js';
 import { isBytes } from './platform.js';
 import { type Answer, queue } from './queue.js';
-import { NS_IN_MS } from './times.js';
 import type { CallOptions, NewEvent, WriteOptions } from './types.js';
 
 /** The index of each number of `KmbCommand` that changes between steps, and their count. */
@@ -44,16 +42,8 @@ function momentOf(asOf: plans.CommandPlan['asOf']): [number, U64] {
   if (asOf === undefined) {
     return [0, 0];
   }
-  if (Object.prototype.toString.call(asOf) !== '[object Date]') {
-    return [abi.COMMAND_AS_OF_POSITION, u64(asOf as U64, 'asOf')];
-  }
-  const milliseconds = (asOf as Date).getTime();
-  if (Number.isNaN(milliseconds)) {
-    throw new InvalidArgumentError('asOf is an invalid Date');
-  }
-  // The end of the millisecond, so that a load at an event's own time includes the event.
-  const timeNs = milliseconds < 0 ? 0n : BigInt(milliseconds + 1) * NS_IN_MS - 1n;
-  return [abi.COMMAND_AS_OF_TIME, timeNs < 2n ** 64n ? timeNs : 2n ** 64n - 1n];
+  const { asOf: position, asOfTimeNs } = past(asOf, undefined);
+  return asOfTimeNs ? [abi.COMMAND_AS_OF_TIME, asOfTimeNs] : [abi.COMMAND_AS_OF_POSITION, position];
 }
 
 /** Returns the numbers of `KmbCommand`, and adds its strings to `pieces`. */

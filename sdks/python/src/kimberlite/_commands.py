@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta, timezone
+from datetime import datetime
 from inspect import isawaitable
 from itertools import islice
 from types import CoroutineType
-from typing import Any, Callable, Final, Generic, NamedTuple, Optional, TypeVar, Union
+from typing import Any, Callable, Generic, NamedTuple, Optional, TypeVar, Union
 
 from kimberlite import _generated_abi as abi
 from kimberlite._attributes import NewEvent
@@ -19,12 +19,11 @@ from kimberlite._generated import InvalidArgumentError
 from kimberlite._native import u64, utf8
 from kimberlite._operations import call_options, data_class_number, flag, stream_number
 from kimberlite._overrides import COMMAND_METHODS, LOAD_METHODS, unwrapped
+from kimberlite._reads import past
 from kimberlite._runtime import ClientBase
 from kimberlite._states import IMMUTABLE
 
 S = TypeVar("S")
-
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
 @dataclass
@@ -284,14 +283,9 @@ def _load_fields(as_of: int | datetime | None) -> CommandFields:
     flags = abi.COMMAND_LOAD_ONLY
     if as_of is None:
         return CommandFields(flags=flags)
-    if not isinstance(as_of, datetime):
-        return CommandFields(flags=flags | abi.COMMAND_AS_OF_POSITION, as_of=u64(as_of, "as_of"))
-    if as_of.utcoffset() is None:
-        raise TypeError("as_of has no time zone; use datetime.now(timezone.utc) or similar")
-    # The end of the microsecond, so that a load at an event's own time includes the event.
-    time_ns = (as_of - _EPOCH) // timedelta(microseconds=1) * 1000 + 999
-    clamped_ns = min(max(time_ns, 0), 2**64 - 1)
-    return CommandFields(flags=flags | abi.COMMAND_AS_OF_TIME, as_of=clamped_ns)
+    position, time_ns = past(as_of, None)
+    flags |= abi.COMMAND_AS_OF_TIME if time_ns else abi.COMMAND_AS_OF_POSITION
+    return CommandFields(flags=flags, as_of=time_ns or position)
 
 
 def _fields_of(request: Request) -> tuple[CommandFields, bytes]:
