@@ -74,7 +74,10 @@ def test_an_erasure_of_many_steps_marks_only_its_own_survivors(client: Client) -
 
 @pytest.mark.parametrize("is_whole", [True, False])
 def test_an_erasure_between_two_pages_restarts_the_load(client: Client, is_whole: bool) -> None:
-    add(client, "a", *[1] * 1_500)
+    # These fill more than one page.
+    data = b'{"amount":1,"note":"%s"}' % (b"x" * 1_000)
+    events = [NewEvent(data, type="added", subject="a")] * 1_500
+    client.append("sums", events, create_stream=DataClass.NON_PHI)
     stream, seen = client.stream_info("sums").stream_id, []
 
     def evolve(total: int, event: Added) -> int:

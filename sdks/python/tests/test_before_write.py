@@ -115,7 +115,7 @@ def test_the_test_above_covers_every_method_that_takes_events() -> None:
         for name, method in inspect.getmembers(AsyncClient, inspect.isfunction)
         for argument, hint in method.__annotations__.items()
         if not name.startswith("_")
-        and argument not in ("return", "codec", "row_type")
+        and argument not in ("return", "self", "codec", "row_type")
         and takes_events.search(str(hint))
     }
     assert found == {"append", "append_result", "transact", "import_events"} < WRITES.keys()

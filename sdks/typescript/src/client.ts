@@ -37,7 +37,13 @@ import { withJson } from './json.js';
 import type { Connection, Started, StreamRecord, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
 import { checkKnown, checkObject, isLiteral } from './options.js';
-import { COMMAND_METHODS, LOAD_METHODS, bypassError, checkActing } from './overrides.js';
+import {
+  COMMAND_METHODS,
+  LOAD_METHODS,
+  bypassError,
+  checkActing,
+  recognizerOf,
+} from './overrides.js';
 import { type Page, pageOf } from './page.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
@@ -322,15 +328,15 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     return await this.#append(stream, list, options, appendedOf(list.length));
   }
 
-  /** The methods whose work aggregates do, from before a program could replace them. */
-  static readonly #originals = new Map<string, unknown>(
-    COMMAND_METHODS.map((name) => [name, Reflect.get(this.prototype, name)]),
+  /** Recognizes the methods whose work aggregates do, even after a program has replaced them. */
+  static readonly #isOriginal = new Map(
+    COMMAND_METHODS.map((name) => [name, recognizerOf(Reflect.get(this.prototype, name))]),
   );
 
   /** `outer` is the client as the program passed it, which may be a proxy of this one. @internal */
   [START_COMMAND](outer: Client, plan: CommandPlan): CommandSteps {
     for (const name of plan.isLoad ? LOAD_METHODS : COMMAND_METHODS) {
-      if (outer[name] !== Client.#originals.get(name)) {
+      if (!Client.#isOriginal.get(name)?.(Reflect.get(outer, name))) {
         throw bypassError(
           `this client overrides, wraps or patches ${name}, which an aggregate does not call`,
         );

@@ -19,6 +19,31 @@ export function bypassError(problem: string): TypeError {
   );
 }
 
+/**
+ * Returns a test for a method itself and for its bound copies, which a forwarding proxy returns. A
+ * bound function reveals its target only by passing `instanceof` on to it.
+ *
+ * @internal
+ */
+export function recognizerOf(method: object): (candidate: unknown) => boolean {
+  Object.defineProperty(method, Symbol.hasInstance, {
+    value(this: unknown): boolean {
+      return this === method;
+    },
+  });
+  return (candidate) => {
+    try {
+      return (
+        candidate === method ||
+        Function.prototype[Symbol.hasInstance].call(candidate, Object.create(null))
+      );
+    } catch {
+      // The candidate is another function, and has no prototype.
+      return false;
+    }
+  };
+}
+
 /** Whether two properties are the same function, or two instances' copies of one class field. */
 const isSameCode = (one: unknown, other: unknown, isField: boolean): boolean =>
   one === other || (isField && String(one) === String(other));

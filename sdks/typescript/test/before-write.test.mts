@@ -152,6 +152,9 @@ const Base = Client as unknown as ObjectConstructor;
 const connect = (type: object): Promise<Client> =>
   (type as typeof Client).connect({ addresses: ['memory:'], tenantId: 1, beforeWrite: mask });
 
+const binding = (client: Client): Client =>
+  new Proxy(client, { get: (target, name) => (Reflect.get(target, name) as Method).bind(target) });
+
 const WRAPPERS: Record<string, (client: Client, own: object) => Client> = {
   instance: (client, own) => Object.assign(client, own),
   heir: (client, own) => Object.assign(Object.create(client) as Client, own),
@@ -159,6 +162,8 @@ const WRAPPERS: Record<string, (client: Client, own: object) => Client> = {
     new Proxy(client, {
       get: (target, name): unknown => Reflect.get(name in own ? own : target, name),
     }),
+  // The override is bound, and has the original's name.
+  bound: (client, own) => binding(Object.assign(client, own)),
   layer: (client, own) => {
     const layer = Object.assign(Object.create(Client.prototype) as object, own);
     return Object.setPrototypeOf(client, layer) as Client;
@@ -192,6 +197,11 @@ test('a subclass keeps its overrides in acting clients, and aggregates reject th
     assert.deepEqual((await notes.load(acting, 'notes')).state, []);
   }
   await assert.rejects(WRITES.execute({} as never, 'notes'), /beforeWrite/);
+  await using spied = await testClient();
+  Object.assign(spied, { append: new Proxy(Reflect.get(spied, 'append'), {}) });
+  for (const client of [spied, binding(spied)]) {
+    await assert.rejects(WRITES.execute(client, 'notes'), /beforeWrite/);
+  }
   await using detached = await Client.connect.call(undefined, {
     addresses: ['memory:'],
     tenantId: 1,
@@ -208,7 +218,7 @@ test('harmless changes keep working', async () => {
   await using client = await connect(Own);
   // A restored spy can leave the original method on the instance.
   Object.assign(client, { label: 'main', append: Reflect.get(client, 'append') });
-  await WRITES.execute(client, 'notes');
+  await WRITES.execute(binding(client), 'notes');
   const { state } = await WRITES.execute(client.actingFor('dr-lee'), 'notes');
   assert.deepEqual(state, ['***', '***']);
 });
