@@ -17,6 +17,8 @@ pub mod constant {
     pub const NO_OFFSET: u64 = u64::MAX;
     /// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
     pub const FOREVER: u64 = u64::MAX;
+    /// The lowest position that a result has. No stream exists at it, so a read as of it returns no events.
+    pub const FIRST_POSITION: u64 = 1;
     /// The starting position that selects only new events.
     pub const FROM_NOW: u64 = u64::MAX;
     /// How long a named reader's owner may be unresponsive before another can take over.
@@ -411,7 +413,7 @@ pub mod limit {
     pub const TRANSACTION_STREAMS: u64 = 256;
     /// Subject conditions in one append or transaction.
     pub const SUBJECT_CONDITIONS: u64 = 256;
-    /// The number of a stream's newest events whose ids an idempotent append is compared with.
+    /// An idempotent append detects the id of an erased event while that is among this many of the stream's newest events. The ids of retained events are always detected.
     pub const IDEMPOTENCY_WINDOW_EVENTS: u64 = 100000;
     /// Event types in one filter; also applies to subjects.
     pub const FILTER_VALUES: u64 = 256;
@@ -1976,6 +1978,10 @@ pub enum Operation {
     SetAppendRule = 74,
     /// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
     MoveTenant = 90,
+    /// Reads the histories of a command's parts at one position, and finds its request id. The payload has the parts' events in order.
+    LoadHistories = 97,
+    /// Appends a command's events atomically, if each loaded part still has its version and the request id is new.
+    CommitCommand = 98,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1993,7 +1999,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 56] = [
+    pub const ALL: [Operation; 58] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -2050,6 +2056,8 @@ impl Operation {
         Operation::SetIndex,
         Operation::SetAppendRule,
         Operation::MoveTenant,
+        Operation::LoadHistories,
+        Operation::CommitCommand,
     ];
 
     /// The operation with this number, if there is one.
@@ -2111,6 +2119,8 @@ impl Operation {
             73 => Some(Operation::SetIndex),
             74 => Some(Operation::SetAppendRule),
             90 => Some(Operation::MoveTenant),
+            97 => Some(Operation::LoadHistories),
+            98 => Some(Operation::CommitCommand),
             _ => None,
         }
     }
@@ -2179,6 +2189,8 @@ impl Operation {
             Operation::SetIndex => "set_index",
             Operation::SetAppendRule => "set_append_rule",
             Operation::MoveTenant => "move_tenant",
+            Operation::LoadHistories => "load_histories",
+            Operation::CommitCommand => "commit_command",
         }
     }
 
@@ -2241,6 +2253,8 @@ impl Operation {
             Operation::SetIndex => Role::Admin,
             Operation::SetAppendRule => Role::Admin,
             Operation::MoveTenant => Role::Admin,
+            Operation::LoadHistories => Role::Reader,
+            Operation::CommitCommand => Role::Writer,
         }
     }
 
@@ -2303,6 +2317,8 @@ impl Operation {
             Operation::SetIndex => SentTwice::Same,
             Operation::SetAppendRule => SentTwice::Same,
             Operation::MoveTenant => SentTwice::Same,
+            Operation::LoadHistories => SentTwice::Read,
+            Operation::CommitCommand => SentTwice::Producer,
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The digest by which a retry is told from another command with the same request id.
 //!
 //! It covers the command's parts and its fingerprint, and is stored in the first new event of each
-//! part. Its key has a secret from every part that it names, and each secret is stored only with that
-//! part's events. Once a party is erased, nobody can compute the digest, so what remains in the
-//! other parties' events confirms no guess about it.
+//! part. Its key has a secret from every part that it names, and each secret is stored only with
+//! that part's events. Once a party is erased, nobody can compute the digest, so what remains in
+//! the other parties' events confirms no guess about it.
 
 use data_encoding::BASE64URL_NOPAD;
 use kimberlite_wire::Error;
@@ -36,7 +36,10 @@ impl History<'_> {
         let batch = BlockBatch::read(loader, &[block])?;
         let mut tombstone = Vec::new();
         let view = batch.visible(loader, self.stream, (0, &block), &mut tombstone)?;
-        Ok(view.attributes().salt().map_or(PartKey::Missing, |salt| PartKey::Unchanged(salt.into())))
+        Ok(view
+            .attributes()
+            .salt()
+            .map_or(PartKey::Missing, |salt| PartKey::Unchanged(salt.into())))
     }
 }
 
@@ -86,8 +89,8 @@ impl CommandDigest {
 
     /// The member of the metadata of a part's first event.
     pub(super) fn member(&self, salt: &Salt) -> String {
-        let fingerprint = self.fingerprint.as_ref().map_or(&[][..], |hash| hash);
-        let bytes = [salt, &self.parts[..], fingerprint].concat();
+        let fingerprint = self.fingerprint.as_ref().map_or(&[][..], |hash| &hash[..]);
+        let bytes = [&salt[..], &self.parts[..], fingerprint].concat();
         format!("\"{DIGEST_FIELD}\":\"{}\"", BASE64URL_NOPAD.encode(&bytes))
     }
 

@@ -47,9 +47,9 @@ impl EarlierCommand {
         if self.is_same {
             return Ok(self);
         }
-        let rest = "has this request id, but its command had other parts or another fingerprint, or \
-                    can no longer be compared because events were removed; nothing was stored. Use \
-                    a new id for a new command";
+        let rest = "has this request id, but its command had other parts or another fingerprint, \
+                    or can no longer be compared because events were removed; nothing was stored. \
+                    Use a new id for a new command";
         let error = Error::conflict(ErrorCode::EventIdConflict, "an event", self.stream_id, rest);
         Err(error.without_effect())
     }
@@ -66,8 +66,8 @@ pub(super) struct RequestSearch<'a> {
 impl RequestSearch<'_> {
     /// Searches the events up to a position, in the parts that `may_have_id`.
     ///
-    /// Unless `append_only_counts`, another command's id in an append-only part is ignored. A repeat
-    /// is still found there, because the first call may have had events for no other part.
+    /// Unless `append_only_counts`, another command's id in an append-only part is ignored. A
+    /// repeat is still found there, because the first call may have had events for no other part.
     pub(super) fn find(
         &self,
         position: u64,
@@ -113,7 +113,13 @@ impl RequestSearch<'_> {
     ) -> Result<Option<(u64, BlockLocation)>, Error> {
         let prefix = event_id_prefix(self.command.request_id, history.subject).unwrap_or_default();
         let subject = history.subjects().first().map(String::as_bytes);
-        find_event_id(self.reads, history.stream, format!("{prefix}/0").as_bytes(), subject, offsets)
+        find_event_id(
+            self.reads,
+            history.stream,
+            format!("{prefix}/0").as_bytes(),
+            subject,
+            offsets,
+        )
     }
 
     /// Whether the command repeats the one that has stored an event at this offset and position.
@@ -126,7 +132,7 @@ impl RequestSearch<'_> {
             Ok(ControlFlow::Break((is_own, stored)))
         })?;
         let Some((is_own, stored)) = event else { return Ok(false) };
-        // A caller that cannot read the stream could otherwise confirm guesses about others' events.
+        // A caller without a read grant could otherwise confirm guesses about others' events.
         if !is_own && !permissions::allows(self.caller.grants(), Action::Read, history.stream) {
             return Ok(false);
         }
@@ -134,7 +140,9 @@ impl RequestSearch<'_> {
         let mut keys = Vec::with_capacity(self.streams.len());
         for (index, stream) in self.streams.iter().enumerate() {
             keys.push(match stream {
-                Some(stream) => (&stream.identity.name[..], self.key(index, stream, &stored, position)?),
+                Some(stream) => {
+                    (&stream.identity.name[..], self.key(index, stream, &stored, position)?)
+                }
                 None => ("", PartKey::Missing),
             });
         }
