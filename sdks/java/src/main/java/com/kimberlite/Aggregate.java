@@ -184,7 +184,8 @@ public final class Aggregate<S, E> {
      */
     public Snapshot<S> loadAsOf(KimberliteClient client, AggregateId id, long position) {
         if (position < 0) {
-            throw new InvalidArgumentException("position is " + position + "; it must be 0 or more");
+            throw new InvalidArgumentException(
+                    "position is " + position + "; it must be 0 or more");
         }
         return Command.load(client, part(id), Abi.COMMAND_AS_OF_POSITION, position);
     }

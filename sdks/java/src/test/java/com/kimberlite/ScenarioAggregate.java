@@ -195,7 +195,8 @@ final class ScenarioAggregate {
 
     private Snapshot<Long> load(KimberliteClient client) {
         if (a.has("as_of_time_ns")) {
-            return sum().loadAsOf(client, id(""), Instant.EPOCH.plusNanos(a.number("as_of_time_ns")));
+            return sum().loadAsOf(
+                            client, id(""), Instant.EPOCH.plusNanos(a.number("as_of_time_ns")));
         }
         return a.has("as_of")
                 ? sum().loadAsOf(client, id(""), a.number("as_of"))
