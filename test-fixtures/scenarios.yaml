@@ -2678,7 +2678,7 @@ scenarios:
       - aggregate: {stream: s, snapshot: $saved, false_total: 1000, add: [8], expected_decided_on: [1000, 1004], expected_total: 1012, expected_event_count: 4, expected_resume_offset: 4}
 
   - name: aggregate_discards_a_snapshot_after_an_erasure
-    doc: Only an erasure of offsets that the snapshot covers invalidates it.
+    doc: Any erasure in its stream invalidates the snapshot of a whole stream.
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - create_stream: {name: other, data_class: NonPHI}
@@ -2688,8 +2688,9 @@ scenarios:
       - aggregate: {stream: s, add: [4, 8]}
     steps:
       - erase_offsets: {reference: r1, stream: other, offsets: [0]}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, expected_total: 1012}
       - erase_offsets: {reference: r2, stream: s, offsets: [2]}
-      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, skip_removed: true, expected_total: 1008}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, skip_removed: true, expected_total: 11}
       - erase_offsets: {reference: r3, stream: s, offsets: [0]}
       - aggregate: {stream: s, snapshot: $saved, false_total: 1000, skip_removed: true, expected_total: 10}
       - aggregate: {stream: s, snapshot: $saved, false_total: 1000, expected_error: REMOVED}
@@ -3027,8 +3028,8 @@ scenarios:
       - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, fingerprint: pills}
       - erase_subject: {reference: e, subject: ann}
     steps:
-      - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, fingerprint: pills, expected_error: EVENT_ID_CONFLICT, save_error_reason: reason}
-      - aggregate: {stream: s, subject: bob, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, fingerprint: pills, expected_error: EVENT_ID_CONFLICT, expected_error_reason: $reason}
+      - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, fingerprint: pills, expected_error: EVENT_ID_CONFLICT, expected_error_reason: 0}
+      - aggregate: {stream: s, subject: bob, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, fingerprint: pills, expected_error: EVENT_ID_CONFLICT, expected_error_reason: 0}
       - aggregate: {stream: s, subject: shop, expected_total: 1}
 
   - name: aggregate_compares_fingerprints
