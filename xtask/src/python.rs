@@ -215,7 +215,10 @@ pub fn sql_postgres(root: &Path) -> Result<(), String> {
     check(
         root,
         &mut plain(root)?,
-        words!("pytest --capture=no tests/check_sql_postgres.py tests/check_sql_signatures.py"),
+        words!(
+            "pytest --capture=no tests/check_sql_postgres.py tests/check_sql_signatures.py \
+             tests/check_sql_strings.py"
+        ),
     )
 }
 

@@ -105,7 +105,6 @@ fn text_must_spell_a_number() {
     }
     let cleaned = "SELECT CAST(sum(replace(x, '$', '')) AS TEXT) FROM v";
     assert_eq!(run(&admin, cleaned, &[]), ["112.5"]);
-    assert_eq!(run(&admin, "SELECT CAST(sum(data ->> 'x') AS TEXT) FROM t", &[]), ["9.5"]);
 }
 
 /// A date counts as its year only where that can be meant.

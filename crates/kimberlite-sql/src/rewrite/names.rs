@@ -13,6 +13,7 @@ use super::operand::Operand;
 use super::state::{Column, Rank, Reference, Rewriter, Scope};
 use super::types::Type;
 use crate::errors::{Result, syntax_error};
+use crate::interface::ATTRIBUTE_PREFIX;
 use crate::syntax::quote;
 use crate::tree::{Shape, Sql, call, sql};
 
@@ -54,6 +55,21 @@ impl Column {
         let (stream, Column { name, stored, .. }) = (quote(&self.stream), self);
         let error = call!("kimberlite_fail", format!("'ambiguous column name: {name}; {advice}'"));
         sql!("SELECT {} FROM main.{} WHERE {} {}", error, stream, *stored, test).subquery()
+    }
+}
+
+impl Scope {
+    /// Makes the query fail if any event has one of these attributes, which an alias hides from a
+    /// condition. Other databases would test the attribute there.
+    fn guard_hidden_attributes(&mut self, columns: &[usize]) {
+        let hidden = columns.iter().map(|index| &self.columns[*index]);
+        for column in hidden.filter(|column| column.stored.starts_with(ATTRIBUTE_PREFIX)) {
+            let advice = "rename the alias, or qualify the attribute with its table";
+            let guard = sql!("({} ISNULL)", column.guard("NOTNULL".into(), advice));
+            if !self.block.filter.contains(&guard) {
+                self.block.filter.push(guard);
+            }
+        }
     }
 }
 
@@ -105,7 +121,11 @@ impl<'a> Rewriter<'a> {
             if column.is_none()
                 || (is_attribute && !scope.selected_attributes.contains(name) && !is_label)
             {
-                return Ok(Some((alias.value.clone(), alias.name.clone())));
+                let resolved = (alias.value.clone(), alias.name.clone());
+                if scope.is_filtering {
+                    self.scopes[level].guard_hidden_attributes(&found);
+                }
+                return Ok(Some(resolved));
             }
         }
         let Some(column) = column else { return self.find(level, table, name, at) };
