@@ -36,7 +36,8 @@ from kimberlite import (
 from postgres_server import running_postgres
 
 FIRST_SEED = int(os.environ.get("KIMBERLITE_SEED", "1"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("KIMBERLITE_ROUNDS", 20 if LONG else 1)))
+ROUNDS = int(os.environ.get("KIMBERLITE_ROUNDS", "20" if LONG else "1"))
+SEEDS = range(FIRST_SEED, FIRST_SEED + ROUNDS)
 
 ROUTES = ["(data ->> 'x')", "(data -> 'x')", "subject", "untyped", "declared", ":x"]
 # What exports and people do to a number or a time.
@@ -77,9 +78,9 @@ ARGUMENTS = {
     "text": "words",
     "blob": "bytes",
 }
-CASTS = [(it, "n", f"CAST({{}} AS {it})", "{}") for it in ["NUMERIC", "REAL", "DECIMAL(12, 2)"]]
+CASTS = [("n", f"CAST({{}} AS {it})", "{}") for it in ["NUMERIC", "REAL", "DECIMAL(12, 2)"]]
 # A listed difference: a CAST to an integer truncates.
-CASTS += [("INTEGER", "n", "CAST({} AS INTEGER)", "trunc({})")]
+CASTS += [("n", "CAST({} AS INTEGER)", "trunc({})")]
 
 
 @dataclass(frozen=True)
@@ -155,7 +156,7 @@ def strings(request: pytest.FixtureRequest, client: Client, postgres: Connection
 
 
 def is_rejected(found: Any, string: String) -> bool:
-    """Whether a result is an error, which names the event of a stored value but hides the value."""
+    """Whether a result is an error that hides the value. Short ones can be part of any message."""
     if not isinstance(found, KimberliteError):
         return False
     return len(string.text) < 5 or string.text not in str(found)
@@ -163,8 +164,8 @@ def is_rejected(found: Any, string: String) -> bool:
 
 def test_results_are_postgresqls_or_errors(strings: Strings) -> None:
     failures = []
-    forms = [(name, *form) for name, all_ in COMPARED.items() for form in all_ if form[0] != "a"]
-    for name, modes, ours, theirs in forms + CASTS:
+    forms = [form for all_ in COMPARED.values() for form in all_ if form[0] != "a"]
+    for modes, ours, theirs in forms + CASTS:
         mode = modes[0]
         for position in range(len(modes)):
             for route, string, is_valid in strings.draw(mode == "t"):
@@ -185,7 +186,7 @@ def test_results_are_postgresqls_or_errors(strings: Strings) -> None:
                     # Outside a function's domain, the result is NULL or infinite.
                     is_right = found in (None, math.inf, -math.inf)
                 else:
-                    # Listed differences: % and / of reals, and Unicode's case and spaces.
+                    # A listed difference: only A to Z have a case.
                     is_right = agree(found, expected) or (mode == "s" and not text.isascii())
                 if not is_right:
                     failures.append(f"{call} of {string.text!r} is {found!r}, not {expected!r}")
@@ -265,9 +266,7 @@ def test_orders_are_postgresqls_or_errors(strings: Strings) -> None:
         ]:
             found = strings.ours(ours, a)
             if isinstance(found, KimberliteError):
-                assert (
-                    a.number is not None and b.number is not None or "parse_duration" in str(found)
-                ), f"{ours} of {a} and {b}: {found}"
+                assert None not in (a.number, b.number), f"{ours} of {a} and {b}: {found}"
                 continue
             answered += 1
             texts = [f"'{it.text}' COLLATE \"C\"" for it in (a, b)]
