@@ -61,7 +61,7 @@ fn numbers_are_read_whole() {
         ("sum(CAST(@ AS BOOLEAN) <> 0)", "3"),
         ("max(printf('%03d', @))", "100"),
         ("sum(coalesce(@, 0))", "109.5"),
-        ("sum(max(@, id + 0))", "113.5"),
+        ("sum(max(@, id + 0))", "109.5"),
         ("sum(json_extract(data, '$.x'))", "109.5"),
     ] {
         let sql = format!("SELECT CAST({expression} AS TEXT) FROM t");

@@ -107,6 +107,7 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
     let has_dash = string.is_some_and(|text| text.contains('-'));
     let is_text_column = typed.column_type() == Some(ColumnType::Text);
     let is_ordering = !comparison.is_equality();
+    let is_spelled = other.may_be_no_number() && !other.sources.has_bytes;
     let as_number = |it: &Operand| it.checked().cast("NUMERIC");
     let unchanged = || direct(&typed.sql, &other.sql);
     let by_value = |right: Sql| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
@@ -126,7 +127,7 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
                 || other.rejected("is not a boolean, unlike", &typed.label, "write true or false");
             direct(&typed.sql, u8::from(flag.ok_or_else(rejected)?))
         }
-        (Type::StoredInteger, _) if !is_date && is_ordering && other.may_be_no_number() => {
+        (Type::StoredInteger, _) if !is_date && is_ordering && is_spelled => {
             direct(&typed.sql, as_number(other))
         }
         (Type::StoredInteger, _) if !is_date => unchanged(),

@@ -50,6 +50,18 @@ impl Column {
         Ok(self.value.clone())
     }
 
+    /// Whether it is an attribute of events, whose value may differ from that of an alias.
+    fn is_attribute_other_than(&self, alias: &Operand) -> bool {
+        let path = alias.json.as_ref().and_then(|json| json.children().last()?.as_literal());
+        let field = path.map(|path| path.trim_matches('\'').trim_start_matches("$."));
+        match &*self.stream {
+            "_streams" | "_access" => false,
+            // These columns repeat the records' JSON fields.
+            "_audit" if field == Some(&self.name) => false,
+            _ => self.stored.starts_with(ATTRIBUTE_PREFIX),
+        }
+    }
+
     /// SQL that is NULL, but fails as ambiguous if this attribute passes `test` in any event.
     pub(super) fn guard(&self, test: Sql, advice: &str) -> Sql {
         let (stream, Column { name, stored, .. }) = (quote(&self.stream), self);
@@ -61,9 +73,9 @@ impl Column {
 impl Scope {
     /// Makes the query fail if any event has one of these attributes, which an alias hides from a
     /// condition. Other databases would test the attribute there.
-    fn guard_hidden_attributes(&mut self, columns: &[usize]) {
+    fn guard_hidden_attributes(&mut self, columns: &[usize], alias: &Operand) {
         let hidden = columns.iter().map(|index| &self.columns[*index]);
-        for column in hidden.filter(|column| column.stored.starts_with(ATTRIBUTE_PREFIX)) {
+        for column in hidden.filter(|column| column.is_attribute_other_than(alias)) {
             let advice = "rename the alias, or qualify the attribute with its table";
             let guard = sql!("({} ISNULL)", column.guard("NOTNULL".into(), advice));
             if !self.block.filter.contains(&guard) {
@@ -123,7 +135,7 @@ impl<'a> Rewriter<'a> {
             {
                 let resolved = (alias.value.clone(), alias.name.clone());
                 if scope.is_filtering {
-                    self.scopes[level].guard_hidden_attributes(&found);
+                    self.scopes[level].guard_hidden_attributes(&found, &resolved.0);
                 }
                 return Ok(Some(resolved));
             }

@@ -61,7 +61,8 @@ impl Operand {
 
 /// The time argument of a date function. `others` are the arguments after it.
 pub(super) fn time(value: &Operand, others: &[Operand]) -> Operand {
-    if value.is_constant || !value.may_be_no_number() {
+    let has_stated_unit = value.sql.function() == Some("kimberlite_moment");
+    if value.is_constant || has_stated_unit || !value.may_be_no_number() {
         return value.clone();
     }
     let has = |words| others.iter().flat_map(|it| &it.string).any(|it| is_one_of(it, words));
