@@ -69,8 +69,8 @@ impl<'a> Scalar<'a> {
         }
     }
 
-    /// Like [`Scalar::time`], but a number with fewer than nine digits is ambiguous as Unix time, as
-    /// such a string is. It could as well count days, or milliseconds from 1970.
+    /// Like [`Scalar::time`], but a number with fewer than nine digits is ambiguous as Unix time,
+    /// as such a string is. It could as well count days, or milliseconds from 1970.
     #[inline]
     pub fn certain_time(self) -> Result<ParsedTime, TimeError> {
         let time = self.time()?;
@@ -113,8 +113,8 @@ impl<'a> Scalar<'a> {
         }
     }
 
-    /// The order for `<` and `>`, if the values compare as times. Fails if a date meets an ambiguous
-    /// time.
+    /// The order for `<` and `>`, if the values compare as times. Fails if a date meets an
+    /// ambiguous time.
     #[inline]
     pub fn compare_times(self, other: Scalar<'_>) -> Result<Option<Ordering>, TimeError> {
         Ok(self.times_with(other)?.map(|(a, b)| order_of(a, b)))

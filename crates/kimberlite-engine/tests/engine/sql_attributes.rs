@@ -211,10 +211,7 @@ fn names_of_a_statement_come_first() {
     check(&[
         ("SELECT text ->> '$.type' AS type, count(*) FROM visits GROUP BY type", "a 2; b 3"),
         ("SELECT data ->> '$.type' 'type', count(*) FROM visits GROUP BY \"type\"", "a 2; b 3"),
-        (
-            "SELECT text ->> '$.subject' subject FROM visits GROUP BY id HAVING subject = 'x' LIMIT 1",
-            "x",
-        ),
+        ("SELECT text ->> '$.subject' subject FROM visits GROUP BY 1 HAVING subject = 'x'", "x"),
         ("SELECT id AS event_id FROM visits ORDER BY -event_id LIMIT 1", "4"),
         ("SELECT count(*) AS metadata FROM visits GROUP BY id / 3 HAVING metadata = 2", "2"),
         ("SELECT DISTINCT type FROM visits, json_each(text)", "text"),

@@ -55,7 +55,7 @@ impl Block {
         for (terms, target) in clauses.into_iter().zip(targets) {
             let mut staged = Vec::new();
             for term in terms {
-                // SQLite would turn EXISTS into a join, which follows all of the table's conditions.
+                // SQLite would turn EXISTS into a join, which follows the table's conditions.
                 let is_exists = *term.shape() == Shape::Syntax("EXISTS {}");
                 if is_exists && self.only_table(term).is_some_and(|at| tables[at].inputs.is_some())
                 {

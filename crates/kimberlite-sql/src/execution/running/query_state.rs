@@ -172,8 +172,8 @@ impl QueryState {
         self.lookup_rows.store(self.lookup_rows() + 1, Ordering::Relaxed);
     }
 
-    /// Leaves an error about a value to the condition that is being tried, or stores it in the lookup
-    /// field that is being computed. Otherwise returns it.
+    /// Leaves an error about a value to the condition that is being tried, or stores it in the
+    /// lookup field that is being computed. Otherwise returns it.
     #[cold]
     pub(crate) fn defer(&self, error: Error) -> Result<(), Error> {
         if error.code == ErrorCode::QueryExecution && self.trials.absorb() {
