@@ -501,8 +501,7 @@ struct ArrowArrayStream {
 #define KMB_FOREVER UINT64_MAX
 
 /**
- * The lowest position that a result has. No stream exists at it, so a read as of it returns no
- * events.
+ * The lowest position that a result has. A read as of it returns no events.
  */
 #define KMB_FIRST_POSITION 1
 

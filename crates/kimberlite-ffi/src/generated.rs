@@ -387,8 +387,7 @@ pub const KMB_NO_OFFSET: u64 = u64::MAX;
 /// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
 pub const KMB_FOREVER: u64 = u64::MAX;
 
-/// The lowest position that a result has. No stream exists at it, so a read as of it returns no
-/// events.
+/// The lowest position that a result has. A read as of it returns no events.
 pub const KMB_FIRST_POSITION: u64 = 1;
 
 /// The starting position that selects only new events.

@@ -842,7 +842,7 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
     TaggedField {
         name: "as_of_time",
         number: tag::AS_OF_TIME.number,
-        requests: &[Operation::ReadFiltered, Operation::ReadBackwards],
+        requests: &[Operation::ReadFiltered, Operation::ReadBackwards, Operation::LoadHistories],
         is_valid: |bytes| is_valid(tag::AS_OF_TIME, bytes),
     },
     TaggedField {

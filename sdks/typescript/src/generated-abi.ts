@@ -53,7 +53,7 @@ export const NO_OFFSET = 18446744073709551615n;
 /** A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription. */
 export const FOREVER = 18446744073709551615n;
 
-/** The lowest position that a result has. No stream exists at it, so a read as of it returns no events. */
+/** The lowest position that a result has. A read as of it returns no events. */
 export const FIRST_POSITION = 1;
 
 /** The starting position that selects only new events. */

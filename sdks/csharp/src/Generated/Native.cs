@@ -24,8 +24,8 @@ namespace Kimberlite.Client
         /// subscription.</summary>
         internal const ulong Forever = ulong.MaxValue;
 
-        /// <summary>The lowest position that a result has. No stream exists at it, so a read as of
-        /// it returns no events.</summary>
+        /// <summary>The lowest position that a result has. A read as of it returns no
+        /// events.</summary>
         internal const ulong FirstPosition = 1;
 
         /// <summary>The starting position that selects only new events.</summary>

@@ -19,7 +19,7 @@ const (
 	NoOffset = 0xffffffffffffffff
 	// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
 	Forever = 0xffffffffffffffff
-	// The lowest position that a result has. No stream exists at it, so a read as of it returns no events.
+	// The lowest position that a result has. A read as of it returns no events.
 	FirstPosition = 0x1
 	// The starting position that selects only new events.
 	FromNow = 0xffffffffffffffff

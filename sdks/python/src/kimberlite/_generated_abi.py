@@ -17,7 +17,7 @@ NO_OFFSET: Final = 18446744073709551615
 FOREVER: Final = 18446744073709551615
 """A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription."""
 FIRST_POSITION: Final = 1
-"""The lowest position that a result has. No stream exists at it, so a read as of it returns no events."""
+"""The lowest position that a result has. A read as of it returns no events."""
 FROM_NOW: Final = 18446744073709551615
 """The starting position that selects only new events."""
 READER_LEASE_MS: Final = 4000

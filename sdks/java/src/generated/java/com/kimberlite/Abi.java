@@ -31,8 +31,7 @@ final class Abi {
     static final long FOREVER = -1L;
 
     /**
-     * The lowest position that a result has. No stream exists at it, so a read as of it returns no
-     * events.
+     * The lowest position that a result has. A read as of it returns no events.
      */
     static final long FIRST_POSITION = 1L;
 
