@@ -126,7 +126,8 @@ func TestAggregatesBoundTheirRetries(t *testing.T) {
 			}
 		}
 		compete := func() error { must(a.execute(deposits(1))); return nil }
-		expect(a.id, kimberlite.ErrOffsetMismatch, 100, compete)
+		a.MaxAttempts = 5
+		expect(a.id, kimberlite.ErrOffsetMismatch, 5, compete)
 		expect(kimberlite.OfSubject(a.stream, "account/8"), nil, 1, compete)
 		reject := func() error { return kimberlite.ErrOffsetMismatch }
 		expect(a.id, kimberlite.ErrOffsetMismatch, 1, reject)

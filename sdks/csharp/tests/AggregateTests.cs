@@ -127,7 +127,9 @@ namespace Kimberlite.Client.Tests
         {
             using var source = new CancellationTokenSource();
             int attempts = 0;
-            Task RunAsync(AggregateId target, Action during) => Account.ExecuteAsync(
+            var bounded =
+                new Aggregate<long[], object>(Reflected, () => new long[1], Evolve, maxAttempts: 5);
+            Task RunAsync(AggregateId target, Action during) => bounded.ExecuteAsync(
                 client,
                 target,
                 _ =>
@@ -139,10 +141,10 @@ namespace Kimberlite.Client.Tests
                 cancellationToken: source.Token);
             void Compete() => DepositAsync(1).Wait();
             await Check.ThrowsAsync<OffsetMismatchException>(() => RunAsync(id, Compete));
-            Check.Equal(100, attempts);
+            Check.Equal(5, attempts);
             await RunAsync(Other, Compete);
             await Check.ThrowsAsync<OperationCanceledException>(() => RunAsync(id, source.Cancel));
-            Check.Equal(102, attempts);
+            Check.Equal(7, attempts);
         });
 
         /// <summary>Invalid arguments append nothing, and an undecodable event is reported with its

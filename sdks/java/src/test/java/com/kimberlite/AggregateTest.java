@@ -144,7 +144,8 @@ class AggregateTest {
 
     private void interfere(AggregateId target, Runnable during) {
         attempts.set(0);
-        account.execute(
+        var bounded = account.withMaxAttempts(5);
+        bounded.execute(
                 client,
                 target,
                 state -> {
@@ -158,7 +159,7 @@ class AggregateTest {
     @Test
     void boundsItsRetries() {
         assertThrows(OffsetMismatchException.class, () -> interfere(id, () -> deposit(1)));
-        assertEquals(100, attempts.get());
+        assertEquals(5, attempts.get());
         interfere(other, () -> deposit(1));
         assertEquals(1, attempts.get());
         assertThrows(ClosedException.class, () -> interfere(id, client::close));
