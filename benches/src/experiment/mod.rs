@@ -46,6 +46,8 @@ pub enum Experiment {
     Everyday,
     /// The same commands on 10 million events in over 1,000 segments, after a restart.
     Aged,
+    /// Aggregates' `execute` and `execute_all` on an aged database, compared with their targets.
+    Commands,
     /// The usual work on the hardware, the server and the embedded database, compared with other
     /// databases.
     Base,
@@ -109,9 +111,12 @@ impl Experiment {
             Experiment::Everyday => everyday::run(context),
             #[cfg(target_os = "linux")]
             Experiment::Aged => everyday::aged::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::Commands => everyday::commands::run(context),
             #[cfg(not(target_os = "linux"))]
             Experiment::Everyday
             | Experiment::Aged
+            | Experiment::Commands
             | Experiment::SqlJoins
             | Experiment::Compression
             | Experiment::ErasureScaling
