@@ -83,6 +83,7 @@ const body = (aggregate: number, version: number): Buffer =>
 const account = new Aggregate({
   codec: new EventCodec<{ type: typeof EVENT_TYPE; data: Deposit }>({ [EVENT_TYPE]: null }),
   initial: (): Sums => ({ events: 0, amount: 0 }),
+  copy: (state) => ({ ...state }),
   evolve: (state, { data }) => {
     state.events += 1;
     state.amount += data.amount;
@@ -126,7 +127,8 @@ async function kimberlite(address: string, authToken: string | undefined): Promi
       await executeAll(
         client,
         aggregates.map((number) => account.part(streamOf(kind, number), optionsOf(kind, number))),
-        (states) => aggregates.map((number, at) => decide(totals, number, states[at] ?? assert.fail())),
+        (states) =>
+          aggregates.map((number, at) => decide(totals, number, states[at] ?? assert.fail())),
         { requestId: randomUUID() },
       );
     },
