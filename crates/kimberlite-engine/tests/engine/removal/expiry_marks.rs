@@ -202,7 +202,7 @@ fn earlier_clients_see_no_expiry_marks() {
     let batch = EventBatch::from_events([event("b", "")]).unwrap();
     let append = AppendIfRequest {
         appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
-        conditions: vec![SubjectCondition::new("b", 2)],
+        conditions: vec![SubjectCondition::new("b", 2u64)],
         count: 1,
         payload_crc: batch.crc(),
         ..Default::default()
@@ -210,7 +210,7 @@ fn earlier_clients_see_no_expiry_marks() {
     let append = Tagged::from(Request::AppendIf(append)).with(tag::HISTORY_POSITION, position);
     let appended = block_on(site.start(append, batch.payload().clone()));
     assert_eq!(code(appended.map(drop)), ErrorCode::Removed);
-    let plain = write(&site, &[stream_id], &[event("b", "")], Some(SubjectCondition::new("b", 2)));
+    let plain = write(&site, &[stream_id], &[event("b", "")], Some(SubjectCondition::new("b", 2u64)));
     assert_eq!(plain, Ok(vec![3]));
 }
 
