@@ -20,6 +20,10 @@ const PAGING_MEMBERS: [&str; 8] = [
     "odatanextlink",
 ];
 
+/// The members that count a page's records. Ordinary events have them too, beside other fields.
+const COUNTING_MEMBERS: [&str; 7] =
+    ["count", "limit", "offset", "page", "pagesize", "total", "totalcount"];
+
 static BUNDLE: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new("\"Bundle\""));
 
 /// A document that is a list of records.
@@ -63,16 +67,18 @@ pub fn find_record_list(json: &[u8], is_first: bool) -> Option<RecordList> {
     if members.len() == 1 && starts_as_log {
         return list(steps, true);
     }
-    let is_envelope = members.len() == 1 || members.iter().any(|(name, _)| is_paging(name));
+    let mut others = members.iter().map(|(other, _)| other).filter(|other| *other != name);
+    let is_envelope = others.clone().all(|other| is_one_of(other, &COUNTING_MEMBERS))
+        || others.any(|other| is_one_of(other, &PAGING_MEMBERS));
     if is_first && is_envelope && lists.next().is_none() && has_second_record(records) {
         return list(steps, false);
     }
     None
 }
 
-fn is_paging(name: &str) -> bool {
+fn is_one_of(name: &str, names: &[&str]) -> bool {
     let letters = name.replace(|c: char| !c.is_ascii_alphabetic(), "").to_ascii_lowercase();
-    PAGING_MEMBERS.contains(&letters.as_str())
+    names.contains(&letters.as_str())
 }
 
 /// Returns the text from an array's first element on, if that element is an object.
@@ -124,6 +130,7 @@ mod tests {
             (r#"{"entry":[{}],"link":[{}],"resourceType":"Bundle"}"#, "$.entry[*].resource", true),
             (r#"{"my rows":[{},{}]}"#, r#"$."my rows"[*]"#, false),
             (r#"{"Events":[{},{}],"NextToken":"a"}"#, "$.Events[*]", false),
+            (r#"{"total":2,"results":[{},{}]}"#, "$.results[*]", false),
             (r#"{"@odata.context":"a","value":[{},{}]}"#, "$.value[*]", false),
         ] {
             let expected = Some((path.to_string(), is_certain));

@@ -6,6 +6,7 @@ use memchr::{memchr_iter, memchr2};
 use serde::de::IgnoredAny;
 
 use super::json_scanner::JsonScanner;
+use super::record_lists::find_record_list;
 use super::record_path::{RecordPath, Step};
 
 /// The longest possible JSON of an event: JSON needs at most six bytes for one.
@@ -149,7 +150,13 @@ impl RecordReader {
         if let Some(Step::Member(name)) = self.step()
             && self.containers.last() == Some(&false)
         {
-            return Err(format!("an object lacks the member {name:?} of the path {}", self.path));
+            let steps = self.path.steps[..self.containers.len() - 1].to_vec();
+            return Err(format!(
+                "an object lacks the member {name:?} of the path {}; remove it from the input, or \
+                 import such objects whole with the path {}",
+                self.path,
+                RecordPath { steps }
+            ));
         }
         self.containers.pop();
         self.expected = self.after_value();
@@ -174,12 +181,29 @@ impl RecordReader {
         }
         serde_json::from_slice::<IgnoredAny>(&text).map_err(|_| invalid_json())?;
         let is_record = self.expected == Expected::Selected;
+        if is_record {
+            self.reject_nested_list(&text)?;
+        }
         self.expected = self.after_value();
         Ok(is_record.then(|| JsonRecord {
             written_bytes: text.len() as u64,
             line_feeds: memchr_iter(b'\n', &text).count() as u64,
             json: on_one_line(text),
         }))
+    }
+
+    /// A Bundle can contain Bundles, whose resources would lose their subjects in one event. Only
+    /// the path `$` asks for whole documents.
+    fn reject_nested_list(&self, record: &[u8]) -> Result<(), String> {
+        if self.path.steps.is_empty() || !record.starts_with(b"{") {
+            return Ok(());
+        }
+        let Some(list) = find_record_list(record, false) else { return Ok(()) };
+        let steps = [&self.path.steps[..], &list.path.steps[..]].concat();
+        Err(format!(
+            "the record that ends here is itself a list of records; the path {} selects them",
+            RecordPath { steps }
+        ))
     }
 }
 
@@ -272,6 +296,8 @@ mod tests {
             ("$.a[*]", r#"{"a":{}}"#, "needs an array at $.a"),
             ("$.a[*]", "[]", "needs an object at $"),
             ("$[*].a", r#"[{"a":1},{"b":2}]"#, "lacks the member \"a\""),
+            ("$[*].a", r#"[{"b":2}]"#, "whole with the path $[*]"),
+            ("$[*]", r#"[{"resourceType":"Bundle","entry":[{}]}]"#, "$[*].entry[*].resource"),
         ] {
             assert!(records(path, text).unwrap_err().contains(words), "{text}");
         }

@@ -210,7 +210,8 @@ fn earlier_clients_see_no_expiry_marks() {
     let append = Tagged::from(Request::AppendIf(append)).with(tag::HISTORY_POSITION, position);
     let appended = block_on(site.start(append, batch.payload().clone()));
     assert_eq!(code(appended.map(drop)), ErrorCode::Removed);
-    let plain = write(&site, &[stream_id], &[event("b", "")], Some(SubjectCondition::new("b", 2u64)));
+    let plain =
+        write(&site, &[stream_id], &[event("b", "")], Some(SubjectCondition::new("b", 2u64)));
     assert_eq!(plain, Ok(vec![3]));
 }
 
