@@ -236,11 +236,11 @@ def test_conflicts_read_only_new_events_for_an_immutable_state_up_to_the_limit(
 ) -> None:
     spy = Mock(wraps=lambda total, _: total + 1)
     with pytest.raises(OffsetMismatchError):
-        Aggregate(CODEC, int, spy).execute(
+        Aggregate(CODEC, int, spy, max_attempts=5).execute(
             client, "events", lambda _: count(deposit(client, subject, [1]).state), subject=subject
         )
-    # Each of the 100 attempts applies its own event, and each retry reads one more.
-    assert spy.call_count == 100 + 99
+    # Each of the 5 attempts applies its own event, and each retry reads one more.
+    assert spy.call_count == 5 + 4
 
 
 def test_a_command_has_the_actor_and_ignores_other_subjects(client: Client) -> None:

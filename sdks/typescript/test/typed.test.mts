@@ -150,6 +150,7 @@ inBothScopes('a primitive state reads only new events', async (client, id, subje
   const counting = new Aggregate({
     codec,
     initial: () => 0,
+    maxAttempts: 5,
     evolve: (total) => {
       evolved += 1;
       return total + 1;
@@ -157,8 +158,8 @@ inBothScopes('a primitive state reads only new events', async (client, id, subje
   });
   const decide = async () => count((await amounts.execute(client, id, count, { subject })).state);
   await assert.rejects(counting.execute(client, id, decide, { subject }), OffsetMismatchError);
-  // Each of the 100 attempts applies its own event, and each retry reads one more.
-  assert.equal(evolved, 100 + 99);
+  // Each of the 5 attempts applies its own event, and each retry reads one more.
+  assert.equal(evolved, 5 + 4);
 });
 
 inBothScopes('a cancellation ends a command', async (client, id, subject) => {
