@@ -104,7 +104,7 @@ class Strings:
     def ours(self, call: str, string: String) -> Any:
         sql = f"SELECT {call} FROM strings, sample WHERE strings.id = {string.offset}"
         try:
-            return self.client.query(sql, {"x": string.text} if ":x" in call else None)[0][0]
+            return self.client.query(sql, {"x": string.text} if ":x" in call else ())[0][0]
         except (InvalidArgumentError, QuerySyntaxError, QueryExecutionError) as error:
             return error
 
