@@ -1618,7 +1618,7 @@ typedef struct {
 
 /**
  * The progress of an aggregate's command. For the first step, zero the struct and set size. To
- * continue from a saved state, also set the five fields from resume_offset on to those of that state.
+ * continue from a saved state, also set the five fields from resume_offset on to its own.
  */
 typedef struct {
   /**
@@ -1642,7 +1642,7 @@ typedef struct {
    */
   uint64_t resume_offset;
   /**
-   * Identifies the removals that the state reflects. It is opaque; commit_position is a position.
+   * Identifies the removals that the state reflects. It is opaque, unlike commit_position.
    */
   uint64_t position;
   /**
@@ -3083,8 +3083,8 @@ uint32_t kmb_abi_version(void);
  * After each step, reset the state if aggregate.flags has KMB_AGGREGATE_RESET, and apply the page.
  * With KMB_AGGREGATE_COMMITTED, apply the appended events and stop. With KMB_AGGREGATE_DECIDE,
  * decide, and pass the events to the next step, but stop if KMB_AGGREGATE_REPEATED is set too.
- * Otherwise take the next step without events. To reject a bad event before it is stored, apply the
- * events to the state before that step instead, and set KMB_AGGREGATE_MODIFIED.
+ * Otherwise take the next step without events. To reject a bad event before it is stored, apply
+ * the events to the state before that step instead, and set KMB_AGGREGATE_MODIFIED.
  *
  * subject: subject_len bytes of UTF-8, or NULL for the whole stream. data, lens, count: as for
  * kmb_stream_append, or count is 0; with a subject, the library sets it, and adds to the metadata.
@@ -3306,8 +3306,8 @@ KmbError kmb_client_read(KmbClient *client,
  *
  * command, parts: both are updated on success. text: the request id, the fingerprint, then each
  * part's stream name, subject and summary types, and last the trace context. All but the
- * fingerprint are UTF-8. data, data_len, lens: the events of all parts in order, as for one call of
- * kmb_stream_append; the library sets their subjects, and adds to their metadata. page_out:
+ * fingerprint are UTF-8. data, data_len, lens: the events of all parts in order, as for one call
+ * of kmb_stream_append; the database sets their subjects, and adds to their metadata. page_out:
  * receives the page; the caller frees it with kmb_page_free.
  */
 KmbError kmb_command_step(KmbClient *client,

@@ -614,8 +614,8 @@ namespace Kimberlite.Client
     }
 
     /// <summary>The progress of an aggregate's command. For the first step, zero the struct and set
-    /// size. To continue from a saved state, also set the five fields from resume_offset on to
-    /// those of that state.</summary>
+    /// size. To continue from a saved state, also set the five fields from resume_offset on to its
+    /// own.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbAggregate
     {

@@ -381,7 +381,7 @@ const (
 	CompletionInvoke = 71
 )
 
-// Aggregate is KmbAggregate: The progress of an aggregate's command. For the first step, zero the struct and set size. To continue from a saved state, also set the five fields from resume_offset on to those of that state.
+// Aggregate is KmbAggregate: The progress of an aggregate's command. For the first step, zero the struct and set size. To continue from a saved state, also set the five fields from resume_offset on to its own.
 type Aggregate struct {
 	Size            uint32
 	Flags           uint32
