@@ -43,7 +43,8 @@ def transfer(client: Client, source: str, target: str, amount: int, request_id: 
         return [[Moved(-amount)], [Moved(amount)]]
 
     parts = [account.part("accounts", subject=source), account.part("accounts", subject=target)]
-    execute_all(client, parts, decide, request_id=request_id, fingerprint=f"{source} {amount}")
+    body = f"{source} {target} {amount}"
+    execute_all(client, parts, decide, request_id=request_id, fingerprint=body)
     # cut-end
 
 

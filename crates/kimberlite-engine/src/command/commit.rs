@@ -36,12 +36,12 @@ pub(crate) async fn commit_command(
     lookups: Arc<LookupQueue>,
     caller: Arc<Caller>,
     (request, payload): (CommitCommandRequest, Bytes),
-    deadline: Deadline,
+    mut deadline: Deadline,
 ) -> OperationResult {
     let reads = lookups.reads.clone();
     checks::check_caller(&reads.applied, &caller, Operation::CommitCommand)?;
     let events = EventBatch::from_wire(request.count, payload, request.payload_crc)?;
-    let command = Arc::new(Command { reads, caller, request, events });
+    let mut command = Command { reads, caller, request, events, tenant_key: String::new() };
     command.described().check()?;
     let counted: u64 = command.request.parts.iter().map(|part| u64::from(part.count)).sum();
     if counted != u64::from(command.request.count) {
@@ -50,6 +50,13 @@ pub(crate) async fn commit_command(
             "the parts have {counted} events, but {given} are given"
         )));
     }
+    let CommitCommandRequest { parts, request_id, .. } = &command.request;
+    if !request_id.is_empty() && parts.iter().any(|part| part.count == 0) {
+        let key = Box::pin(command.reads.newest_key(command.caller.tenant_id()));
+        let key = deadline.bound("storing the key of a command's digest", key).await;
+        command.tenant_key = key.map_err(Error::without_effect)?;
+    }
+    let command = Arc::new(command);
     let is_confirmed = !command.reads.applied.may_lag;
     let commit = Commit { lookups, command, deadline, is_confirmed, guards_append_only: true };
     Ok(TaggedResponse::new(Response::CommitCommand(commit.run().await?)))

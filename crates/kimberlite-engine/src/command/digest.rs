@@ -3,7 +3,8 @@
 //! It covers the command's parts and its fingerprint, and is stored in the first new event of each
 //! part. Its key has a secret from every part that it names, and each secret is stored only with
 //! that part's events. Once a party is erased, nobody can compute the digest, so what remains in
-//! the other parties' events confirms no guess about it.
+//! the other parties' events confirms no guess about it. A part without events has no place for a
+//! secret, so it uses a key of the tenant that every erasure request destroys.
 
 use data_encoding::BASE64URL_NOPAD;
 use kimberlite_wire::Error;
@@ -23,7 +24,7 @@ pub(super) enum PartKey {
     Emitted(Salt),
     /// For a part without new events, the salt of the block that has its last event.
     Unchanged(Vec<u8>),
-    /// The part has no event that could hold a secret, so the digest must not name it.
+    /// The part has no event that could hold a secret, so the tenant's key takes its place.
     Missing,
 }
 
@@ -51,7 +52,11 @@ pub(super) struct CommandDigest {
 
 impl CommandDigest {
     /// `keys` has each part's stream name and key.
-    pub(super) fn new(command: CommandRef<'_>, keys: &[(&str, PartKey)]) -> CommandDigest {
+    pub(super) fn new(
+        command: CommandRef<'_>,
+        keys: &[(&str, PartKey)],
+        tenant_key: &str,
+    ) -> CommandDigest {
         let mut hasher = Sha256::new();
         let mut add = |bytes: &[u8]| {
             hasher.update(&(bytes.len() as u64).to_le_bytes());
@@ -62,13 +67,12 @@ impl CommandDigest {
             let secret: &[u8] = match key {
                 PartKey::Emitted(salt) => salt,
                 PartKey::Unchanged(salt) => salt,
-                PartKey::Missing => &[],
+                PartKey::Missing => tenant_key.as_bytes(),
             };
+            debug_assert!(!secret.is_empty());
             add(secret);
-            if !secret.is_empty() {
-                add(stream.as_bytes());
-                add(part.subject.as_bytes());
-            }
+            add(stream.as_bytes());
+            add(part.subject.as_bytes());
         }
         // Only a prefix of this hash is stored, and the rest keys that of the fingerprint.
         let parts = hasher.finish();

@@ -31,6 +31,8 @@ pub(super) struct Command {
     pub(super) caller: Arc<Caller>,
     pub(super) request: CommitCommandRequest,
     pub(super) events: EventBatch,
+    /// Empty unless the digest may need it, for a part without new events.
+    pub(super) tenant_key: String,
 }
 
 /// A command that the committer can decide on.
@@ -171,7 +173,7 @@ impl Command {
             };
             keys.push((&history.stream.identity.name[..], key));
         }
-        let digest = needs_digest.then(|| CommandDigest::new(command, &keys));
+        let digest = needs_digest.then(|| CommandDigest::new(command, &keys, &self.tenant_key));
         let append_only_counts = self.append_only_counts();
         let mut all = Vec::with_capacity(histories.len());
         let mut end = 0;

@@ -14,8 +14,8 @@ use super::scan::{Budget, History, Order};
 use crate::caller::Caller;
 use crate::grants::Action;
 use crate::permissions;
-use crate::read::ReadPath;
 use crate::read::subject_history::find_event_id;
+use crate::read::{ReadPath, findings_keys};
 use crate::state::Stream;
 
 /// What precedes the index in the ids of a part's events; `None` without a request id. Commands on
@@ -49,7 +49,7 @@ impl EarlierCommand {
         }
         let rest = "has this request id, but its command had other parts or another fingerprint, \
                     or can no longer be compared because events were removed; nothing was stored. \
-                    Use a new id for a new command";
+                    If this is a retry, the first call has committed";
         let error = Error::conflict(ErrorCode::EventIdConflict, "an event", self.stream_id, rest);
         Err(error.without_effect())
     }
@@ -139,14 +139,24 @@ impl RequestSearch<'_> {
         let Some((stored, _)) = stored else { return self.is_in_every_part(position) };
         let mut keys = Vec::with_capacity(self.streams.len());
         for (index, stream) in self.streams.iter().enumerate() {
-            keys.push(match stream {
-                Some(stream) => {
-                    (&stream.identity.name[..], self.key(index, stream, &stored, position)?)
-                }
-                None => ("", PartKey::Missing),
-            });
+            // A commit creates the streams of all its parts.
+            let Some(stream) = stream else { return Ok(false) };
+            keys.push((&stream.identity.name[..], self.key(index, stream, &stored, position)?));
         }
-        Ok(CommandDigest::new(self.command, &keys).matches(&stored))
+        let matches = |key: &str| CommandDigest::new(self.command, &keys, key).matches(&stored);
+        if !keys.iter().any(|(_, key)| matches!(key, PartKey::Missing)) {
+            return Ok(matches(""));
+        }
+        let tenant_keys = self.tenant_keys(history.stream.identity.tenant_id, position)?;
+        Ok(tenant_keys.iter().any(|key| matches(key)))
+    }
+
+    /// The tenant's keys that existed at a position, and that no erasure request has destroyed.
+    fn tenant_keys(&self, tenant_id: u64, position: u64) -> Result<Vec<String>, Error> {
+        let loader = &self.reads.loader;
+        let requests = self.reads.applied.catalogue().live(tenant_id)?.requests.clone();
+        let Some(requests) = requests else { return Ok(Vec::new()) };
+        Ok(findings_keys::texts(loader, &requests, 0..requests.end_at(loader.index(), position)?))
     }
 
     /// Without a digest, a part that lacks the id cannot be told from another party's, which would

@@ -18,6 +18,7 @@ mod history_check;
 mod log_entries;
 pub(crate) mod log_reads;
 mod named_readers;
+mod newest_key;
 mod read_path;
 mod reader_lag;
 mod reader_wait;

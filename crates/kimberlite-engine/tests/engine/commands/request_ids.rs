@@ -68,6 +68,25 @@ fn a_part_without_events_is_compared() {
     }
 }
 
+/// Parts that have never had an event are compared too, until any erasure request ends. A guess
+/// about such a part then gets the same response, whether it is right or wrong.
+#[test]
+fn an_empty_part_is_compared_until_an_erasure() {
+    for kind in [part, append_only] {
+        let site = Site::new(1);
+        let order = |user: &str| command([kind(user), part("shop")]).id("order-1");
+        let position = order("ann").run(&site, &["", "1"]).unwrap().position;
+        assert_eq!(repeats(&site, &order("ann"), &["", "1"]), Ok(position));
+        assert_eq!(repeats(&site, &order("bob"), &["", "1"]), Err(EventIdConflict));
+        emit(&site, "ann", "1");
+        assert_eq!(repeats(&site, &order("ann"), &["", "1"]), Ok(position));
+        site.erase(of_subject("ann")).unwrap();
+        site.count("SELECT count(*) FROM _erasures");
+        let [right, wrong] = ["ann", "bob"].map(|guess| order(guess).load(&site).unwrap_err());
+        assert_eq!((right.code, &right), (EventIdConflict, &wrong));
+    }
+}
+
 /// After an erasure, the right guess about a party gets the same response as a wrong one.
 #[test]
 fn an_erased_party_cannot_be_confirmed() {
