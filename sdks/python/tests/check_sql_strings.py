@@ -207,7 +207,8 @@ def calls(name: str, kinds: list[str]) -> Iterator[tuple[str, str]]:
         for position, kind in enumerate(padded):
             if kind not in ("number", "condition", "moment"):
                 continue
-            values = [ARGUMENTS[it] for it in padded]
+            # After `1 OR`, SQLite would not read the other operand.
+            values = ["0" if name == "OR" else ARGUMENTS[it] for it in padded]
             values[position] = "@"
             if name == "NOT" or (name.endswith("x") and len(name) == 2):
                 yield from [(f"{name.removesuffix('x')} @", kind)] * (count == 1)
@@ -238,6 +239,9 @@ def test_each_row_reads_what_postgresql_reads(strings: Strings) -> None:
                     value = f"'{string.time}'" if is_time else f"(SELECT {number})"
                     expected = strings.ours(call.replace("@", value), string)
                     is_right = agree(found, expected) or isinstance(expected, KimberliteError)
+                    # A decimal's number of places cannot be quoted JSON text.
+                    if route == ROUTES[1] and call.startswith(('"round"(price', '"trunc"(price')):
+                        is_right |= isinstance(found, KimberliteError)
                     is_right |= "random" in call and not isinstance(found, KimberliteError)
                 else:
                     expected = "an error"
