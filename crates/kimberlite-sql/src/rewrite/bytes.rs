@@ -44,6 +44,9 @@ pub(super) fn alternatives(left: &Operand, right: &Operand) -> Result<Option<Vec
         let blob = call!("iif", json.sql.infix("IS", "NULL"), "NULL", blob);
         let [own, other] = [blob, bytes.sql.clone()].map(|sql| Operand::new(sql, Type::Number));
         pairs.push([own, other]);
+    } else if json.value_type == Type::Blob {
+        // A view's blob column returns its string's own bytes, which must find their row again.
+        pairs.push([plain(json), plain(bytes)]);
     }
     pairs.iter_mut().filter(|_| is_swapped).for_each(|pair| pair.reverse());
     Ok(Some(pairs))
