@@ -4,7 +4,7 @@
 use kimberlite_value::{ColumnType, Decimal, TimeForm};
 
 use super::call::Call;
-use super::operand::{Operand, trees};
+use super::operand::Operand;
 use super::types::{Constant, Role, Type, Unit};
 use crate::errors::Result;
 use crate::tree::{Shape, Sql, call};
@@ -75,7 +75,12 @@ fn remainder_of(call: &Call<'_>) -> Sql {
     if call.arguments.iter().all(is_whole) {
         return call.sql();
     }
-    Sql::call("kimberlite_remainder", trees(&call.arguments))
+    // A calendar value counts as its year or hour.
+    let number = |value: &Operand| match value.value_type.formatter() {
+        Some(_) => value.sql.cast("INTEGER"),
+        None => value.sql.clone(),
+    };
+    Sql::call("kimberlite_remainder", call.arguments.iter().map(number).collect())
 }
 
 /// `time % n`, which has the unit of the time.
