@@ -35,6 +35,8 @@ impl Step<'_> {
         events: Option<EventBatch>,
     ) -> Result<Page, Error> {
         command.check(events.as_ref().map_or(0, |events| events.count().into()))?;
+        // A commit that has begun reports its outcome instead of the cancellation.
+        self.unless_stopped(std::future::ready(Ok(()))).await?;
         let has_decided = command.has(COMMAND_DECIDE) && !command.has(COMMAND_LOAD_ONLY);
         command.flags &= !COMMAND_DECIDE;
         for part in &mut command.parts {
