@@ -34,7 +34,8 @@ enum Way {
 
 const WAYS: [Way; 5] =
     [Way::Snapshot, Way::Load, Way::ByHand, Way::PostgresInsert, Way::PostgresLoad];
-const DETAILS: &str = "Each cell has the server's CPU time / the elapsed time, in µs per command.\n\n\
+const DETAILS: &str = "Each cell has the server's CPU time / the elapsed time, in µs per \
+    command.\n\n\
     | language | workload | `execute` with a snapshot | `execute` | read and append | \
     PostgreSQL's insert | PostgreSQL's load and insert |\n\
     | --- | --- | --- | --- | --- | --- | --- |\n";

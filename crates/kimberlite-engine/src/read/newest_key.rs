@@ -9,7 +9,7 @@ impl ReadPath {
     /// Returns the key's text. It fails if none can be stored, as in a read-only database.
     pub(crate) async fn newest_key(&self, tenant_id: u64) -> Result<String, Error> {
         let requests = || self.applied.catalogue().tenant(tenant_id)?.requests.clone();
-        // Searching past the subjects of open requests would cost more than adding a key after them.
+        // Searching past the subjects of open requests costs more than adding a key after them.
         let first = requests().map_or(0, |stream| stream.head().0.saturating_sub(1));
         let newest = || {
             let stream = requests()?;

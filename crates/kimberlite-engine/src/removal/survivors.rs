@@ -14,8 +14,8 @@ use crate::state::{GapMarks, Stream, column_values, parse_block};
 /// One search of the index looks for at most so many subjects, because each of its steps looks up
 /// all of them.
 const MAX_SEARCHED_SUBJECTS: usize = 1_024;
-/// A scan of the stream is cheaper than the index while it finds a subject in so many events, and in
-/// so many bytes.
+/// A scan of the stream is cheaper than the index while it finds a subject in so many events, and
+/// in so many bytes.
 const SCANNED_EVENTS_PER_SUBJECT: u64 = 64;
 const SCANNED_BYTES_PER_SUBJECT: usize = 64 << 10;
 /// How much a scan reads at once.

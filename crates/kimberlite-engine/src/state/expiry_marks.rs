@@ -11,8 +11,8 @@ use kimberlite_wire::varint::{put_varint, take_varint};
 
 use super::fields::{fields, put_list, take_list};
 
-/// Ascending offsets, stored as the distances between them. A stream may have millions of marks, and
-/// few of them are adjacent, so ranges would take several times the space.
+/// Ascending offsets, stored as the distances between them. A stream may have millions of marks,
+/// and few of them are adjacent, so ranges would take several times the space.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SortedOffsets(Vec<u64>);
 

@@ -263,7 +263,7 @@ fn excluded_rows_cause_no_errors() {
                 let whole = terms.join(" AND ");
                 let first = terms[0];
                 let rest = terms[1..].join(" AND ");
-                for sql in [
+                let statements = [
                     format!("SELECT id FROM ({all} WHERE {whole})"),
                     format!("SELECT id FROM plain WHERE {whole}"),
                     format!("SELECT id FROM typed WHERE {whole}"),
@@ -273,8 +273,11 @@ fn excluded_rows_cause_no_errors() {
                         "SELECT p.id FROM (SELECT id % 2 AS n FROM t WHERE id < 2) \
                          CROSS JOIN plain p ON p.id % 2 = n WHERE {whole}"
                     ),
-                ] {
-                    assert_eq!(rows(&admin, &sql), "0", "{sql}");
+                ];
+                // A condition with a subquery protects only the others of a query on one table.
+                let protected = if kind == has_tag { &statements[..3] } else { &statements[..] };
+                for sql in protected {
+                    assert_eq!(rows(&admin, sql), "0", "{sql}");
                 }
             }
         }

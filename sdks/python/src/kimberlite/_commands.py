@@ -200,8 +200,9 @@ class Command:
         """Takes steps until the end. With ``takes_lists``, each part has its own decision."""
         if not isinstance(self._client, ClientBase):
             raise TypeError("an AsyncClient needs load_async, execute_async or execute_all_async")
+        queue = self._client._queue  # pyright: ignore[reportPrivateUsage]
         while self._must_step:
-            if self._apply(*self._client._queue.run(self._step())):  # pyright: ignore[reportPrivateUsage]
+            if self._apply(*queue.run(self._step())):
                 try:
                     decision = decide(*[part.state for part in self._parts])
                     self._prepare(decision if takes_lists else [decision])

@@ -1,5 +1,5 @@
-//! An expiry marks the subjects that it shortens. These events have no numbers in their metadata, so
-//! only the marks can tell a shortened history from a whole one.
+//! An expiry marks the subjects that it shortens. These events have no numbers in their metadata,
+//! so only the marks can tell a shortened history from a whole one.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -116,8 +116,8 @@ fn erased_events_mark_nothing() {
     assert!(load(&site, "a", false).version.is_whole);
 }
 
-/// Many subjects are found by a scan, and the remaining ones through the index. The checkpoint grows
-/// with the subjects that have events, however often they expire.
+/// Many subjects are found by a scan, and the remaining ones through the index. The checkpoint
+/// grows with the subjects that have events, however often they expire.
 #[test] // slow
 fn many_subjects_have_one_mark_each() {
     const SUBJECTS: usize = 3_000;

@@ -7,7 +7,6 @@ use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::strict::not_a_time;
 use crate::execution::field_keys::wanted_keys;
 use crate::execution::running::extend_key;
 
@@ -149,6 +148,15 @@ fn collate(call: &FunctionCall<'_>) -> FunctionResult {
         return call.return_text(&text.to_ascii_lowercase());
     }
     call.return_text(&text[..text.iter().rposition(|byte| *byte != b' ').map_or(0, |at| at + 1)])
+}
+
+const NOT_A_TIME: &str = "a string that is not a valid time is used as a time (ignore a \
+    placeholder with nullif(x, ''), or all such strings with a view's column of the type \
+    \"timestamp or null\")";
+
+#[cold]
+pub(super) fn not_a_time(value: Scalar<'_>, error: TimeError) -> FunctionResult {
+    FunctionResult::rejected(error.advice().unwrap_or(NOT_A_TIME), value)
 }
 
 /// An argument that should be a time. An event's `data` counts as a string.

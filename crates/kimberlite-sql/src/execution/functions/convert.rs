@@ -6,8 +6,8 @@ use kimberlite_value::{
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::compare::{scalar, time_value};
-use super::strict::{not_a_number, not_a_time};
+use super::compare::{not_a_time, scalar, time_value};
+use super::strict::not_a_number;
 use super::time_format::FormattedTime;
 use crate::execution::json::scan::is_strict;
 

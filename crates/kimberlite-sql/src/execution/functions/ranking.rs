@@ -10,9 +10,9 @@ use kimberlite_value::{Scalar, TimeError, TimePrecision};
 
 use super::aggregate::{Aggregate, AggregateDefinition, aggregate};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::compare::{scalar, time_value};
+use super::compare::{not_a_time, scalar, time_value};
 use super::convert::is_plain_date;
-use super::strict::{duration_seconds, not_a_number, not_a_time, number_in};
+use super::strict::{duration_seconds, not_a_number, number_in};
 use crate::execution::resources::MemoryAccount;
 use crate::interface::RankChecks;
 

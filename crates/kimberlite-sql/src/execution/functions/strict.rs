@@ -4,7 +4,7 @@
 use kimberlite_value::{Scalar, TimeError, boolean, parse_stored_duration};
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::compare::{scalar, time_value};
+use super::compare::{not_a_time, scalar, time_value};
 
 pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
     function(c"kimberlite_numeric", -1, numeric),
@@ -23,9 +23,6 @@ pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
 const NOT_A_NUMBER: &str = "a string that is not a number is used as a number (write \
     try_number(x) to ignore such strings, replace(x, '$', '') to remove other characters, \
     parse_duration(x) for a duration, or julianday(x) for a date)";
-const NOT_A_TIME: &str = "a string that is not a valid time is used as a time (ignore a \
-    placeholder with nullif(x, ''), or all such strings with a view's column of the type \
-    \"timestamp or null\")";
 
 /// The number that a value is or spells. A string that overflows a real spells none.
 #[inline]
@@ -39,11 +36,6 @@ pub(super) fn number_in(value: Scalar<'_>) -> Option<Scalar<'static>> {
 #[cold]
 pub(super) fn not_a_number(value: Scalar<'_>) -> FunctionResult {
     FunctionResult::rejected(NOT_A_NUMBER, value)
-}
-
-#[cold]
-pub(super) fn not_a_time(value: Scalar<'_>, error: TimeError) -> FunctionResult {
-    FunctionResult::rejected(error.advice().unwrap_or(NOT_A_TIME), value)
 }
 
 /// Returns a value in a form that SQLite reads as the number that it spells. With a second

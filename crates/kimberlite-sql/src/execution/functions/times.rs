@@ -10,8 +10,7 @@ use rusqlite::ffi;
 
 use super::builtins::{BuiltinArgument, call_builtin};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::compare::time_value;
-use super::strict::not_a_time;
+use super::compare::{not_a_time, time_value};
 use super::time_format::{FormattedTime, format_date};
 
 /// Numbers from here on are not Julian days.
