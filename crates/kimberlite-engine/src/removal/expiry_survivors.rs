@@ -12,6 +12,8 @@ use crate::queue::{ExpirySurvivors, SubjectWatch};
 use crate::read::ReadPath;
 use crate::state::{ExpiryNote, Stream, ValueHash};
 
+type Subjects = HashSet<Box<[u8]>>;
+
 /// What one step of an expiry may still read. The limits bound its memory, its time and the size of
 /// its note, and let a call that times out make progress.
 pub(crate) struct StepBudget {
@@ -75,8 +77,8 @@ fn expiring_subjects(
     stream: &Stream,
     expiring: Range<u64>,
     budget: &mut StepBudget,
-) -> Result<(HashSet<Box<[u8]>>, u64), Error> {
-    let mut subjects = HashSet::<Box<[u8]>>::new();
+) -> Result<(Subjects, u64), Error> {
+    let mut subjects = Subjects::new();
     let mut end = expiring.end;
     for offsets in may_have_subjects(loader, stream, expiring)?.ranges() {
         scan_subjects(loader, stream, offsets, |block, values| {
