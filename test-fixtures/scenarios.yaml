@@ -525,7 +525,7 @@ scenarios:
       - read: {stream: s, from_offset: 1, last_timestamp_ns: $t+1000, expected_error: OFFSET_OUT_OF_RANGE}
 
   - name: attributes_in_sql
-    doc: They are hidden columns, whose names give way to those of the statement.
+    doc: They are hidden columns, and an alias that would hide one in a condition is rejected.
     setup:
       - create_stream: {name: s, data_class: PHI}
       - append: {stream: s, events: ['{"type": "old"}'], save_position: p1}
@@ -538,7 +538,7 @@ scenarios:
       - query: {sql: "SELECT * FROM s WHERE subject = ?", params: ["Zoë"], expected_columns: [id, timestamp, data], expected_rows: 1}
       - query: {sql: "SELECT id FROM s WHERE type = 't' AND time >= ?", params: ["2026-03-01"], expected_values: [[2]]}
       - query: {sql: "SELECT count(*), count(type) FROM s", at_position: $p1, expected_values: [[1, 0]]}
-      - query: {sql: "SELECT text ->> '$.type' AS type FROM s WHERE type = 'old'", expected_values: [[old]]}
+      - query: {sql: "SELECT text ->> '$.type' AS type FROM s WHERE type = 'old'", expected_error: QUERY_SYNTAX, expected_error_detail_contains: ambiguous}
 
   - name: fields_of_a_later_version
     doc: A field that may be ignored is skipped; any other is refused with the cure.
