@@ -330,8 +330,8 @@ fn extremes_of_times_agree_with_comparisons() {
 #[test]
 fn formatted_amounts_are_not_ranked_as_text() {
     let less = "SELECT a.x < b.x FROM v a, v b WHERE a.id = 0 AND b.id = 1";
-    for amount in ["1,234.50", "$1034", "1.234,50 €", "1 234", "1'234.5", "1,23,456", "-$5", "9,5"]
-    {
+    let amounts = ["1,234.50", "$1034", "1.234,50 €", "1 234", "1'234.5", "1,23,456", "-$5", "9,5"];
+    for amount in amounts {
         let admin = with_strings(["900.00", amount]);
         for sql in MAXIMA.into_iter().chain([less, "SELECT id FROM t WHERE @ > '500'"]) {
             fails(&admin, sql, "formatted numbers", 1);
