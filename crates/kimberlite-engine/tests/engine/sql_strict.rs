@@ -251,6 +251,8 @@ fn booleans_equal_computed_words() {
             ("@ = true", "1,2"),
             ("@ IN (true, 7)", "1,2,3"),
             ("lower(@) = lower('NO')", "4"),
+            ("lower(@) IN (SELECT lower('NO'))", "4"),
+            (r#"lower(@) IN (SELECT value FROM json_each('["no"]'))"#, "4"),
             // A number is no boolean.
             ("@ = 1", "1"),
             ("@ IN (1, 7)", "1,3"),

@@ -11,7 +11,7 @@ use super::operand::Operand;
 use super::types::Type;
 use crate::errors::Result;
 use crate::interface::RankChecks;
-use crate::tree::{Shape, Sql, Trait, call, sql};
+use crate::tree::{Shape, Sql, call, sql};
 
 const NUMERIC: &str = "kimberlite_numeric";
 
@@ -170,12 +170,14 @@ pub(super) fn with_boolean_words(value: &Operand, word: &Operand) -> Option<Oper
 /// Prepares `lower(x) = lower(?)`, where a boolean has become the string `1` or `0` before the
 /// comparison can see it.
 pub(super) fn with_computed_word(value: &Operand, word: &Operand) -> Option<Operand> {
-    let is_converted =
-        value.sources.has_json && value.value_type.is_open() && converts_to_text(&value.sql);
-    let is_same_in_all_rows =
-        !word.sql.has_mentions() && !word.sql.has(Trait::Query) && !word.is_volatile();
-    let is_computed = word.value_type == Type::Untyped && !word.is_constant;
-    (is_converted && is_computed && is_same_in_all_rows)
+    let is_untyped = |it: &Operand| it.value_type == Type::Untyped;
+    let is_converted = value.sources.has_json && is_untyped(value) && converts_to_text(&value.sql);
+    // The check repeats the word next to the value, where a subquery's column is out of scope.
+    let is_constant_call = word.has_constant_arguments
+        && word.sql.function().is_some()
+        && !word.is_exported
+        && !word.is_volatile();
+    (is_converted && is_constant_call && is_untyped(word))
         .then(|| Operand { sql: without_boolean(&value.sql, &word.sql), ..value.clone() })
 }
 
