@@ -11,7 +11,6 @@ pub mod attributes;
 pub mod block;
 mod checksum;
 pub mod codec;
-mod command;
 #[doc(hidden)]
 pub mod endpoint;
 mod error;
@@ -43,9 +42,6 @@ pub mod sql_text;
 pub mod stored_block;
 mod tagged;
 mod tags;
-#[cfg(not(target_family = "wasm"))]
-#[doc(hidden)]
-pub mod text;
 mod transaction;
 mod value;
 pub mod varint;

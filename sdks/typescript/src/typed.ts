@@ -17,7 +17,6 @@ export type {
   CommandOptions,
   Executed,
   LoadOptions,
-  PartOptions,
   Snapshot,
 } from './aggregate-types.js';
 export {

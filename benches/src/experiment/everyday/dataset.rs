@@ -90,7 +90,7 @@ impl Dataset {
     }
 }
 
-fn start_server(
+pub fn start_server(
     context: &BenchContext,
     folder: &Path,
     is_encrypted: bool,
@@ -106,7 +106,7 @@ fn start_server(
     Server::start(&context.arguments.built, folder, &["--config", &config.to_string_lossy()])
 }
 
-async fn load_streams(client: &Client, aggregates: usize) -> Result<(), Failure> {
+pub async fn load_streams(client: &Client, aggregates: usize) -> Result<(), Failure> {
     let call = &CallOptions::default();
     let names: Vec<String> = (0..aggregates).map(|number| format!("account-{number}")).collect();
     let mut ids = Vec::new();

@@ -50,8 +50,7 @@ pub(crate) struct Args {
     /// is -
     #[arg(value_name = "EVENT", allow_negative_numbers = true,
           conflicts_with_all = ["file", "format", "encoding", "separator", "number", "mappings",
-                                "skip_lines", "skip_footer", "header", "no_header", "columns",
-                                "records"])]
+                                "skip_lines", "skip_footer", "header", "no_header", "columns"])]
     events: Vec<String>,
 
     /// Treats - and file names as literal event data

@@ -42,7 +42,6 @@ mod pipes;
 mod proofs;
 #[cfg(unix)]
 mod providers;
-mod records;
 mod released;
 mod removal;
 mod resume;
@@ -56,8 +55,6 @@ mod tenants;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod transact;
-#[cfg(unix)]
-mod transfer_model;
 #[cfg(unix)]
 mod vault;
 mod views;

@@ -10,7 +10,5 @@ mod metadata;
 mod outcome;
 mod request;
 
-pub(crate) use self::lookup::try_inline;
 pub(crate) use self::lookup_queue::LookupQueue;
-pub(crate) use self::outcome::audit_matches;
-pub(crate) use self::request::{append_if, id_guard};
+pub(crate) use self::request::append_if;

@@ -6,7 +6,7 @@ mod render;
 
 pub(crate) use node::{
     ColumnFacts, ColumnInfo, Compared, Evaluation, IndexedField, Membership, Seek, Shape, Sortable,
-    Sought, Sql, TRIED, Trait,
+    Sought, Sql, Trait,
 };
 pub(crate) use render::render;
 

@@ -2,7 +2,6 @@
 
 mod aggregate;
 mod codec;
-mod command;
 mod formats;
 mod names;
 mod options;
@@ -19,6 +18,6 @@ pub use aggregate::{Aggregate, Executed};
 pub use codec::{EventCodec, EventDecodeError};
 pub use kimberlite_client::StreamRef;
 pub use options::CommandOptions;
-pub use part::{AggregatePart, AggregateParts, AppendOnlyPart};
+pub use part::AggregatePart;
 pub use snapshot::{Snapshot, StateSource};
-pub use transaction::{ExecutedAll, execute_all, execute_all_blocking};
+pub use transaction::{AggregateParts, ExecutedAll, execute_all, execute_all_blocking};

@@ -1,6 +1,5 @@
 //! Typed events and aggregates.
 
-mod commands;
 mod fields;
 mod shared_values;
 

@@ -135,8 +135,6 @@ namespace Kimberlite.Client
         /// invalid.</exception>
         public TEvent? Decode(Event stored) => Decode(stored, stored.StreamId);
 
-        internal bool HasUpcaster(string name) => oldTypes.Contains(name);
-
         internal bool IsRegistered(string name) => names.ContainsValue(name);
 
         internal TEvent? Decode(Event stored, StreamId? stream)

@@ -253,6 +253,91 @@ namespace Kimberlite.Client.Tests.Scenarios
             return Row(rows, result.Columns.Select(column => column.Name), result.Position, times);
         }
 
+        private abstract record Change;
+
+        private sealed record Added(long Amount) : Change;
+
+        private sealed record Closed(long Amount) : Change;
+
+        private static long Evolve(long total, Change change) => change switch
+        {
+            Added { Amount: 13 } => throw new InvalidArgumentException("rejected"),
+            Added added => total + added.Amount,
+            _ => ((Closed)change).Amount,
+        };
+
+        private static AggregateId IdOf(ScenarioArguments a, string prefix) =>
+            a.Has(prefix + "subject")
+                ? AggregateId.OfSubject(a.Stream(prefix + "stream"), a.Text(prefix + "subject"))
+                : AggregateId.OfStream(a.Stream(prefix + "stream"));
+
+        private static async Task<object> AggregateAsync(KimberliteClient c, ScenarioArguments a)
+        {
+            var codec = new EventCodec<Change>(JsonEventFormat.FromReflection());
+            var sum = new Aggregate<long, Change>(
+                codec.WithType<Added>("added").WithType<Closed>("closed"), () => 0, Evolve,
+                a.Flag("without_copy") ? null : total => total,
+                (int)a.Number("max_attempts"), a.Flag("skip_removed"))
+            {
+                SummaryType = a.Flag("summaries") ? "closed" : null,
+            };
+            AggregateId id = IdOf(a, "");
+            List<long>? n = a.Has("snapshot") ? a.Numbers("snapshot") : null;
+            Snapshot<long>? saved = n == null ? null : new()
+            {
+                State = n[0], Stream = id.Stream, Subject = id.Subject, ResumeOffset = n[1],
+                Position = n[2], EventCount = n[3], LastOffset = n[4], LastTimestampNs = n[5],
+            };
+            var decidedOn = new List<long>();
+            var calls = new Queue<ScenarioArguments>(a.List("during_decide", one => one));
+            IEnumerable<Change> Amounts(string key) =>
+                (a.Has(key) ? a.Numbers(key) : new()).Select(amount => new Added(amount));
+            IEnumerable<Change> Decide(long total)
+            {
+                if (calls.TryDequeue(out ScenarioArguments? nested))
+                {
+                    CallAsync(nested.Text("op"), nested["args"]).GetAwaiter().GetResult();
+                }
+                decidedOn.Add(total);
+                return a.Flag("close") ? Amounts("add").Prepend(new Closed(total)) : Amounts("add");
+            }
+            var options = new CommandOptions
+            {
+                RequestId = a.OptionalText("request_id"),
+                Metadata = a.OptionalText("command_metadata"),
+                ExpectedVersion = a.Has("if_version_at")
+                    ? (await sum.LoadAsOfAsync(c, id, a.Number("if_version_at"))).GetVersion()
+                    : null,
+            };
+            async Task<Executed<long>> ExecuteBothAsync()
+            {
+                var (other, own) = (sum.Part(IdOf(a, "other_")), sum.Part(id, saved));
+                void DecideBoth()
+                {
+                    decidedOn.Add(other.State);
+                    own.EmitAll(Decide(own.State));
+                    other.EmitAll(Amounts("other_add"));
+                }
+                AggregatePart[] parts = { other, own };
+                var all = await AggregatePart.ExecuteAllAsync(c, parts, DecideBoth, options);
+                return new()
+                {
+                    Snapshot = own.GetSnapshot(),
+                    CommitPosition = all.CommitPosition,
+                    Repeated = all.Repeated,
+                };
+            }
+            Executed<long> done = a.Has("other_stream") ? await ExecuteBothAsync()
+                : a.Has("add") ? await sum.ExecuteWithAsync(c, id, Decide, options, saved)
+                : a.Has("as_of")
+                    ? new() { Snapshot = await sum.LoadAsOfAsync(c, id, a.Number("as_of")) }
+                : new() { Snapshot = await sum.LoadAsync(c, id, saved) };
+            Snapshot<long> s = done.Snapshot;
+            object fields = Row(
+                s.State, s.ResumeOffset, s.Position, s.EventCount, s.LastOffset, s.LastTimestampNs);
+            return Row(fields, decidedOn, done.CommitPosition, done.Repeated);
+        }
+
         private static async Task<object> ConsumeAsync(KimberliteClient c, ScenarioArguments a)
         {
             (long left, List<long> failing) = (a.Number("wanted"), a.Numbers("fail_offsets"));

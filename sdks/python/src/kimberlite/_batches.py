@@ -52,7 +52,7 @@ def packed(events: Iterable[Appendable], /) -> Packed:
         return packed(listed(events, "events"))
     # This is a copy, so that the columns have one length even if another thread changes the list.
     batch = list(events)
-    values = [data_of(event, index) for index, event in enumerate(batch)]
+    values = [_data(event, index) for index, event in enumerate(batch)]
     attributes = 0
     for bit, column in zip(BITS, zip(*map(values_of, batch))):
         if any(column):
@@ -65,8 +65,7 @@ def packed(events: Iterable[Appendable], /) -> Packed:
     return b"".join(values), lens, len(batch), attributes
 
 
-def data_of(event: Any, index: int) -> memoryview:
-    """Returns the data of an event to append; an error names its index."""
+def _data(event: Any, index: int) -> memoryview:
     try:
         view = memoryview(event._data if isinstance(event, NewEvent) else event)  # pyright: ignore[reportPrivateUsage]
     except TypeError:

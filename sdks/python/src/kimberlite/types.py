@@ -13,7 +13,6 @@ from typing import SupportsFloat, SupportsIndex, Union
 from kimberlite._appends import Append, SubjectCondition
 from kimberlite._arrow import EventTable
 from kimberlite._attributes import NewEvent
-from kimberlite._before_write import BeforeWrite
 from kimberlite._error_base import AppendKey
 from kimberlite._events import (
     Event,
@@ -66,7 +65,6 @@ __all__ = [
     "AppendKey",
     "AppendResult",
     "AtKind",
-    "BeforeWrite",
     "Column",
     "DataClass",
     "Event",

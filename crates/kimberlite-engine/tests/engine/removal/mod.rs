@@ -9,7 +9,6 @@ mod crashes;
 mod damage;
 mod deletion;
 mod expiry;
-mod expiry_marks;
 mod filings;
 mod findings;
 mod full_disk;

@@ -1,7 +1,5 @@
 package com.kimberlite;
 
-import java.time.Instant;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.function.BiFunction;
@@ -24,9 +22,7 @@ public final class Aggregate<S, E> {
     final int maxAttempts;
     final boolean skipRemoved;
     final DataClass createStream;
-
-    /** The summary type, followed by the old ones; empty without summaries. */
-    final List<String> summaryTypes;
+    final String summaryType;
 
     /**
      * Creates an aggregate.
@@ -37,7 +33,7 @@ public final class Aggregate<S, E> {
      *     new event, the command appends nothing.
      */
     public Aggregate(EventCodec<E> codec, Supplier<S> initial, BiFunction<S, E, S> evolve) {
-        this(codec, initial, evolve, null, Abi.AGGREGATE_MAX_ATTEMPTS, false, null, List.of());
+        this(codec, initial, evolve, null, Abi.AGGREGATE_MAX_ATTEMPTS, false, null, "");
     }
 
     private Aggregate(
@@ -48,7 +44,7 @@ public final class Aggregate<S, E> {
             int maxAttempts,
             boolean skipRemoved,
             DataClass createStream,
-            List<String> summaryTypes) {
+            String summaryType) {
         this.codec = Objects.requireNonNull(codec, "codec");
         this.initial = Objects.requireNonNull(initial, "initial");
         this.evolve = Objects.requireNonNull(evolve, "evolve");
@@ -56,7 +52,7 @@ public final class Aggregate<S, E> {
         this.maxAttempts = maxAttempts;
         this.skipRemoved = skipRemoved;
         this.createStream = createStream;
-        this.summaryTypes = summaryTypes;
+        this.summaryType = Objects.requireNonNull(summaryType, "summaryType");
     }
 
     /**
@@ -68,7 +64,7 @@ public final class Aggregate<S, E> {
      */
     public Aggregate<S, E> withCopy(UnaryOperator<S> copy) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryTypes);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
     }
 
     /**
@@ -82,7 +78,7 @@ public final class Aggregate<S, E> {
             throw new InvalidArgumentException("maxAttempts must be at least 1");
         }
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryTypes);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
     }
 
     /**
@@ -93,7 +89,7 @@ public final class Aggregate<S, E> {
      */
     public Aggregate<S, E> withSkipRemoved(boolean skipRemoved) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryTypes);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
     }
 
     /**
@@ -104,7 +100,7 @@ public final class Aggregate<S, E> {
      */
     public Aggregate<S, E> withCreateStream(DataClass createStream) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryTypes);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
     }
 
     /**
@@ -114,31 +110,12 @@ public final class Aggregate<S, E> {
      * @return a copy with this option
      */
     public Aggregate<S, E> withSummaryType(String summaryType) {
-        return withSummaryType(summaryType, List.of());
-    }
-
-    /**
-     * Like {@link #withSummaryType(String)}, for a type that has replaced others. A load also
-     * starts at those.
-     *
-     * @param summaryType the event type of summaries
-     * @param oldTypes the types that the codec's upcasters convert to it
-     * @return a copy with this option
-     */
-    public Aggregate<S, E> withSummaryType(String summaryType, List<String> oldTypes) {
         // A load would start at a summary that the codec skips, and so lose the earlier events.
         if (!codec.isRegistered(summaryType)) {
             throw new InvalidArgumentException("summaryType " + summaryType + " is not registered");
         }
-        List<String> types = new ArrayList<>(List.of(summaryType));
-        for (String old : oldTypes) {
-            if (!codec.hasUpcaster(old)) {
-                throw new InvalidArgumentException("the old type " + old + " has no upcaster");
-            }
-            types.add(old);
-        }
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, types);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
     }
 
     /**
@@ -163,43 +140,21 @@ public final class Aggregate<S, E> {
     }
 
     /**
-     * Selects a stream or subject that {@link AggregatePart#executeAll} appends to without loading
-     * it, such as a fee account. It never conflicts, and cannot get a summary. It also gets the
-     * events if it was closed or erased.
-     *
-     * @param id the stream or subject
-     * @return a part for one command
-     */
-    public AppendOnlyPart<E> appendOnly(AggregateId id) {
-        return new AppendOnlyPart<>(part(id));
-    }
-
-    /**
      * Loads the state without the events after a position.
      *
      * @param client the client
      * @param id the stream or subject
-     * @param position the position; 0 gives the initial state
+     * @param position at least 1
      * @return the state
      */
     public Snapshot<S> loadAsOf(KimberliteClient client, AggregateId id, long position) {
-        if (position < 0) {
-            throw new InvalidArgumentException(
-                    "position is " + position + "; it must be 0 or more");
+        if (position < 1) {
+            throw new InvalidArgumentException("position must be at least 1");
         }
-        return Command.load(client, part(id), Abi.COMMAND_AS_OF_POSITION, position);
-    }
-
-    /**
-     * Loads the state without the events that were committed after a time.
-     *
-     * @param client the client
-     * @param id the stream or subject
-     * @param time the time; one before the first event gives the initial state
-     * @return the state
-     */
-    public Snapshot<S> loadAsOf(KimberliteClient client, AggregateId id, Instant time) {
-        return Command.load(client, part(id), Abi.COMMAND_AS_OF_TIME, Times.ns(time));
+        AggregatePart<S, E> part = part(id);
+        part.start(CommandOptions.DEFAULT);
+        part.load(client, position);
+        return part.result().snapshot();
     }
 
     /**
@@ -223,12 +178,12 @@ public final class Aggregate<S, E> {
      * @return the state
      */
     public Snapshot<S> load(KimberliteClient client, AggregateId id, Snapshot<S> saved) {
-        return Command.load(client, part(id, saved), 0, 0);
+        return execute(client, id, saved, state -> List.of());
     }
 
     /**
-     * Appends the events that a function returns for the current state. If the state was stale, it
-     * decides again, even after an exception. No other error is retried; if the exception has an
+     * Loads the state, and appends the events that a function returns for it. After a conflict, it
+     * reads the new events and decides again. No other error is retried; if the exception has an
      * {@link KimberliteException#appendKey() appendKey}, the events may have committed.
      *
      * @param client the client
@@ -266,7 +221,7 @@ public final class Aggregate<S, E> {
      * @param client the client
      * @param id the stream or subject
      * @param command the options
-     * @param decide returns the events
+     * @param decide returns the events; it is not called for a repeated request id
      * @return the state after those events, and their position
      */
     public Executed<S> executeWith(
@@ -295,15 +250,15 @@ public final class Aggregate<S, E> {
             CommandOptions command,
             Function<S, List<? extends E>> decide) {
         AggregatePart<S, E> part = part(id, saved);
-        if (command.expectedVersion != null) {
-            part.expectedVersion(command.expectedVersion);
-        }
-        Runnable emit =
-                () -> {
-                    List<? extends E> values = decide.apply(part.state());
-                    part.emitAll(Objects.requireNonNull(values, "decide must return a list"));
-                };
-        ExecutedAll done = new Command(List.of(part), command).run(client, emit);
-        return new Executed<>(part.snapshot(), done.commitPosition(), done.repeated());
+        part.start(command);
+        do {
+            part.load(client, 0);
+            if (part.has(Abi.AGGREGATE_REPEATED)) {
+                break;
+            }
+            List<? extends E> values = decide.apply(part.state());
+            part.emitAll(Objects.requireNonNull(values, "decide must return a list of events"));
+        } while (part.applyDecision() && !part.append(client));
+        return part.result();
     }
 }

@@ -102,24 +102,26 @@ final class Native {
             int flags,
             byte[] name);
 
-    /**
-     * {@code numbers} has the fields of a KmbCommand and of each KmbCommandPart, without their
-     * sizes. With the queue 0, the call waits, discards the page and updates them.
-     */
-    static native long commandStep(
+    /** With the queue 0, it waits, discards the page and updates {@code progress}. */
+    static native long aggregateStep(
             long client,
             long queue,
             long tag,
             long timeoutMs,
             long minPosition,
             int flags,
-            long[] numbers,
-            byte[] text,
+            long stream,
+            byte[] streamName,
+            byte[] subject,
             byte[] data,
-            int[] lengths);
+            int[] lengths,
+            int attributes,
+            long[] options,
+            byte[] strings,
+            long[] progress);
 
-    /** Copies the command and parts of a completed step into the array that the step was given. */
-    static native void commandNumbers(long address, long[] numbers);
+    /** Copies the fields of a KmbAggregate after its size. */
+    static native void aggregateProgress(long aggregate, long[] progress);
 
     static native long append(
             long client,

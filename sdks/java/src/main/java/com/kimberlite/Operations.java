@@ -195,34 +195,42 @@ final class Operations {
         };
     }
 
-    /** Loads a page for a command or, with events, appends them. It updates the numbers. */
-    List<Event> commandStep(Command command, Batch batch) {
+    /** Reads a page for an aggregate or, with events, appends them. It updates the progress. */
+    List<Event> aggregateStep(
+            StreamArgument stream,
+            byte[] subject,
+            Batch batch,
+            AppendOptions options,
+            long[] progress) {
         boolean reads = batch.count() == 0;
-        String name = reads ? "read" : "append";
         Operation<List<Event>> step =
-                new Request<>(connection, name, command.stream(), batch, AppendOptions.DEFAULT) {
+                new Request<>(connection, reads ? "read" : "append", stream.id, batch, options) {
                     @Override
                     public long start(long queue, long tag) {
-                        byte[] text = command.prepareStep(batch.attributes, traceparent);
                         long submitted =
-                                Native.commandStep(
+                                Native.aggregateStep(
                                         client,
                                         queue,
                                         tag,
                                         timeout,
                                         position,
                                         flags,
-                                        command.numbers,
-                                        text,
+                                        stream.id,
+                                        stream.name,
+                                        subject,
                                         batch.data,
-                                        batch.lengths);
+                                        batch.lengths,
+                                        batch.attributes,
+                                        sent.numbers(),
+                                        sent.subjects(),
+                                        progress);
                         batch.release();
                         return submitted;
                     }
 
                     @Override
                     public List<Event> decode(Completion completion) {
-                        Native.commandNumbers(completion.first(), command.numbers);
+                        Native.aggregateProgress(completion.first(), progress);
                         return reads ? Page.copy(completion.result()) : List.of();
                     }
                 };

@@ -14,9 +14,6 @@ abstract class Request<T> implements Operation<T> {
     /** The options that a write sends, which include its span's context. */
     AppendOptions sent;
 
-    /** That context; null if there is none. */
-    String traceparent;
-
     /** Ends the span. It is volatile because another thread may receive the completion. */
     private volatile Consumer<KimberliteException> end;
 
@@ -53,9 +50,8 @@ abstract class Request<T> implements Operation<T> {
         }
         Tracing.Started span = tracing.start(operation, stream, sql, events);
         end = span.end();
-        traceparent = span.traceparent();
-        if (traceparent != null && !sent.hasTraceparent()) {
-            sent = sent.withTraceparent(traceparent);
+        if (span.traceparent() != null && !sent.hasTraceparent()) {
+            sent = sent.withTraceparent(span.traceparent());
         }
         try {
             return Operation.super.submit(queue, tag);
