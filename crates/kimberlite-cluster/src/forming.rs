@@ -60,7 +60,7 @@ enum Step {
     Wait(String),
 }
 
-/// Makes a folder that is empty or a single node's that of a member.
+/// Turns an empty folder, or that of a single node, into the folder of a cluster member.
 pub(crate) async fn become_member(
     options: &MemberOptions,
     mut own: Report,
@@ -139,7 +139,7 @@ pub(crate) async fn become_member(
 
 /// Returns what the folder holds and the resulting consent, or `None` if it is a member's folder.
 ///
-/// The inspection follows the consent that it takes. In the other order, a restore that ended
+/// The caller reads `consent` before this inspection. In the other order, a restore that ended
 /// between the two would leave the server neither busy nor with a database.
 async fn inspect(
     options: &MemberOptions,

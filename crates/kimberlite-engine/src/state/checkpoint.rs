@@ -237,7 +237,7 @@ fn encode_catalogue(catalogue: &Catalogue, first_segment: u64, out: &mut Vec<u8>
         }
     }
     let mut streams: Vec<&Arc<Stream>> = catalogue.streams().collect();
-    // Each comparison would otherwise load two streams from memory.
+    // Caching the ids saves two pointer dereferences, often cache misses, in every comparison.
     streams.sort_by_cached_key(|stream| stream.identity.stream_id);
     put_count(streams.len(), out);
     streams.into_iter().for_each(|stream| encode_stream(stream, first_segment, out));
