@@ -1,7 +1,7 @@
 """The service of ``cargo xtask bench everyday`` in Python; with ``--postgres``, on psycopg.
 
 src/experiment/everyday/service.rs describes its input and output, and bare.rs the server of
-``--bare``. With ``--helper``, commands use an ``Aggregate``.
+``--bare``. With ``--helper``, commands use an ``Aggregate`` and have request ids.
 """
 
 from __future__ import annotations
@@ -12,14 +12,16 @@ import socket
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from itertools import islice
+from itertools import batched, islice
+from uuid import uuid4
 
 import psycopg
 
-from kimberlite import Client, NewEvent, SubjectCondition
-from kimberlite.typed import Aggregate, EventCodec
+from kimberlite import Client, NewEvent, StreamId, SubjectCondition
+from kimberlite.typed import Aggregate, EventCodec, Snapshot, execute_all
 
 MAX_CALLERS = 32
+PARTS = 8
 PAGE_ROWS = 10_000
 EVENT_TYPE = "deposited"
 TABLES = {"id": "accounts", "name": "accounts", "subject": "shared", "phi": "phi"}
@@ -37,7 +39,7 @@ class Kimberlite:
     """All callers share one client. The methods return the amounts that they have read."""
 
     def __init__(self, address: str, token: str) -> None:
-        self.client = Client.connect([address], 1, auth_token=token)
+        self.client = Client.connect(address.split(","), 1, auth_token=token)
         self.ids = {stream.name: stream.stream_id for stream in self.client.streams()}
 
     def command(self, _caller: int, kind: str, aggregate: int) -> list[int]:
@@ -72,6 +74,11 @@ def evolve(amounts: list[int], event: Deposit) -> list[int]:
     return amounts
 
 
+def deposit(aggregate: int, version: int) -> Deposit:
+    amount = (31 * aggregate + 7 * version) % 1000
+    return Deposit(amount, "EUR", f"{aggregate * 1000 + version:016x}")
+
+
 class Helper(Kimberlite):
     """Runs the same commands with typed events."""
 
@@ -79,16 +86,42 @@ class Helper(Kimberlite):
         EventCodec({EVENT_TYPE: Deposit}), list, evolve
     )
 
-    def command(self, _caller: int, kind: str, aggregate: int) -> list[int]:
-        def decide(amounts: list[int]) -> list[Deposit]:
-            version = len(amounts)
-            amount = (31 * aggregate + 7 * version) % 1000
-            return [Deposit(amount, "EUR", f"{aggregate * 1000 + version:016x}")]
+    def __init__(self, address: str, token: str) -> None:
+        super().__init__(address, token)
+        self.snapshots: dict[int, Snapshot[list[int]]] = {}
 
+    def source(self, kind: str, aggregate: int) -> tuple[StreamId | str, str | None]:
         subject = f"account/{aggregate}" if kind in ("subject", "phi") else None
         name = TABLES[kind] if subject else f"account-{aggregate}"
-        stream = name if kind == "name" else self.ids[name]
-        return self.account.execute(self.client, stream, decide, subject=subject).state[:-1]
+        return name if kind == "name" else self.ids[name], subject
+
+    def keep(self, kind: str, aggregate: int) -> None:
+        stream, subject = self.source(kind, aggregate)
+        self.snapshots[aggregate] = self.account.load(self.client, stream, subject=subject)
+
+    def command(self, _caller: int, kind: str, aggregate: int) -> list[int]:
+        stream, subject = self.source(kind, aggregate)
+        return self.account.execute(
+            self.client,
+            stream,
+            lambda amounts: [deposit(aggregate, len(amounts))],
+            subject=subject,
+            snapshot=self.snapshots.pop(aggregate, None),
+            request_id=str(uuid4()),
+        ).state[:-1]
+
+    def command_on_all(self, kind: str, aggregates: tuple[int, ...]) -> list[int]:
+        def decide(*states: list[int]) -> list[list[Deposit]]:
+            pairs = zip(aggregates, states, strict=True)
+            return [[deposit(aggregate, len(amounts))] for aggregate, amounts in pairs]
+
+        parts = []
+        for aggregate in aggregates:
+            stream, subject = self.source(kind, aggregate)
+            snapshot = self.snapshots.pop(aggregate, None)
+            parts.append(self.account.part(stream, subject=subject, snapshot=snapshot))
+        results = execute_all(self.client, parts, decide, request_id=str(uuid4()))
+        return [amount for result in results for amount in result.state[:-1]]
 
 
 class Postgres:
@@ -109,13 +142,22 @@ class Postgres:
             )
             for kind, table in TABLES.items()
         }
+        self.kept: dict[int, list[int]] = {}
+
+    def load(self, caller: int, kind: str, aggregate: int) -> list[int]:
+        select, _ = self.statements[kind]
+        cursor = self.cursors[caller].execute(select, (f"account/{aggregate}",), binary=True)
+        rows = cursor.fetchall()
+        return [json.loads(data)["amount"] for type_, data in rows if type_ == EVENT_TYPE]
+
+    def keep(self, kind: str, aggregate: int) -> None:
+        self.kept[aggregate] = self.load(0, kind, aggregate)
 
     def command(self, caller: int, kind: str, aggregate: int) -> list[int]:
-        cursor, stream = self.cursors[caller], f"account/{aggregate}"
-        select, insert = self.statements[kind]
-        rows = cursor.execute(select, (stream,), binary=True).fetchall()
-        amounts = [json.loads(data)["amount"] for type_, data in rows if type_ == EVENT_TYPE]
-        cursor.execute(insert, (stream, len(rows), body(aggregate, len(rows))))
+        amounts = self.kept.pop(aggregate, None) or self.load(caller, kind, aggregate)
+        _, insert = self.statements[kind]
+        values = f"account/{aggregate}", len(amounts), body(aggregate, len(amounts))
+        self.cursors[caller].execute(insert, values)
         return amounts
 
     def catch_up(self, count: int) -> list[int]:
@@ -175,6 +217,13 @@ def respond(
     kind, *words = line.split()
     if kind == "catch-up":
         return [service.catch_up(int(words[0]))]
+    if kind == "keep" and isinstance(service, Helper | Postgres):
+        for word in words[2:]:
+            service.keep(words[0], int(word))
+        return []
+    if kind == "all" and isinstance(service, Helper):
+        groups = batched(map(int, words[2:]), PARTS, strict=True)
+        return [service.command_on_all(words[0], group) for group in groups]
     callers, *aggregates = map(int, words)
     if isinstance(service, Bare):
         starts = range(0, len(aggregates), callers)

@@ -525,7 +525,7 @@ scenarios:
       - read: {stream: s, from_offset: 1, last_timestamp_ns: $t+1000, expected_error: OFFSET_OUT_OF_RANGE}
 
   - name: attributes_in_sql
-    doc: They are hidden columns, whose names give way to those of the statement.
+    doc: They are hidden columns, and an alias that would hide one in a condition is rejected.
     setup:
       - create_stream: {name: s, data_class: PHI}
       - append: {stream: s, events: ['{"type": "old"}'], save_position: p1}
@@ -538,7 +538,7 @@ scenarios:
       - query: {sql: "SELECT * FROM s WHERE subject = ?", params: ["Zoë"], expected_columns: [id, timestamp, data], expected_rows: 1}
       - query: {sql: "SELECT id FROM s WHERE type = 't' AND time >= ?", params: ["2026-03-01"], expected_values: [[2]]}
       - query: {sql: "SELECT count(*), count(type) FROM s", at_position: $p1, expected_values: [[1, 0]]}
-      - query: {sql: "SELECT text ->> '$.type' AS type FROM s WHERE type = 'old'", expected_values: [[old]]}
+      - query: {sql: "SELECT text ->> '$.type' AS type FROM s WHERE type = 'old'", expected_error: QUERY_SYNTAX, expected_error_detail_contains: ambiguous}
 
   - name: fields_of_a_later_version
     doc: A field that may be ignored is skipped; any other is refused with the cure.
@@ -1288,6 +1288,28 @@ scenarios:
       - query: {sql: "SELECT COUNT(*) FROM s", at_timestamp_ns: $t+999999, expected_values: [[1]]}
       - append: {stream: s, events: [b]}
       - query: {sql: "SELECT COUNT(*) FROM s", at_timestamp_ns: $t+999999, expected_values: [[1]]}
+
+  - name: read_as_of_a_time
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: [a], save_timestamp_ns: t1, save_position: p1}}, {append: {stream: s, events: [b], save_timestamp_ns: t2}}]
+    steps:
+      - read: {stream: s, as_of_time_ns: $t1, expected_events: [a], expected_stream_end_offset: 1}
+      - read: {stream: s, as_of_time_ns: $t2-1, backwards: true, expected_offsets: [0]}
+      - read: {stream: s, as_of_time_ns: $t2, expected_events: [a, b]}
+      - append: {stream: s, events: [c]}
+      - read_all: {stream: s, as_of_time_ns: $t2, page_events: 1, expected_count: 2}
+      - read: {stream: s, as_of_time_ns: 9000000000000000000, expected_error: INVALID_ARGUMENT}
+      - read: {stream: s, as_of_time_ns: $t1, as_of: $p1, expected_error: INVALID_ARGUMENT}
+
+  - name: read_as_of_a_moment_before_the_first_entry
+    doc: No result has the position 0, which a read in Go or C would take for unset.
+    setup: [{create_stream: {name: s, data_class: NonPHI}}, {append: {stream: s, events: [a], subjects: [ann]}}]
+    steps:
+      - query: {sql: "SELECT 1", at_position: 0, expected_position: 1}
+      - query: {sql: "SELECT 1", at_timestamp_ns: 978307200000000000, expected_position: 1, save_position: early}
+      - read: {stream: s, as_of: $early, expected_count: 0}
+      - read: {stream: s, as_of: $early, backwards: true, expected_count: 0}
+      - read_filtered: {stream: s, with_subjects: [ann], as_of: $early, expected_count: 0}
+      - read: {stream: s, as_of_time_ns: 978307200000000000, expected_count: 0}
 
   - name: query_at_a_time_to_come
     setup: [{create_stream: {name: s, data_class: NonPHI}}]
@@ -2648,56 +2670,59 @@ scenarios:
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, add: [1, 2]}
-      - aggregate: {stream: s, save_snapshot: saved, save_position: p, save_last_timestamp_ns: t}
+      - aggregate: {stream: s, save_snapshot: saved}
     steps:
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], expected_total: 1000}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, expected_total: 1000}
       - aggregate: {stream: s, add: [4]}
       - aggregate: {stream: s, snapshot: $saved, expected_total: 7}
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], add: [8], expected_decided_on: [1004], expected_total: 1012, expected_event_count: 4, expected_resume_offset: 4}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, add: [8], expected_decided_on: [1000, 1004], expected_total: 1012, expected_event_count: 4, expected_resume_offset: 4}
 
   - name: aggregate_discards_a_snapshot_after_an_erasure
-    doc: Only an erasure of offsets that the snapshot covers invalidates it.
+    doc: Any erasure in its stream invalidates the snapshot of a whole stream.
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - create_stream: {name: other, data_class: NonPHI}
       - append: {stream: other, events: [a]}
       - aggregate: {stream: s, add: [1, 2]}
-      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t}
+      - aggregate: {stream: s, save_snapshot: saved}
       - aggregate: {stream: s, add: [4, 8]}
     steps:
       - erase_offsets: {reference: r1, stream: other, offsets: [0]}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, expected_total: 1012}
       - erase_offsets: {reference: r2, stream: s, offsets: [2]}
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], skip_removed: true, expected_total: 1008}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, skip_removed: true, expected_total: 11}
       - erase_offsets: {reference: r3, stream: s, offsets: [0]}
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], skip_removed: true, expected_total: 10}
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], expected_error: REMOVED}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, skip_removed: true, expected_total: 10}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, expected_error: REMOVED}
       - aggregate: {stream: s, expected_error: REMOVED}
 
   - name: aggregate_discards_a_snapshot_after_expiry
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, add: [1, 2]}
-      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t}
+      - aggregate: {stream: s, save_snapshot: saved}
       - set_policy: {stream: s, expire_after_ms: 1}
       # The events reach that age while this waits for nothing.
       - subscribe: {stream: s, from_offset: 2}
       - next: {timeout_ms: 20, expected_count: 0}
       - expire: {expected_expired: 2}
     steps:
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], expected_error: REMOVED}
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], skip_removed: true, add: [4], expected_decided_on: [0], expected_total: 4, expected_resume_offset: 3}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, expected_error: REMOVED}
+      - aggregate: {stream: s, snapshot: $saved, false_total: 1000, skip_removed: true, add: [4], expected_decided_on: [1000, 0], expected_total: 4, expected_resume_offset: 3}
 
   - name: aggregate_discards_a_snapshot_of_another_history
-    doc: After a restore, the snapshot's last event is missing or has another commit time.
+    doc: After a restore, a snapshot has a version that the history never had. One of release 0.1.1 has none.
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, add: [1, 2]}
-      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t}
+      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t, save_version: v}
     steps:
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t], expected_total: 1000}
-      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t+1], expected_total: 3}
-      - aggregate: {stream: s, snapshot: [1000, 3, $p+1, 3, 2, $t], expected_total: 3}
-      - aggregate: {stream: s, snapshot: [1000, 9, $p+100, 9, 8, $t], add: [4], expected_total: 7, expected_event_count: 3}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t, $v, 1], expected_total: 1000}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t+1, $v+1, 1], expected_total: 3}
+      - aggregate: {stream: s, snapshot: [1000, 3, $p+1, 3, 2, $t, $v+1, 1], expected_total: 3}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t, 0, 0], expected_total: 3, expected_version: $v}
+      - aggregate: {stream: s, snapshot: [1000, 2, $p, 2, 1, $t, 0, 0], add: [4], expected_decided_on: [3], expected_total: 7}
+      - aggregate: {stream: s, snapshot: [1000, 9, $p+100, 9, 8, $t, $v+1, 1], add: [8], expected_total: 15, expected_event_count: 4}
 
   - name: aggregate_finds_a_gap_in_a_subject
     setup:
@@ -2715,7 +2740,7 @@ scenarios:
       - aggregate: {stream: s, subject: a, expected_total: 0, expected_event_count: 0}
 
   - name: aggregate_repeats_a_request
-    doc: A repeat decides nothing, even with a later snapshot. After an erasure, it is rejected.
+    doc: A repeat appends nothing, even with a later snapshot. After an erasure, it is rejected.
     setup: [{create_stream: {name: s, data_class: NonPHI}}]
     steps:
       - aggregate: {stream: s, subject: a, add: [1, 2], request_id: r, command_metadata: '{"user": "ann"}', expected_repeated: false, save_commit_position: first}
@@ -2746,19 +2771,20 @@ scenarios:
     steps:
       - aggregate: {stream: s, subject: new, add: [2], expected_decided_on: [0]}
       - aggregate: {stream: s, subject: new, add: [4], expected_total: 6}
-      - append: {stream: s, events: ['{"amount": 8}'], types: [added], subjects: [unnumbered]}
-      - aggregate: {stream: s, subject: unnumbered, expected_error: REMOVED}
+      - append: {stream: s, events: ['{"amount": 8}'], types: [added], subjects: [plain]}
+      - aggregate: {stream: s, subject: plain, expected_total: 8}
 
   - name: aggregate_retries_after_a_conflict
     doc: A retry keeps the state and reads only the new events. Other subjects do not conflict.
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, subject: a, add: [1]}
-      - aggregate: {stream: s, save_position: p, save_last_timestamp_ns: t}
+      - aggregate: {stream: s, save_snapshot: saved}
     steps:
       - aggregate:
           stream: s
-          snapshot: [1000, 1, $p, 1, 0, $t]
+          snapshot: $saved
+          false_total: 1000
           add: [2]
           during_decide:
             - &add_to_a {append: {stream: s, events: ['{"amount": 10}'], types: [added], subjects: [a]}}
@@ -2775,7 +2801,7 @@ scenarios:
       - aggregate: {stream: s, skip_removed: true, add: [8], during_decide: [{erase_offsets: {reference: r2, stream: s, offsets: [2]}}], expected_decided_on: [4, 0], expected_total: 8}
 
   - name: aggregate_rejects_a_subject_that_lost_its_newest_event
-    doc: No number shows this gap, and plain appends have no numbers.
+    doc: The gap is found in the events of commands and of plain appends alike.
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, subject: a, add: [1, 2], save_snapshot: saved}
@@ -2796,15 +2822,15 @@ scenarios:
     setup:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, subject: x, add: [10]}
-      - aggregate: {stream: s, subject: a, add: [1, 2], save_position: p, save_last_timestamp_ns: t}
+      - aggregate: {stream: s, subject: a, add: [1, 2], save_snapshot: saved}
       - aggregate: {stream: s, subject: y, add: [10, 20]}
       - aggregate: {stream: s, subject: z, add: [10]}
     steps:
       - aggregate: {stream: s, subject: new, add: [1], max_attempts: 1, during_decide: [{erase_subject: {reference: r1, subject: z}}], expected_total: 1}
       - erase_offsets: {reference: r2, stream: s, offsets: [3]}
-      - aggregate: {stream: s, subject: a, snapshot: [1000, 3, $p, 2, 2, $t], add: [4], max_attempts: 1, during_decide: [{erase_subject: {reference: r3, subject: x}}], expected_decided_on: [1000], expected_total: 1004}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, false_total: 1000, add: [4], max_attempts: 1, during_decide: [{erase_subject: {reference: r3, subject: x}}], expected_decided_on: [1000], expected_total: 1004}
       - aggregate: {stream: s, subject: a, add: [8], during_decide: [{erase_offsets: {reference: r4, stream: s, offsets: [1]}}], expected_error: REMOVED}
-      - aggregate: {stream: s, subject: a, snapshot: [1000, 3, $p, 2, 2, $t], skip_removed: true, expected_total: 6}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, false_total: 1000, skip_removed: true, expected_total: 6}
 
   - name: aggregate_starts_from_a_summary
     doc: An erasure before the summary is REMOVED until there is a newer one.
@@ -2840,30 +2866,71 @@ scenarios:
       - create_stream: {name: s, data_class: NonPHI}
       - aggregate: {stream: s, subject: a, add: [1, 2], save_commit_position: early}
       - aggregate: {stream: s, subject: a, add: [4], save_snapshot: saved}
+      # Expiry stops at the held event.
+      - append: {stream: s, events: ['{"amount":0}'], types: [added], subjects: [held]}
+      - place_hold: {name: h, subject: held}
+      - append: {stream: s, events: ['{"amount":7}'], types: [closed], subjects: [a]}
       - set_policy: {stream: s, expire_after_ms: 1}
-      - subscribe: {stream: s, from_offset: 3}
+      - subscribe: {stream: s, from_offset: 5}
       - next: {timeout_ms: 20, expected_count: 0}
       - expire: {expected_expired: 3}
-      - set_policy: {stream: s, expire_after_ms: 86400000}
-      - append: {stream: s, events: ['{"amount":7}'], types: [closed], subjects: [a], metadata: ['{"subjectsequence":3}']}
     steps:
       - aggregate: {stream: s, subject: a, expected_error: REMOVED}
       - aggregate: {stream: s, subject: a, as_of: $early, summaries: true, expected_error: REMOVED}
-      - aggregate: {stream: s, subject: a, summaries: true, snapshot: $saved, add: [8], expected_total: 15, expected_event_count: 5}
+      - aggregate: {stream: s, subject: a, summaries: true, snapshot: $saved, add: [8], expected_total: 15}
       - aggregate: {stream: s, summaries: true, expected_total: 15}
 
   - name: aggregate_checks_the_expected_version
+    doc: A repeat takes precedence over the version, and other subjects do not change it.
     setup:
       - create_stream: {name: s, data_class: NonPHI}
-      - aggregate: {stream: s, subject: b, add: [10], save_commit_position: empty}
+      - aggregate: {stream: s, subject: b, add: [10], save_version: of_b}
     steps:
-      - aggregate: {stream: s, subject: a, add: [1, 2], if_version_at: $empty, request_id: r, save_commit_position: first}
-      - aggregate: {stream: s, subject: a, add: [1, 2], if_version_at: $empty, request_id: r, expected_repeated: true}
-      - aggregate: {stream: s, subject: b, add: [10], if_version_at: $empty}
-      - aggregate: {stream: s, subject: a, add: [4], if_version_at: $empty, expected_error: OFFSET_MISMATCH}
-      - aggregate: {stream: s, subject: a, add: [4], if_version_at: $first, expected_total: 7, save_commit_position: second}
-      - aggregate: {stream: s, add: [8], if_version_at: $second, expected_total: 35}
-      - aggregate: {stream: s, subject: a, add: [8], if_version_at: $second, during_decide: [*add_to_a], expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: a, expected_version: 0}
+      - aggregate: {stream: s, subject: a, add: [1, 2], if_version: 0, request_id: r, expected_version_at_least: 1, save_version: first, save_snapshot: saved, save_commit_position: p}
+      - aggregate: {stream: s, subject: a, expected_version: $first}
+      - aggregate: {stream: s, subject: a, add: [1, 2], if_version: 0, request_id: r, expected_repeated: true}
+      - aggregate: {stream: s, subject: b, add: [10], if_version: $of_b}
+      - aggregate: {stream: s, subject: a, add: [4], if_version: 0, expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: a, add: [4], if_version: $first, expected_total: 7, save_version: second}
+      - aggregate: {stream: s, subject: a, as_of: $p, expected_version: $first}
+      # Only the current version counts, whichever the snapshot has.
+      - aggregate: {stream: s, subject: a, snapshot: $saved, add: [8], if_version: $first, expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, add: [], if_version: $first, expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, add: [8], if_version: $second, expected_decided_on: [7], save_version: third}
+      - aggregate: {stream: s, save_version: of_stream}
+      - aggregate: {stream: s, add: [8], if_version: $of_stream, expected_total: 43}
+      - aggregate: {stream: s, subject: a, add: [8], if_version: $third, during_decide: [*add_to_a], expected_error: OFFSET_MISMATCH}
+
+  - name: aggregate_version_changes_with_an_erasure
+    doc: Even if the newest event remains. A subject without events has version 0 again.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1, 2], save_version: before}
+      - aggregate: {stream: s, subject: b, add: [10], save_version: of_b}
+      - erase_offsets: {reference: r1, stream: s, offsets: [0]}
+    steps:
+      - aggregate: {stream: s, subject: a, skip_removed: true, add: [4], if_version: $before, expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: b, expected_version: $of_b}
+      - aggregate: {stream: s, subject: a, skip_removed: true, expected_whole: 0, save_version: after}
+      - aggregate: {stream: s, subject: a, skip_removed: true, add: [4], if_version: $after, expected_total: 6, save_version: last}
+      - erase_subject: {reference: r2, subject: a}
+      - aggregate: {stream: s, subject: a, expected_version: 0, expected_whole: 1}
+      - aggregate: {stream: s, subject: a, add: [8], if_version: $last, expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: a, add: [8], if_version: 0, expected_total: 8}
+
+  - name: aggregates_check_a_version_for_each_part
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1], save_version: of_a}
+      - aggregate: {stream: s, subject: b, add: [2], save_version: of_b}
+    steps:
+      - aggregate: {stream: s, subject: b, add: [4], if_version: 0, other_stream: s, other_subject: a, other_if_version: $of_a, expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: b, add: [4], if_version: $of_b, other_stream: s, other_subject: a, other_if_version: 0, expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: b, add: [4], if_version: $of_b, other_stream: s, other_subject: a, other_if_version: $of_a, expected_total: 6, save_version: next}
+      - aggregate: {stream: s, subject: b, expected_version: $next}
+      - aggregate: {stream: s, subject: b, add: [8], other_stream: s, other_subject: a, other_if_version: $of_a, during_decide: [*add_to_a], expected_error: OFFSET_MISMATCH}
+      - aggregate: {stream: s, subject: b, expected_total: 6}
 
   - name: aggregate_rejects_the_snapshot_of_one_that_skips
     setup:
@@ -2890,7 +2957,7 @@ scenarios:
       - aggregate: {stream: s, subject: a, as_of: $second, summaries: true, expected_total: 3, expected_event_count: 2}
       - aggregate: {stream: s, as_of: $second, expected_total: 13}
       - aggregate: {stream: s, subject: a, as_of: $third, summaries: true, expected_total: 7}
-      - aggregate: {stream: s, as_of: 0, expected_error: INVALID_ARGUMENT}
+      - aggregate: {stream: s, as_of: 0, expected_total: 0, expected_version: 0}
       - aggregate: {stream: s, as_of: 1000000000, expected_error: OFFSET_OUT_OF_RANGE}
       - erase_offsets: {reference: r1, stream: s, offsets: [1, 2]}
       - aggregate: {stream: s, subject: a, as_of: $second, expected_error: REMOVED}
@@ -2914,7 +2981,7 @@ scenarios:
       - aggregate: {stream: s, subject: b, snapshot: $saved, add: [1], other_stream: s, other_subject: a, other_add: [2, 4], request_id: r, expected_repeated: true, expected_commit_position: $first, expected_decided_on: []}
       # An aggregate without new events must not have changed either.
       - aggregate: {stream: t, add: [8], other_stream: s, other_subject: a, request_id: q, during_decide: [*add_to_a], expected_decided_on: [6, 0, 16, 0], expected_total: 8, save_commit_position: second}
-      - aggregate: {stream: s, subject: a, add: [], other_stream: t, request_id: q, expected_repeated: true, expected_commit_position: $second}
+      - aggregate: {stream: t, add: [], other_stream: s, other_subject: a, request_id: q, expected_repeated: true, expected_commit_position: $second}
       - aggregate: {stream: s, subject: b, add: [2], other_stream: t, during_decide: [{aggregate: {stream: t, add: [1]}}], expected_decided_on: [8, 1, 9, 1], expected_total: 3}
       - aggregate: {stream: t, add: [1], other_stream: s, other_subject: a, max_attempts: 1, during_decide: [*add_to_a], expected_error: OFFSET_MISMATCH}
       - aggregate: {stream: t, expected_total: 9}
@@ -2937,3 +3004,202 @@ scenarios:
       - aggregate: {stream: s, add: [1], max_attempts: 2, during_decide: [*add_to_a, *add_to_a, *add_to_a], expected_error: OFFSET_MISMATCH}
       - aggregate: {stream: s, expected_total: 20}
       - aggregate: {stream: s, add: [1], max_attempts: 3, during_decide: [*add_to_a, *add_to_a], expected_decided_on: [20, 30, 40], expected_total: 41}
+
+  - name: aggregates_reject_the_request_id_of_another_payer
+    doc: A command is a repeat only if the earlier one had the same parts.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, save_commit_position: first}
+      - aggregate: {stream: s, subject: shop, save_snapshot: shop}
+      - aggregate: {stream: s, subject: bob, add: [5], save_snapshot: bob}
+    steps:
+      - aggregate: {stream: s, subject: bob, add: [2], other_stream: s, other_subject: shop, other_add: [2], request_id: r, expected_error: EVENT_ID_CONFLICT}
+      - aggregate: {stream: s, subject: bob, snapshot: $bob, add: [2], other_stream: s, other_subject: shop, other_snapshot: $shop, other_add: [2], request_id: r, expected_error: EVENT_ID_CONFLICT}
+      - aggregate: {stream: s, subject: shop, add: [2], request_id: r, expected_error: EVENT_ID_CONFLICT}
+      - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, expected_repeated: true, expected_commit_position: $first}
+      - stream_info: {stream: s, expected_next_offset: 3}
+      # Commands without a common part may share an id.
+      - aggregate: {stream: s, subject: bob, add: [2], other_stream: s, other_subject: cafe, other_add: [2], request_id: r, expected_repeated: false}
+
+  - name: aggregates_confirm_no_guess_about_an_erased_party
+    doc: The right payer and fingerprint get the same error as wrong ones.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, fingerprint: pills}
+      - erase_subject: {reference: e, subject: ann}
+    steps:
+      - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, fingerprint: pills, expected_error: EVENT_ID_CONFLICT, expected_error_reason: 0}
+      - aggregate: {stream: s, subject: bob, add: [1], other_stream: s, other_subject: shop, other_add: [1], request_id: r, fingerprint: pills, expected_error: EVENT_ID_CONFLICT, expected_error_reason: 0}
+      - aggregate: {stream: s, subject: shop, expected_total: 1}
+
+  - name: aggregate_compares_fingerprints
+    doc: Events without a fingerprint match any.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1], request_id: r, fingerprint: one, save_commit_position: first, save_snapshot: saved}
+      - aggregate: {stream: s, subject: b, add: [1], request_id: r}
+      - aggregate: {stream: s, subject: c, add: [1], request_id: r, fingerprint: ""}
+    steps:
+      - aggregate: {stream: s, subject: a, add: [1], request_id: r, fingerprint: one, expected_repeated: true, expected_commit_position: $first}
+      - aggregate: {stream: s, subject: a, add: [2], request_id: r, fingerprint: two, expected_error: EVENT_ID_CONFLICT}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, add: [1], request_id: r, fingerprint: one, expected_repeated: true, expected_total: 1}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, add: [2], request_id: r, fingerprint: two, expected_error: EVENT_ID_CONFLICT}
+      - aggregate: {stream: s, subject: b, add: [2], request_id: r, fingerprint: two, expected_repeated: true}
+      - aggregate: {stream: s, subject: c, add: [2], request_id: r, fingerprint: two, expected_error: EVENT_ID_CONFLICT}
+      - aggregate: {stream: s, subject: a, add: [2], fingerprint: two, expected_error: INVALID_ARGUMENT}
+      - stream_info: {stream: s, expected_next_offset: 3}
+
+  - name: aggregate_starts_from_the_summary_of_a_plain_append
+    doc: The events after it are not mistaken for a gap, and one that is erased is.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, summaries: true, add: [30, 40]}
+      - append: {stream: s, events: ['{"amount":70}'], types: [closed], subjects: [a]}
+      - aggregate: {stream: s, subject: other, add: [5]}
+      - erase_subject: {reference: r1, subject: other}
+    steps:
+      - aggregate: {stream: s, subject: a, summaries: true, add: [1], expected_decided_on: [70]}
+      - aggregate: {stream: s, subject: a, summaries: true, add: [30], expected_decided_on: [71]}
+      - aggregate: {stream: s, subject: a, summaries: true, expected_total: 101}
+      - aggregate: {stream: s, subject: a, expected_total: 101}
+      - erase_offsets: {reference: r2, stream: s, offsets: [4]}
+      - aggregate: {stream: s, subject: a, summaries: true, expected_error: REMOVED}
+
+  - name: aggregate_outlives_an_expiry_with_a_plain_or_upcast_summary
+    doc: Without a summary, the state is not decided on.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [{copies: 3, of: '{"amount":70}'}], types: [added, added, added], subjects: [plain, upcast, none]}
+      # Expiry stops at the held event.
+      - append: {stream: s, events: ['{"amount":0}'], types: [added], subjects: [held]}
+      - place_hold: {name: h, subject: held}
+      - append: {stream: s, events: ['{"amount":70}', '{"total":70}', '{"amount":1}'], types: [closed, ended, added], subjects: [plain, upcast, none]}
+      - set_policy: {stream: s, expire_after_ms: 1}
+      - subscribe: {stream: s, from_offset: 7}
+      - next: {timeout_ms: 20, expected_count: 0}
+      - expire: {expected_expired: 3}
+    steps:
+      - aggregate: {stream: s, subject: plain, summaries: true, add: [31], expected_decided_on: [70]}
+      - aggregate: {stream: s, subject: plain, summaries: true, expected_total: 101, expected_whole: 1}
+      - aggregate: {stream: s, subject: plain, expected_error: REMOVED}
+      - aggregate: {stream: s, subject: upcast, summaries: true, add: [31], expected_decided_on: [70]}
+      - aggregate: {stream: s, subject: upcast, summaries: true, expected_total: 101}
+      - aggregate: {stream: s, subject: none, summaries: true, add: [31], expected_error: REMOVED}
+
+  - name: aggregate_starts_from_an_upcast_summary
+    doc: The newest summary of either type counts. A load that read the amount 13 would fail.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: ['{"amount":1}', '{"amount":13}', '{"total":5}', '{"amount":2}'], types: [closed, added, ended, added], subjects: [a, a, a, a]}
+      - append: {stream: s, events: ['{"total":1}', '{"amount":13}', '{"amount":8}'], types: [ended, added, closed], subjects: [b, b, b]}
+    steps:
+      - aggregate: {stream: s, subject: a, summaries: true, expected_total: 7}
+      - aggregate: {stream: s, subject: b, summaries: true, expected_total: 8}
+
+  - name: aggregates_do_not_load_an_append_only_part
+    doc: It never conflicts, even with a history that cannot be loaded, and gets no summary.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: ['{"amount":13}', '{"amount":5}'], types: [added, added], subjects: [a, a]}
+      - erase_offsets: {reference: r1, stream: s, offsets: [1]}
+    steps:
+      - aggregate: {stream: s, subject: b, add: [1], other_stream: s, other_subject: a, other_append_only: true, other_add: [2], max_attempts: 1, during_decide: [*add_to_a], expected_decided_on: [0], expected_total: 1, save_commit_position: p}
+      - read_filtered: {stream: s, from_offset: 3, with_types: [added], expected_subjects: [a, b], expected_positions: [$p, $p]}
+      - aggregate: {stream: s, subject: a, append_only: true, summaries: true, close: true, add: [], other_stream: s, other_subject: b, expected_error: INVALID_ARGUMENT}
+      - erase_subject: {reference: r2, subject: a}
+      - aggregate: {stream: s, subject: a, append_only: true, add: [4], other_stream: s, other_subject: b, other_add: [1], during_decide: [*add_to_b], expected_decided_on: [1, 101]}
+      - aggregate: {stream: s, subject: a, expected_total: 4}
+
+  - name: aggregates_count_the_request_ids_of_an_append_only_part_last
+    doc: They count only if no part is loaded.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: fees, other_append_only: true, other_add: [1], request_id: r}
+    steps:
+      - aggregate: {stream: s, subject: bob, add: [2], other_stream: s, other_subject: fees, other_append_only: true, other_add: [2], request_id: r, expected_repeated: false}
+      - aggregate: {stream: s, subject: ann, add: [1], other_stream: s, other_subject: fees, other_append_only: true, other_add: [1], request_id: r, expected_repeated: true}
+      - aggregate: {stream: s, subject: tax, append_only: true, add: [4], other_stream: s, other_subject: fees, other_append_only: true, other_add: [4], request_id: q, expected_repeated: false, save_commit_position: first}
+      - aggregate: {stream: s, subject: tax, append_only: true, add: [4], other_stream: s, other_subject: fees, other_append_only: true, other_add: [4], request_id: q, expected_repeated: true, expected_commit_position: $first}
+      - aggregate: {stream: s, subject: fees, expected_total: 7}
+
+  - name: aggregates_reject_an_event_for_a_part_that_is_not_in_the_list
+    setup: [{create_stream: {name: s, data_class: NonPHI}}]
+    steps:
+      - aggregate: {stream: s, subject: a, add: [1], other_stream: s, other_subject: b, other_add: [1], stray: true, expected_error: INVALID_ARGUMENT}
+      - aggregate: {stream: s, subject: a, add: [], other_stream: s, other_subject: b, stray: true, expected_error: INVALID_ARGUMENT}
+      - stream_info: {stream: s, expected_next_offset: 0}
+
+  - name: aggregate_loads_as_of_a_time
+    doc: Before the first entry, the state is the initial one.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1, 2], save_last_timestamp_ns: t}
+      - subscribe: {stream: s, from_offset: 2}
+      - next: {timeout_ms: 20, expected_count: 0}
+      - aggregate: {stream: s, subject: a, add: [4], save_snapshot: saved}
+    steps:
+      - aggregate: {stream: s, subject: a, as_of_time_ns: $t+1000000, expected_total: 3}
+      - aggregate: {stream: s, subject: a, as_of_time_ns: $t-1000000, expected_total: 0}
+      - aggregate: {stream: s, subject: a, as_of_time_ns: 946684800000000000, expected_total: 0, expected_version: 0}
+      - aggregate: {stream: s, as_of_time_ns: 0, expected_total: 0}
+      - aggregate: {stream: s, subject: a, as_of: 0, expected_total: 0}
+
+  - name: aggregate_decides_on_a_snapshot_before_it_reads
+    doc: The append validates the snapshot, and a stale one uses up no attempt.
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - aggregate: {stream: s, subject: a, save_snapshot: empty}
+      - aggregate: {stream: s, subject: b, add: [10], save_snapshot: other}
+    steps:
+      - aggregate: {stream: s, subject: a, snapshot: $empty, false_total: 1000, add: [1], expected_decided_on: [1000], save_snapshot: first}
+      - aggregate: {stream: s, subject: a, snapshot: $first, add: [2], request_id: r, expected_decided_on: [1001], save_snapshot: second}
+      - aggregate: {stream: s, subject: a, snapshot: $first, add: [4], max_attempts: 1, expected_decided_on: [1001, 1003], expected_total: 1007}
+      - aggregate: {stream: s, subject: a, snapshot: $second, add: [8], other_stream: s, other_subject: b, other_snapshot: $other, other_add: [1], expected_decided_on: [10, 1003, 10, 1007], expected_total: 1015}
+      - aggregate: {stream: s, subject: a, expected_total: 15}
+
+  - name: aggregate_declines_only_on_a_current_state
+    doc: A decision that raises or returns nothing on a stale snapshot runs again.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1], save_snapshot: stale}
+      - aggregate: {stream: s, subject: b, add: [1], save_snapshot: other}
+      - aggregate: {stream: s, subject: a, add: [10], request_id: r, save_commit_position: first}
+    steps:
+      - aggregate: {stream: s, subject: a, snapshot: $stale, reject_below: 5, add: [2], expected_decided_on: [1, 11], expected_total: 13}
+      - aggregate: {stream: s, subject: a, snapshot: $stale, skip_below: 5, add: [2], expected_decided_on: [1, 13], expected_total: 15}
+      - aggregate: {stream: s, subject: a, snapshot: $stale, reject_below: 5, add: [2], other_stream: s, other_subject: b, other_snapshot: $other, expected_decided_on: [1, 1, 1, 15], expected_total: 17, save_snapshot: current}
+      - aggregate: {stream: s, subject: a, snapshot: $stale, reject_below: 100, add: [2], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: insufficient}
+      - aggregate: {stream: s, subject: a, snapshot: $stale, skip_below: 100, add: [2], expected_decided_on: [1, 17], expected_total: 17}
+      - aggregate: {stream: s, subject: a, snapshot: $current, reject_below: 100, add: [2], expected_error: INVALID_ARGUMENT, expected_error_detail_contains: insufficient}
+      - aggregate: {stream: s, subject: a, snapshot: $current, skip_below: 100, add: [2], expected_decided_on: [17], expected_total: 17}
+      # A repeat succeeds, although the decision would now reject it.
+      - aggregate: {stream: s, subject: a, snapshot: $current, reject_below: 100, add: [10], request_id: r, expected_repeated: true, expected_commit_position: $first}
+      - erase_subject: {reference: e, subject: a}
+      - aggregate: {stream: s, subject: a, snapshot: $current, add: [], expected_decided_on: [17, 0], expected_total: 0}
+
+  - name: aggregate_appends_nothing_on_the_snapshot_of_one_that_skips
+    doc: The snapshot has the current version, but not the whole history.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1, 2]}
+      - erase_offsets: {reference: r, stream: s, offsets: [0]}
+      - aggregate: {stream: s, subject: a, skip_removed: true, add: [4], expected_whole: 0, save_snapshot: saved}
+    steps:
+      - aggregate: {stream: s, subject: a, snapshot: $saved, add: [8], expected_error: REMOVED}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, add: [], expected_error: REMOVED}
+      - aggregate: {stream: s, subject: a, snapshot: $saved, skip_removed: true, add: [8], expected_decided_on: [6], expected_total: 14}
+
+  - name: aggregate_commits_once_across_a_failover
+    doc: A snapshot stays valid on the next leader, and a rejection rests on its state.
+    backends: [cluster]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - aggregate: {stream: s, subject: a, add: [1], save_snapshot: stale}
+      - aggregate: {stream: s, subject: a, add: [10], request_id: r, save_commit_position: first, save_version: v}
+    steps:
+      - aggregate: {stream: s, subject: a, reject_below: 100, add: [2], expected_error: INVALID_ARGUMENT}
+      - aggregate: {stream: s, subject: a, add: [], expected_decided_on: [11]}
+      - cluster: {do: kill_leader}
+      - aggregate: {stream: s, subject: a, snapshot: $stale, add: [10], request_id: r, expected_repeated: true, expected_commit_position: $first, expected_version: $v}
+      - aggregate: {stream: s, subject: a, snapshot: $stale, reject_below: 5, add: [2], expected_decided_on: [1, 11], expected_total: 13}
+      - cluster: {do: restart}

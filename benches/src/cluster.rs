@@ -27,6 +27,8 @@ pub struct ClusterSetup<'a> {
     pub database: Option<&'a Path>,
     /// Further sections of each member's configuration.
     pub settings: &'a str,
+    /// Further flags of each member's command line.
+    pub flags: &'static [&'static str],
     /// Counts the bytes that cross the links.
     pub link_bytes: Option<Arc<AtomicU64>>,
 }
@@ -36,6 +38,7 @@ pub struct Cluster {
     folder: PathBuf,
     built: PathBuf,
     settings: String,
+    flags: &'static [&'static str],
     /// For each member and then the spare: where the others reach it, and where it listens.
     links: Vec<(String, String)>,
     pub members: Vec<Server>,
@@ -54,7 +57,7 @@ impl Cluster {
 
     /// Starts the members and waits until all of them vote.
     pub fn start_with(context: &BenchContext, setup: ClusterSetup<'_>) -> Result<Cluster, Failure> {
-        let ClusterSetup { members, round_trip, database, settings, link_bytes } = setup;
+        let ClusterSetup { members, round_trip, database, settings, flags, link_bytes } = setup;
         let folder = context.path(&format!("cluster-{}", round_trip.as_micros()));
         remove(&folder)?;
         std::fs::create_dir_all(folder.join("0"))?;
@@ -78,7 +81,7 @@ impl Cluster {
         }
         drop(free);
         let (built, settings) = (context.arguments.built.clone(), settings.to_owned());
-        let mut cluster = Cluster { folder, built, settings, links, members: Vec::new() };
+        let mut cluster = Cluster { folder, built, settings, flags, links, members: Vec::new() };
         // Each waits for the others before it listens for clients.
         cluster.members = std::thread::scope(|scope| {
             let cluster = &cluster;
@@ -109,7 +112,9 @@ impl Cluster {
              certificate_file = \"member.pem\"\nkey_file = \"member.key\"\nca_file = \"member.pem\"\n"
         );
         std::fs::write(&file, config + &self.settings)?;
-        let flags = ["--config", &file.to_string_lossy()];
+        let file = file.to_string_lossy();
+        let mut flags = vec!["--config", &*file];
+        flags.extend_from_slice(self.flags);
         Server::start(&self.built, &self.folder.join(number.to_string()), &flags)
     }
 

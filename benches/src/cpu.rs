@@ -9,10 +9,19 @@ pub struct CpuTimer(Vec<(u32, Duration)>);
 
 impl CpuTimer {
     pub fn start(pid: u32) -> Result<CpuTimer, Failure> {
+        CpuTimer::start_all(&[pid])
+    }
+
+    /// Measures the sum over several processes and their children.
+    pub fn start_all(pids: &[u32]) -> Result<CpuTimer, Failure> {
         let entries = std::fs::read_dir("/proc")?;
         let all = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-        let children: Vec<u32> = all.filter(|other| parent(*other) == Some(pid)).collect();
-        let mut started = vec![(pid, cpu_time(pid).ok_or("a measured process has exited")?)];
+        let is_child = |other: &u32| parent(*other).is_some_and(|pid| pids.contains(&pid));
+        let children: Vec<u32> = all.filter(is_child).collect();
+        let mut started = Vec::new();
+        for &pid in pids {
+            started.push((pid, cpu_time(pid).ok_or("a measured process has exited")?));
+        }
         started.extend(children.into_iter().filter_map(|child| Some((child, cpu_time(child)?))));
         Ok(CpuTimer(started))
     }

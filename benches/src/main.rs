@@ -78,16 +78,16 @@ struct Arguments {
     /// Rust's is `kimberlite-bench service`.
     #[arg(long, value_names = ["LANGUAGE", "KIMBERLITE", "POSTGRES"])]
     service: Vec<String>,
-    /// Limits `everyday` to the overhead of the aggregate helper.
+    /// The program that measures Python's typed layer for `commands`.
     #[arg(long)]
-    only_helper: bool,
+    typed_layer: Option<String>,
     /// Turns the index's copies of events off in `aged`.
     #[arg(long)]
     no_copies: bool,
     /// How many days `years` simulates, instead of seven years.
     #[arg(long, value_parser = clap::value_parser!(u64).range(14..=36_500))]
     days: Option<u64>,
-    /// Multiplies the daily work of `years`, and the data of `aged`.
+    /// Multiplies the daily work of `years`, and the data of `aged` and `commands`.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1000))]
     scale: u64,
     /// A program that reads lines of ADDRESS TOKEN and prints the longest time between two frames

@@ -145,7 +145,13 @@ test('parameters are found outside strings and comments, and numbers stay exact'
     });
   assert.deepEqual(values('9007199254740993'), ['007', null, 9007199254740993n, null]);
   assert.deepEqual(values(' -1.5'), ['007', null, -1.5, null]);
-  for (const text of ['', '1,5', '1e999']) assert.throws(() => values(text), /\?3 is not a number/);
+  assert.deepEqual(values('0.250e3'), ['007', null, 250, null]);
+  for (const text of ['', '1,5', '1e999', '0x10', '1.2.3']) {
+    assert.throws(() => values(text), /\?3 is not a number/);
+  }
+  for (const text of ['9007199254740993.0', '0.12345678901234567890', '1e-999']) {
+    assert.throws(() => values(text), /\?3 has too many digits/);
+  }
 });
 
 test('an error marks a token only if its position is known', () => {

@@ -376,7 +376,7 @@ struct ArrowArrayStream {
 #define KMB_COMPLETION_APPEND 3
 
 /**
- * kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
+ * kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step; result: KmbPage.
  */
 #define KMB_COMPLETION_READ_PAGE 4
 
@@ -499,6 +499,11 @@ struct ArrowArrayStream {
  * A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
  */
 #define KMB_FOREVER UINT64_MAX
+
+/**
+ * The lowest position that a result has. A read as of it returns no events.
+ */
+#define KMB_FIRST_POSITION 1
 
 /**
  * The starting position that selects only new events.
@@ -667,14 +672,12 @@ struct ArrowArrayStream {
 #define KMB_AGGREGATE_MODIFIED 64
 
 /**
- * KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets
- * it.
+ * KmbAggregate flag: no step sets it, and steps ignore it.
  */
 #define KMB_AGGREGATE_UNCHECKED 128
 
 /**
- * KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step
- * sets it.
+ * KmbAggregate flag: the state has skipped removed events. Only a step sets it.
  */
 #define KMB_AGGREGATE_SKIPPED 256
 
@@ -694,16 +697,114 @@ struct ArrowArrayStream {
 #define KMB_AGGREGATE_CHECKED_BYTES 256
 
 /**
- * The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the
- * calls itself. Its records are internal.
+ * KmbCommand flag: the states are only loaded, from a current read. The last step sets DONE
+ * instead of DECIDE.
  */
-#define KMB_AGGREGATE_RELAY_CALL 1000
+#define KMB_COMMAND_LOAD_ONLY 1
 
 /**
- * The number under which kmb_invoke starts or commits a command on several aggregates. Its records
- * are internal.
+ * KmbCommand flag: as_of is a position, after which events are omitted. Requires LOAD_ONLY.
  */
-#define KMB_AGGREGATE_TRANSACT_CALL 1001
+#define KMB_COMMAND_AS_OF_POSITION 2
+
+/**
+ * KmbCommand flag: as_of is a time, after which events are omitted. Requires LOAD_ONLY.
+ */
+#define KMB_COMMAND_AS_OF_TIME 4
+
+/**
+ * KmbCommand flag: a request id was given, even if its length is 0, which is an error.
+ */
+#define KMB_COMMAND_HAS_REQUEST_ID 8
+
+/**
+ * KmbCommand flag: a fingerprint was given, even if its length is 0.
+ */
+#define KMB_COMMAND_HAS_FINGERPRINT 16
+
+/**
+ * KmbCommand flag: after the page, the states are complete, and the next step takes the decision.
+ */
+#define KMB_COMMAND_DECIDE 32
+
+/**
+ * KmbCommand flag: after the page, the command has ended.
+ */
+#define KMB_COMMAND_DONE 64
+
+/**
+ * KmbCommand flag: with DONE, the step has committed its events, and the parts include them.
+ */
+#define KMB_COMMAND_COMMITTED 128
+
+/**
+ * KmbCommand flag: with DONE, an earlier command had the request id, and nothing was appended.
+ */
+#define KMB_COMMAND_REPEATED 256
+
+/**
+ * KmbCommand flag: with DONE, the last decision had no events, and its states were current.
+ */
+#define KMB_COMMAND_DECLINED 512
+
+/**
+ * KmbCommand flag: the states come from a current read, so a decision without events needs no
+ * further step.
+ */
+#define KMB_COMMAND_CURRENT 1024
+
+/**
+ * KmbCommand flag: the library has validated the snapshots. Only a step sets it.
+ */
+#define KMB_COMMAND_STARTED 2048
+
+/**
+ * KmbCommand flag: every decision waits for a current read. A step sets it after the first
+ * attempt.
+ */
+#define KMB_COMMAND_CONFIRM 4096
+
+/**
+ * KmbCommandPart flag: erased and expired events are skipped instead of causing REMOVED.
+ */
+#define KMB_PART_SKIP_REMOVED 1
+
+/**
+ * KmbCommandPart flag: the part is not loaded, never conflicts, and cannot get a summary.
+ */
+#define KMB_PART_APPEND_ONLY 2
+
+/**
+ * KmbCommandPart flag: a subject was given, even if its length is 0, which is an error.
+ */
+#define KMB_PART_HAS_SUBJECT 4
+
+/**
+ * KmbCommandPart flag: a missing stream name loads as empty, and the commit creates the stream.
+ */
+#define KMB_PART_CREATE_STREAM 8
+
+/**
+ * KmbCommandPart flag: the command fails with OFFSET_MISMATCH unless the part has
+ * expected_version.
+ */
+#define KMB_PART_EXPECT_VERSION 16
+
+/**
+ * KmbCommandPart flag: the state has skipped no removed events. Store it with a snapshot.
+ */
+#define KMB_PART_WHOLE 32
+
+/**
+ * KmbCommandPart flag: the caller has applied the new events to its only copy of the state, so the
+ * part is loaded again unless they commit.
+ */
+#define KMB_PART_MODIFIED 64
+
+/**
+ * KmbCommandPart flag: replace the state with the initial one before applying the page.
+ */
+#define KMB_PART_RESET 128
 
 /**
  * The default number of events per read in the SDKs.
@@ -1121,7 +1222,8 @@ struct ArrowArrayStream {
 #define KMB_LIMIT_SUBJECT_CONDITIONS 256
 
 /**
- * The number of a stream's newest events whose ids an idempotent append is compared with.
+ * An idempotent append detects the id of an erased event while that is among this many of the
+ * stream's newest events. The ids of retained events are always detected.
  */
 #define KMB_LIMIT_IDEMPOTENCY_WINDOW_EVENTS 100000
 
@@ -1516,7 +1618,7 @@ typedef struct {
 
 /**
  * The progress of an aggregate's command. For the first step, zero the struct and set size. To
- * continue from a saved state, also set the five fields from resume_offset on to those of that state.
+ * continue from a saved state, also set the five fields from resume_offset on to its own.
  */
 typedef struct {
   /**
@@ -1540,7 +1642,7 @@ typedef struct {
    */
   uint64_t resume_offset;
   /**
-   * The position up to which the state reflects removals.
+   * Identifies the removals that the state reflects. It is opaque, unlike commit_position.
    */
   uint64_t position;
   /**
@@ -1836,6 +1938,131 @@ typedef struct {
    */
   size_t event_count;
 } KmbReadResult;
+
+/**
+ * A command on one or more aggregates. For the first step, zero the struct, and set size and the
+ * inputs. Later steps take it as the last one returned it.
+ */
+typedef struct {
+  /**
+   * sizeof(KmbCommand).
+   */
+  uint32_t size;
+  /**
+   * `KMB_COMMAND_*` flags.
+   */
+  uint32_t flags;
+  /**
+   * With KMB_COMMAND_AS_OF_POSITION, a position. With KMB_COMMAND_AS_OF_TIME, nanoseconds since
+   * the Unix epoch. In both cases, 0 precedes all events.
+   */
+  uint64_t as_of;
+  /**
+   * The attributes that have a column in data and lens, each as the bit 1 << KMB_ATTRIBUTE_….
+   */
+  uint64_t attributes;
+  /**
+   * The length of the request id in the step's text.
+   */
+  uint64_t request_id_len;
+  /**
+   * The length of the fingerprint in the step's text. A repeat must have the same bytes.
+   */
+  uint64_t fingerprint_len;
+  /**
+   * The length of the W3C trace context in the step's text.
+   */
+  uint64_t traceparent_len;
+  /**
+   * Output: the number of attempts that have conflicted.
+   */
+  uint64_t conflicts;
+  /**
+   * Output: the position of the command's events, even of a repeated one. Without any, that of
+   * its read.
+   */
+  uint64_t commit_position;
+  /**
+   * 0.
+   */
+  uint64_t reserved;
+} KmbCommand;
+
+/**
+ * One aggregate of a command. To continue from a snapshot, also set the six fields from
+ * resume_offset on, and KMB_PART_WHOLE, as they were at the end of the earlier command.
+ */
+typedef struct {
+  /**
+   * sizeof(KmbCommandPart).
+   */
+  uint32_t size;
+  /**
+   * `KMB_PART_*` flags.
+   */
+  uint32_t flags;
+  /**
+   * The stream, or 0 if it has a name.
+   */
+  uint64_t stream_id;
+  /**
+   * The length of the stream's name in the step's text.
+   */
+  uint64_t stream_name_len;
+  /**
+   * The length of the subject in the step's text; 0 for the whole stream.
+   */
+  uint64_t subject_len;
+  /**
+   * The length of the summary types in the step's text. A NUL byte follows each type.
+   */
+  uint64_t summary_types_len;
+  /**
+   * With KMB_PART_CREATE_STREAM, the stream's data class; otherwise 0.
+   */
+  uint64_t create_stream;
+  /**
+   * How often the command may decide on a current state; 0 for KMB_AGGREGATE_MAX_ATTEMPTS. The
+   * lowest limit of all parts applies.
+   */
+  uint64_t max_attempts;
+  /**
+   * With KMB_PART_EXPECT_VERSION, the version that the part must have; otherwise 0.
+   */
+  uint64_t expected_version;
+  /**
+   * How many of the step's events belong to this part. Each step resets it to 0.
+   */
+  uint64_t new_events;
+  /**
+   * Output: how many of the page's events belong to this part.
+   */
+  uint64_t page_events;
+  /**
+   * The offset at which the next read continues.
+   */
+  uint64_t resume_offset;
+  /**
+   * The position up to which the state reflects removals.
+   */
+  uint64_t position;
+  /**
+   * The number of events that the state reflects; 0 if expiry has made it unknown.
+   */
+  uint64_t event_count;
+  /**
+   * The offset of the last of those events, or 0.
+   */
+  uint64_t last_offset;
+  /**
+   * The commit time of that event in nanoseconds since the Unix epoch, or 0.
+   */
+  uint64_t last_timestamp_ns;
+  /**
+   * Identifies the state; 0 without events. It has at most 53 bits.
+   */
+  uint64_t version;
+} KmbCommandPart;
 
 /**
  * The outcome of a submitted operation.
@@ -2307,7 +2534,8 @@ typedef struct {
    */
   uint64_t last_timestamp_ns;
   /**
-   * Omits the events after this position. Removed events stay removed.
+   * Omits the events after this position. Removed events stay removed. 0 means unset; no result
+   * has that position.
    */
   uint64_t as_of;
   /**
@@ -2316,6 +2544,11 @@ typedef struct {
    * the last event that was read.
    */
   uint64_t history_position;
+  /**
+   * Omits the events that were committed after this time. It cannot be combined with as_of. In
+   * nanoseconds since the Unix epoch; 0 means unset.
+   */
+  uint64_t as_of_time_ns;
 } KmbReadOptions;
 
 /**
@@ -2841,16 +3074,17 @@ extern "C" {
 uint32_t kmb_abi_version(void);
 
 /**
- * Takes one step of a command that loads a state, decides and appends. Without events, it reads
- * the next page; the first step also validates a saved state. With events, it appends them unless
+ * Takes one step of a command on one aggregate. Prefer kmb_command_step, which also takes several
+ * parts and a fingerprint, and saves the read for a saved state. Without events, this reads the
+ * next page; the first step also validates a saved state. With events, it appends them unless
  * the aggregate has changed, and returns an empty page. After a conflict it pauses and succeeds,
  * or fails with OFFSET_MISMATCH or REMOVED if no attempt remains.
  *
  * After each step, reset the state if aggregate.flags has KMB_AGGREGATE_RESET, and apply the page.
  * With KMB_AGGREGATE_COMMITTED, apply the appended events and stop. With KMB_AGGREGATE_DECIDE,
  * decide, and pass the events to the next step, but stop if KMB_AGGREGATE_REPEATED is set too.
- * Otherwise take the next step without events. To reject a bad event before it is stored, apply the
- * events to the state before that step instead, and set KMB_AGGREGATE_MODIFIED.
+ * Otherwise take the next step without events. To reject a bad event before it is stored, apply
+ * the events to the state before that step instead, and set KMB_AGGREGATE_MODIFIED.
  *
  * subject: subject_len bytes of UTF-8, or NULL for the whole stream. data, lens, count: as for
  * kmb_stream_append, or count is 0; with a subject, the library sets it, and adds to the metadata.
@@ -3054,6 +3288,40 @@ KmbError kmb_client_read(KmbClient *client,
                          uint64_t from_offset,
                          size_t max_events,
                          KmbReadResult **result_out);
+
+/**
+ * Takes one step of a command that loads the states of its parts, decides, and appends to them
+ * atomically. Call it in a loop. After each step:
+ *
+ * 1. For each part, reset its state if it has KMB_PART_RESET, and apply its page_events events.
+ *    The page has the events of all parts in their order.
+ * 2. With KMB_COMMAND_DONE, stop. If KMB_COMMAND_DECLINED is set too, the last decision stands.
+ * 3. With KMB_COMMAND_DECIDE, decide, set each part's new_events, and pass the events to the next
+ *    step. If the decision fails or has no events, take that step without any, because the states
+ *    may have been stale.
+ *
+ * Apply the events to a state either after KMB_COMMAND_COMMITTED, or before the step with
+ * KMB_PART_MODIFIED. A step with events returns an empty page. After a conflict it pauses and
+ * succeeds, or fails with OFFSET_MISMATCH or REMOVED if no attempt remains.
+ *
+ * command, parts: both are updated on success. text: the request id, the fingerprint, then each
+ * part's stream name, subject and summary types, and last the trace context. All but the
+ * fingerprint are UTF-8. data, data_len, lens: the events of all parts in order, as for one call
+ * of kmb_stream_append; the database sets their subjects, and adds to their metadata. page_out:
+ * receives the page; the caller frees it with kmb_page_free.
+ */
+KmbError kmb_command_step(KmbClient *client,
+                          KmbCommand *command,
+                          KmbCommandPart *parts,
+                          size_t part_count,
+                          const uint8_t *text,
+                          size_t text_len,
+                          const uint8_t *data,
+                          size_t data_len,
+                          const uint32_t *lens,
+                          const KmbCallOptions *call,
+                          KmbPage **page_out,
+                          KmbDetail **detail_out);
 
 /**
  * Frees the detail and the result of a completion that the caller does not need; a client, cursor
@@ -3962,6 +4230,26 @@ KmbError kmb_submit_close(KmbClient *client,
                           uint64_t tag,
                           uint64_t *operation_out,
                           KmbDetail **detail_out);
+
+/**
+ * Submits kmb_command_step, which changes neither command nor parts. The completion's result: the
+ * KmbPage. Its values: the address of the new KmbCommand, and the number of the new parts, which
+ * follow it directly. They are valid as long as the page.
+ */
+KmbError kmb_submit_command_step(KmbClient *client,
+                                 KmbQueue *queue,
+                                 const KmbCommand *command,
+                                 const KmbCommandPart *parts,
+                                 size_t part_count,
+                                 const uint8_t *text,
+                                 size_t text_len,
+                                 const uint8_t *data,
+                                 size_t data_len,
+                                 const uint32_t *lens,
+                                 const KmbCallOptions *call,
+                                 uint64_t tag,
+                                 uint64_t *operation_out,
+                                 KmbDetail **detail_out);
 
 /**
  * Submits kmb_connect. The completion's result: the KmbClient.

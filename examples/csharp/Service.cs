@@ -1,6 +1,7 @@
 using System;
 using System.Collections.Concurrent;
 using System.Linq;
+using System.Text;
 using System.Threading;
 using System.Threading.Tasks;
 using Kimberlite.Client;
@@ -91,7 +92,8 @@ internal static class Service
             await Account.ExecuteAsync(client, id, _ => new[] { new Deposited { Amount = 100 } });
 
             // A retry with the same request id withdraws nothing more.
-            var request = new CommandOptions { RequestId = $"withdrawal-1-{subject}" };
+            byte[] body = Encoding.UTF8.GetBytes("{\"withdraw\": 30}");
+            var request = new CommandOptions { RequestId = "withdrawal-1", Fingerprint = body };
             Executed<long> done = await Account.ExecuteWithAsync(
                 client, id, balance => Withdraw(balance, 30), request);
 

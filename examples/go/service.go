@@ -121,7 +121,8 @@ func main() {
 		must(account.Execute(ctx, client, id, nil,
 			func(int64) ([]any, error) { return []any{deposited{100}}, nil }))
 		// If the request is repeated, its id prevents a second withdrawal.
-		request := kimberlite.CommandParams{RequestID: "withdrawal-1"}
+		body := []byte(`{"withdraw": 30}`)
+		request := kimberlite.CommandParams{RequestID: "withdrawal-1", Fingerprint: body}
 		done := must(account.ExecuteWith(ctx, client, id, nil, request,
 			func(balance int64) ([]any, error) { return withdraw(balance, 30) }))
 		must(client.WaitForReader(ctx, "statements", done.CommitPosition))

@@ -13,9 +13,9 @@ import com.kimberlite.KimberliteClient;
 import com.kimberlite.NewEvent;
 import com.kimberlite.RemovalNotice;
 
+import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.Map;
-import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
@@ -92,7 +92,8 @@ final class Service {
         AggregateId id = AggregateId.ofSubject("accounts", subject);
         ACCOUNT.execute(client, id, balance -> List.of(new Deposited(100)));
         // With a request id, the command is safe to repeat, such as after a timeout.
-        var request = CommandOptions.DEFAULT.withRequestId(UUID.randomUUID().toString());
+        byte[] body = "{\"withdraw\": 30}".getBytes(StandardCharsets.UTF_8);
+        var request = CommandOptions.DEFAULT.withRequestId("withdrawal-1").withFingerprint(body);
         var done = ACCOUNT.executeWith(client, id, request, balance -> withdraw(balance, 30));
         client.waitForReader("statements", done.commitPosition());
         // cut-end

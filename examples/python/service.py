@@ -76,7 +76,12 @@ def demonstrate(client: Client) -> None:
         account.execute(client, "accounts", lambda _: [Deposited(100)], subject=subject)
         for _ in range(2):  # The request id makes the second call harmless.
             result = account.execute(
-                client, "accounts", lambda b: withdraw(b, 30), subject=subject, request_id="atm-17"
+                client,
+                "accounts",
+                lambda balance: withdraw(balance, 30),
+                subject=subject,
+                request_id="atm-17",
+                fingerprint=b'{"withdraw": 30}',  # The body of the request.
             )
         assert (result.state, result.repeated) == (70, True)
         client.wait_for_reader("statements", result.commit_position)

@@ -43,7 +43,20 @@ def transfer(client: Client, source: str, target: str, amount: int, request_id: 
         return [[Moved(-amount)], [Moved(amount)]]
 
     parts = [account.part("accounts", subject=source), account.part("accounts", subject=target)]
-    execute_all(client, parts, decide, request_id=request_id)
+    body = f"{source} {target} {amount}"
+    execute_all(client, parts, decide, request_id=request_id, fingerprint=body)
+    # cut-end
+
+
+# cut-begin fee
+def charge_fee(client: Client, subject: str, fee: int) -> None:
+    def decide(balance: int, _fees: None) -> list[list[Moved]]:
+        if balance < fee:
+            raise ValueError("insufficient funds")
+        return [[Moved(-fee)], [Moved(fee)]]
+
+    fees = account.append_only("accounts", subject="account/fees")
+    execute_all(client, [account.part("accounts", subject=subject), fees], decide)
     # cut-end
 
 
@@ -94,6 +107,7 @@ def demonstrate(client: Client) -> None:
     for _ in range(2):
         transfer(client, "account/1", "account/2", 30, "order-17")
     close_month(client, "account/1")
+    charge_fee(client, "account/2", 1)
 
     try:
         # cut-begin version

@@ -79,7 +79,8 @@ fn demonstrate(client: &Client, rows: &Rows) -> Result<(), Failure> {
     let deposit = |_: &i64| Ok::<_, Failure>(vec![AccountEvent::Deposited { amount: 100 }]);
     for subject in ["account/1", "account/2", "account/3"] {
         account.execute_blocking(client, ("accounts", subject), deposit)?;
-        let (id, once) = (("accounts", subject), CommandOptions::default().request_id("atm-17"));
+        let id = ("accounts", subject);
+        let once = CommandOptions::default().request_id("atm-17").fingerprint("withdraw 30");
         let done = account.execute_with_blocking(client, id, &once, |b| withdraw(*b, 30))?;
         client.wait_for_reader("statements", done.position)?;
     }

@@ -10,10 +10,12 @@ import {
 } from '@kimberlite/client';
 import { testClient } from '@kimberlite/client/testing';
 import { Aggregate, EventCodec } from '@kimberlite/client/typed';
+import * as z from 'zod';
 
+const Charged = z.object({ cents: z.int(), serviceCode: z.string() });
+const Paid = z.object({ cents: z.int() });
 type Entry =
-  | { type: 'charged'; data: { cents: number; serviceCode: string } }
-  | { type: 'paid'; data: { cents: number } };
+  { type: 'charged'; data: z.infer<typeof Charged> } | { type: 'paid'; data: z.infer<typeof Paid> };
 
 /** The patient, and the id that the caller sends again with each retry. */
 interface Request {
@@ -83,7 +85,10 @@ class LineTable {
 const lines = new LineTable();
 
 // cut-begin plumbing
-const codec = new EventCodec<Entry>({ charged: null, paid: null }, { camelCase: true });
+const codec = new EventCodec<Entry>({
+  charged: (json) => Charged.parse(json),
+  paid: (json) => Paid.parse(json),
+});
 const account = new Aggregate({ codec, initial: () => 0, evolve, createStream: DataClass.PHI });
 
 async function submit(client: Client, request: Request, command: Command): Promise<number> {

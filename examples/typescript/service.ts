@@ -4,10 +4,12 @@ import assert from 'node:assert/strict';
 import { type Client, DataClass, type RemovalNotice, type StreamEvent } from '@kimberlite/client';
 import { recordedEvent, testClient } from '@kimberlite/client/testing';
 import { Aggregate, EventCodec } from '@kimberlite/client/typed';
+import * as z from 'zod';
 
 // cut-begin define
-type Change =
-  { type: 'deposited'; data: { amount: number } } | { type: 'withdrawn'; data: { amount: number } };
+const Amount = z.object({ amount: z.int() });
+type Amount = z.infer<typeof Amount>;
+type Change = { type: 'deposited'; data: Amount } | { type: 'withdrawn'; data: Amount };
 
 function evolve(balance: number, { type, data }: Change): number {
   return balance + (type === 'deposited' ? data.amount : -data.amount);
@@ -18,8 +20,11 @@ function withdraw(balance: number, amount: number): Change[] {
   return [{ type: 'withdrawn', data: { amount } }];
 }
 
-// Pass a validator, such as a Zod schema's parse, in place of null to check the fields.
-const codec = new EventCodec<Change>({ deposited: null, withdrawn: null }, { camelCase: true });
+// The validators reject a stored event that lacks its amount, which would make the balance NaN.
+const codec = new EventCodec<Change>({
+  deposited: (json) => Amount.parse(json),
+  withdrawn: (json) => Amount.parse(json),
+});
 const account = new Aggregate({ codec, initial: () => 0, evolve, createStream: DataClass.NonPHI });
 // cut-end
 
@@ -48,6 +53,7 @@ assert.throws(() => withdraw(10, 30), /insufficient/);
 record(deposit, recordedEvent(codec.encode(deposit)));
 assert.deepEqual([...rows.values()], [100]);
 rows.clear();
+assert.throws(() => codec.decode(recordedEvent({ data: '{}', type: 'deposited' })), /amount/);
 
 await using client = await testClient();
 const stop = new AbortController();
@@ -55,7 +61,7 @@ const workers = [1, 2, 3].map(() => work(client, stop.signal));
 for (const subject of ['account/1', 'account/2', 'account/3']) {
   // cut-begin execute
   await account.execute(client, 'accounts', () => [deposit], { subject });
-  const request = { subject, requestId: 'withdrawal-1', metadata: { teller: 'ann' } };
+  const request = { subject, requestId: 'withdrawal-1', fingerprint: '{"withdraw":30}' };
   const done = await account.execute(client, 'accounts', (now) => withdraw(now, 30), request);
   await client.waitForReader('statements', done.commitPosition);
   // cut-end

@@ -27,7 +27,7 @@ fn keys(first: usize) -> KeyRing {
 }
 
 fn key_list(bytes: &[u8]) {
-    let text = SecretText::decode(bytes);
+    let Ok(text) = SecretText::decode(bytes) else { return };
     match KeyRing::parse(&text) {
         Ok(keys) => assert_eq!(KeyRing::parse(&[text.as_str(); 2].join("\n")), Ok(keys)),
         Err(error) => {

@@ -53,6 +53,7 @@ def _redirect(call: Extension, stream: Any, *arguments: Any, **options: Any) -> 
 
 
 EXTENSIONS: dict[str, tuple[list[str], Extension]] = {
+    "overrides nothing": ([], _reject),
     "changes nothing": (WRITES, lambda call, *arguments, **options: call(*arguments, **options)),
     "changes data": (WRITES, _changing(lambda event: {"data": event.data.replace(b"7", b"*")})),
     "adds metadata": (WRITES, _changing(lambda _: {"metadata": {"by": "extension"}})),
@@ -147,6 +148,13 @@ CALLS = [name for name in vars(Session) if not name.startswith("_")]
 SHAPES = ["subclass", "wrapper", "public wrapper", "patched instance"]
 
 
+def _calls(extended: list[str]) -> list[str]:
+    """Omits the calls of aggregates that now fail, because they would bypass an extension."""
+    bypassing = ["execute", "execute_as_actor"] if extended else []
+    bypassing += ["load"] if "read" in extended else []
+    return [call for call in CALLS if call not in bypassing]
+
+
 async def _step(session: Session, call: str, stream: str, subject: str | None) -> str:
     try:
         returned = await getattr(session, call)(stream, subject)
@@ -168,8 +176,7 @@ def observe(side: Side, seen: Observations) -> None:
                 created = client.create_stream(name, DataClass.NON_PHI)
                 session.ids[name] = runner.run(_result(created))
             earlier: list[str] = []
-            # A patch stays bound to its own instance, so it would drop a derived client's actor.
-            calls = [c for c in CALLS if (shape, c) != ("patched instance", "execute_as_actor")]
+            calls = _calls([] if shape == "plain" else EXTENSIONS[change][0])
             for number, call in enumerate(random.sample(calls * 2, 2 * len(calls))):
                 target = random.choice(STREAMS), random.choice([None, "p-1", "p-2"])
                 case = f"{kind}, call {number}: {call}{target}"

@@ -75,6 +75,8 @@ FUNCTIONS = _forms(
         ("degrees radians exp ln log log10 log2 sqrt", "@(<number>)", "real"),
         ("atan2 log mod pow power", "@(<number>, <integer>)", "real"),
         ("pi", "@()", "real"),
+        ("try_number", "@(<text>)", "number"),
+        ("parse_duration", "@(<number>, 'ms')", "real"),
         ("decimal", "@(<number>, 20, 2)", "decimal"),
         ("ifnull min", "@(<same>, <same>)", "same"),
         ("if iif", "@(<boolean>, <same>, <same>)", "same"),

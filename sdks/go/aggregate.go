@@ -2,8 +2,7 @@ package kimberlite
 
 import (
 	"context"
-	"runtime"
-	"unsafe"
+	"time"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
@@ -52,26 +51,29 @@ type Snapshot[S any] struct {
 	LastOffset Offset
 	// LastTimestampNS is the commit time of the last event; 0 if there is none.
 	LastTimestampNS int64
+	// HistoryVersion is the result of [Snapshot.Version]. A snapshot with 0 is loaded again.
+	HistoryVersion uint64
+	// Whole is false if removed events were skipped. Such a snapshot requires SkipRemoved.
+	Whole bool
 }
 
-// Version identifies the state for [CommandParams.ExpectedVersion]. It is 0 without any events.
-func (s Snapshot[S]) Version() uint64 {
-	if s.EventCount == 0 {
-		return 0
-	}
-	return uint64(s.LastOffset) + 1 + uint64(s.LastTimestampNS)/1000
-}
+// Version identifies the state for [CommandParams.ExpectedVersion]. It changes with every event and
+// every removal, and is 0 without any events.
+func (s Snapshot[S]) Version() uint64 { return s.HistoryVersion }
 
 // CommandParams are the options of [Aggregate.ExecuteWith] and [ExecuteAll].
 type CommandParams struct {
 	_ keyed
 	// RequestID makes the command safe to repeat: if the stream or subject has events of a command
-	// with this id, nothing is decided or appended. Empty means none.
+	// with this id, nothing is appended. Empty means none.
 	RequestID string
+	// Fingerprint has the contents of the request, such as its HTTP body. A command with the same
+	// RequestID and another fingerprint returns [ErrEventIDConflict]. Nil means none.
+	Fingerprint []byte
 	// Metadata is the text of a JSON object, which each event gets as its metadata.
 	Metadata string
 	// ExpectedVersion makes a command on one aggregate return [ErrOffsetMismatch] unless the state
-	// still has this [Snapshot.Version].
+	// still has this [Snapshot.Version]. For [ExecuteAll], see [AggregatePart.ExpectedVersion].
 	ExpectedVersion *uint64
 }
 
@@ -112,6 +114,9 @@ type Aggregate[S, E any] struct {
 	// SummaryType loads from the newest event of this type. Applying such an event to the initial
 	// state must give the whole state.
 	SummaryType string
+	// OldSummaryTypes lists the types that the codec's upcasters convert to SummaryType. A load then
+	// also starts at them.
+	OldSummaryTypes []string
 }
 
 // Load returns the current state. Unless saved is nil, it reads only the events after that
@@ -119,28 +124,26 @@ type Aggregate[S, E any] struct {
 func (a Aggregate[S, E]) Load(
 	ctx context.Context, client *Client, id AggregateID, saved *Snapshot[S],
 ) (Snapshot[S], error) {
-	return a.Execute(ctx, client, id, saved, func(S) ([]E, error) { return nil, nil })
+	return a.Part(id, saved).load(ctx, client, 0, 0)
 }
 
-// LoadAsOf returns the state without the events after a position.
+// LoadAsOf returns the state without the events after a position. For 0, that is the initial state.
 func (a Aggregate[S, E]) LoadAsOf(
 	ctx context.Context, client *Client, id AggregateID, position Position,
 ) (Snapshot[S], error) {
-	if position == 0 {
-		return Snapshot[S]{}, failed(ErrInvalidArgument, "position is 0, but positions start at 1")
-	}
-	part := a.Part(id, nil)
-	if err := part.start(CommandParams{}); err != nil {
-		return Snapshot[S]{}, err
-	}
-	if err := part.load(ctx, client, position); err != nil {
-		return Snapshot[S]{}, err
-	}
-	return part.snapshot(), nil
+	return a.Part(id, nil).load(ctx, client, native.CommandAsOfPosition, uint64(position))
 }
 
-// Execute loads the state, appends the events that decide returns, and returns a snapshot that
-// includes them. After a conflict, it reads the new events and calls decide again, so decide must
+// LoadAsOfTime returns the state without the events that were committed after a time. For the zero
+// time, that is the initial state.
+func (a Aggregate[S, E]) LoadAsOfTime(
+	ctx context.Context, client *Client, id AggregateID, asOf time.Time,
+) (Snapshot[S], error) {
+	return a.Part(id, nil).load(ctx, client, native.CommandAsOfTime, nanosecondsOf(asOf))
+}
+
+// Execute appends the events that decide returns for the current state, and returns a snapshot that
+// includes them. If the state was stale, it calls decide again, even after an error, so decide must
 // not modify the state or have side effects. The last attempt returns [ErrOffsetMismatch].
 //
 // No other error is retried. If the error has an [Error.AppendKey], the events may have committed.
@@ -162,15 +165,21 @@ func (a Aggregate[S, E]) ExecuteWith(
 		return Executed[S]{}, failed(ErrInvalidArgument, "decide is nil")
 	}
 	part := a.Part(id, saved)
-	if err := part.start(params); err != nil {
+	if params.ExpectedVersion != nil {
+		part.ExpectedVersion(*params.ExpectedVersion)
+	}
+	command := newCommand(params, []commandPart{part})
+	err := command.run(ctx, client, func() (err error) {
+		part.decision, err = decide(part.state)
+		return err
+	})
+	if err != nil {
 		return Executed[S]{}, err
 	}
-	if err := part.run(ctx, client, decide); err != nil {
-		return Executed[S]{}, err
-	}
+	snapshot, _ := part.Snapshot()
 	return Executed[S]{
-		Snapshot: part.snapshot(), CommitPosition: Position(part.progress.CommitPosition),
-		Repeated: part.has(native.AggregateRepeated),
+		Snapshot: snapshot, CommitPosition: Position(command.numbers.CommitPosition),
+		Repeated: command.has(native.CommandRepeated),
 	}, nil
 }
 
@@ -189,53 +198,11 @@ func (a Aggregate[S, E]) validate(id AggregateID, saved *Snapshot[S]) error {
 		(saved.Stream != id.stream || saved.StreamName != id.name || saved.Subject != id.subject):
 		return failed(ErrInvalidArgument, "the snapshot belongs to another stream or subject")
 	}
+	for _, name := range a.OldSummaryTypes {
+		if a.SummaryType == "" || a.Codec.decoders[name].convert == nil {
+			return failed(ErrInvalidArgument,
+				"the old summary type %q requires an upcaster and a SummaryType", name)
+		}
+	}
 	return nil
-}
-
-// aggregateStep reads a page or, with events, appends them. It updates the progress.
-func (c *Client) aggregateStep(
-	ctx context.Context, id AggregateID, settings appendSettings, progress *native.Aggregate,
-	events []NewEvent,
-) (Page, error) {
-	packed, err := packEvents(events)
-	if err != nil {
-		return Page{}, err
-	}
-	defer packed.release()
-	traced := TracedCall{Operation: "append", Stream: id.stream, Events: len(events)}
-	if len(events) == 0 {
-		traced.Operation = "read"
-	}
-	call, err := c.beginTraced(ctx, traced)
-	if err != nil {
-		return Page{}, err
-	}
-	defer call.Release()
-	call.Stepwise = true
-	settings.trace(call)
-	appending := &c.connected().appending
-	appending.RLock()
-	defer appending.RUnlock()
-	var pinner runtime.Pinner
-	options := settings.pinned(&pinner, packed.attributes)
-	if id.stream == 0 {
-		options.StreamName, options.StreamNameLen = byName(id.name).pinnedName(&pinner)
-	}
-	var subject *byte
-	if id.hasSubject {
-		subject = unsafe.SliceData(append([]byte(id.subject), 0))
-	}
-	progress.Size = uint32(unsafe.Sizeof(*progress))
-	code := native.SubmitAggregateStep(c.handle, call.Queue(), uint64(id.stream),
-		subject, uintptr(len(id.subject)), unsafe.SliceData(packed.data), uintptr(len(packed.data)),
-		unsafe.SliceData(packed.lengths), uintptr(packed.count), options, pin(&pinner, progress),
-		&call.Options, call.Tag, &call.Operation, &call.Detail)
-	pinner.Unpin()
-	if err := c.finish(ctx, call, code); err != nil {
-		return Page{}, err
-	}
-	if *progress = *native.At[native.Aggregate](uintptr(call.Completion.Values[0])); events != nil {
-		return Page{}, nil
-	}
-	return copied(call.Completion.Result, id.hasSubject)
 }

@@ -2,172 +2,223 @@ package kimberlite
 
 import (
 	"context"
+	"unsafe"
 
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
 )
+
+// AnyPart is an [AggregatePart] or [AppendOnlyPart] of any state and event type.
+type AnyPart interface {
+	// inner returns nil for a nil pointer.
+	inner() commandPart
+}
 
 // AggregatePart is one of the aggregates of [ExecuteAll]. It takes part in only one command.
 type AggregatePart[S, E any] struct {
 	partProgress
 	aggregate Aggregate[S, E]
+	id        AggregateID
 	saved     *Snapshot[S]
 	state     S
-	// before is the state without the events that are being appended, if it can be copied.
-	before   *S
-	decision []E
+	// stored is a state that reflects only stored events, and that Evolve never gets. It is nil
+	// unless the caller's snapshot or a copy provides one.
+	stored *S
+	// hasNewEvents is true while the state reflects events that have not committed.
+	hasNewEvents bool
+	decision     []E
 }
-
-// partProgress is what a part has besides its state.
-type partProgress struct {
-	id                AggregateID
-	createStream      *DataClass
-	params            CommandParams
-	settings          appendSettings
-	progress          native.Aggregate
-	events            []NewEvent
-	started, complete bool
-}
-
-func (p *partProgress) common() *partProgress { return p }
-
-func (p *partProgress) has(flag uint32) bool { return p.progress.Flags&flag != 0 }
 
 // Part selects a stream or subject for [ExecuteAll]. Unless saved is nil, it starts from that
 // snapshot.
 func (a Aggregate[S, E]) Part(id AggregateID, saved *Snapshot[S]) *AggregatePart[S, E] {
-	common := partProgress{id: id, createStream: a.CreateStream}
-	return &AggregatePart[S, E]{partProgress: common, aggregate: a, saved: saved}
+	return &AggregatePart[S, E]{aggregate: a, id: id, saved: saved}
+}
+
+// ExpectedVersion makes the command return [ErrOffsetMismatch] unless this part still has that
+// [Snapshot.Version]. It returns the part.
+func (p *AggregatePart[S, E]) ExpectedVersion(version uint64) *AggregatePart[S, E] {
+	p.numbers.Flags |= native.PartExpectVersion
+	p.numbers.ExpectedVersion = version
+	return p
 }
 
 // State returns the state to decide on. The decision must not modify it.
 func (p *AggregatePart[S, E]) State() S { return p.state }
 
 // Emit adds events to the decision. The state includes them only after the decision.
-func (p *AggregatePart[S, E]) Emit(events ...E) { p.decision = append(p.decision, events...) }
+//
+// If the part is not in the list of the running [ExecuteAll], Emit ends the decision, and the
+// command returns [ErrInvalidArgument]. Outside any decision, it panics with that error.
+func (p *AggregatePart[S, E]) Emit(events ...E) {
+	if p.stage != partDeciding {
+		panic(strayEmit{failed(ErrInvalidArgument,
+			"Emit was called on a part that is not in the command's list, or outside its decision")})
+	}
+	p.decision = append(p.decision, events...)
+}
 
 // Snapshot returns the state after the command, and false unless the command has succeeded.
 func (p *AggregatePart[S, E]) Snapshot() (Snapshot[S], bool) {
-	if !p.complete {
+	if p.stage != partComplete {
 		return Snapshot[S]{}, false
 	}
-	return p.snapshot(), true
-}
-
-func (p *AggregatePart[S, E]) snapshot() Snapshot[S] {
-	n := p.progress
+	n := &p.numbers
 	return Snapshot[S]{
 		State: p.state, Stream: p.id.stream, StreamName: p.id.name, Subject: p.id.subject,
 		ResumeOffset: Offset(n.ResumeOffset), Position: Position(n.Position),
 		EventCount: n.EventCount, LastOffset: Offset(n.LastOffset),
 		LastTimestampNS: int64(n.LastTimestampNS),
-	}
+		HistoryVersion:  n.Version, Whole: p.has(native.PartWhole),
+	}, true
 }
 
-func (p *AggregatePart[S, E]) start(params CommandParams) error {
-	if p == nil || p.started {
-		return failed(ErrInvalidArgument, "a part is nil, or has been used; call Part for each command")
+// AppendOnlyPart is a part of [ExecuteAll] that has no state.
+type AppendOnlyPart[S, E any] struct{ part *AggregatePart[S, E] }
+
+// AppendOnly selects a stream or subject that [ExecuteAll] appends to without loading it, such as a
+// fee account. It never conflicts, and cannot get a summary. It also gets the events if it was
+// closed or erased.
+func (a Aggregate[S, E]) AppendOnly(id AggregateID) *AppendOnlyPart[S, E] {
+	part := a.Part(id, nil)
+	part.numbers.Flags = native.PartAppendOnly
+	return &AppendOnlyPart[S, E]{part}
+}
+
+// Emit adds events to the decision, as [AggregatePart.Emit] does.
+func (p *AppendOnlyPart[S, E]) Emit(events ...E) { p.part.Emit(events...) }
+
+func (p *AppendOnlyPart[S, E]) inner() commandPart {
+	if p == nil {
+		return nil
 	}
-	a, saved, n := p.aggregate, p.saved, &p.progress
-	if err := a.validate(p.id, saved); err != nil {
+	return p.part.inner()
+}
+
+func (p *AggregatePart[S, E]) inner() commandPart {
+	if p == nil {
+		return nil
+	}
+	return p
+}
+
+// load runs a command that only loads this part. asOfFlag is 0 for the present.
+func (p *AggregatePart[S, E]) load(
+	ctx context.Context, client *Client, asOfFlag uint32, asOf uint64,
+) (Snapshot[S], error) {
+	command := newCommand(CommandParams{}, []commandPart{p})
+	command.numbers.Flags |= native.CommandLoadOnly | asOfFlag
+	command.numbers.AsOf = asOf
+	err := command.run(ctx, client, nil)
+	snapshot, _ := p.Snapshot()
+	return snapshot, err
+}
+
+func (p *AggregatePart[S, E]) start(text *commandText) error {
+	if p.stage != partUnused {
+		return failed(ErrInvalidArgument, "a part has been used; call Part for each command")
+	}
+	a := &p.aggregate
+	if err := a.validate(p.id, p.saved); err != nil {
 		return err
 	}
-	p.started, p.params, n.MaxAttempts = true, params, uint64(a.MaxAttempts)
+	p.stage = partRunning
+	n := &p.numbers
+	n.Size = uint32(unsafe.Sizeof(*n))
+	n.StreamID = uint64(p.id.stream)
+	n.StreamNameLen = text.add(p.id.name)
+	n.SubjectLen = text.add(p.id.subject)
+	if a.SummaryType != "" {
+		n.SummaryTypesLen = text.add(a.SummaryType + "\x00")
+	}
+	for _, name := range a.OldSummaryTypes {
+		n.SummaryTypesLen += text.add(name + "\x00")
+	}
+	n.MaxAttempts = uint64(a.MaxAttempts)
+	if p.id.hasSubject {
+		n.Flags |= native.PartHasSubject
+	}
 	if a.SkipRemoved {
-		n.Flags = native.AggregateSkipRemoved
+		n.Flags |= native.PartSkipRemoved
 	}
-	if saved != nil {
-		p.state, n.EventCount = a.Copy(saved.State), saved.EventCount
-		n.ResumeOffset, n.Position = uint64(saved.ResumeOffset), uint64(saved.Position)
-		n.LastOffset, n.LastTimestampNS = uint64(saved.LastOffset), uint64(saved.LastTimestampNS)
-	}
-	p.settings.requestId, p.settings.summaryType = params.RequestID, a.SummaryType
 	if a.CreateStream != nil {
-		p.settings.set(CreateStream(*a.CreateStream))
+		n.Flags |= native.PartCreateStream
+		n.CreateStream = uint64(*a.CreateStream)
 	}
-	if params.ExpectedVersion != nil {
-		p.settings.native.Flags |= native.AppendExpectOffset
-		p.settings.native.ExpectedOffset = *params.ExpectedVersion
+	if p.saved != nil {
+		p.resume(p.saved)
+	} else {
+		p.reset()
 	}
 	return nil
 }
 
-// load reads until the state is ready for a decision, as of a position unless that is 0.
-func (p *AggregatePart[S, E]) load(ctx context.Context, client *Client, position Position) error {
+func (p *AggregatePart[S, E]) reset() {
+	p.state = *new(S)
+	if p.aggregate.Initial != nil {
+		p.state = p.aggregate.Initial()
+	}
+}
+
+func (p *AggregatePart[S, E]) resume(saved *Snapshot[S]) {
+	p.stored = &saved.State
+	p.state = p.aggregate.Copy(saved.State)
+	n := &p.numbers
+	n.ResumeOffset = uint64(saved.ResumeOffset)
+	n.Position = uint64(saved.Position)
+	n.EventCount = saved.EventCount
+	n.LastOffset = uint64(saved.LastOffset)
+	n.LastTimestampNS = uint64(saved.LastTimestampNS)
+	n.Version = saved.HistoryVersion
+	if saved.Whole {
+		n.Flags |= native.PartWhole
+	}
+}
+
+func (p *AggregatePart[S, E]) applyStep(events []Event, committed bool) error {
 	a := &p.aggregate
-	p.settings.native.ReadPosition, p.decision = uint64(position), nil
-	for {
-		page, err := client.aggregateStep(ctx, p.id, p.settings, &p.progress, nil)
+	if p.hasNewEvents && !committed && p.stored != nil {
+		p.state = a.Copy(*p.stored)
+	}
+	p.hasNewEvents = false
+	p.decision = nil
+	if p.has(native.PartReset) || len(events) > 0 {
+		p.stored = nil
+	}
+	if p.has(native.PartReset) {
+		p.reset()
+	}
+	for _, event := range events {
+		value, ok, err := a.Codec.decode(event, p.id.stream)
 		if err != nil {
 			return err
 		}
-		if p.has(native.AggregateReset) {
-			if p.state = *new(S); a.Initial != nil {
-				p.state = a.Initial()
-			}
-		}
-		for _, event := range page.Events() {
-			if value, ok, err := a.Codec.decode(event, p.id.stream); err != nil {
-				return err
-			} else if ok {
-				p.state = a.Evolve(p.state, value)
-			}
-		}
-		if p.has(native.AggregateDecide) {
-			return nil
+		if ok {
+			p.state = a.Evolve(p.state, value)
 		}
 	}
+	return nil
 }
 
-// applyDecision applies the emitted events to the state, and prepares their append.
-func (p *AggregatePart[S, E]) applyDecision() (err error) {
-	if len(p.decision) == 0 {
-		return nil
-	}
-	a, decoded := &p.aggregate, make([]E, len(p.decision))
-	p.events = make([]NewEvent, len(p.decision))
+func (p *AggregatePart[S, E]) applyDecision() (events []NewEvent, err error) {
+	a := &p.aggregate
+	events = make([]NewEvent, len(p.decision))
+	decoded := make([]E, len(p.decision))
 	for i, value := range p.decision {
-		if p.events[i], decoded[i], err = a.Codec.roundTrip(value); err != nil {
-			return err
+		if events[i], decoded[i], err = a.Codec.roundTrip(value); err != nil {
+			return nil, err
 		}
-		p.events[i].Metadata = p.params.Metadata
 	}
-	if a.Copy != nil {
-		p.before = Ptr(a.Copy(p.state))
-	} else {
-		p.progress.Flags |= native.AggregateModified
+	if len(events) == 0 || p.has(native.PartAppendOnly) {
+		return events, nil
 	}
+	if a.Copy == nil {
+		p.numbers.Flags |= native.PartModified
+	} else if p.stored == nil {
+		p.stored = Ptr(a.Copy(p.state))
+	}
+	p.hasNewEvents = true
 	for _, value := range decoded {
 		p.state = a.Evolve(p.state, value)
 	}
-	return nil
-}
-
-// settle follows a write, which has updated the progress.
-func (p *AggregatePart[S, E]) settle() {
-	if p.before != nil && !p.has(native.AggregateCommitted) {
-		p.state = *p.before
-	}
-	p.before, p.events = nil, nil
-}
-
-// run takes the steps of a command on this part alone.
-func (p *AggregatePart[S, E]) run(
-	ctx context.Context, client *Client, decide func(S) ([]E, error),
-) (err error) {
-	for !p.has(native.AggregateCommitted) {
-		if err = p.load(ctx, client, 0); err != nil || p.has(native.AggregateRepeated) {
-			return err
-		}
-		if p.decision, err = decide(p.state); err != nil || len(p.decision) == 0 {
-			return err
-		}
-		if err = p.applyDecision(); err != nil {
-			return err
-		}
-		if _, err = client.aggregateStep(ctx, p.id, p.settings, &p.progress, p.events); err != nil {
-			return err
-		}
-		p.settle()
-	}
-	return nil
+	return events, nil
 }

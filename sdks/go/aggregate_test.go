@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/kimberlitedb/kimberlite-go"
 	"github.com/kimberlitedb/kimberlite-go/kimberlitetest"
@@ -125,7 +126,8 @@ func TestAggregatesBoundTheirRetries(t *testing.T) {
 			}
 		}
 		compete := func() error { must(a.execute(deposits(1))); return nil }
-		expect(a.id, kimberlite.ErrOffsetMismatch, 100, compete)
+		a.MaxAttempts = 5
+		expect(a.id, kimberlite.ErrOffsetMismatch, 5, compete)
 		expect(kimberlite.OfSubject(a.stream, "account/8"), nil, 1, compete)
 		reject := func() error { return kimberlite.ErrOffsetMismatch }
 		expect(a.id, kimberlite.ErrOffsetMismatch, 1, reject)
@@ -186,7 +188,7 @@ func TestCommandsAreSafeToRepeat(t *testing.T) {
 		}
 		later := must(a.execute(deposits(1)))
 		again := must(a.ExecuteWith(background, a.client, a.id, &later, params,
-			func(totals) ([]any, error) { return nil, errors.New("decide was called") }))
+			func(totals) ([]any, error) { return nil, errors.New("a repeat must not fail") }))
 		if first.Repeated || !again.Repeated || again.CommitPosition != first.CommitPosition ||
 			again.Snapshot.State["balance"] != 3 {
 			a.Errorf("%+v, then %+v", first, again)
@@ -194,5 +196,64 @@ func TestCommandsAreSafeToRepeat(t *testing.T) {
 		params = kimberlite.CommandParams{Metadata: "[]"}
 		_, err := a.ExecuteWith(background, a.client, a.id, nil, params, deposits(1))
 		a.expectError(kimberlite.ErrInvalidArgument)(later, err)
+	})
+}
+
+// A decision on a stale snapshot leaves no trace, in the result or in the caller's snapshot.
+func TestStaleSnapshotsStayIntact(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		saved := must(a.execute(deposits(5)))
+		must(a.execute(deposits(1)))
+		a.evolved.Store(0)
+		done := must(a.Execute(background, a.client, a.id, &saved, deposits(2)))
+		// Both decisions are applied, and between them only the event that the snapshot lacks.
+		if saved.State["balance"] != 5 || done.State["balance"] != 8 || a.evolved.Load() != 5 {
+			a.Errorf("%v became %v after %d events", saved.State, done.State, a.evolved.Load())
+		}
+	})
+}
+
+// A snapshot that release 0.1.1 saved has no version, and is loaded again.
+func TestSnapshotsWithoutVersionReload(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		var fields map[string]json.RawMessage
+		must(0, json.Unmarshal(must(json.Marshal(must(a.execute(deposits(3))))), &fields))
+		delete(fields, "HistoryVersion")
+		delete(fields, "Whole")
+		var saved kimberlite.Snapshot[totals]
+		must(0, json.Unmarshal(must(json.Marshal(fields)), &saved))
+		a.expectBalance(&saved, 3, 3)
+	})
+}
+
+// The zero values of a position and a time never select the present.
+func TestZeroAsOfIsTheEmptyPast(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		must(a.execute(deposits(3)))
+		byPosition := must(a.LoadAsOf(background, a.client, a.id, 0))
+		byTime := must(a.LoadAsOfTime(background, a.client, a.id, time.Time{}))
+		if len(byPosition.State) != 0 || len(byTime.State) != 0 {
+			a.Error(byPosition.State, byTime.State)
+		}
+	})
+}
+
+// Events for a part whose command has ended are not dropped silently.
+func TestEmitRequiresARunningCommand(t *testing.T) {
+	forAccounts(t, func(a *account) {
+		run := func(listed kimberlite.AnyPart, decide func() error) error {
+			parts := []kimberlite.AnyPart{listed}
+			_, err := kimberlite.ExecuteAll(background, a.client, parts, kimberlite.CommandParams{}, decide)
+			return err
+		}
+		used := a.Part(a.id, nil)
+		emit := func() error { used.Emit(deposited{Amount: 1}); return nil }
+		must(0, run(used, emit))
+		for _, listed := range []kimberlite.AnyPart{used, a.Part(a.id, nil), a.AppendOnly(a.id)} {
+			if err := run(listed, emit); !errors.Is(err, kimberlite.ErrInvalidArgument) {
+				a.Error(err)
+			}
+		}
+		a.expectBalance(nil, 1, 1)
 	})
 }

@@ -1,11 +1,8 @@
 package kimberlite
 
 import (
-	"cmp"
 	"database/sql"
 	"database/sql/driver"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"math/big"
@@ -14,9 +11,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/kimberlitedb/kimberlite-go/internal/marshaled"
 	"github.com/kimberlitedb/kimberlite-go/internal/native"
-	"github.com/kimberlitedb/kimberlite-go/internal/strictjson"
 )
 
 // arguments are the parameters of a statement, packed for the library.
@@ -37,24 +32,19 @@ func pack(args []any) (*arguments, error) {
 			packed.addBytes(packed.next(), native.ParamName, []byte(named.Name))
 			arg = named.Value
 		}
-		value, err := plain(arg)
+		value, label, err := bind(arg)
 		if err == nil && !packed.add(packed.next(), value) {
 			err = fmt.Errorf("%s", instead(value))
-		}
-		own := unwrapped(arg)
-		if err == nil && writesOtherNumber(own, value) {
-			err = errors.New("a codec stores it as another number than its SQL value; " +
-				"pass the stored number as an int64 or a float64")
 		}
 		if err != nil {
 			unfit := failed(ErrInvalidArgument, "args[%d] is a %T: %v", i, arg, err)
 			unfit.cause = err
 			return nil, unfit
 		}
-		if value != nil && own.IsValid() && own.Type() == reflect.TypeFor[time.Duration]() {
+		if _, isDuration := value.(time.Duration); isDuration {
 			packed.values[len(packed.values)-1].Type = native.ParamNanoseconds
 		}
-		for _, label := range labels(arg, own, value) {
+		if label != "" {
 			packed.addBytes(packed.next(), native.ParamLabel, []byte(label))
 		}
 	}
@@ -95,114 +85,11 @@ func plain(arg any) (any, error) {
 		}
 		return plain(pointer.Elem().Interface())
 	}
-	switch own := reflect.ValueOf(arg); own.Kind() {
-	case reflect.Float32:
+	if own := reflect.ValueOf(arg); own.Kind() == reflect.Float32 {
 		// JSON has the shortest digits: 0.1, not 0.10000000149011612.
 		return strconv.ParseFloat(strconv.FormatFloat(own.Float(), 'g', -1, 32), 64)
-	case reflect.Struct, reflect.Array:
-		return stored(own), nil
 	}
 	return arg, nil
-}
-
-// stored returns the scalar that a type without an SQL value writes in events, or else the value.
-func stored(value reflect.Value) any {
-	switch scalar := marshaled.Scalar(value).(type) {
-	case nil:
-		return value.Interface()
-	case json.Number:
-		// A string compares as the number that it spells, and keeps all digits.
-		if whole, err := scalar.Int64(); err == nil {
-			return whole
-		}
-		return scalar.String()
-	default:
-		return scalar
-	}
-}
-
-// unwrapped returns the value inside pointers and the nullable types of package database/sql.
-func unwrapped(arg any) reflect.Value {
-	own := reflect.ValueOf(arg)
-	for own.Kind() == reflect.Pointer || own.IsValid() && isNullable(own.Type()) {
-		if own.Kind() == reflect.Pointer {
-			own = own.Elem()
-		} else {
-			own = own.Field(0)
-		}
-	}
-	return own
-}
-
-// writesOtherNumber recognizes an integer type such as cents that marshal to 19.90. It must not
-// equal both numbers, because a stored 100 could then be one dollar or a hundred. A type that
-// no codec stores is only a number.
-func writesOtherNumber(own reflect.Value, bound any) bool {
-	if bound == nil || !own.CanInt() && !own.CanUint() || !strictjson.IsStoredInOwnForm(own.Type()) {
-		return false
-	}
-	written, isNumber := marshaled.Scalar(own).(json.Number)
-	if !isNumber {
-		return false
-	}
-	stored, isStored := new(big.Rat).SetString(written.String())
-	sent, isSent := new(big.Rat).SetString(cmp.Or(integerDigits(bound), fmt.Sprint(bound)))
-	return isStored && isSent && stored.Cmp(sent) != 0
-}
-
-// labels returns the strings that equal an argument besides its SQL value. An enum that marshals
-// itself has a name in events, but a number wherever a program stored it as one.
-func labels(arg any, own reflect.Value, bound any) []string {
-	if bound == nil || !own.IsValid() || own.Kind() == reflect.Struct {
-		return nil
-	}
-	name, hasName := marshaled.Scalar(own).(string)
-	if class, isClass := own.Interface().(DataClass); isClass {
-		// The column data_class has this name.
-		name, hasName = class.String(), true
-	}
-	value := reflect.ValueOf(bound)
-	if !hasName || value.Kind() == reflect.String && value.String() == name {
-		return nil
-	}
-	// meaning reports whether the type reads a string as this value, and as any value.
-	meaning := func(text string) (isOwn, isValid bool) {
-		read, isValid := marshaled.Parse(own.Type(), text)
-		return isValid && reflect.DeepEqual(read.Interface(), own.Interface()), isValid
-	}
-	digits := integerDigits(bound)
-	if digits == "" {
-		// A masked string is not stored, and SQL compares times in any notation by itself.
-		if isOwn, _ := meaning(name); !isOwn || holdsTime(arg) {
-			return nil
-		}
-		return []string{name}
-	}
-	// In some notations, such as hexadecimal, the number's digits name another value.
-	if isOwn, isValid := meaning(digits); isValid && !isOwn {
-		return []string{name}
-	}
-	return []string{name, digits}
-}
-
-// integerDigits formats an integer without its type's String method, and returns "" for others.
-func integerDigits(bound any) string {
-	switch value := reflect.ValueOf(bound); {
-	case value.CanInt():
-		return strconv.FormatInt(value.Int(), 10)
-	case value.CanUint():
-		return strconv.FormatUint(value.Uint(), 10)
-	}
-	return ""
-}
-
-func holdsTime(arg any) bool {
-	valuer, isValuer := arg.(driver.Valuer)
-	if isValuer {
-		arg, _ = value(valuer)
-	}
-	_, isTime := arg.(time.Time)
-	return isTime
 }
 
 // decimal is the common interface of decimal number types, such as the popular one of shopspring.
@@ -212,24 +99,28 @@ type decimal interface{ InexactFloat64() float64 }
 // number converts a decimal to the number that JSON and SQL write with the same digits, and returns
 // the text of any other valuer unchanged.
 func number(valuer driver.Valuer, text string) (any, error) {
-	known, ok := valuer.(decimal)
-	if !ok {
+	if _, ok := valuer.(decimal); !ok {
 		return text, nil
 	}
 	exact, ok := new(big.Rat).SetString(text)
 	if !ok {
 		return text, nil
 	}
-	if exact.IsInt() && exact.Num().IsInt64() {
-		return exact.Num().Int64(), nil
-	}
-	nearest := known.InexactFloat64()
-	digits := strconv.FormatFloat(nearest, 'g', -1, 64)
-	if back, ok := new(big.Rat).SetString(digits); ok && back.Cmp(exact) == 0 {
-		return nearest, nil
+	if number, isExact := sqlNumber(exact); isExact {
+		return number, nil
 	}
 	return nil, fmt.Errorf("SQL has no exact equivalent; round it to 15 digits, or pass its " +
 		"text if the data holds text")
+}
+
+// sqlNumber returns the int64 or float64 that has a number's digits, if there is one.
+func sqlNumber(exact *big.Rat) (number any, isExact bool) {
+	if exact.IsInt() && exact.Num().IsInt64() {
+		return exact.Num().Int64(), true
+	}
+	nearest, _ := exact.Float64()
+	back, ok := new(big.Rat).SetString(strconv.FormatFloat(nearest, 'g', -1, 64))
+	return nearest, ok && back.Cmp(exact) == 0
 }
 
 // instead says what to use instead of a value that SQL has no type for.

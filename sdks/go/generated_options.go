@@ -32,6 +32,9 @@ func (p *ReadParams) pack(options *native.ReadOptions) {
 	if p.HistoryPosition != 0 {
 		options.HistoryPosition = p.HistoryPosition
 	}
+	if !p.AsOfTime.IsZero() {
+		options.AsOfTimeNS = max(nanosecondsOf(p.AsOfTime), 1)
+	}
 }
 
 // pack adds the generated options to the library's struct.

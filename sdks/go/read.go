@@ -54,7 +54,8 @@ type ReadParams struct {
 	// stream. The read fails with [ErrOffsetOutOfRange] if the stream was recreated or restored,
 	// and no longer has that event. The zero value means unset.
 	LastTimestamp time.Time
-	// AsOf omits the events after this position. Removed events stay removed.
+	// AsOf omits the events after this position. Removed events stay removed. 0 means unset; no
+	// result has that position.
 	AsOf uint64
 	// WholeHistory fails with [ErrRemoved] if an erasure took some events of the subjects and left
 	// others; a forward read checks only those from its start on. Without subjects, a forward read
@@ -65,6 +66,9 @@ type ReadParams struct {
 	// removed after this position. With subjects, only their erasures count, and the read must
 	// start directly after the last event that was read.
 	HistoryPosition uint64
+	// AsOfTime omits the events that were committed after this time. It cannot be combined with
+	// AsOf. The zero value means unset.
+	AsOfTime time.Time
 
 	// /generated
 

@@ -150,6 +150,14 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 		}
 		value = moment
 	}
+	if value != nil && marshaled.Rescales(to.Type()) {
+		parsed, ok := marshaled.ParseNumber(to.Type(), value)
+		if !ok {
+			return fmt.Errorf("a %T does not fit into a %s", value, to.Type())
+		}
+		to.Set(parsed)
+		return nil
+	}
 	digits, isText := value.(string)
 	if isText && strings.HasPrefix(r.columns[column].DeclaredType, "DECIMAL(") && to.CanAddr() {
 		_, isScanner := to.Addr().Interface().(scanner)
@@ -186,7 +194,6 @@ func (r *Rows) assign(to reflect.Value, value any, column int) error {
 	case int64:
 		fits = assignInt(to, value) || assignStored(to, value)
 	case float64:
-		// Cents that marshal to 19.90 would read the 20 in another row as 20 cents.
 		isInteger := to.CanInt() || to.CanUint()
 		fits = assignFloat(to, value) || !isInteger && assignStored(to, value)
 	case bool:

@@ -66,8 +66,16 @@ type (
 	// pennies are written as pounds, and plainCode as its own number.
 	pennies   int64
 	plainCode int
-	// displayed is written as pounds too, but is in no event.
+	// displayed is written as pounds too, but cannot be read.
 	displayed int64
+	// quoted is written as pounds in a string.
+	quoted int64
+	// purse is a struct with pennies for SQL, and pounds for JSON.
+	purse struct{ held pennies }
+	// itemized is written as an object.
+	itemized int64
+	// stage has a name for SQL, and its number for JSON.
+	stage int
 )
 
 var tiers = []string{"basic", "gold"}
@@ -113,6 +121,17 @@ func (p *pennies) UnmarshalJSON(data []byte) error {
 }
 
 func (d displayed) MarshalJSON() ([]byte, error) { return pennies(d).MarshalJSON() }
+
+func (q quoted) MarshalText() ([]byte, error) {
+	return fmt.Appendf(nil, "%.2f", float64(q)/100), nil
+}
+
+func (q *quoted) UnmarshalText(text []byte) error { return (*pennies)(q).UnmarshalJSON(text) }
+
+func (p purse) MarshalJSON() ([]byte, error)  { return p.held.MarshalJSON() }
+func (p purse) Value() (driver.Value, error)  { return int64(p.held), nil }
+func (itemized) MarshalJSON() ([]byte, error) { return []byte(`{"pounds":19.9}`), nil }
+func (stage) Value() (driver.Value, error)    { return "open", nil }
 
 func (c *plainCode) UnmarshalJSON(data []byte) error { return json.Unmarshal(data, (*int)(c)) }
 
@@ -223,13 +242,12 @@ func matches[T any](t *testing.T, value T, other string, forms ...string) {
 	expectRows(t, client, []*T{nil}, from+"IS ?", (*T)(nil))
 }
 
-// A type that marshals itself equals its string in events, and still its own SQL value.
-func TestMarshaledValuesMatchBothForms(t *testing.T) {
+// A type that marshals itself equals what it writes in events. An enum also equals its number.
+func TestMarshaledValuesMatchWhatTheyWrite(t *testing.T) {
 	matches(t, tier(1), `"basic"`, `"gold"`, `1`)
-	matches(t, tier(9), `"basic"`, `9`)
-	matches(t, urgency(2), `"u1"`, `"u2"`, `2`)
-	matches(t, hexID(10), `"10"`, `"a"`, `10`)
-	matches(t, shout("HEY"), `"ho"`, `"hey"`, `"HEY"`)
+	matches(t, urgency(2), `"u1"`, `"u2"`)
+	matches(t, hexID(10), `"10"`, `"a"`)
+	matches(t, shout("HEY"), `"HEY"`, `"hey"`)
 	matches(t, net.ParseIP("10.0.0.1"), `"10.0.0.2"`, `"10.0.0.1"`)
 	matches(t, netip.MustParseAddr("::1"), `"::2"`, `"::1"`)
 	matches(t, *big.NewInt(7), `8`, `7`)
@@ -240,7 +258,7 @@ func TestMarshaledValuesMatchBothForms(t *testing.T) {
 	matches(t, -90*time.Minute, `"PT1H30M"`, `"-PT1H30M"`, `"PT-1H-30M"`, `"-01:30:00"`)
 	matches(t, sql.Null[tier]{V: 1, Valid: true}, `0`, `"gold"`, `1`)
 
-	client := samples(t, `"1"`, `2`, `"SECRET"`)
+	client := samples(t, `1`, `2`, `"SECRET"`)
 	expectRows(t, client, []int{0}, "SELECT id FROM samples WHERE data ->> '$' = ?", tier(1))
 	const ordered = "SELECT id FROM samples WHERE id < ? AND data ->> '$' > ?"
 	expectRows(t, client, []int{1}, ordered, 2, tier(1))
@@ -258,20 +276,30 @@ func TestMarshaledValuesMatchBothForms(t *testing.T) {
 	}
 }
 
-// A stored 100 could be 100 pennies or 100 pounds, so neither an argument nor a row guesses.
-func TestAnIntegerThatWritesAnotherNumberIsRejected(t *testing.T) {
-	client := samples(t, `1`, `100`, `19.9`)
-	const find = "SELECT id FROM samples WHERE data ->> '$' = ?"
-	expectRows(t, client, []int{1}, find, displayed(100))
-	type priced struct {
-		Price pennies
-		Code  plainCode
+// An amount has the unit in which events store it, as an argument and in a row.
+func TestAmountsHaveTheirStoredUnit(t *testing.T) {
+	matches(t, pennies(1990), `1990.00`, `19.90`)
+	matches(t, pennies(100), `100`, `1`)
+	matches(t, sql.Null[pennies]{V: 100, Valid: true}, `100`, `1`)
+	matches(t, quoted(1990), `1990`, `"19.90"`)
+	matches(t, plainCode(100), `1`, `100`)
+
+	client := samples(t, `1990`, `19.90`, `"100.00"`, `"9.50"`)
+	const find = "SELECT id FROM samples WHERE data ->> '$' "
+	for _, amount := range []any{displayed(1990), purse{1990}, &purse{1990}} {
+		expectRows(t, client, []int{1}, find+"= ?", amount)
 	}
-	must(kimberlite.NewEventCodec(kimberlite.EventTypes[any]{
-		Types: map[string]any{"priced": priced{}},
-	}))
-	refused[int](t, client, "another number", find, pennies(100))
-	refused[int](t, client, "another number", find, sql.Null[pennies]{V: 100, Valid: true})
-	refused[pennies](t, client, "does not fit", "SELECT data ->> '$' FROM samples")
-	expectRows(t, client, []int{1}, find, plainCode(100))
+	for _, amount := range []any{pennies(1990), quoted(1990)} {
+		expectRows(t, client, []int{0, 2}, find+"> ?", amount)
+	}
+	expect(t, client, quoted(2000), "SELECT 20")
+}
+
+// A value whose stored form is unknown or ambiguous is rejected.
+func TestArgumentsAreNotGuessed(t *testing.T) {
+	client := samples(t, `1990`)
+	const find = "SELECT id FROM samples WHERE data ->> '$' = ?"
+	refused[int](t, client, "pass the value that the events store", find, itemized(1990))
+	refused[int](t, client, "pass the value that the events store", find, tier(9))
+	refused[int](t, client, "pass the result of Value", find, stage(1))
 }

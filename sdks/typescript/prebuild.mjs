@@ -12,6 +12,7 @@ for (const [name, folder] of [
   ['@kimberlite/client', '.'],
   ['@opentelemetry', 'node_modules/@opentelemetry'],
   ['@types/node', 'node_modules/@types/node'],
+  ['zod', 'node_modules/zod'],
 ]) {
   const link = `${modules}/${name}`;
   mkdirSync(dirname(link), { recursive: true });

@@ -52,7 +52,11 @@ async function read(files: File[]): Promise<string> {
   if (file.size === 0) throw new Error('the file is empty');
   const bytes = new Uint8Array(await file.arrayBuffer());
   const encoding = bytes[0] === 0xff ? 'utf-16le' : bytes[0] === 0xfe ? 'utf-16be' : 'utf-8';
-  return new TextDecoder(encoding).decode(bytes);
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+  } catch {
+    throw new Error('the file is not text; save the proof as UTF-8');
+  }
 }
 
 function checkProof(text: string): Outcome {

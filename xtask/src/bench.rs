@@ -29,6 +29,8 @@ pub enum Experiment {
     Everyday,
     /// The same commands on 10 million events in over 1,000 segments, after a restart.
     Aged,
+    /// Aggregates' `execute` and `execute_all` on an aged database, compared with their targets.
+    Commands,
     /// Device, server and embedded database at the usual pieces of work.
     Base,
     /// Latencies against load, in an open loop.
@@ -51,6 +53,8 @@ pub enum Experiment {
     Removal,
     /// An erasure and its reports after ten times the erasures, or among ten times the streams.
     ErasureScaling,
+    /// Marking the survivors of an expiry among a million subjects.
+    ExpiryMarks,
     /// The space that compression saves, and what reading compressed segments costs.
     Compression,
     /// Finding events by type, subject and JSON field among 10 million.
@@ -86,8 +90,8 @@ impl Experiment {
 pub struct Options {
     /// What to measure; everything by default.
     experiments: Vec<Experiment>,
-    /// How many rounds to run; tables show their median. The default is 3, or 5 for `everyday`
-    /// and `aged`.
+    /// How many rounds to run; tables show their median. The default is 3, or 5 for `everyday`,
+    /// `aged` and `commands`.
     #[arg(long)]
     rounds: Option<NonZeroUsize>,
     /// Writes the figures and plots of each experiment into docs/benchmarks, and those that
@@ -103,25 +107,22 @@ pub struct Options {
     /// Does less of everything: to see that it works, not for figures to quote.
     #[arg(long, conflicts_with = "write")]
     quick: bool,
-    /// Runs `sdks`, and fails if a figure exceeds its ceiling or a library's documented size is out
-    /// of date.
-    #[arg(long, conflicts_with_all = ["write", "experiments"])]
+    /// Fails if a figure exceeds its ceiling or a library's documented size is out of date. Runs
+    /// `sdks` unless experiments are named.
+    #[arg(long, conflicts_with = "write")]
     check: bool,
     /// Compares this build with another commit's target/release/throughput, instead of running
     /// the experiments.
     #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["write", "experiments", "check"])]
     baseline: Option<PathBuf>,
-    /// Limits `sdks` and `everyday` to these SDKs, separated by commas. `--write` then puts the
-    /// figures of `sdks` in a separate table.
+    /// Limits `sdks`, `everyday` and `commands` to these SDKs, separated by commas. `--write` then
+    /// puts the figures of `sdks` in a separate table.
     #[arg(long, value_delimiter = ',')]
     sdk: Vec<Sdk>,
-    /// Limits `everyday` to the overhead of the aggregate helper.
-    #[arg(long, conflicts_with = "write")]
-    only_helper: bool,
     /// How many days `years` simulates. Its years and retention periods shrink in proportion.
     #[arg(long)]
     days: Option<u64>,
-    /// Multiplies the daily work of `years`, and the data of `aged`.
+    /// Multiplies the daily work of `years`, and the data of `aged` and `commands`.
     #[arg(long)]
     scale: Option<u64>,
     /// Turns the index's copies of events off in `aged`, so that an earlier release's server from
@@ -142,7 +143,8 @@ pub struct Options {
 
 impl Options {
     fn includes(&self, experiment: Experiment) -> bool {
-        let named = if self.check { &[Experiment::Sdks] } else { or_all(&self.experiments) };
+        let only_sdks = self.check && self.experiments.is_empty();
+        let named = if only_sdks { &[Experiment::Sdks] } else { or_all(&self.experiments) };
         named.contains(&experiment) || named.contains(&Experiment::All)
     }
 
@@ -150,7 +152,9 @@ impl Options {
     fn sdks(&self, experiment: &str) -> Vec<Sdk> {
         let is_measured = |sdk: &Sdk| match experiment {
             "sdks" => *sdk == Sdk::Rust || or_all(&self.sdk).contains(sdk),
-            "everyday" => programs::SERVICES.contains(sdk) && or_all(&self.sdk).contains(sdk),
+            "everyday" | "commands" => {
+                programs::SERVICES.contains(sdk) && or_all(&self.sdk).contains(sdk)
+            }
             "aged" => *sdk == Sdk::Rust,
             _ => false,
         };
@@ -238,8 +242,9 @@ fn measure(
     let profile = &options.profile;
     let built = target(root).join(cross::profile_folder(profile));
     let built = absolute(options.programs.as_ref().unwrap_or(&built))?;
-    let (out, sdks, is_everyday) =
-        (folder.join("out"), options.sdks(experiment), ["everyday", "aged"].contains(&experiment));
+    let out = folder.join("out");
+    let sdks = options.sdks(experiment);
+    let is_everyday = ["everyday", "aged", "commands"].contains(&experiment);
     if is_everyday && sdks.is_empty() {
         return Err("--sdk must include rust, python or typescript".into());
     }
@@ -253,14 +258,15 @@ fn measure(
     }
     let sizes = [("days", options.days), ("scale", options.scale)].into_iter();
     let sizes = sizes.filter_map(|(name, value)| Some(format!("--{name}={}", value?)));
-    let sizes: Vec<String> = sizes.filter(|_| ["years", "aged"].contains(&experiment)).collect();
+    let sizes: Vec<String> =
+        sizes.filter(|_| ["years", "aged", "commands"].contains(&experiment)).collect();
     arguments.extend(sizes.iter().map(|flag| format!(" {flag}")));
     let rounds = options.rounds.map_or(if is_everyday { 5 } else { 3 }, NonZeroUsize::get);
     let (made_by, rounds) = (made_by(root, &arguments), rounds.to_string());
     let mut bench = cmd!("{built}/kimberlite-bench {experiment} --folder {folder} --out {out}");
     bench.args(words!("--built {built} --made-by {made_by} --rounds {rounds}"));
     bench.args(options.quick.then_some("--quick")).args(options.check.then_some("--check"));
-    bench.args(options.only_helper.then_some("--only-helper")).args(sizes);
+    bench.args(sizes);
     bench.args(options.no_copies.then_some("--no-copies"));
     if let Some(program) = baseline {
         bench.arg("--baseline").arg(program);

@@ -212,11 +212,10 @@ pub fn postgres(root: &Path) -> Result<(), String> {
 pub fn sql_postgres(root: &Path) -> Result<(), String> {
     install_requirements(root, "requirements-dev.txt")?;
     native::build_all(root)?;
-    check(
-        root,
-        &mut plain(root)?,
-        words!("pytest --capture=no tests/check_sql_postgres.py tests/check_sql_signatures.py"),
-    )
+    let mut arguments = words!("pytest --capture=no");
+    let checks = ["postgres", "signatures", "strings"];
+    arguments.extend(checks.map(|name| format!("tests/check_sql_{name}.py").into()));
+    check(root, &mut plain(root)?, arguments)
 }
 
 /// Runs the tests at full size, then with web servers and frozen clocks, and then on the

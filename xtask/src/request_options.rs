@@ -16,6 +16,9 @@ pub struct RequestOption {
     pub single_stream: bool,
     #[serde(default)]
     pub worker: bool,
+    /// Whether it selects a past state, so that a given 0 must not be mistaken for unset.
+    #[serde(default)]
+    pub past: bool,
     /// Whether only the SDKs set it, so that it is hidden from programs.
     #[serde(default)]
     pub internal: bool,
@@ -48,6 +51,10 @@ impl RequestOption {
         }
         if self.kind == OptionType::Time && !self.name.ends_with("_ns") {
             return Err("the name of a time must end with _ns");
+        }
+        if self.past && (is_for_appends || !matches!(self.kind, OptionType::U64 | OptionType::Time))
+        {
+            return Err("past is only for the positions and times of reads");
         }
         if !is_for_appends
             && (self.single_stream

@@ -3,6 +3,9 @@
 #[path = "../../src/experiment/everyday/service.rs"]
 mod service;
 
+use std::cell::RefCell;
+use std::collections::HashMap;
+
 use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::{Client, NoTls, Statement};
 
@@ -44,13 +47,28 @@ impl Connection {
 struct Postgres {
     connections: Vec<Connection>,
     runtime: Runtime,
+    /// The states that the next command need not load.
+    kept: RefCell<HashMap<usize, Totals>>,
+}
+
+impl Postgres {
+    async fn load(&self, caller: usize, kind: Kind, stream: &str) -> Result<Totals, Failure> {
+        let Connection { client, statements, .. } = &self.connections[caller];
+        let [select, _] = &statements[kind as usize];
+        let mut totals = Totals::default();
+        for row in client.query(select, &[&stream]).await? {
+            totals.add(row.try_get(0)?, row.try_get(1)?)?;
+        }
+        Ok(totals)
+    }
 }
 
 impl Service for Postgres {
     fn open(url: &str, _token: &str) -> Result<Postgres, Failure> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let connections = (0..MAX_CALLERS).map(|_| runtime.block_on(Connection::open(url)));
-        Ok(Postgres { connections: connections.collect::<Result<_, _>>()?, runtime })
+        let connections = connections.collect::<Result<_, _>>()?;
+        Ok(Postgres { connections, runtime, kept: RefCell::default() })
     }
 
     fn block_on<T>(&self, _callers: usize, work: impl Future<Output = T>) -> T {
@@ -64,14 +82,22 @@ impl Service for Postgres {
         aggregate: usize,
     ) -> Result<Totals, Failure> {
         let Connection { client, statements, .. } = &self.connections[caller];
-        let [select, insert] = &statements[kind as usize];
-        let (stream, mut totals) = (format!("account/{aggregate}"), Totals::default());
-        for row in client.query(select, &[&stream]).await? {
-            totals.add(row.try_get(0)?, row.try_get(1)?)?;
-        }
+        let [_, insert] = &statements[kind as usize];
+        let stream = format!("account/{aggregate}");
+        let kept = self.kept.borrow_mut().remove(&aggregate);
+        let totals = match kept {
+            Some(totals) => totals,
+            None => self.load(caller, kind, &stream).await?,
+        };
         let (version, data) = (totals.events as i32, body(aggregate, totals.events)?);
         client.execute(insert, &[&stream, &version, &data]).await?;
         Ok(totals)
+    }
+
+    async fn keep(&self, kind: Kind, aggregate: usize) -> Result<(), Failure> {
+        let totals = self.load(0, kind, &format!("account/{aggregate}")).await?;
+        self.kept.borrow_mut().insert(aggregate, totals);
+        Ok(())
     }
 
     async fn catch_up(&self, events: usize) -> Result<Totals, Failure> {

@@ -5,12 +5,14 @@ pub mod aged;
 mod aged_database;
 pub mod bare;
 pub mod client;
+pub mod commands;
+mod counters;
 mod dataset;
-mod overhead;
 mod postgres;
 mod service;
 mod side;
 mod tables;
+mod targets;
 mod turns;
 mod workload;
 
@@ -29,15 +31,11 @@ use crate::report::Report;
 /// Loads each dataset once, and measures every language on it.
 pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     let mut report = Report::default();
-    if !context.arguments.only_helper {
-        measure_dataset(context, &mut report, 1, false)?;
-        for (name, scale, is_encrypted) in [("encrypted", 1, true), ("large", 10, false)] {
-            let outcome = measure_dataset(context, &mut report, scale, is_encrypted);
-            report.part(&format!("the {name} dataset"), outcome);
-        }
+    measure_dataset(context, &mut report, 1, false)?;
+    for (name, scale, is_encrypted) in [("encrypted", 1, true), ("large", 10, false)] {
+        let outcome = measure_dataset(context, &mut report, scale, is_encrypted);
+        report.part(&format!("the {name} dataset"), outcome);
     }
-    let outcome = overhead::measure(context, &mut report);
-    report.part("the aggregate helper", outcome);
     report.part("the cleanup", remove(&context.path("everyday")));
     Ok(report)
 }

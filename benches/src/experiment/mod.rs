@@ -12,6 +12,8 @@ mod encryption;
 mod erasure_scaling;
 #[cfg(target_os = "linux")]
 pub mod everyday;
+#[cfg(target_os = "linux")]
+mod expiry_marks;
 mod follow;
 mod grants;
 #[cfg(target_os = "linux")]
@@ -44,6 +46,8 @@ pub enum Experiment {
     Everyday,
     /// The same commands on 10 million events in over 1,000 segments, after a restart.
     Aged,
+    /// Aggregates' `execute` and `execute_all` on an aged database, compared with their targets.
+    Commands,
     /// The usual work on the hardware, the server and the embedded database, compared with other
     /// databases.
     Base,
@@ -67,6 +71,8 @@ pub enum Experiment {
     Removal,
     /// An erasure and its reports after ten times the erasures, or among ten times the streams.
     ErasureScaling,
+    /// Marking the survivors of an expiry among a million subjects.
+    ExpiryMarks,
     /// The space that compression saves, and what reading compressed segments costs.
     Compression,
     /// Finding events by type and subject among 10 million.
@@ -105,12 +111,16 @@ impl Experiment {
             Experiment::Everyday => everyday::run(context),
             #[cfg(target_os = "linux")]
             Experiment::Aged => everyday::aged::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::Commands => everyday::commands::run(context),
             #[cfg(not(target_os = "linux"))]
             Experiment::Everyday
             | Experiment::Aged
+            | Experiment::Commands
             | Experiment::SqlJoins
             | Experiment::Compression
             | Experiment::ErasureScaling
+            | Experiment::ExpiryMarks
             | Experiment::Http
             | Experiment::Years => Err("measuring CPU time requires Linux".into()),
             Experiment::Base => base::run(context),
@@ -126,6 +136,8 @@ impl Experiment {
             Experiment::Removal => removal::run(context),
             #[cfg(target_os = "linux")]
             Experiment::ErasureScaling => erasure_scaling::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::ExpiryMarks => expiry_marks::run(context),
             #[cfg(target_os = "linux")]
             Experiment::Compression => compression::run(context),
             Experiment::Index => index::run(context),

@@ -106,13 +106,23 @@ export interface Input {
 
 export type Inputs = Readonly<Record<string, Input>>;
 
+function significantDigits(number: string): string {
+  return number.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '');
+}
+
 function valueOf(name: string, input: Input | undefined): string | number | bigint | null {
   if (input === undefined) throw new Error(`Enter a value for ${name}.`);
   if (input.type !== 'Number') return input.type === 'Text' ? input.text : null;
   const text = input.text.trim();
   if (/^[+-]?\d+$/.test(text)) return BigInt(text);
-  if (text !== '' && Number.isFinite(Number(text))) return Number(text);
-  throw new Error(`The value of ${name} is not a number.`);
+  const real = Number(text);
+  if (!/^[+-]?[\d.]+(e[+-]?\d+)?$/i.test(text) || !Number.isFinite(real)) {
+    throw new Error(`The value of ${name} is not a number.`);
+  }
+  if (significantDigits(String(real)) !== significantDigits(text)) {
+    throw new Error(`The value of ${name} has too many digits. Round it, or choose Text.`);
+  }
+  return real;
 }
 
 export function parameterValues(sql: string, inputs: Inputs): Params {

@@ -7,12 +7,12 @@ use clap::builder::NonEmptyStringValueParser;
 use kimberlite::{Client, Config, ConnectOptions, StreamInfo};
 use kimberlite_crypto::{KeySource, read_small_file, shown_path};
 use kimberlite_log::{ReadOnlyLog, has_database_files, open_directory};
+use kimberlite_wire::text::{MAX_TOKEN_FILE_BYTES, decode_token};
 
 use crate::failure::{CliResult, Failure, exit};
 use crate::key_options::{DataKeyOptions, load, parse_command};
 use crate::output::note;
 use crate::signals::Signals;
-use crate::transfer::encoding::decode_text;
 
 /// The default address.
 const DEFAULT_ADDRESS: &str = "localhost:5432";
@@ -205,13 +205,9 @@ impl ConnectionOptions {
         }
     }
 
-    /// A pipe can be read only once, and the client reads only UTF-8.
+    /// A pipe can be read only once.
     fn renewable_token_file(&self) -> Option<&Path> {
-        let is_utf8 = |file: &Path| {
-            read_small_file(file, MAX_TOKEN_FILE_BYTES).is_ok_and(|it| str::from_utf8(&it).is_ok())
-        };
-        let is_renewable = |file: &&Path| file.is_file() && is_utf8(file);
-        self.token_file.as_deref().filter(is_renewable)
+        self.token_file.as_deref().filter(|file| file.is_file())
     }
 
     fn token(&self) -> CliResult<Option<String>> {
@@ -292,16 +288,13 @@ pub(crate) fn show_warnings() {
     let _ = log.try_init();
 }
 
-/// Enough for the longest token in UTF-16.
-const MAX_TOKEN_FILE_BYTES: usize = 128 << 10;
-
 /// Reads a token from a file, without surrounding white space such as a final line end.
 pub(crate) fn read_token_file(file: &Path) -> CliResult<String> {
     let bytes = read_small_file(file, MAX_TOKEN_FILE_BYTES)
         .map_err(|e| Failure::file(shown_path(file).as_ref(), &e).during("--token-file"))?;
-    let text = decode_text(bytes.to_vec())
-        .map_err(|e| Failure::usage(format!("--token-file {} {e}", file.display())))?;
-    match text.trim() {
+    let text = decode_token(&bytes)
+        .map_err(|e| Failure::usage(format!("--token-file {}: {e}", file.display())))?;
+    match text.as_str() {
         "" => Err(Failure::usage(format!("--token-file {}: the file is empty", file.display()))),
         token => {
             if token.contains('\n') {

@@ -20,7 +20,7 @@ pub(crate) struct CheckpointPair {
 
 /// The checkpoint of a file that is a signed checkpoint or a proof. No signature is checked.
 pub(crate) fn checkpoint_of(text: &str) -> CliResult<Checkpoint> {
-    let start = text.trim_start_matches('\u{feff}').trim_ascii_start();
+    let start = text.trim_ascii_start();
     Ok(match start.starts_with("c2sp.org/tlog-proof@") {
         true => Checkpoint::parse_unverified(&inspect_proof(text)?.signed_checkpoint)?,
         false => Checkpoint::parse_unverified(text)?,
@@ -113,7 +113,7 @@ impl CheckpointPair {
 
 /// The sizes and hashes in a file.
 fn parse(text: &str) -> Option<((u64, u64), Vec<Hash>)> {
-    let mut lines = text.trim_start_matches('\u{feff}').trim_ascii().lines();
+    let mut lines = text.trim_ascii().lines();
     lines.next().filter(|line| *line == FORMAT)?;
     let (old_size, size) = lines.next()?.split_once(' ')?;
     let hash = |line: &str| Hash::try_from(STANDARD.decode(line).ok()?).ok();

@@ -5,9 +5,9 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use kimberlite_proof::{MAX_PROOF_BYTES, PublicKey};
+use kimberlite_wire::text::decode;
 
 use crate::failure::{CliResult, Failure};
-use crate::transfer::encoding::decode_text;
 
 /// UTF-16 doubles a proof's size.
 const MAX_FILE_BYTES: u64 = 2 * MAX_PROOF_BYTES as u64;
@@ -20,12 +20,13 @@ pub(crate) fn read_text(path: &Path) -> CliResult<String> {
     };
     let mut bytes = Vec::new();
     source.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes).map_err(|e| Failure::file(path, &e))?;
+    let name = path.display();
     let text = match bytes.len() as u64 {
-        0 => Err("is empty".to_string()),
-        1..=MAX_FILE_BYTES => decode_text(bytes),
-        _ => Err(format!("is larger than {MAX_FILE_BYTES} bytes")),
+        0 => Err(format!("{name} is empty")),
+        1..=MAX_FILE_BYTES => decode(&bytes).map_err(|why| format!("{name}: {why}")),
+        _ => Err(format!("{name} is larger than {MAX_FILE_BYTES} bytes")),
     };
-    text.map_err(|what| Failure::usage(format!("{} {what}", path.display())))
+    text.map_err(Failure::usage)
 }
 
 /// Parses an option whose value is a public key or the name of a file with public keys.

@@ -16,9 +16,9 @@ pub struct AppendOptions {
     pub expected_offset: Option<u64>,
     /// Retries the append whose error carried this key, or numbers a producer's append.
     pub key: Option<AppendKey>,
-    /// Every event needs an event id. If the stream's last `limit::IDEMPOTENCY_WINDOW_EVENTS`
-    /// events include these events, the original result is returned. If they include one of the ids
-    /// in any other way, the error is EVENT_ID_CONFLICT.
+    /// Every event needs an event id. If the stream's retained events include these events, the
+    /// original result is returned. If they include one of the ids in any other way, the error is
+    /// EVENT_ID_CONFLICT.
     pub idempotent: bool,
     /// Subjects that must have no new events; otherwise OFFSET_MISMATCH.
     pub conditions: Vec<SubjectCondition>,
@@ -203,12 +203,12 @@ pub(crate) fn check_request_id(request_id: &str) -> Result<(), Error> {
 }
 
 /// The values of an attribute; none if no event has it.
-pub(crate) fn column(events: &EventBatch, attribute: Attribute) -> Vec<&[u8]> {
+fn column(events: &EventBatch, attribute: Attribute) -> Vec<&[u8]> {
     events.attributes().column(attribute).into_iter().flatten().collect()
 }
 
 /// Gives the events ids that consist of a request id and their index.
-pub(crate) fn with_ids(events: &EventBatch, request_id: &str) -> Result<EventBatch, Error> {
+fn with_ids(events: &EventBatch, request_id: &str) -> Result<EventBatch, Error> {
     let [types, subjects, own, times, metadata] = Attribute::ALL.map(|one| column(events, one));
     if own.iter().any(|id| !id.is_empty()) {
         return Err(Error::invalid("request_id is set, but an event has its own id"));

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::ops::Deref;
 
+use kimberlite_wire::text::{TextEncoding, decode_into};
 use zeroize::Zeroizing;
 
 /// Text that `Debug` does not show, and that is overwritten when it is dropped.
@@ -10,31 +11,25 @@ use zeroize::Zeroizing;
 pub struct SecretText(Zeroizing<String>);
 
 impl SecretText {
-    /// Decodes UTF-8 or UTF-16, removes byte order marks, and ends every line with `\n`. Of other
-    /// encodings, and of mixtures such as PowerShell's `>>` produces, the ASCII characters remain.
-    pub fn decode(bytes: &[u8]) -> SecretText {
-        let utf16 = |unit: fn([u8; 2]) -> u16| {
-            let units = bytes.chunks_exact(2).map(move |pair| unit([pair[0], pair[1]]));
-            char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER))
-        };
-        let characters: Box<dyn Iterator<Item = char>> = match (bytes, str::from_utf8(bytes)) {
-            ([0xff, 0xfe, ..], _) => Box::new(utf16(u16::from_le_bytes)),
-            ([0xfe, 0xff, ..], _) => Box::new(utf16(u16::from_be_bytes)),
-            (_, Ok(text)) => Box::new(text.chars()),
-            (_, Err(_)) => Box::new(bytes.iter().copied().filter(u8::is_ascii).map(char::from)),
-        };
+    /// Decodes a list of keys, and ends every line with `\n`. The error names the line, but shows
+    /// none of it.
+    pub fn decode(bytes: &[u8]) -> Result<SecretText, String> {
+        let mut decoded = Zeroizing::new(String::new());
+        // A comment in an older encoding is harmless. In a key, such a character makes it invalid.
+        decode_into(bytes, TextEncoding::UTF_8_OR_WINDOWS_1252, &mut decoded)?;
         // Growing the string would leave copies in freed memory.
-        let mut text = String::with_capacity(2 * bytes.len());
+        let mut text = String::with_capacity(decoded.len());
         let mut previous = ' ';
-        for character in characters.filter(|c| !matches!(c, '\u{feff}' | '\0')) {
+        for character in decoded.chars() {
             match (previous, character) {
-                ('\r', '\n') => {}
+                // Files that were concatenated may each start with a byte order mark.
+                ('\r', '\n') | ('\r' | '\n', '\u{feff}') => {}
                 (_, '\r') => text.push('\n'),
                 _ => text.push(character),
             }
             previous = character;
         }
-        SecretText::from(text)
+        Ok(SecretText::from(text))
     }
 
     /// The text.
@@ -76,14 +71,24 @@ mod tests {
     fn secret_text_is_decoded_as_people_save_it() {
         let marked = "\u{feff}# Zürich\r\nkey\rlast";
         let (little, big) = (u16::to_le_bytes, u16::to_be_bytes);
-        for file in [marked.into(), utf16(little, marked), utf16(big, marked)] {
-            assert_eq!(SecretText::decode(&file).as_str(), "# Zürich\nkey\nlast");
+        let latin1 = b"# Z\xfcrich\nkey\nlast".to_vec();
+        let joined = "# Zürich\nkey\n\u{feff}last".into();
+        for file in [marked.into(), utf16(little, marked), utf16(big, marked), latin1, joined] {
+            assert_eq!(SecretText::decode(&file).unwrap().as_str(), "# Zürich\nkey\nlast");
         }
-        let appended = [b"key\n".to_vec(), utf16(little, "\u{feff}last\r\n")].concat();
-        for file in [appended, utf16(little, "key\r\nlast\r\n"), utf16(big, "key\nlast\n")] {
-            assert_eq!(SecretText::decode(&file).as_str(), "key\nlast\n");
+        assert_eq!(format!("{:?}", SecretText::decode(b"key").unwrap()), "SecretText(..)");
+    }
+
+    /// Every byte of a secret either remains, or causes an error that does not show the secret.
+    #[test]
+    fn no_byte_is_dropped() {
+        for byte in 0..=u8::MAX {
+            match SecretText::decode(&[b"# keys\nhu", &[byte][..], b"sh"].concat()) {
+                Ok(text) => assert_eq!(text.chars().count(), 12, "{byte}"),
+                Err(error) => assert!(error.starts_with("line 2 ") && !error.contains("hu")),
+            }
         }
-        assert_eq!(SecretText::decode(b"# Z\xfcrich\nkey").as_str(), "# Zrich\nkey");
-        assert_eq!(format!("{:?}", SecretText::decode(b"key")), "SecretText(..)");
+        let appended = [b"key\n".to_vec(), utf16(u16::to_le_bytes, "last\r\n")].concat();
+        assert!(SecretText::decode(&appended).unwrap_err().starts_with("line 2 has a NUL"));
     }
 }

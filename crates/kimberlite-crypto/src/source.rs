@@ -52,7 +52,7 @@ impl KeySource {
         if bytes.len() == 32 && str::from_utf8(&bytes).is_err() {
             return Err(unavailable(format!("{self} has 32 binary bytes; encode them in base64")));
         }
-        Ok(SecretText::decode(&bytes))
+        SecretText::decode(&bytes).map_err(|why| unavailable(format!("cannot read {self}: {why}")))
     }
 
     /// Rejects a key file inside `directory`, because every copy of the data would include it.
@@ -144,7 +144,9 @@ fn collect(child: &mut Child, timeout: Duration) -> io::Result<Secret> {
 /// keeps both ends, because the reason may follow warnings or a stack trace.
 fn excerpt(messages: &[u8]) -> String {
     const WORDS_PER_END: usize = 40;
-    let text = SecretText::from(mask_blocks(&SecretText::decode(messages)));
+    // Any encoding must leave the reason readable. NULs would split a secret into short words.
+    let readable = SecretText::from(String::from_utf8_lossy(messages).replace('\0', ""));
+    let text = SecretText::from(mask_blocks(&readable));
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|w| !w.is_empty());
     let shown: Vec<&str> =
         words.map(|word| if may_be_secret(word) { "[…]" } else { word }).collect();

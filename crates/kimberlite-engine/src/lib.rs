@@ -4,9 +4,9 @@
 //! them, writes them to the log in groups, applies them and responds once they are durable. Reads
 //! look at the applied state alone and take no part in that.
 //!
-//! Each folder uses only those after it: `query`, `removal`, `conditional`, `ledger`, `read`,
-//! `pool`, `commit`, `audit`, `queue`, `sql`, `blocks`, `state`. `engine.rs` stands above them all,
-//! and [`member`] above that.
+//! Each folder uses only those after it: `query`, `removal`, `command`, `conditional`, `ledger`,
+//! `read`, `pool`, `commit`, `audit`, `queue`, `sql`, `blocks`, `state`. `engine.rs` stands above
+//! them all, and [`member`] above that.
 //!
 //! Items that are hidden from this documentation are internal, and may change in any release.
 #![deny(unsafe_code)]
@@ -18,6 +18,7 @@ mod blocks;
 mod caller;
 mod clock;
 mod clock_calls;
+mod command;
 mod commit;
 mod conditional;
 mod engine;

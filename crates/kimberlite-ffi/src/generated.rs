@@ -312,7 +312,7 @@ pub const KMB_COMPLETION_CREATE_STREAM: u32 = 2;
 /// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
 pub const KMB_COMPLETION_APPEND: u32 = 3;
 
-/// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
+/// kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step; result: KmbPage.
 pub const KMB_COMPLETION_READ_PAGE: u32 = 4;
 
 /// kmb_submit_subscription_open; result: KmbSubscription.
@@ -386,6 +386,9 @@ pub const KMB_NO_OFFSET: u64 = u64::MAX;
 
 /// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
 pub const KMB_FOREVER: u64 = u64::MAX;
+
+/// The lowest position that a result has. A read as of it returns no events.
+pub const KMB_FIRST_POSITION: u64 = 1;
 
 /// The starting position that selects only new events.
 pub const KMB_FROM_NOW: u64 = u64::MAX;
@@ -514,12 +517,10 @@ pub const KMB_AGGREGATE_REPEATED: u32 = 32;
 /// conflict loads it again.
 pub const KMB_AGGREGATE_MODIFIED: u32 = 64;
 
-/// KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets
-/// it.
+/// KmbAggregate flag: no step sets it, and steps ignore it.
 pub const KMB_AGGREGATE_UNCHECKED: u32 = 128;
 
-/// KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step
-/// sets it.
+/// KmbAggregate flag: the state has skipped removed events. Only a step sets it.
 pub const KMB_AGGREGATE_SKIPPED: u32 = 256;
 
 /// The batch_size that the SDKs' batch handlers use by default.
@@ -531,13 +532,73 @@ pub const KMB_AGGREGATE_MAX_ATTEMPTS: u32 = 100;
 /// How many bytes of an event's data the metadata field subjectcheck covers.
 pub const KMB_AGGREGATE_CHECKED_BYTES: u32 = 256;
 
-/// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the
-/// calls itself. Its records are internal.
-pub const KMB_AGGREGATE_RELAY_CALL: u32 = 1000;
+/// KmbCommand flag: the states are only loaded, from a current read. The last step sets DONE
+/// instead of DECIDE.
+pub const KMB_COMMAND_LOAD_ONLY: u32 = 1;
 
-/// The number under which kmb_invoke starts or commits a command on several aggregates. Its records
-/// are internal.
-pub const KMB_AGGREGATE_TRANSACT_CALL: u32 = 1001;
+/// KmbCommand flag: as_of is a position, after which events are omitted. Requires LOAD_ONLY.
+pub const KMB_COMMAND_AS_OF_POSITION: u32 = 2;
+
+/// KmbCommand flag: as_of is a time, after which events are omitted. Requires LOAD_ONLY.
+pub const KMB_COMMAND_AS_OF_TIME: u32 = 4;
+
+/// KmbCommand flag: a request id was given, even if its length is 0, which is an error.
+pub const KMB_COMMAND_HAS_REQUEST_ID: u32 = 8;
+
+/// KmbCommand flag: a fingerprint was given, even if its length is 0.
+pub const KMB_COMMAND_HAS_FINGERPRINT: u32 = 16;
+
+/// KmbCommand flag: after the page, the states are complete, and the next step takes the decision.
+pub const KMB_COMMAND_DECIDE: u32 = 32;
+
+/// KmbCommand flag: after the page, the command has ended.
+pub const KMB_COMMAND_DONE: u32 = 64;
+
+/// KmbCommand flag: with DONE, the step has committed its events, and the parts include them.
+pub const KMB_COMMAND_COMMITTED: u32 = 128;
+
+/// KmbCommand flag: with DONE, an earlier command had the request id, and nothing was appended.
+pub const KMB_COMMAND_REPEATED: u32 = 256;
+
+/// KmbCommand flag: with DONE, the last decision had no events, and its states were current.
+pub const KMB_COMMAND_DECLINED: u32 = 512;
+
+/// KmbCommand flag: the states come from a current read, so a decision without events needs no
+/// further step.
+pub const KMB_COMMAND_CURRENT: u32 = 1024;
+
+/// KmbCommand flag: the library has validated the snapshots. Only a step sets it.
+pub const KMB_COMMAND_STARTED: u32 = 2048;
+
+/// KmbCommand flag: every decision waits for a current read. A step sets it after the first
+/// attempt.
+pub const KMB_COMMAND_CONFIRM: u32 = 4096;
+
+/// KmbCommandPart flag: erased and expired events are skipped instead of causing REMOVED.
+pub const KMB_PART_SKIP_REMOVED: u32 = 1;
+
+/// KmbCommandPart flag: the part is not loaded, never conflicts, and cannot get a summary.
+pub const KMB_PART_APPEND_ONLY: u32 = 2;
+
+/// KmbCommandPart flag: a subject was given, even if its length is 0, which is an error.
+pub const KMB_PART_HAS_SUBJECT: u32 = 4;
+
+/// KmbCommandPart flag: a missing stream name loads as empty, and the commit creates the stream.
+pub const KMB_PART_CREATE_STREAM: u32 = 8;
+
+/// KmbCommandPart flag: the command fails with OFFSET_MISMATCH unless the part has
+/// expected_version.
+pub const KMB_PART_EXPECT_VERSION: u32 = 16;
+
+/// KmbCommandPart flag: the state has skipped no removed events. Store it with a snapshot.
+pub const KMB_PART_WHOLE: u32 = 32;
+
+/// KmbCommandPart flag: the caller has applied the new events to its only copy of the state, so the
+/// part is loaded again unless they commit.
+pub const KMB_PART_MODIFIED: u32 = 64;
+
+/// KmbCommandPart flag: replace the state with the initial one before applying the page.
+pub const KMB_PART_RESET: u32 = 128;
 
 /// The default number of events per read in the SDKs.
 pub const KMB_READ_EVENTS: u64 = 1000;
@@ -810,7 +871,8 @@ pub const KMB_LIMIT_TRANSACTION_STREAMS: u64 = 256;
 /// Subject conditions in one append or transaction.
 pub const KMB_LIMIT_SUBJECT_CONDITIONS: u64 = 256;
 
-/// The number of a stream's newest events whose ids an idempotent append is compared with.
+/// An idempotent append detects the id of an erased event while that is among this many of the
+/// stream's newest events. The ids of retained events are always detected.
 pub const KMB_LIMIT_IDEMPOTENCY_WINDOW_EVENTS: u64 = 100000;
 
 /// Event types in one filter; also applies to subjects.

@@ -25,6 +25,7 @@ pub fn read(a: &Json, mut options: ReadOptions) -> Result<ReadOptions, Error> {
     options.as_of = a["as_of"].as_u64().unwrap_or(0);
     options.whole_history = a["whole_history"] == true;
     options.history_position = a["history_position"].as_u64().unwrap_or(0);
+    options.as_of_time_ns = a["as_of_time_ns"].as_u64().unwrap_or(0);
     Ok(options)
 }
 

@@ -68,6 +68,31 @@ pub trait Catalog: Send {
     fn check_deadline(&self) -> Result<(), Error>;
 }
 
+/// What an ordering comparison by value checks. The front end passes it to the engine as bits.
+#[derive(Clone, Copy)]
+pub(crate) struct RankChecks {
+    /// Strings that spell numbers or durations must have the same order as text.
+    pub(crate) quantities: bool,
+    /// A string that meets a date must be a time.
+    pub(crate) dates: bool,
+    /// One operand is a constant such as '2026-01', which precedes the dates that begin with it.
+    pub(crate) has_date_prefix: bool,
+}
+
+impl RankChecks {
+    pub(crate) fn bits(self) -> u8 {
+        u8::from(self.quantities) | u8::from(self.dates) << 1 | u8::from(self.has_date_prefix) << 2
+    }
+
+    pub(crate) fn from_bits(bits: u8) -> RankChecks {
+        RankChecks {
+            quantities: bits & 1 != 0,
+            dates: bits & 2 != 0,
+            has_date_prefix: bits & 4 != 0,
+        }
+    }
+}
+
 /// A saved view.
 pub struct ViewDefinition {
     /// Its query.

@@ -1,7 +1,7 @@
 -- Times and JSON values convert their other operand.
 SELECT id FROM orders WHERE timestamp >= '2026-01-31' AND data ->> 'n' > 5
 --> SELECT "orders".id AS "#1" FROM main."orders" AS "orders"
--->   WHERE (("orders".timestamp >= 1769817600) AND (kimberlite_rank(+"orders".kimberlite_0, 5) > 0))
+-->   WHERE (("orders".timestamp >= 1769817600) AND (kimberlite_rank(+"orders".kimberlite_0, 5, 3) > 0))
 --> types: id INTEGER
 
 SELECT count(*) AS n FROM orders WHERE date(timestamp) = '2026-01-31'
@@ -51,12 +51,12 @@ SELECT (SELECT q.x FROM v q WHERE q.k = t.k AND q.at <= t.at ORDER BY q.at DESC 
 -- Only a call of random is volatile, not its name in a string.
 SELECT 1 AS one FROM orders WHERE data ->> '*/"random' BETWEEN 1 AND 2 AND random() BETWEEN 1 AND 2
 --> SELECT 1 AS "one#1" FROM main."orders" AS "orders"
--->   WHERE (((kimberlite_rank(+"orders".kimberlite_0, 1) >= 0) AND (kimberlite_rank(+"orders".kimberlite_0, 2) <= 0)) AND ("random"() BETWEEN 1 AND 2))
+-->   WHERE (("random"() BETWEEN 1 AND 2) AND ((kimberlite_rank(+"orders".kimberlite_0, 1, 3) >= 0) AND (kimberlite_rank(+"orders".kimberlite_0, 2, 3) <= 0)))
 --> types: one
 
 EXPLAIN QUERY PLAN SELECT a.id FROM orders a, items b WHERE a.data ->> 'k' < b.data ->> 'k'
 --> EXPLAIN QUERY PLAN SELECT "a".id AS "#1" FROM main."orders" AS "a" INNER JOIN main."items" AS "b"
--->   WHERE (kimberlite_rank(+"a".kimberlite_0, +"b".kimberlite_0) < 0)
+-->   WHERE (kimberlite_rank(+"a".kimberlite_0, +"b".kimberlite_0, 3) < 0)
 --> QUADRATIC: no equality finds the rows of "b", so each outer row reads all
 --> types:
 

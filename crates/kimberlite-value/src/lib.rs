@@ -18,6 +18,6 @@ pub use scalar::Scalar;
 pub use time::{
     ImpliedUnits, Modifier, NANOS_PER_DAY, ParsedTime, Period, TimeError, TimeForm, TimeHints,
     TimePrecision, TimeScale, TimeZone, duration_notations, is_time_pattern, parse_duration,
-    parse_offset, time_of_day, time_of_day_notations,
+    parse_offset, parse_stored_duration, time_of_day, time_of_day_notations,
 };
 pub use word_list::is_one_of;

@@ -69,6 +69,20 @@ impl<'a> Scalar<'a> {
         }
     }
 
+    /// Like [`Scalar::time`], but a number with fewer than nine digits is ambiguous as Unix time,
+    /// as such a string is. It could as well count days, or milliseconds from 1970.
+    #[inline]
+    pub fn certain_time(self) -> Result<ParsedTime, TimeError> {
+        let time = self.time()?;
+        let size = match self {
+            Integer(number) => number.unsigned_abs() as f64,
+            Real(number) => number.abs(),
+            Text(_) | Bytes(_) => return Ok(time),
+        };
+        let is_unix = time.offset_seconds.is_some();
+        if is_unix && size > 0.0 && size < 1e8 { Err(TimeError::Unit) } else { Ok(time) }
+    }
+
     /// Its time, given the unit of numbers or hints about strings.
     pub fn time_in(self, unit_ns: Option<i128>, hints: TimeHints) -> Result<ParsedTime, TimeError> {
         let read = |digits: String| ParsedTime::read(digits.as_bytes(), hints);
@@ -99,11 +113,25 @@ impl<'a> Scalar<'a> {
         }
     }
 
-    /// The order for `<` and `>`, which fails if a date meets an ambiguous time.
+    /// The order for `<` and `>`, if the values compare as times. Fails if a date meets an
+    /// ambiguous time.
     #[inline]
-    pub fn try_compare(self, other: Scalar<'_>) -> Result<Ordering, TimeError> {
-        let times = self.times_with(other)?;
-        Ok(times.map_or_else(|| self.compare_values(other), |(a, b)| order_of(a, b)))
+    pub fn compare_times(self, other: Scalar<'_>) -> Result<Option<Ordering>, TimeError> {
+        Ok(self.times_with(other)?.map(|(a, b)| order_of(a, b)))
+    }
+
+    /// Whether it begins like a date, with three numbers between two equal marks, even if no such
+    /// day exists.
+    pub fn resembles_date(self) -> bool {
+        let Text(text) = self else { return false };
+        let date = text.trim_ascii().split(|byte| b" T".contains(byte)).next().unwrap_or_default();
+        b"-/.".iter().any(|mark| {
+            let parts = date.split(|byte| byte == mark);
+            parts.clone().count() == 3
+                && parts.into_iter().all(|part| {
+                    matches!(part.len(), 1 | 2 | 4) && part.iter().all(u8::is_ascii_digit)
+                })
+        })
     }
 
     /// Whether it is a string other than a number.
@@ -165,8 +193,9 @@ impl<'a> Scalar<'a> {
         })
     }
 
+    /// The order of values that do not compare as times.
     #[inline]
-    fn compare_values(self, other: Scalar<'_>) -> Ordering {
+    pub fn compare_values(self, other: Scalar<'_>) -> Ordering {
         match (self, other) {
             (Integer(a), Integer(b)) => a.cmp(&b),
             (Real(a), Real(b)) => a.partial_cmp(&b).unwrap_or(Ordering::Equal),
@@ -256,7 +285,8 @@ mod tests {
         values.extend(texts.split('|').filter_map(|text| text.parse().ok().map(Real)));
         for (a, b) in values.iter().flat_map(|a| values.iter().map(move |b| (*a, *b))) {
             assert_eq!(a.compare(b), b.compare(a).reverse(), "{a:?} {b:?}");
-            assert_eq!(a.try_compare(b), b.try_compare(a).map(Ordering::reverse), "{a:?} {b:?}");
+            let reversed = b.compare_times(a).map(|order| order.map(Ordering::reverse));
+            assert_eq!(a.compare_times(b), reversed, "{a:?} {b:?}");
             assert!(a.compare(b).is_ne() || a.key() == b.key(), "{a:?} {b:?}");
         }
     }

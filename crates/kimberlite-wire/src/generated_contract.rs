@@ -17,6 +17,8 @@ pub mod constant {
     pub const NO_OFFSET: u64 = u64::MAX;
     /// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
     pub const FOREVER: u64 = u64::MAX;
+    /// The lowest position that a result has. A read as of it returns no events.
+    pub const FIRST_POSITION: u64 = 1;
     /// The starting position that selects only new events.
     pub const FROM_NOW: u64 = u64::MAX;
     /// How long a named reader's owner may be unresponsive before another can take over.
@@ -91,9 +93,9 @@ pub mod constant {
     pub const AGGREGATE_REPEATED: u32 = 32;
     /// KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a conflict loads it again.
     pub const AGGREGATE_MODIFIED: u32 = 64;
-    /// KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets it.
+    /// KmbAggregate flag: no step sets it, and steps ignore it.
     pub const AGGREGATE_UNCHECKED: u32 = 128;
-    /// KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step sets it.
+    /// KmbAggregate flag: the state has skipped removed events. Only a step sets it.
     pub const AGGREGATE_SKIPPED: u32 = 256;
     /// The batch_size that the SDKs' batch handlers use by default.
     pub const DEFAULT_BATCH_SIZE: u32 = 100;
@@ -101,10 +103,48 @@ pub mod constant {
     pub const AGGREGATE_MAX_ATTEMPTS: u32 = 100;
     /// How many bytes of an event's data the metadata field subjectcheck covers.
     pub const AGGREGATE_CHECKED_BYTES: u32 = 256;
-    /// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal.
-    pub const AGGREGATE_RELAY_CALL: u32 = 1000;
-    /// The number under which kmb_invoke starts or commits a command on several aggregates. Its records are internal.
-    pub const AGGREGATE_TRANSACT_CALL: u32 = 1001;
+    /// KmbCommand flag: the states are only loaded, from a current read. The last step sets DONE instead of DECIDE.
+    pub const COMMAND_LOAD_ONLY: u32 = 1;
+    /// KmbCommand flag: as_of is a position, after which events are omitted. Requires LOAD_ONLY.
+    pub const COMMAND_AS_OF_POSITION: u32 = 2;
+    /// KmbCommand flag: as_of is a time, after which events are omitted. Requires LOAD_ONLY.
+    pub const COMMAND_AS_OF_TIME: u32 = 4;
+    /// KmbCommand flag: a request id was given, even if its length is 0, which is an error.
+    pub const COMMAND_HAS_REQUEST_ID: u32 = 8;
+    /// KmbCommand flag: a fingerprint was given, even if its length is 0.
+    pub const COMMAND_HAS_FINGERPRINT: u32 = 16;
+    /// KmbCommand flag: after the page, the states are complete, and the next step takes the decision.
+    pub const COMMAND_DECIDE: u32 = 32;
+    /// KmbCommand flag: after the page, the command has ended.
+    pub const COMMAND_DONE: u32 = 64;
+    /// KmbCommand flag: with DONE, the step has committed its events, and the parts include them.
+    pub const COMMAND_COMMITTED: u32 = 128;
+    /// KmbCommand flag: with DONE, an earlier command had the request id, and nothing was appended.
+    pub const COMMAND_REPEATED: u32 = 256;
+    /// KmbCommand flag: with DONE, the last decision had no events, and its states were current.
+    pub const COMMAND_DECLINED: u32 = 512;
+    /// KmbCommand flag: the states come from a current read, so a decision without events needs no further step.
+    pub const COMMAND_CURRENT: u32 = 1024;
+    /// KmbCommand flag: the library has validated the snapshots. Only a step sets it.
+    pub const COMMAND_STARTED: u32 = 2048;
+    /// KmbCommand flag: every decision waits for a current read. A step sets it after the first attempt.
+    pub const COMMAND_CONFIRM: u32 = 4096;
+    /// KmbCommandPart flag: erased and expired events are skipped instead of causing REMOVED.
+    pub const PART_SKIP_REMOVED: u32 = 1;
+    /// KmbCommandPart flag: the part is not loaded, never conflicts, and cannot get a summary.
+    pub const PART_APPEND_ONLY: u32 = 2;
+    /// KmbCommandPart flag: a subject was given, even if its length is 0, which is an error.
+    pub const PART_HAS_SUBJECT: u32 = 4;
+    /// KmbCommandPart flag: a missing stream name loads as empty, and the commit creates the stream.
+    pub const PART_CREATE_STREAM: u32 = 8;
+    /// KmbCommandPart flag: the command fails with OFFSET_MISMATCH unless the part has expected_version.
+    pub const PART_EXPECT_VERSION: u32 = 16;
+    /// KmbCommandPart flag: the state has skipped no removed events. Store it with a snapshot.
+    pub const PART_WHOLE: u32 = 32;
+    /// KmbCommandPart flag: the caller has applied the new events to its only copy of the state, so the part is loaded again unless they commit.
+    pub const PART_MODIFIED: u32 = 64;
+    /// KmbCommandPart flag: replace the state with the initial one before applying the page.
+    pub const PART_RESET: u32 = 128;
     /// The default number of events per read in the SDKs.
     pub const READ_EVENTS: u64 = 1000;
     /// The default number of events per page in SDK iterators.
@@ -373,7 +413,7 @@ pub mod limit {
     pub const TRANSACTION_STREAMS: u64 = 256;
     /// Subject conditions in one append or transaction.
     pub const SUBJECT_CONDITIONS: u64 = 256;
-    /// The number of a stream's newest events whose ids an idempotent append is compared with.
+    /// An idempotent append detects the id of an erased event while that is among this many of the stream's newest events. The ids of retained events are always detected.
     pub const IDEMPOTENCY_WINDOW_EVENTS: u64 = 100000;
     /// Event types in one filter; also applies to subjects.
     pub const FILTER_VALUES: u64 = 256;
@@ -1271,7 +1311,7 @@ pub enum CompletionKind {
     CreateStream = 2,
     /// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
     Append = 3,
-    /// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
+    /// kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step; result: KmbPage.
     ReadPage = 4,
     /// kmb_submit_subscription_open; result: KmbSubscription.
     Subscribe = 5,
@@ -1938,6 +1978,10 @@ pub enum Operation {
     SetAppendRule = 74,
     /// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
     MoveTenant = 90,
+    /// Reads the histories of a command's parts at one position, and finds its request id. The payload has the parts' events in order.
+    LoadHistories = 97,
+    /// Appends a command's events atomically, if each loaded part still has its version and the request id is new.
+    CommitCommand = 98,
 }
 
 /// Why a request that may have arrived can be sent again.
@@ -1955,7 +1999,7 @@ pub enum SentTwice {
 
 impl Operation {
     /// Every operation.
-    pub const ALL: [Operation; 56] = [
+    pub const ALL: [Operation; 58] = [
         Operation::Hello,
         Operation::CreateStream,
         Operation::Append,
@@ -2012,6 +2056,8 @@ impl Operation {
         Operation::SetIndex,
         Operation::SetAppendRule,
         Operation::MoveTenant,
+        Operation::LoadHistories,
+        Operation::CommitCommand,
     ];
 
     /// The operation with this number, if there is one.
@@ -2073,6 +2119,8 @@ impl Operation {
             73 => Some(Operation::SetIndex),
             74 => Some(Operation::SetAppendRule),
             90 => Some(Operation::MoveTenant),
+            97 => Some(Operation::LoadHistories),
+            98 => Some(Operation::CommitCommand),
             _ => None,
         }
     }
@@ -2141,6 +2189,8 @@ impl Operation {
             Operation::SetIndex => "set_index",
             Operation::SetAppendRule => "set_append_rule",
             Operation::MoveTenant => "move_tenant",
+            Operation::LoadHistories => "load_histories",
+            Operation::CommitCommand => "commit_command",
         }
     }
 
@@ -2203,6 +2253,8 @@ impl Operation {
             Operation::SetIndex => Role::Admin,
             Operation::SetAppendRule => Role::Admin,
             Operation::MoveTenant => Role::Admin,
+            Operation::LoadHistories => Role::Reader,
+            Operation::CommitCommand => Role::Writer,
         }
     }
 
@@ -2265,6 +2317,8 @@ impl Operation {
             Operation::SetIndex => SentTwice::Same,
             Operation::SetAppendRule => SentTwice::Same,
             Operation::MoveTenant => SentTwice::Same,
+            Operation::LoadHistories => SentTwice::Read,
+            Operation::CommitCommand => SentTwice::Producer,
         }
     }
 }

@@ -273,6 +273,198 @@ impl Field for SubjectCondition {
     }
 }
 
+/// Identifies the events that a state was derived from. Clients return it unchanged. All fields are 0 without a state.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct HistoryVersion {
+    /// Changes with every event and every removal of the history, and after a restore; 0 without events. Less than 2^53.
+    pub version: u64,
+    /// The offset up to which the stream was searched.
+    pub resume_offset: u64,
+    /// The position up to which the state reflects removals.
+    pub position: u64,
+    /// The `subjectsequence` of the subject's next event, or a whole stream's offset after its last one.
+    pub event_count: u64,
+    /// The offset of the last event.
+    pub last_offset: u64,
+    /// The commit time of the last event; 0 without events.
+    pub last_timestamp_ns: u64,
+    /// Whether the state lacks no removed event.
+    pub is_whole: bool,
+}
+
+impl HistoryVersion {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.version.put(out);
+        self.resume_offset.put(out);
+        self.position.put(out);
+        self.event_count.put(out);
+        self.last_offset.put(out);
+        self.last_timestamp_ns.put(out);
+        self.is_whole.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<HistoryVersion, DecodeError> {
+        HistoryVersion::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<HistoryVersion, DecodeError> {
+        Ok(HistoryVersion {
+            version: reader.required("version")?,
+            resume_offset: reader.required("resume_offset")?,
+            position: reader.required("position")?,
+            event_count: reader.required("event_count")?,
+            last_offset: reader.required("last_offset")?,
+            last_timestamp_ns: reader.required("last_timestamp_ns")?,
+            is_whole: reader.required("is_whole")?,
+        })
+    }
+}
+
+impl Field for HistoryVersion {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<HistoryVersion, DecodeError> {
+        HistoryVersion::decode(reader.take_bytes()?)
+    }
+}
+
+/// One aggregate of a command: a subject of a stream, or a whole stream.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CommandPart {
+    /// The stream; 0 to use `stream`.
+    pub stream_id: u64,
+    /// The stream's name.
+    pub stream: String,
+    /// A missing name loads as an empty history, and the commit creates the stream.
+    pub creates_stream: bool,
+    /// With `creates_stream`, the stream's data class.
+    pub data_class: u8,
+    /// The subject; empty for the whole stream.
+    pub subject: String,
+    /// The event types that contain the whole state.
+    pub summary_types: Vec<String>,
+    /// Accepts a history that has lost events.
+    pub skips_removed: bool,
+    /// The part is not loaded, and the commit checks no version for it.
+    pub is_append_only: bool,
+    /// The caller's state. A load continues after it, and a commit requires it to be current.
+    pub known: HistoryVersion,
+    /// For a commit: `known` does not come from a load of this command with its request id.
+    pub is_snapshot: bool,
+    /// For a commit: the number of the part's new events.
+    pub count: u32,
+}
+
+impl CommandPart {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.stream.put(out);
+        self.creates_stream.put(out);
+        self.data_class.put(out);
+        self.subject.put(out);
+        self.summary_types.put(out);
+        self.skips_removed.put(out);
+        self.is_append_only.put(out);
+        self.known.put(out);
+        self.is_snapshot.put(out);
+        self.count.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<CommandPart, DecodeError> {
+        CommandPart::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CommandPart, DecodeError> {
+        Ok(CommandPart {
+            stream_id: reader.required("stream_id")?,
+            stream: reader.required("stream")?,
+            creates_stream: reader.required("creates_stream")?,
+            data_class: reader.required("data_class")?,
+            subject: reader.required("subject")?,
+            summary_types: reader.required("summary_types")?,
+            skips_removed: reader.required("skips_removed")?,
+            is_append_only: reader.required("is_append_only")?,
+            known: reader.required("known")?,
+            is_snapshot: reader.required("is_snapshot")?,
+            count: reader.required("count")?,
+        })
+    }
+}
+
+impl Field for CommandPart {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<CommandPart, DecodeError> {
+        CommandPart::decode(reader.take_bytes()?)
+    }
+}
+
+/// One page of a part's history.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LoadedHistory {
+    /// The stream; 0 if it does not exist yet.
+    pub stream_id: u64,
+    /// The number of the part's events in the payload.
+    pub count: u32,
+    /// The events do not continue `known`, so the caller starts from the initial state.
+    pub resets: bool,
+    /// More events follow. Load again with `version` as `known`.
+    pub has_more: bool,
+    /// If the history is not whole: whether it has lost events to expiry, rather than to an erasure.
+    pub has_expired: bool,
+    /// The state after these events. A history that is not whole has events only with `skips_removed`.
+    pub version: HistoryVersion,
+}
+
+impl LoadedHistory {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.count.put(out);
+        self.resets.put(out);
+        self.has_more.put(out);
+        self.has_expired.put(out);
+        self.version.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<LoadedHistory, DecodeError> {
+        LoadedHistory::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<LoadedHistory, DecodeError> {
+        Ok(LoadedHistory {
+            stream_id: reader.required("stream_id")?,
+            count: reader.required("count")?,
+            resets: reader.required("resets")?,
+            has_more: reader.required("has_more")?,
+            has_expired: reader.required("has_expired")?,
+            version: reader.required("version")?,
+        })
+    }
+}
+
+impl Field for LoadedHistory {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<LoadedHistory, DecodeError> {
+        LoadedHistory::decode(reader.take_bytes()?)
+    }
+}
+
 /// Selects events that meet all four conditions. An empty condition matches every event.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EventFilter {
@@ -5372,6 +5564,178 @@ impl MoveTenantResponse {
     }
 }
 
+/// Reads the histories of a command's parts at one position, and finds its request id. The payload has the parts' events in order.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LoadHistoriesRequest {
+    /// All parts of the command, including the append-only ones.
+    pub parts: Vec<CommandPart>,
+    /// The command's request id; empty for none.
+    pub request_id: String,
+    /// A hash of the command's arguments, of at most 64 bytes; empty for none.
+    pub fingerprint: Vec<u8>,
+    /// The approximate maximum size; 0 for the limit. Each part's first block may exceed it.
+    pub max_bytes: u64,
+    /// Allows a member to respond without a majority's confirmation, for a command's first attempt.
+    pub stale: bool,
+}
+
+impl LoadHistoriesRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.parts.put(out);
+        self.request_id.put(out);
+        self.fingerprint.put(out);
+        self.max_bytes.put(out);
+        self.stale.put(out);
+    }
+
+    /// Reads a body. Missing fields at its end take their default; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<LoadHistoriesRequest, DecodeError> {
+        LoadHistoriesRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<LoadHistoriesRequest, DecodeError> {
+        Ok(LoadHistoriesRequest {
+            parts: reader.field("parts")?,
+            request_id: reader.field("request_id")?,
+            fingerprint: reader.field("fingerprint")?,
+            max_bytes: reader.field("max_bytes")?,
+            stale: reader.field("stale")?,
+        })
+    }
+}
+
+/// The answer to [`LoadHistoriesRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct LoadHistoriesResponse {
+    /// One for each part of the request.
+    pub parts: Vec<LoadedHistory>,
+    /// The position that the events reflect.
+    pub position: u64,
+    /// False if a member has responded without confirmation, so that the response may be stale.
+    pub is_current: bool,
+    /// The position of the earlier command that this one repeats; 0 if there is none.
+    pub repeated_position: u64,
+}
+
+impl LoadHistoriesResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.parts.put(out);
+        self.position.put(out);
+        self.is_current.put(out);
+        self.repeated_position.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<LoadHistoriesResponse, DecodeError> {
+        LoadHistoriesResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<LoadHistoriesResponse, DecodeError> {
+        Ok(LoadHistoriesResponse {
+            parts: reader.required("parts")?,
+            position: reader.required("position")?,
+            is_current: reader.required("is_current")?,
+            repeated_position: reader.required("repeated_position")?,
+        })
+    }
+}
+
+/// Appends a command's events atomically, if each loaded part still has its version and the request id is new.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CommitCommandRequest {
+    /// All parts of the command. They consume the payload's events in order.
+    pub parts: Vec<CommandPart>,
+    /// As in load_histories.
+    pub request_id: String,
+    /// As in load_histories.
+    pub fingerprint: Vec<u8>,
+    /// As in append.
+    pub producer_id: u64,
+    /// As in append.
+    pub sequence: u64,
+    /// As in append.
+    pub acked_below: u64,
+    /// The number of events in the payload.
+    pub count: u32,
+    /// CRC-32C of the payload.
+    pub payload_crc: u32,
+}
+
+impl CommitCommandRequest {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.parts.put(out);
+        self.request_id.put(out);
+        self.fingerprint.put(out);
+        self.producer_id.put(out);
+        self.sequence.put(out);
+        self.acked_below.put(out);
+        self.count.put(out);
+        self.payload_crc.put(out);
+    }
+
+    /// Reads a body. Missing fields at its end take their default; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<CommitCommandRequest, DecodeError> {
+        CommitCommandRequest::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CommitCommandRequest, DecodeError> {
+        Ok(CommitCommandRequest {
+            parts: reader.field("parts")?,
+            request_id: reader.field("request_id")?,
+            fingerprint: reader.field("fingerprint")?,
+            producer_id: reader.field("producer_id")?,
+            sequence: reader.field("sequence")?,
+            acked_below: reader.field("acked_below")?,
+            count: reader.field("count")?,
+            payload_crc: reader.field("payload_crc")?,
+        })
+    }
+}
+
+/// The answer to [`CommitCommandRequest`].
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CommitCommandResponse {
+    /// For each part, its version after the command; empty for a repeat.
+    pub versions: Vec<HistoryVersion>,
+    /// The commit time, in nanoseconds since the Unix epoch.
+    pub timestamp_ns: u64,
+    /// The position of the events.
+    pub position: u64,
+    /// Whether an earlier command had the request id. Nothing was stored, and the time and position are that command's.
+    pub repeated: bool,
+}
+
+impl CommitCommandResponse {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.versions.put(out);
+        self.timestamp_ns.put(out);
+        self.position.put(out);
+        self.repeated.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<CommitCommandResponse, DecodeError> {
+        CommitCommandResponse::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<CommitCommandResponse, DecodeError> {
+        Ok(CommitCommandResponse {
+            versions: reader.required("versions")?,
+            timestamp_ns: reader.required("timestamp_ns")?,
+            position: reader.required("position")?,
+            repeated: reader.required("repeated")?,
+        })
+    }
+}
+
 /// A request's body.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Request {
@@ -5487,6 +5851,10 @@ pub enum Request {
     SetAppendRule(SetAppendRuleRequest),
     /// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
     MoveTenant(MoveTenantRequest),
+    /// Reads the histories of a command's parts at one position, and finds its request id. The payload has the parts' events in order.
+    LoadHistories(LoadHistoriesRequest),
+    /// Appends a command's events atomically, if each loaded part still has its version and the request id is new.
+    CommitCommand(CommitCommandRequest),
 }
 
 impl Request {
@@ -5549,6 +5917,8 @@ impl Request {
             Request::SetIndex(_) => Operation::SetIndex,
             Request::SetAppendRule(_) => Operation::SetAppendRule,
             Request::MoveTenant(_) => Operation::MoveTenant,
+            Request::LoadHistories(_) => Operation::LoadHistories,
+            Request::CommitCommand(_) => Operation::CommitCommand,
         }
     }
 
@@ -5611,6 +5981,8 @@ impl Request {
             Request::SetIndex(body) => body.encode(out),
             Request::SetAppendRule(body) => body.encode(out),
             Request::MoveTenant(body) => body.encode(out),
+            Request::LoadHistories(body) => body.encode(out),
+            Request::CommitCommand(body) => body.encode(out),
         }
     }
 
@@ -5696,6 +6068,8 @@ impl Request {
             Operation::SetIndex => Request::SetIndex(SetIndexRequest::read(reader)?),
             Operation::SetAppendRule => Request::SetAppendRule(SetAppendRuleRequest::read(reader)?),
             Operation::MoveTenant => Request::MoveTenant(MoveTenantRequest::read(reader)?),
+            Operation::LoadHistories => Request::LoadHistories(LoadHistoriesRequest::read(reader)?),
+            Operation::CommitCommand => Request::CommitCommand(CommitCommandRequest::read(reader)?),
         })
     }
 }
@@ -5815,6 +6189,10 @@ pub enum Response {
     SetAppendRule(SetAppendRuleResponse),
     /// Takes one step of a tenant's move to another database. Requires the admin role on all tenants.
     MoveTenant(MoveTenantResponse),
+    /// Reads the histories of a command's parts at one position, and finds its request id. The payload has the parts' events in order.
+    LoadHistories(LoadHistoriesResponse),
+    /// Appends a command's events atomically, if each loaded part still has its version and the request id is new.
+    CommitCommand(CommitCommandResponse),
 }
 
 impl Response {
@@ -5877,6 +6255,8 @@ impl Response {
             Response::SetIndex(_) => Operation::SetIndex,
             Response::SetAppendRule(_) => Operation::SetAppendRule,
             Response::MoveTenant(_) => Operation::MoveTenant,
+            Response::LoadHistories(_) => Operation::LoadHistories,
+            Response::CommitCommand(_) => Operation::CommitCommand,
         }
     }
 
@@ -5939,6 +6319,8 @@ impl Response {
             Response::SetIndex(body) => body.encode(out),
             Response::SetAppendRule(body) => body.encode(out),
             Response::MoveTenant(body) => body.encode(out),
+            Response::LoadHistories(body) => body.encode(out),
+            Response::CommitCommand(body) => body.encode(out),
         }
     }
 
@@ -6042,6 +6424,12 @@ impl Response {
                 Response::SetAppendRule(SetAppendRuleResponse::read(reader)?)
             }
             Operation::MoveTenant => Response::MoveTenant(MoveTenantResponse::read(reader)?),
+            Operation::LoadHistories => {
+                Response::LoadHistories(LoadHistoriesResponse::read(reader)?)
+            }
+            Operation::CommitCommand => {
+                Response::CommitCommand(CommitCommandResponse::read(reader)?)
+            }
         })
     }
 }

@@ -10,7 +10,13 @@ use crate::operations::{Auditor, Grant, Routing};
 impl Operation {
     /// Whether its request has events as its payload, and its producer's numbers.
     pub const fn has_events(self) -> bool {
-        matches!(self, Operation::Append | Operation::Transact | Operation::AppendIf)
+        matches!(
+            self,
+            Operation::Append
+                | Operation::Transact
+                | Operation::AppendIf
+                | Operation::CommitCommand
+        )
     }
 
     /// Whether its payload is a finite sequence of blocks, of which any prefix is useful.
@@ -37,6 +43,7 @@ impl Operation {
                 | Operation::ReadBackwards
                 | Operation::Prove
                 | Operation::ReadLedger
+                | Operation::LoadHistories
         )
     }
 
@@ -68,6 +75,8 @@ impl Operation {
                 | Operation::DeleteStream
                 | Operation::GiveUpBlock
                 | Operation::MoveTenant
+                | Operation::LoadHistories
+                | Operation::CommitCommand
         )
     }
 
@@ -99,6 +108,7 @@ impl Operation {
                 | Operation::ListTenants
                 | Operation::ListReaders
                 | Operation::DescribeGroup
+                | Operation::LoadHistories
         )
     }
 
@@ -162,6 +172,8 @@ impl Operation {
             Operation::SetIndex => Auditor::No,
             Operation::SetAppendRule => Auditor::No,
             Operation::MoveTenant => Auditor::No,
+            Operation::LoadHistories => Auditor::No,
+            Operation::CommitCommand => Auditor::No,
         }
     }
 
@@ -225,6 +237,8 @@ impl Operation {
             Operation::SetIndex => Grant::Unrestricted,
             Operation::SetAppendRule => Grant::Unrestricted,
             Operation::MoveTenant => Grant::Unrestricted,
+            Operation::LoadHistories => Grant::Read,
+            Operation::CommitCommand => Grant::Any,
         }
     }
 
@@ -288,6 +302,8 @@ impl Operation {
             Operation::SetIndex => Routing::CatchUp,
             Operation::SetAppendRule => Routing::CatchUp,
             Operation::MoveTenant => Routing::CatchUp,
+            Operation::LoadHistories => Routing::CatchUp,
+            Operation::CommitCommand => Routing::Direct,
         }
     }
 
@@ -297,6 +313,8 @@ impl Operation {
         match self {
             Operation::ReadFiltered => "read",
             Operation::ReadBackwards => "read",
+            Operation::LoadHistories => "read",
+            Operation::CommitCommand => "append_if",
             other => other.name(),
         }
     }
@@ -375,6 +393,7 @@ impl Request {
             Request::Query(body) => body.stale,
             Request::ReadFiltered(body) => body.stale,
             Request::ReadBackwards(body) => body.stale,
+            Request::LoadHistories(body) => body.stale,
 
             _ => false,
         }
@@ -505,6 +524,8 @@ pub mod tag {
     pub const LEAVES_HANDLER: Tag<bool> = Tag::new(61, false);
     /// The stream ends where it did at this position.
     pub const AS_OF: Tag<u64> = Tag::new(53, true);
+    /// Instead of `as_of`: the last position at or before this time in nanoseconds, as in a query.
+    pub const AS_OF_TIME: Tag<u64> = Tag::new(67, true);
     /// Fails with REMOVED if an erasure has left a gap in the history of the subjects, or without any, of the stream.
     pub const WHOLE_HISTORY: Tag<bool> = Tag::new(54, false);
     /// Fails with REMOVED if the events that the caller has read were erased after this position. In a read, they must not have expired either.
@@ -815,8 +836,14 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
     TaggedField {
         name: "as_of",
         number: tag::AS_OF.number,
-        requests: &[Operation::ReadFiltered, Operation::ReadBackwards],
+        requests: &[Operation::ReadFiltered, Operation::ReadBackwards, Operation::LoadHistories],
         is_valid: |bytes| is_valid(tag::AS_OF, bytes),
+    },
+    TaggedField {
+        name: "as_of_time",
+        number: tag::AS_OF_TIME.number,
+        requests: &[Operation::ReadFiltered, Operation::ReadBackwards, Operation::LoadHistories],
+        is_valid: |bytes| is_valid(tag::AS_OF_TIME, bytes),
     },
     TaggedField {
         name: "whole_history",

@@ -11,6 +11,7 @@ pub mod attributes;
 pub mod block;
 mod checksum;
 pub mod codec;
+mod command;
 #[doc(hidden)]
 pub mod endpoint;
 mod error;
@@ -42,6 +43,9 @@ pub mod sql_text;
 pub mod stored_block;
 mod tagged;
 mod tags;
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub mod text;
 mod transaction;
 mod value;
 pub mod varint;

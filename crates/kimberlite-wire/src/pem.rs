@@ -49,10 +49,12 @@ fn describe(error: &PemError) -> String {
 /// The text as the parser needs it, which silently skips a certificate whose first line begins with
 /// anything else: a byte order mark, UTF-16, or the last line of a file that was joined to it.
 fn plain_text(file: &[u8]) -> String {
-    // PEM is ASCII. Only that remains of every encoding, even where files of several were joined.
-    let ascii = file.iter().filter(|byte| byte.is_ascii() && **byte != 0);
-    let text: String = ascii.map(|byte| char::from(*byte)).collect();
-    text.replace("----------BEGIN ", "-----\n-----BEGIN ")
+    // PEM is ASCII within text of any encoding, or of several if files were joined, so it is not
+    // decoded. Other bytes stay as a character that makes a section invalid.
+    let character = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { '\u{fffd}' };
+    let text: String = file.iter().filter(|byte| **byte != 0).map(character).collect();
+    let parts = text.split("-----BEGIN ").map(|part| part.trim_end_matches('\u{fffd}'));
+    Vec::from_iter(parts).join("-----BEGIN ").replace("----------BEGIN ", "-----\n-----BEGIN ")
 }
 
 #[cfg(test)]
@@ -92,6 +94,7 @@ mod tests {
         let commented = format!("{bare}\n#{}", bare.replace('\n', "\n#"));
         assert_eq!(certificates(commented.as_bytes()).unwrap().len(), 1);
         assert!(private_key(&utf16(u16::to_le_bytes, KEY)).is_ok());
+        assert!(private_key(KEY.replace("AQID", "AQüID").as_bytes()).is_err());
     }
 
     /// No error depends on the key, however it is damaged.

@@ -18,6 +18,7 @@ impl Request {
             Request::Append(append) => (append.producer_id, append.sequence),
             Request::Transact(transact) => (transact.producer_id, transact.sequence),
             Request::AppendIf(append) => (append.producer_id, append.sequence),
+            Request::CommitCommand(command) => (command.producer_id, command.sequence),
             _ => return None,
         };
         if producer_id == 0 { None } else { Some(AppendKey { producer_id, sequence }) }
@@ -30,6 +31,7 @@ impl Request {
             Request::Append(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
             Request::Transact(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
             Request::AppendIf(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
+            Request::CommitCommand(r) => (r.producer_id, r.sequence, r.acked_below) = numbers,
             _ => {}
         }
     }

@@ -121,9 +121,18 @@ impl World {
         let Packed { data, data_len: len, lens, count, attributes } =
             Packed::new(&mut self.arena, count, input);
         let options = &KmbAppendOptions { attributes, ..KmbAppendOptions::from_packed(0, []) };
-        let mut numbers = [0; 9].map(|_| input.number());
-        numbers[0] %= 72;
-        let mut progress = KmbAggregate::from(numbers);
+        let mut progress = KmbAggregate {
+            size: size_of::<KmbAggregate>() as u32,
+            flags: input.below(72) as u32,
+            max_attempts: input.number(),
+            conflicts: input.number(),
+            resume_offset: input.number(),
+            position: input.number(),
+            event_count: input.number(),
+            last_offset: input.number(),
+            last_timestamp_ns: input.number(),
+            commit_position: input.number(),
+        };
         let progress = &raw mut progress;
         let page = self.either(
             submit,
@@ -138,6 +147,67 @@ impl World {
                 kmb_submit_aggregate_step(
                     client, queue, stream, subject, size, data, len, lens, count, options,
                     progress, call, 0, id, detail,
+                )
+            },
+        );
+        self.pages.extend(page);
+    }
+
+    pub(super) fn command_step(&mut self, submit: bool, input: &mut Input<'_>) {
+        let client = self.handle(&self.clients, input);
+        let call = self.arena.call(input);
+        let count = input.below(3);
+        let Packed { data, data_len: len, lens, count, attributes } =
+            Packed::new(&mut self.arena, count, input);
+        let mut command = KmbCommand {
+            size: size_of::<KmbCommand>() as u32,
+            flags: input.number() as u32 % (2 * KMB_COMMAND_CONFIRM),
+            attributes: attributes.into(),
+            request_id_len: input.below(2) as u64,
+            fingerprint_len: input.below(2) as u64,
+            conflicts: input.below(2) as u64,
+            ..KmbCommand::default()
+        };
+        if command.flags & (KMB_COMMAND_AS_OF_POSITION | KMB_COMMAND_AS_OF_TIME) != 0 {
+            command.as_of = input.number();
+        }
+        let part = |_| KmbCommandPart {
+            size: size_of::<KmbCommandPart>() as u32,
+            flags: input.number() as u32 % (2 * KMB_PART_RESET),
+            stream_id: stream_id(input),
+            subject_len: input.below(2) as u64,
+            summary_types_len: input.below(2) as u64,
+            max_attempts: input.number(),
+            resume_offset: input.number(),
+            position: input.number(),
+            event_count: input.number(),
+            last_offset: input.number(),
+            last_timestamp_ns: input.number(),
+            version: input.number(),
+            ..KmbCommandPart::default()
+        };
+        let mut parts = Vec::from_iter((0..2).map(part));
+        // The library reads a length for each event that the parts claim.
+        parts[0].new_events = count as u64;
+        let of_parts: u64 = parts.iter().map(|it| it.subject_len + it.summary_types_len).sum();
+        let text_len = (command.request_id_len + command.fingerprint_len + of_parts) as usize;
+        let text = c"abcdef".as_ptr().cast();
+        let part_count = input.below(3);
+        let command = &raw mut command;
+        let parts = parts.as_mut_ptr();
+        let page = self.either(
+            submit,
+            input,
+            |out, detail| unsafe {
+                kmb_command_step(
+                    client, command, parts, part_count, text, text_len, data, len, lens, call, out,
+                    detail,
+                )
+            },
+            |queue, id, detail| unsafe {
+                kmb_submit_command_step(
+                    client, queue, command, parts, part_count, text, text_len, data, len, lens,
+                    call, 0, id, detail,
                 )
             },
         );

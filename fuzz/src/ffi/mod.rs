@@ -126,6 +126,7 @@ impl World {
     fn paired(&mut self, choice: u8, input: &mut Input<'_>) {
         let second = choice & 1 == 1;
         match choice / 2 {
+            1 if input.flag() => self.command_step(second, input),
             1 if input.flag() => self.aggregate_step(second, input),
             0 | 1 => self.append_events(second, input),
             2 | 3 => self.transact(second, input),

@@ -122,17 +122,13 @@ static bool has_column(const Definition *table, const char *name) {
 
 static void add_column(Definition *table, const char *name, const char *type, const char *source,
                        const char *remote_type) {
-  bool is_data = strcmp(type, "jsonb") == 0 && strcmp(remote_type, "blob") == 0;
   bool has_events =
       !table->is_view && has_column(table, "data") && has_column(table, "timestamp_ns");
   char *local = local_name(name, !name[0] || SystemAttributeByName(name), table->taken);
   table->taken = lappend(table->taken, makeString(local));
-  // Without the option, a view's column of this name would count as built in.
-  bool is_strict = table->is_view && strcmp(type, "jsonb") == 0 && strcmp(name, "metadata") == 0;
-  const char *or_null = is_data ? ", or_null 'true'" : is_strict ? ", or_null 'false'" : "";
-  appendStringInfo(&table->sql, "%s%s %s OPTIONS (column_name %s, remote_type '%s'%s)%s",
+  appendStringInfo(&table->sql, "%s%s %s OPTIONS (column_name %s, remote_type '%s')%s",
                    table->sql.len ? ", " : "", quote_identifier(local), type,
-                   quote_literal_cstr(source), remote_type, or_null,
+                   quote_literal_cstr(source), remote_type,
                    has_events && is_listed(" id position timestamp ", name) ? " NOT NULL" : "");
 }
 

@@ -48,6 +48,9 @@ typedef enum RemoteType {
   REMOTE_OTHER,
 } RemoteType;
 
+// Which values that a column's type cannot hold become NULL. The others fail the query.
+typedef enum NullRule { NULL_FOR_NONE, NULL_FOR_NON_JSON, NULL_FOR_ALL } NullRule;
+
 typedef struct Column {
   const char *name;
   Oid type;
@@ -55,8 +58,8 @@ typedef struct Column {
   bool not_null;
   const char *remote_name;
   RemoteType remote_type;
-  // Whether a value that the type cannot hold becomes NULL, and whether the scan has warned of it.
-  bool or_null;
+  NullRule null_rule;
+  // Whether the scan has warned of such a NULL.
   bool has_warned;
 } Column;
 
@@ -127,7 +130,16 @@ extern bool kfdw_cursor_was_rejected(const Cursor *cursor);
 // Returns a cell as a string in the database's encoding; NULL if it is null or not valid text.
 // Raises an error if the encoding lacks one of its characters.
 extern char *kfdw_cell_string(const Cell *cell);
-extern Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null);
+
+// Where a row comes from, for errors. A cell is NULL unless the scan receives it.
+typedef struct RowPlace {
+  const char *table;
+  const Cell *stream;
+  const Cell *offset;
+} RowPlace;
+
+extern Datum kfdw_cell_datum(const Cell *cell, Column *column, const RowPlace *place,
+                             bool *is_null);
 
 // origin.c
 

@@ -201,11 +201,15 @@ List *kfdw_client_options(Oid server_id, Oid user) {
   return list_concat(server->options, mapping);
 }
 
-// Whether a column has an event's attribute, or a string or JSON of a system table. Nobody can
-// correct such a value, so one that does not fit must not make the table unreadable.
-static bool is_built_in(const Table *table, const Column *column) {
-  bool is_metadata = column->type == JSONBOID && strcmp(column->remote_name, "metadata") == 0;
-  return is_metadata || column->remote_type == REMOTE_ATTRIBUTE || table->remote_name[0] == '_';
+static NullRule null_rule_of(const Table *table, const Column *column, DefElem *or_null) {
+  if (column->type != JSONBOID && column->type != TEXTOID) return NULL_FOR_NONE;
+  if (or_null) return defGetBoolean(or_null) ? NULL_FOR_ALL : NULL_FOR_NONE;
+  // These tables record what callers sent, and no caller may make them unreadable.
+  if (table->remote_name[0] == '_' && strcmp(table->remote_name, "_events") != 0) {
+    return NULL_FOR_ALL;
+  }
+  bool has_any_bytes = column->type == JSONBOID && column->remote_type == REMOTE_BLOB;
+  return has_any_bytes ? NULL_FOR_NON_JSON : NULL_FOR_NONE;
 }
 
 static Column column_of(const Table *table, Oid relation, Form_pg_attribute attribute) {
@@ -223,8 +227,7 @@ static Column column_of(const Table *table, Oid relation, Form_pg_attribute attr
     if (kind == TYPE_NAME) column.remote_type = parse_remote_type(defGetString(option));
     if (kind == BOOLEAN) or_null = option;
   }
-  column.or_null = (column.type == JSONBOID || column.type == TEXTOID) &&
-                   (or_null ? defGetBoolean(or_null) : is_built_in(table, &column));
+  column.null_rule = null_rule_of(table, &column, or_null);
   return column;
 }
 

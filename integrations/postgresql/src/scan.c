@@ -38,6 +38,7 @@ typedef struct RemoteScan {
   // The current row, by remote column.
   int width;
   Cell *cells;
+  RowPlace place;
   const char *select;
   List *conditions;
   const char *order;
@@ -60,28 +61,63 @@ typedef struct RemoteScan {
   StringInfoData sent;
 } RemoteScan;
 
+// Returns the index of a remote column in a select list, to which it is added if it is missing.
+static int source_of(List **names, const char *name) {
+  for (int source = 0; source < list_length(*names); source++) {
+    if (strcmp(list_nth(*names, source), name) == 0) return source;
+  }
+  *names = lappend(*names, pstrdup(name));
+  return list_length(*names) - 1;
+}
+
+// Whether the table's `id` is an offset. An imported view's `id` is nullable, and may be personal
+// data, which must not reach PostgreSQL's log.
+static bool has_offsets(const Table *table) {
+  for (int number = 1; number <= table->column_count; number++) {
+    const Column *column = &table->columns[number];
+    if (column->type != INT8OID || strcmp(column->remote_name, "id") != 0) continue;
+    if (column->not_null || column->remote_type == REMOTE_UNTYPED) return true;
+  }
+  return false;
+}
+
+// Whether a column has JSON of an event, and fails the query if jsonb rejects it.
+static bool may_reject_event(const Column *column) {
+  return column->type == JSONBOID && column->null_rule != NULL_FOR_ALL &&
+         (strcmp(column->remote_name, "data") == 0 || strcmp(column->remote_name, "metadata") == 0);
+}
+
 // Columns with the same remote name, such as `data` and `bytes`, are received once.
 static void choose_sources(RemoteScan *scan) {
-  StringInfoData sql;
-  initStringInfo(&sql);
-  appendStringInfoString(&sql, scan->columns == NIL ? "SELECT NULL" : "SELECT ");
+  const Table *table = scan->table;
   List *names = NIL;
+  bool may_reject = false;
   ListCell *cell;
   foreach (cell, scan->columns) {
-    const char *name = scan->table->columns[lfirst_int(cell)].remote_name;
-    int source = 0;
-    while (source < list_length(names) && strcmp(list_nth(names, source), name) != 0) source++;
-    scan->sources = lappend_int(scan->sources, source);
-    if (source < list_length(names)) continue;
-    appendStringInfoString(&sql, source ? ", " : "");
-    kfdw_append_name(&sql, name);
-    names = lappend(names, pstrdup(name));
+    const Column *column = &table->columns[lfirst_int(cell)];
+    scan->sources = lappend_int(scan->sources, source_of(&names, column->remote_name));
+    may_reject |= may_reject_event(column);
   }
-  appendStringInfoString(&sql, " FROM ");
-  kfdw_append_name(&sql, scan->table->remote_name);
-  scan->select = sql.data;
+  // An error names the event, even if the query does not select its offset.
+  int offset = may_reject && has_offsets(table) ? source_of(&names, "id") : -1;
+  bool has_streams = offset >= 0 && strcmp(table->remote_name, "_events") == 0;
+  int stream = has_streams ? source_of(&names, "stream") : -1;
   scan->width = list_length(names);
   scan->cells = palloc(sizeof(Cell) * scan->width);
+  scan->place = (RowPlace){.table = table->remote_name,
+                           .stream = stream >= 0 ? &scan->cells[stream] : NULL,
+                           .offset = offset >= 0 ? &scan->cells[offset] : NULL};
+
+  StringInfoData sql;
+  initStringInfo(&sql);
+  appendStringInfoString(&sql, names == NIL ? "SELECT NULL" : "SELECT ");
+  foreach (cell, names) {
+    appendStringInfoString(&sql, foreach_current_index(cell) ? ", " : "");
+    kfdw_append_name(&sql, lfirst(cell));
+  }
+  appendStringInfoString(&sql, " FROM ");
+  kfdw_append_name(&sql, table->remote_name);
+  scan->select = sql.data;
 }
 
 // The keys are the equalities with found values, or else one list. The rows of a list's values
@@ -209,8 +245,8 @@ static TupleTableSlot *convert_row(RemoteScan *scan, TupleTableSlot *slot, bool 
     int index = lfirst_int(number) - 1;
     Column *column = &scan->table->columns[index + 1];
     if (only_keys && !is_key_column(scan, column)) continue;
-    slot->tts_values[index] =
-        kfdw_cell_datum(&scan->cells[lfirst_int(source)], column, &slot->tts_isnull[index]);
+    slot->tts_values[index] = kfdw_cell_datum(&scan->cells[lfirst_int(source)], column,
+                                              &scan->place, &slot->tts_isnull[index]);
   }
   return ExecStoreVirtualTuple(slot);
 }

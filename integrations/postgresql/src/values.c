@@ -119,6 +119,39 @@ static bool has_all_keys(Jsonb *jsonb, const char *text) {
   return keys == 0;
 }
 
+// Overwrites each occurrence of a word with a zero and spaces.
+static void replace_with_zero(char *text, const char *word) {
+  for (char *at = strstr(text, word); at; at = strstr(at, word)) {
+    memset(at, ' ', strlen(word));
+    *at = '0';
+  }
+}
+
+// Whether a value that jsonb has rejected is JSON nevertheless. The type json checks only the
+// syntax. An object also counts if its only flaws are those of lax encoders, because Kimberlite
+// reads its fields: NaN, Infinity, control characters and invalid UTF-8.
+static bool is_json(const Cell *cell) {
+  if (!cell->bytes) return false;
+  char *text = palloc(cell->length + 1);
+  memcpy(text, cell->bytes, cell->length);
+  text[cell->length] = '\0';
+  bool is_object = text[strspn(text, " \t\r\n")] == '{';
+  if (!is_object && !pg_verify_mbstr(PG_UTF8, text, cell->length, true)) return false;
+  for (int i = 0; i < cell->length; i++) {
+    // ASCII is valid in every encoding that the database can have.
+    if (IS_HIGHBIT_SET(text[i])) text[i] = '?';
+    if (is_object && text[i] < ' ') text[i] = ' ';
+  }
+  if (is_object) {
+    replace_with_zero(text, "NaN");
+    replace_with_zero(text, "Infinity");
+  }
+  Input input = {json_in, text, -1, 0};
+  ErrorData *error = kfdw_attempt(call_input, &input, is_misfit);
+  // The other errors are limits, such as that of nesting.
+  return !error || !kfdw_is_data_error(error->sqlerrcode);
+}
+
 static bool to_integer(const Cell *cell, int64 *integer) {
   bool is_whole = cell->type == KMB_PARAM_FLOAT64 && cell->real == rint(cell->real) &&
                   fabs(cell->real) <= MAX_EXACT_DOUBLE;
@@ -195,18 +228,41 @@ static bool convert(const Cell *cell, const Column *column, Datum *value) {
   }
 }
 
-Datum kfdw_cell_datum(const Cell *cell, Column *column, bool *is_null) {
+static const char *describe_place(const RowPlace *place) {
+  if (!place->offset || place->offset->type != KMB_PARAM_INT64) {
+    return psprintf("in \"%s\"", place->table);
+  }
+  const char *stream = place->stream ? kfdw_cell_string(place->stream) : NULL;
+  return psprintf("at offset " INT64_FORMAT " of stream \"%s\"", place->offset->integer,
+                  stream ? stream : place->table);
+}
+
+static const char *remedy(const Column *column) {
+  if (column->type == JSONBOID || column->type == TEXTOID) {
+    return psprintf(
+        "Read it from a bytea column with the option column_name '%s', or set this "
+        "column's option or_null to 'true' to get NULL for such values.",
+        column->remote_name);
+  }
+  bool has_unit =
+      column->remote_type == REMOTE_SECONDS || column->remote_type == REMOTE_NANOSECONDS;
+  if (column->type == TIMESTAMPTZOID && !has_unit) {
+    return "Set its option remote_type to timestamp or timestamp_ns.";
+  }
+  return "Change the column's type, for example to text or bytea.";
+}
+
+Datum kfdw_cell_datum(const Cell *cell, Column *column, const RowPlace *place, bool *is_null) {
   Datum value = 0;
   *is_null = cell->type == KMB_PARAM_NULL;
   if (*is_null || convert(cell, column, &value)) return value;
-  if (!column->or_null) {
-    bool lacks_unit = column->type == TIMESTAMPTZOID && column->remote_type != REMOTE_SECONDS &&
-                      column->remote_type != REMOTE_NANOSECONDS;
+  if (column->null_rule == NULL_FOR_NONE ||
+      (column->null_rule == NULL_FOR_NON_JSON && is_json(cell))) {
+    const char *where = describe_place(place);
     ereport(ERROR, errcode(ERRCODE_DATA_EXCEPTION),
-            errmsg("a value of column \"%s\" cannot be represented as %s", column->name,
+            errmsg("a value of column \"%s\" %s cannot be represented as %s", column->name, where,
                    format_type_with_typemod(column->type, column->typmod)),
-            errhint("%s", lacks_unit ? "Set its option remote_type to timestamp or timestamp_ns."
-                                     : "Change the column's type, for example to text or bytea."));
+            errhint("%s", remedy(column)));
   }
   if (!column->has_warned) {
     ereport(WARNING,

@@ -111,9 +111,8 @@ def test_a_numeric_column_keeps_every_digit(box: Sandbox) -> None:
     assert column(box.db, "SELECT v::text FROM amounts") == expected
 
 
-def test_data_that_jsonb_cannot_hold_is_kept_in_bytes(box: Sandbox) -> None:
-    unfit = [b"\xff\x00", b"secret text", b"", b'"\\u0000"', b'{"a": 1, "a": 2}', b"1e999999"]
-    unfit += [b'[{"a": {"b": 1, "b": 1}}]', b"[" * 100_000 + b"]" * 100_000, b"{a: 1}"]
+def test_data_that_is_not_json_is_null_and_kept_in_bytes(box: Sandbox) -> None:
+    unfit = [b"\xff\x00", b"secret text", b"", b"{a: 1}", b'{"a": 1', b"\0\0\x001", b"NaN"]
     box.append("mixed", *unfit, b'{"a:\\"": {"b\\\\": [":"]}}')
     box.import_tables()
     warnings = box.notices()
@@ -122,9 +121,53 @@ def test_data_that_jsonb_cannot_hold_is_kept_in_bytes(box: Sandbox) -> None:
     assert found[-1][1] == {'a:"': {"b\\": [":"]}}
     assert warnings == ['column "data" is NULL where jsonb cannot hold the data']
     assert "secret" not in box.postgres.log()
+    box.db.execute("ALTER TABLE mixed ALTER data OPTIONS (or_null 'false')")
+    with pytest.raises(psycopg.DataError, match='at offset 0 of stream "mixed"'):
+        rows(box.db, "SELECT data FROM mixed")
 
 
-def test_metadata_that_jsonb_cannot_hold_is_null(box: Sandbox) -> None:
+def test_json_that_jsonb_rejects_fails_and_names_the_event(box: Sandbox) -> None:
+    notes = [b'"secret\\u0000"', b'"\\ud83d"', b"1e999999", b'1, "note": 2', b'[{"b": 1, "b": 1}]']
+    notes += [b"NaN", b"-Infinity", b'"a\tb"', b'"\xe9"', b"[" * 100_000 + b"]" * 100_000]
+    unfit = [b'{"amount": 100, "note": %s}' % note for note in notes] + [b'"\\u0000"']
+    box.append("bills", b'{"amount": 100}', b"not JSON", *unfit)
+    box.client.create_view("copies", "SELECT id + 7000 AS id, data FROM bills")
+    box.import_tables()
+    total = "SELECT sum((data ->> 'amount')::int) FROM"
+    for table in "bills", "_events":
+        assert column(box.db, f"{total} {table} WHERE id < 2") == [100]
+        for offset in range(2, 2 + len(unfit)):
+            with pytest.raises(psycopg.DataError, match=f'at offset {offset} of stream "bills"'):
+                rows(box.db, f"{total} {table} WHERE id >= {offset}")
+        with pytest.raises(psycopg.DataError, match='at offset 2 of stream "bills"'):
+            rows(box.db, f"{total} {table}")
+    with pytest.raises(psycopg.DataError, match='"data" in "copies" cannot'):
+        rows(box.db, f"{total} copies")
+    assert column(box.db, "SELECT bytes FROM bills WHERE id >= 2") == unfit
+    assert "secret" not in box.postgres.log()
+    box.db.execute("ALTER TABLE bills ALTER data OPTIONS (or_null 'true')")
+    assert column(box.db, f"{total} bills") == [100]
+
+
+def test_conditions_never_hide_an_event_that_matches(box: Sandbox) -> None:
+    """Whether Kimberlite, the join's store or PostgreSQL evaluates the condition."""
+    box.append("bills", b'{"k": "a"}', b'{"k": "b", "note": "\\u0000"}', b'{"k": "b"}')
+    box.import_tables()
+    box.switch_at_once("bills")
+    lookups = "SELECT (SELECT count(*) FROM bills WHERE data ->> 'k' = k) FROM unnest(%s::text[]) k"
+    assert column(box.db, lookups, ["a", "c", "a"]) == [1, 0, 1]
+    with pytest.raises(psycopg.DataError, match="at offset 1 of"):
+        rows(box.db, lookups, ["a", "c", "b"])
+    by_id = "SELECT (SELECT data ->> 'k' FROM bills WHERE id = i) FROM unnest(%s::bigint[]) i"
+    assert column(box.db, by_id, [0, 2, 0]) == ["a", "b", "a"]
+    with pytest.raises(psycopg.DataError, match="at offset 1 of"):
+        rows(box.db, by_id, [0, 2, 1])
+    for condition in "data ->> 'k' = 'b'", "data ->> 'k' LIKE 'b'", "data IS NULL":
+        with pytest.raises(psycopg.DataError, match="at offset 1 of"):
+            rows(box.db, f"SELECT count(*) FROM bills WHERE {condition}")
+
+
+def test_metadata_that_jsonb_rejects_fails_unless_it_may_be_null(box: Sandbox) -> None:
     unfit = ['"\\u0000"', '"\\ud800"', '"\\udc00\\ud800"', "1e999999", '1, "v": 2']
     texts = [f'{{"k": "a", "v": {value}}}' for value in [*unfit, "1"]]
     box.append("visits", *(NewEvent(b"{}", metadata=text) for text in texts))
@@ -132,16 +175,18 @@ def test_metadata_that_jsonb_cannot_hold_is_null(box: Sandbox) -> None:
     box.import_tables()
     warnings = box.notices()
     for table in "visits", "_events":
+        for offset in range(len(unfit)):
+            with pytest.raises(psycopg.DataError, match=f'at offset {offset} of stream "visits"'):
+                rows(box.db, f"SELECT metadata FROM {table} WHERE id = {offset}")
+        box.db.execute(f"ALTER TABLE {table} ALTER metadata OPTIONS (or_null 'true')")
         assert len(rows(box.db, f"SELECT * FROM {table}")) == 6
         assert column(box.db, f"SELECT id FROM {table} WHERE metadata IS NULL") == [0, 1, 2, 3, 4]
         assert column(box.db, f"SELECT id FROM {table} WHERE metadata ->> 'k' = 'a' LIMIT 1") == [5]
     assert set(warnings) == {'column "metadata" is NULL where jsonb cannot hold the data'}
     box.db.execute("ALTER TABLE visits ADD exact bytea OPTIONS (column_name 'metadata')")
     assert column(box.db, "SELECT convert_from(exact, 'UTF8') FROM visits") == texts
-    box.db.execute("ALTER TABLE visits ALTER metadata OPTIONS (or_null 'false')")
-    for table in "visits", "strict":
-        with pytest.raises(psycopg.Error, match="cannot be represented as jsonb"):
-            rows(box.db, f"SELECT metadata FROM {table}")
+    with pytest.raises(psycopg.Error, match="cannot be represented as jsonb"):
+        rows(box.db, "SELECT metadata FROM strict")
 
 
 @pytest.mark.parametrize(
@@ -165,7 +210,7 @@ def test_other_misfits_are_errors_without_the_value(box: Sandbox, value: str, lo
     box.append("raw", f'{{"v": {value}}}'.encode())
     box.client.create_view("untyped", "SELECT data ->> 'v' AS v FROM raw")
     box.db.execute(f"CREATE FOREIGN TABLE untyped (v {local}) SERVER kimberlite")
-    with pytest.raises(psycopg.Error, match=r'column "v" (cannot be|has the unsupported)'):
+    with pytest.raises(psycopg.Error, match=r'column "v" (in "untyped"|has the unsupported)'):
         rows(box.db, "SELECT v FROM untyped")
     assert "secret" not in box.postgres.log()
 
@@ -204,6 +249,11 @@ def test_an_encoding_preserves_a_value_or_fails(
     box.client.create_view("fields", "SELECT data ->> 'v' AS v, data -> 'v' AS j FROM escaped")
     box.import_tables()
     box.db.execute("ALTER TABLE fields ALTER j TYPE jsonb")
+    for offset in 1, 2, 3:
+        with pytest.raises(psycopg.DataError, match=f"at offset {offset} of"):
+            rows(box.db, f"SELECT data FROM held WHERE id = {offset}")
+    assert column(box.db, "SELECT data FROM held WHERE id > 3") == [None] * 4
+    box.db.execute("ALTER TABLE held ALTER data OPTIONS (or_null 'true')")
     assert column(box.db, "SELECT data FROM held") == [held, *[None] * len(unfit)]
     assert column(box.db, "SELECT id FROM held WHERE data ->> 'ü' = %s", held["ü"]) == [0]
     sources = ["subject FROM raw", "v FROM fields", "j #>> '{}' FROM fields"]

@@ -152,6 +152,8 @@ def test_generated_queries_match_local_tables(box: Sandbox, seed: int) -> None:
         box.switch_at_once(*TARGETS)
     box.db.execute("SET client_min_messages = error; SET timezone = 'Asia/Kolkata'")
     for table in TARGETS:
+        # Some events repeat a key.
+        box.db.execute(f"ALTER TABLE {table} ALTER data OPTIONS (or_null 'true')")
         box.db.execute(f"CREATE TABLE local_{table} AS SELECT * FROM {table}")
         generator = Generator(box, rng, table)
         # Every stored value is found again, however it is spelled.

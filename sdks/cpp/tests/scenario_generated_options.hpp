@@ -27,6 +27,7 @@ void add_read_options(const Json &a, Options &options) {
   if (a.contains("as_of")) options.as_of = number(a["as_of"]);
   if (a.contains("whole_history")) options.whole_history = a["whole_history"].get<bool>();
   if (a.contains("history_position")) options.history_position = number(a["history_position"]);
+  if (a.contains("as_of_time_ns")) options.as_of_time = timestamp(a["as_of_time_ns"]);
 }
 
 template <typename Options>

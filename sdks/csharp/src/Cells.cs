@@ -293,10 +293,8 @@ namespace Kimberlite.Client
                 return (T?)EnumNames.Of(typeof(T)).Parse(String(row, column)!)
                     ?? throw Unfit(cell, $"one of {typeof(T).Name}");
             }
-            string digits = Int64(row, column).ToString(CultureInfo.InvariantCulture);
-            return Enum.TryParse(digits, out T choice)
-                ? choice
-                : throw Unfit(cell, $"one of {typeof(T).Name}");
+            return (T?)EnumNames.Of(typeof(T)).Parse(Int64(row, column))
+                ?? throw Unfit(cell, $"one of {typeof(T).Name}");
         }
 
         internal TimeSpan Duration(int row, int column) =>

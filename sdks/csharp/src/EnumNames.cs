@@ -1,6 +1,7 @@
 using System;
 using System.Collections.Concurrent;
 using System.Collections.Generic;
+using System.Globalization;
 using System.Linq;
 using System.Reflection;
 #if NET8_0_OR_GREATER
@@ -12,11 +13,9 @@ using System.Text.Json.Serialization.Metadata;
 
 namespace Kimberlite.Client
 {
-    /// <summary>The strings that can stand for an enum's values in JSON.</summary>
-    /// <remarks>A query does not know which serializer wrote the events. These are therefore the
-    /// names under every built-in naming policy, those from attributes, and those that the
-    /// application's codecs, converters and policies write. A string that would stand for two
-    /// values belongs to the one that has it most explicitly.</remarks>
+    /// <summary>The strings and numbers that stand for an enum's values in JSON.</summary>
+    /// <remarks>They are those that the codecs of the process write, and those of the enum's own
+    /// <c>JsonConverter</c> attribute.</remarks>
     internal sealed class EnumNames
     {
         private const string Separator = ", ";
@@ -27,9 +26,8 @@ namespace Kimberlite.Client
         private readonly FieldInfo[] members;
         private readonly bool isFlags;
 
-        /// <summary>The notations, from the most explicit to the least. The array is replaced,
-        /// never changed.</summary>
-        private Notation[] notations;
+        /// <summary>The array is replaced, never changed.</summary>
+        private Notation[] notations = Array.Empty<Notation>();
 
 #if NET8_0_OR_GREATER
         [UnconditionalSuppressMessage(
@@ -40,50 +38,75 @@ namespace Kimberlite.Client
             this.type = type;
             members = type.GetFields(BindingFlags.Public | BindingFlags.Static);
             isFlags = type.IsDefined(typeof(FlagsAttribute), false);
-            var names = new List<Func<FieldInfo, string>> { AttributeName, member => member.Name };
-#if NET8_0_OR_GREATER
-            JsonNamingPolicy[] policies =
-            {
-                JsonNamingPolicy.CamelCase,
-                JsonNamingPolicy.SnakeCaseLower, JsonNamingPolicy.SnakeCaseUpper,
-                JsonNamingPolicy.KebabCaseLower, JsonNamingPolicy.KebabCaseUpper,
-            };
-            names.AddRange(policies.Select(policy =>
-                new Func<FieldInfo, string>(member => policy.ConvertName(member.Name))));
-#else
-            names.Add(member => char.ToLowerInvariant(member.Name[0]) + member.Name.Substring(1));
-#endif
             if (type == typeof(DataClass))
             {
                 // The column data_class has these names.
-                names.Add(member => member.Name.Replace("Phi", "PHI"));
+                Add(value => value.ToString().Replace("Phi", "PHI"));
             }
-            notations = names.Select(name => new Notation(members, Joining(name))).ToArray();
 #if NET8_0_OR_GREATER
-            AddSerializers();
+            AddOwnConverter();
 #endif
         }
 
         internal static EnumNames Of(Type type) => Known.GetOrAdd(type, key => new EnumNames(key));
 
-        /// <summary>The strings that stand for a value and for no other, including its
-        /// digits.</summary>
-        internal IEnumerable<string> Labels(Enum value) => notations
-            .Select(notation => notation.Write(value)).OfType<string>()
-            .Append(value.ToString("D")).Distinct()
-            .Where(label => Owner(label)?.Equals(value) ?? !IsShared(label));
+        /// <summary>Returns a parameter's value and its labels.</summary>
+        /// <exception cref="InvalidArgumentException">The stored form is unknown or
+        /// ambiguous.</exception>
+        internal (object Value, string[] Labels) Bind(Enum value, string what)
+        {
+            object[] stored = notations.Select(one => one.Write(value)).OfType<object>()
+                .Distinct().ToArray();
+            long[] numbers = stored.OfType<long>().ToArray();
+            if (stored.Length == 0 || numbers.Length > 1 || stored.Any(one => IsOther(one, value)))
+            {
+                string problem = stored.Length == 0
+                    ? "no EventCodec with a JsonEventFormat stores this value"
+                    : "its stored form is ambiguous";
+                throw new InvalidArgumentException(
+                    $"{what} is a {type}, but {problem}. Pass the number or the string that the "
+                    + "events have, such as (int)value or value.ToString()");
+            }
+            string[] names = stored.OfType<string>().ToArray();
+            if (numbers.Length == 1)
+            {
+                return (numbers[0], names);
+            }
+            // Serializers without a converter store the number. A name can also be a number.
+            object own = Convert.ChangeType(value, value.GetTypeCode());
+            bool hasNumberAsName = notations.SelectMany(one => one.Values.Keys).OfType<string>()
+                .Any(name => double.TryParse(
+                    name, NumberStyles.Float, CultureInfo.InvariantCulture, out _));
+            return hasNumberAsName ? (names[0], names.Skip(1).ToArray()) : (own, names);
+        }
+
+        /// <summary>The value that a stored number stands for, or null.</summary>
+        internal object? Parse(long number)
+        {
+            Enum?[] owners = Owners(number);
+            if (owners.Length > 0)
+            {
+                return owners.Length == 1 ? owners[0] : null;
+            }
+            string digits = number.ToString(CultureInfo.InvariantCulture);
+            return Enum.TryParse(type, digits, out object? value)
+                && !notations.Any(one => one.Write((Enum)value!) is long other && other != number)
+                ? value
+                : null;
+        }
 
         /// <summary>The value that a name, a list of flags or a number stands for, or
         /// null.</summary>
         internal object? Parse(string text)
         {
-            if (Owner(text) is Enum named)
+            Enum?[] owners = Owners(text);
+            if (owners.Length > 0)
             {
-                return named;
+                return owners.Length == 1 ? owners[0] : null;
             }
             IEnumerable<string> parts = isFlags ? text.Split(',') : new[] { text };
             string[] declared = parts.Select(part => part.Trim())
-                .Select(part => (Owner(part) ?? OtherSpelling(part))?.ToString() ?? part).ToArray();
+                .Select(part => Member(part)?.ToString() ?? part).ToArray();
             // The parser combines a list of names, even if they are not flags.
             return (isFlags || !text.Contains(','))
                 && Enum.TryParse(type, string.Join(Separator, declared), out object? value)
@@ -91,96 +114,88 @@ namespace Kimberlite.Client
                 : null;
         }
 
-        private Enum? Owner(string name) => notations
-            .Select(notation => notation.Values.GetValueOrDefault(name))
-            .FirstOrDefault(value => value != null);
+        /// <summary>The members that are stored in this form; null for several of one
+        /// notation.</summary>
+        private Enum?[] Owners(object stored) => notations
+            .Where(one => one.Values.ContainsKey(stored))
+            .Select(one => one.Values[stored]).Distinct().ToArray();
 
-        private bool IsShared(string name) => notations.Any(one => one.Values.ContainsKey(name));
+        private bool IsOther(object stored, Enum value) =>
+            Owners(stored).Any(owner => !value.Equals(owner));
 
-        private Enum? OtherSpelling(string name)
+        /// <summary>The only member with this name, in a notation, an attribute or any
+        /// case.</summary>
+        private Enum? Member(string name)
         {
-            Enum[] found = members
-                .Where(member => InstanceField.Fold(member.Name) == InstanceField.Fold(name))
-                .Select(ValueOf).Distinct().ToArray();
+            Enum?[] found = Owners(name);
+            if (found.Length == 0)
+            {
+                found = members
+                    .Where(member => AttributeName(member) == name
+                        || InstanceField.Fold(member.Name) == InstanceField.Fold(name))
+                    .Select(ValueOf).Distinct().ToArray();
+            }
             return found.Length == 1 ? found[0] : null;
         }
 
         private static Enum ValueOf(FieldInfo member) => (Enum)member.GetValue(null)!;
 
         /// <summary>The name from <c>EnumMember</c>, or from the attribute of .NET 9.</summary>
-        private static string AttributeName(FieldInfo member) => member.CustomAttributes
+        private static string? AttributeName(FieldInfo member) => member.CustomAttributes
             .Select(attribute => attribute.AttributeType.Name switch
             {
                 "JsonStringEnumMemberNameAttribute" => attribute.ConstructorArguments[0].Value,
                 "EnumMemberAttribute" => attribute.NamedArguments.FirstOrDefault().TypedValue.Value,
                 _ => null,
             })
-            .OfType<string>().FirstOrDefault() ?? member.Name;
+            .OfType<string>().FirstOrDefault();
 
-        /// <summary>Writes a value as the serializers do, from the names of its members.</summary>
-        private Func<Enum, string?> Joining(Func<FieldInfo, string> name)
+        private void Add(Func<Enum, object?> write)
         {
-            Dictionary<string, string> names = members.ToDictionary(member => member.Name, name);
-            return value =>
-            {
-                string[] parts = value.ToString().Split(Separator);
-                return parts.All(names.ContainsKey)
-                    ? string.Join(Separator, parts.Select(part => names[part]))
-                    : null;
-            };
-        }
-
-#if NET8_0_OR_GREATER
-        /// <summary>Adds the names that a serializer writes for an enum or a nullable
-        /// one.</summary>
-        internal void Add(JsonTypeInfo serializer, bool isExplicit = true)
-        {
-            var added = new Notation(members, value =>
-            {
-                try
-                {
-                    JsonElement json = JsonSerializer.SerializeToElement(value, serializer);
-                    // Flags can be an array, for which ->> returns the JSON.
-                    return json.ValueKind is JsonValueKind.String or JsonValueKind.Array
-                        ? json.ToString()
-                        : null;
-                }
-                catch (Exception e) when (MismatchException.IsAboutValue(e))
-                {
-                    // No event has a value that the serializer cannot write.
-                    return null;
-                }
-            });
             // Programs may create many equal codecs. Flags can also differ in how they are joined.
             Enum[] samples = members.Zip(members.Skip(1), (a, b) => $"{a.Name}, {b.Name}")
                 .Where(_ => isFlags).Concat(members.Select(member => member.Name))
                 .Select(names => (Enum)Enum.Parse(type, names)).ToArray();
-            string?[] written = samples.Select(added.Write).ToArray();
+            object?[] written = samples.Select(write).ToArray();
             lock (members)
             {
                 if (!notations.Any(known => samples.Select(known.Write).SequenceEqual(written)))
                 {
-                    notations =
-                        (isExplicit ? notations.Prepend(added) : notations.Append(added)).ToArray();
+                    notations = notations.Append(new Notation(members, write)).ToArray();
                 }
             }
         }
 
+#if NET8_0_OR_GREATER
+        /// <summary>Adds what a serializer writes for an enum or a nullable one.</summary>
+        internal void Add(JsonTypeInfo serializer) => Add(value =>
+        {
+            try
+            {
+                JsonElement json = JsonSerializer.SerializeToElement(value, serializer);
+                return json.ValueKind switch
+                {
+                    // Flags can be an array, for which ->> returns the JSON.
+                    JsonValueKind.String or JsonValueKind.Array => json.ToString(),
+                    JsonValueKind.Number when json.TryGetInt64(out long number) => number,
+                    _ => (object?)null,
+                };
+            }
+            catch (Exception e) when (MismatchException.IsAboutValue(e))
+            {
+                // No event has a value that the serializer cannot write.
+                return null;
+            }
+        });
+
         [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Guarded below.")]
         [UnconditionalSuppressMessage("AOT", "IL3050", Justification = "Guarded below.")]
-        private void AddSerializers()
+        private void AddOwnConverter()
         {
-            if (!JsonSerializer.IsReflectionEnabledByDefault)
-            {
-                return;
-            }
-            if (type.IsDefined(typeof(JsonConverterAttribute), false))
+            if (JsonSerializer.IsReflectionEnabledByDefault
+                && type.IsDefined(typeof(JsonConverterAttribute), false))
             {
                 Add(JsonSerializerOptions.Default.GetTypeInfo(type));
-            }
-            foreach (JsonTypeInfo serializer in DeclaredSerializers.Of(type))
-            {
-                Add(serializer, isExplicit: false);
             }
         }
 #endif
@@ -188,7 +203,7 @@ namespace Kimberlite.Client
         /// <summary>One way to write the values.</summary>
         private sealed class Notation
         {
-            internal Notation(FieldInfo[] members, Func<Enum, string?> write)
+            internal Notation(FieldInfo[] members, Func<Enum, object?> write)
             {
                 Write = write;
                 Values = members.Select(ValueOf).Distinct().GroupBy(write)
@@ -196,11 +211,11 @@ namespace Kimberlite.Client
                     .ToDictionary(all => all.Key!, all => all.Count() > 1 ? null : all.First());
             }
 
-            /// <summary>Returns a value's string, or null if it has none.</summary>
-            internal Func<Enum, string?> Write { get; }
+            /// <summary>Returns a value's string or long, or null if it has neither.</summary>
+            internal Func<Enum, object?> Write { get; }
 
-            /// <summary>The members by their names; null for a shared name.</summary>
-            internal Dictionary<string, Enum?> Values { get; }
+            /// <summary>The members by their stored forms; null for a shared form.</summary>
+            internal Dictionary<object, Enum?> Values { get; }
         }
     }
 }

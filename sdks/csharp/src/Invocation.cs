@@ -141,13 +141,6 @@ namespace Kimberlite.Client
     /// <content>Runs the generated administrative calls.</content>
     public sealed unsafe partial class KimberliteClient
     {
-        /// <summary>Starts or commits a command on several aggregates.</summary>
-        internal Task<RecordReader> TransactParts(
-            Action<Invocation> encode, CancellationToken cancellationToken) =>
-            InvokeAsync(
-                connection.Trace("transact"), Abi.AggregateTransactCall, encode, r => r,
-                cancellationToken);
-
         private Task<T> InvokeAsync<T>(
             ICallSpan? span,
             uint number,

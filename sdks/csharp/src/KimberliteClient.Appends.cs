@@ -1,4 +1,5 @@
 using System;
+using System.Linq;
 using System.Threading;
 using System.Threading.Tasks;
 
@@ -37,42 +38,49 @@ namespace Kimberlite.Client
             CancellationToken cancellationToken = default) =>
             Append(stream, events, options, cancellationToken);
 
-        /// <summary>Reads a page for an aggregate or, with events, appends them.</summary>
-        internal unsafe Task<(Page? Page, KmbAggregate Progress)> AggregateStep(
-            AggregateId id,
-            KmbAggregate progress,
+        /// <summary>Loads a page for a command or, with events, appends them. The step updates
+        /// <paramref name="parts"/>.</summary>
+        internal unsafe Task<(Page? Page, KmbCommand Command)> CommandStep(
+            KmbCommand command,
+            KmbCommandPart[] parts,
+            byte[] strings,
             NewEvent[] events,
-            AppendOptions options,
             CancellationToken cancellationToken)
         {
-            var stream = id.StreamName == null ? id.Stream : (StreamArgument)id.StreamName;
-            byte[]? subject = id.Subject == null ? null : Text.Utf8(id.Subject, "subject");
-            ICallSpan? span = connection.Trace(events.Length == 0 ? "read" : "append", stream.Id);
+            StreamId? stream = parts.Length == 1 && parts[0].StreamId != 0
+                ? new StreamId((long)parts[0].StreamId)
+                : null;
+            ICallSpan? span = connection.Trace(events.Length == 0 ? "read" : "append", stream);
             return Ask(
                 span,
                 (client, queue, call, tag, operation, detail) =>
                 {
                     using Packed packed = AttributePacker.Pack(events, null);
-                    return span.Sending(packed, options).Lend(packed.Attributes, lent =>
+                    byte[] all = span?.Writing(packed.Count) is string parent
+                        ? strings.Concat(Text.Utf8(parent, "traceparent")).ToArray()
+                        : strings;
+                    KmbCommand sent = command;
+                    sent.Size = (uint)sizeof(KmbCommand);
+                    sent.Attributes = packed.Attributes;
+                    sent.TraceparentLen = (ulong)(all.Length - strings.Length);
+                    fixed (KmbCommandPart* first = parts)
+                    fixed (byte* text = all, data = packed.Data.Span)
+                    fixed (uint* lengths = packed.Lengths)
                     {
-                        KmbAggregate last = progress;
-                        last.Size = (uint)sizeof(KmbAggregate);
-                        fixed (byte* data = packed.Data.Span, name = stream.Name(out var size))
-                        fixed (byte* text = subject)
-                        fixed (uint* lengths = packed.Lengths)
-                        {
-                            lent->StreamName = name;
-                            lent->StreamNameLen = size;
-                            return Native.kmb_submit_aggregate_step(
-                                client, queue, stream.Number, text, (UIntPtr)(subject?.Length ?? 0),
-                                data, (UIntPtr)packed.Data.Length, lengths, (UIntPtr)packed.Count,
-                                lent, &last, call, tag, operation, detail);
-                        }
-                    });
+                        return Native.kmb_submit_command_step(
+                            client, queue, &sent, first, (UIntPtr)parts.Length,
+                            text, (UIntPtr)all.Length, data, (UIntPtr)packed.Data.Length, lengths,
+                            call, tag, operation, detail);
+                    }
                 },
-                completion => (
-                    events.Length == 0 ? Page.Copy((KmbPage*)completion->Result) : null,
-                    *(KmbAggregate*)completion->Values[0]),
+                completion =>
+                {
+                    var next = (KmbCommand*)completion->Values[0];
+                    new ReadOnlySpan<KmbCommandPart>(next + 1, parts.Length).CopyTo(parts);
+                    return (
+                        events.Length == 0 ? Page.Copy((KmbPage*)completion->Result) : null,
+                        *next);
+                },
                 cancellationToken);
         }
 

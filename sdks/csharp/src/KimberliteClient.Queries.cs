@@ -14,7 +14,7 @@ namespace Kimberlite.Client
         /// <param name="sql">The statement.</param>
         /// <param name="parameters">The values for <c>?</c> in order, or for <c>?1</c> by number:
         /// null, a bool, an integer, a double, string or byte[]; a DateTimeOffset, which compares
-        /// with <c>timestamp</c>; a decimal, an enum, by its number, or a Guid, as text. For
+        /// with <c>timestamp</c>; a decimal, an enum of a codec, or a Guid, as text. For
         /// <c>@name</c>, pass <see cref="NamedParameters"/>.</param>
         /// <param name="cancellationToken">Cancels the query.</param>
         /// <returns>The rows.</returns>

@@ -30,12 +30,17 @@ namespace Kimberlite.Client
                         (key, value) = (named.Key, named.Value);
                         entries.Add(Note(Abi.ParamName, named.Key, "a parameter's name"));
                     }
-                    Set(ref entry, value, key);
-                    entries.Add(entry);
+                    string[] labels = Array.Empty<string>();
                     if (value is Enum choice)
                     {
-                        entries.AddRange(EnumNames.Of(choice.GetType()).Labels(choice)
-                            .Select(label => Note(Abi.ParamLabel, label, $"parameters[{key}]")));
+                        (value, labels) =
+                            EnumNames.Of(choice.GetType()).Bind(choice, $"parameters[{key}]");
+                    }
+                    Set(ref entry, value, key);
+                    entries.Add(entry);
+                    foreach (string label in labels)
+                    {
+                        entries.Add(Note(Abi.ParamLabel, label, $"parameters[{key}]"));
                     }
                 }
                 all = entries.ToArray();
@@ -64,9 +69,6 @@ namespace Kimberlite.Client
             {
                 case null:
                     param.Type = Abi.ParamNull;
-                    break;
-                case Enum choice:
-                    Set(ref param, Convert.ChangeType(choice, choice.GetTypeCode()), key);
                     break;
                 case long _:
                 case int _:

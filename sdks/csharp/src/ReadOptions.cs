@@ -31,6 +31,14 @@ namespace Kimberlite.Client
             set => selection = EventFilter.Required(value);
         }
 
+        /// <summary>Omits the events that were committed after this time. It is another view of
+        /// <see cref="AsOfTimeNs"/>.</summary>
+        public DateTimeOffset? AsOfTime
+        {
+            get => Times.OfSigned(AsOfTimeNs);
+            set => AsOfTimeNs = value is DateTimeOffset time ? Times.LastNs(time) : (long?)null;
+        }
+
         /// <summary>Iterators start later, and must not see changes made in the meantime.</summary>
         internal static ReadOptions Snapshot(ReadOptions? options) =>
             (ReadOptions?)options?.MemberwiseClone() ?? new ReadOptions();

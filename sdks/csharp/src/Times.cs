@@ -72,6 +72,11 @@ namespace Kimberlite.Client
                 ? (ulong)value
                 : throw new InvalidArgumentException($"{name} is {value}; it must be 0 or more");
 
+        /// <summary>Converts the position or time at which a read ends. The library takes 0 for
+        /// unset, so a given 0 becomes 1, which is also before all events.</summary>
+        internal static ulong Past(long? value, string name) =>
+            value is long given ? Math.Max(Count(given, name), 1) : 0;
+
         /// <summary>Returns whole milliseconds, rounded up, so that a short deadline does not
         /// become 0; <see cref="Timeout.InfiniteTimeSpan"/> means no limit.</summary>
         internal static ulong Ms(TimeSpan duration) =>

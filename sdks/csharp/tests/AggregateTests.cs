@@ -61,7 +61,7 @@ namespace Kimberlite.Client.Tests
             await ExpectAsync(null, 2102, 2101);
         });
 
-        /// <summary>A repeat decides nothing, and returns the first position with the current
+        /// <summary>A repeat succeeds, and returns the first position with the current
         /// state, even from a snapshot. Each event has the metadata.</summary>
         [Test]
         public Task RepeatsARequest() => ForBothAsync(async () =>
@@ -76,7 +76,7 @@ namespace Kimberlite.Client.Tests
             foreach (Snapshot<long[]>? saved in new[] { null, await DepositAsync(1) })
             {
                 Executed<long[]> again = await Account.ExecuteWithAsync(
-                    client, id, _ => throw new Exception("it decided again"), options, saved);
+                    client, id, _ => throw new Exception("a repeat fails"), options, saved);
                 Check.Equal(
                     (3L, true, first.CommitPosition),
                     (again.Snapshot.State[0], again.Repeated, again.CommitPosition));
@@ -84,6 +84,30 @@ namespace Kimberlite.Client.Tests
             await Check.ThrowsAsync<InvalidArgumentException>(() => Account.ExecuteWithAsync(
                 client, id, _ => new[] { new Deposited(1) }, new() { Metadata = "[]" }));
             await ExpectAsync(null, 3, 3);
+        });
+
+        /// <summary>A decision on a stale snapshot leaves no trace, in the result or in that
+        /// snapshot.</summary>
+        [Test]
+        public Task KeepsAStaleSnapshotIntact() => ForBothAsync(async () =>
+        {
+            Snapshot<long[]> saved = await DepositAsync(5);
+            await DepositAsync(1);
+            evolved = 0;
+            var done =
+                await Account.ExecuteAsync(client, id, _ => new[] { new Deposited(2) }, saved);
+            // Both decisions are applied, and between them only the event that the snapshot lacks.
+            Check.Equal((5L, 8L, 3), (saved.State[0], done.State[0], evolved));
+        });
+
+        /// <summary>A snapshot that release 0.1.1 saved has no version, and is loaded
+        /// again.</summary>
+        [Test]
+        public Task ReloadsASnapshotWithoutVersion() => ForBothAsync(async () =>
+        {
+            var json = JsonSerializer.SerializeToNode(await DepositAsync(3))!.AsObject();
+            Check.Equal((true, true), (json.Remove("HistoryVersion"), json.Remove("Whole")));
+            await ExpectAsync(json.Deserialize<Snapshot<long[]>>(), 3, 3);
         });
 
         /// <summary>Concurrent withdrawals never overdraw the account.</summary>
@@ -103,7 +127,9 @@ namespace Kimberlite.Client.Tests
         {
             using var source = new CancellationTokenSource();
             int attempts = 0;
-            Task RunAsync(AggregateId target, Action during) => Account.ExecuteAsync(
+            var bounded =
+                new Aggregate<long[], object>(Reflected, () => new long[1], Evolve, maxAttempts: 5);
+            Task RunAsync(AggregateId target, Action during) => bounded.ExecuteAsync(
                 client,
                 target,
                 _ =>
@@ -115,10 +141,10 @@ namespace Kimberlite.Client.Tests
                 cancellationToken: source.Token);
             void Compete() => DepositAsync(1).Wait();
             await Check.ThrowsAsync<OffsetMismatchException>(() => RunAsync(id, Compete));
-            Check.Equal(100, attempts);
+            Check.Equal(5, attempts);
             await RunAsync(Other, Compete);
             await Check.ThrowsAsync<OperationCanceledException>(() => RunAsync(id, source.Cancel));
-            Check.Equal(102, attempts);
+            Check.Equal(7, attempts);
         });
 
         /// <summary>Invalid arguments append nothing, and an undecodable event is reported with its

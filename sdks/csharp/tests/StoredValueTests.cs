@@ -30,6 +30,8 @@ namespace Kimberlite.Client.Tests
 
         private enum Triage { Routine, Urgent }
 
+        private enum Grade { First, Second }
+
         private enum Ward { North, South }
 
         [JsonConverter(typeof(Reversing<Shift>))]
@@ -110,6 +112,10 @@ namespace Kimberlite.Client.Tests
 
         private sealed class Initials : JsonConverter<Triage>
         {
+            public Initials() => WasCreated = true;
+
+            internal static bool WasCreated { get; private set; }
+
             public override Triage Read(
                 ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
                 throw new NotSupportedException();
@@ -119,9 +125,25 @@ namespace Kimberlite.Client.Tests
                 writer.WriteStringValue(value.ToString()[..1]);
         }
 
+        /// <summary>Counts from 1.</summary>
+        private sealed class Shifting : JsonConverter<Grade>
+        {
+            public override Grade Read(
+                ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+                (Grade)(reader.GetInt32() - 1);
+
+            public override void Write(
+                Utf8JsonWriter writer, Grade value, JsonSerializerOptions options) =>
+                writer.WriteNumberValue((int)value + 1);
+        }
+
         private sealed class Prefixing : JsonNamingPolicy
         {
-            public override string ConvertName(string name) => $"x.{name}";
+            private readonly string prefix;
+
+            internal Prefixing(string prefix) => this.prefix = prefix;
+
+            public override string ConvertName(string name) => prefix + name;
         }
 
         private static EventCodec<T> Codec<T>(IEventFormat format)
@@ -265,42 +287,47 @@ namespace Kimberlite.Client.Tests
             Check.True(rest[0] is T read && !read.Equals(value), $"{other} is read as {value}");
         }
 
-        /// <summary>An enum equals its number, which plain serializers store, and its names.
-        /// </summary>
+        private static void Register<T>(JsonConverter converter) => Codec<Holder<T>>(
+            JsonEventFormat.FromReflection(new() { Converters = { converter } }));
+
+        /// <summary>An enum equals the name that a codec stores, and its number, which plain
+        /// serializers store.</summary>
         [Test]
-        public async Task EnumsMatchNumbersAndNames()
+        public async Task EnumsMatchWhatCodecsStore()
         {
-            await MatchesAsync(
-                Stage.InReview, "\"open\"", "1", "\"1\"", "\"InReview\"", "\"inReview\"",
-                "\"in_review\"", "\"IN_REVIEW\"", "\"in-review\"");
-            await MatchesAsync(Stage.Paid, "0", "2", "\"paid\"", "\"settled\"");
-            await MatchesAsync((Stage)9, "\"paid\"", "9");
+            Codec<Holder<Stage>>(Formats[0]);
+            await MatchesAsync(Stage.InReview, "\"open\"", "1", "\"inReview\"");
             Rights both = Rights.ReadAll | Rights.Write;
             string stored = Codec<Holder<Rights>>(Formats[0]).Encode(new(both)).Text[9..^1];
-            await MatchesAsync(both, "\"write\"", "3", stored, "\"read_all, write\"");
-            await MatchesAsync(Twins.AB, "\"Ab\"", "1", "\"AB\"");
-            await MatchesAsync(Twins.Ab, "\"AB\"", "0", "\"Ab\"");
+            await MatchesAsync(both, "\"write\"", "3", stored);
             await MatchesAsync(Shift.Late, "\"ylraE\"", "1", "\"etaL\"");
-            var options = new JsonSerializerOptions { Converters = { new Reversing<Ward>() } };
-            Codec<Holder<List<Holder<Ward?>>>>(JsonEventFormat.FromReflection(options));
+            Register<List<Holder<Ward?>>>(new Reversing<Ward>());
             await MatchesAsync(Ward.South, "\"htroN\"", "1", "\"htuoS\"");
+            Register<Ward>(new JsonStringEnumConverter(new Prefixing("x.")));
+            await MatchesAsync(Ward.South, "\"x.North\"", "\"htuoS\"", "\"x.South\"");
+            Register<Grade>(new Shifting());
+            await MatchesAsync(Grade.Second, "1", "2");
+
+            await using KimberliteClient client = await SamplesAsync(new[] { "1" });
+            Check.Same(
+                new[] { Stage.InReview, Stage.Paid },
+                await client.QueryAsync<Stage>("SELECT 'IN_REVIEW' UNION ALL SELECT 'settled'"));
         }
 
-        /// <summary>The application may store events with serializer options that no codec
-        /// has.</summary>
+        /// <summary>An enum whose stored form is unknown or ambiguous is rejected, and no class of
+        /// the application is instantiated to find it.</summary>
         [Test]
-        public async Task EnumsMatchTheNamesOfDeclaredConvertersAndPolicies()
+        public async Task EnumsAreNotGuessed()
         {
-            static string Stored<T>(T value, JsonConverter converter) => JsonSerializer.Serialize(
-                value, new JsonSerializerOptions { Converters = { converter } });
-            var prefixing = new JsonStringEnumConverter(new Prefixing());
-            await MatchesAsync(
-                Triage.Urgent, Stored(Triage.Routine, new Initials()), "1",
-                Stored(Triage.Urgent, new Initials()), Stored(Triage.Urgent, prefixing),
-                Stored(Triage.Urgent, new Reversing<Triage>()));
-            Rights both = Rights.ReadAll | Rights.Write;
-            var kebab = new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower);
-            await MatchesAsync(both, "2", Stored(both, prefixing), Stored(both, kebab));
+            await using KimberliteClient client = await SamplesAsync(new[] { "1" });
+            Register<Twins>(new JsonStringEnumConverter(JsonNamingPolicy.KebabCaseLower));
+            foreach (object value in new object[] { Triage.Urgent, Twins.AB })
+            {
+                InvalidArgumentException e = await Check.ThrowsAsync<InvalidArgumentException>(
+                    () => client.QueryAsync<long>("SELECT ?", new[] { value }));
+                Check.True(e.Message.Contains("(int)value"), e.Message);
+            }
+            Check.True(!Initials.WasCreated, "a converter was created");
         }
 
         /// <summary>A TimeSpan equals the notations of all SDKs.</summary>
@@ -320,6 +347,7 @@ namespace Kimberlite.Client.Tests
         [Test]
         public async Task OnlyNumbersHaveAnOrder()
         {
+            Codec<Holder<Stage>>(Formats[0]);
             string[] events = { "0", "2", "\"open\"" };
             await using KimberliteClient client = await SamplesAsync(events);
             const string Sql = "SELECT id FROM samples WHERE id < ? AND data ->> '$' > ?";

@@ -30,7 +30,12 @@ func (e enum[T]) Scan(src any) error {
 		to.Set(reflect.New(to.Type().Elem()))
 		to = to.Elem()
 	}
-	if number, isNumber := src.(int64); isNumber {
+	if src != nil && marshaled.Rescales(to.Type()) {
+		if value, ok := marshaled.ParseNumber(to.Type(), src); ok {
+			to.Set(value)
+			return nil
+		}
+	} else if number, isNumber := src.(int64); isNumber {
 		switch {
 		case to.CanInt() && !to.OverflowInt(number):
 			to.SetInt(number)

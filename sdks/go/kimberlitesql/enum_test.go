@@ -1,12 +1,40 @@
 package kimberlitesql_test
 
 import (
+	"encoding/json"
 	"log/slog"
+	"math"
+	"strconv"
 	"testing"
 
 	"github.com/kimberlitedb/kimberlite-go"
 	"github.com/kimberlitedb/kimberlite-go/kimberlitesql"
 )
+
+// cents are stored as dollars.
+type cents int64
+
+func (c cents) MarshalJSON() ([]byte, error) { return json.Marshal(float64(c) / 100) }
+
+func (c *cents) UnmarshalJSON(data []byte) error {
+	dollars, err := strconv.ParseFloat(string(data), 64)
+	*c = cents(math.Round(dollars * 100))
+	return err
+}
+
+// A prepared statement binds an amount as events store it, and Enum reads it back.
+func TestAmountsHaveTheirStoredUnit(t *testing.T) {
+	db, _ := clinic(t)
+	find, err := db.Prepare("SELECT value FROM json_each('[2000, 20]') WHERE value = ?")
+	expectError(t, err, nil)
+	defer find.Close()
+	expect(t, find.QueryRow(cents(2000)), 20)
+	var found cents
+	expectError(t, find.QueryRow(20).Scan(kimberlitesql.Enum(&found)), nil)
+	if found != 2000 {
+		t.Error(found)
+	}
+}
 
 // An enum finds its name and its number, and Enum reads both.
 func TestEnumsMatchNamesAndNumbers(t *testing.T) {

@@ -213,6 +213,7 @@ ARGUMENTS = {
     "decimal": "{}, 30, 3",
     "date_trunc": "'day', {}",
     "likelihood": "{}, 0.5",
+    "parse_duration": "{}, 'ms'",
     "unbase64": "'YWJj'",
     "unhex": "hex({})",
     "json_array_insert jsonb_array_insert": "'[]', '$[0]', {}",

@@ -3,7 +3,7 @@
 
 OPTION_KEYS = {
     "append": ["idempotent", "create_stream", "traceparent", "read_position", "request_id", "history_position"],
-    "read": ["backwards", "before_offset", "skip_expired", "last_timestamp_ns", "as_of", "whole_history", "history_position"],
+    "read": ["backwards", "before_offset", "skip_expired", "last_timestamp_ns", "as_of", "whole_history", "history_position", "as_of_time_ns"],
     "subscribe": ["skip_expired", "last_timestamp_ns", "from_now", "until_now", "until_position", "removal_notices", "accept_gap"],
 }
 DATA_CLASS_KEYS = ["create_stream"]

@@ -28,10 +28,11 @@ from kimberlite import (
     SubjectCondition,
 )
 from kimberlite._accelerator import accelerated
-from kimberlite._appends import aggregate_step, stream_append
+from kimberlite._appends import stream_append
 from kimberlite._batches import batch_of, packed, to_packed
 from kimberlite._cells import describe_result
 from kimberlite._columns import build_events, split
+from kimberlite._command_step import command_step
 from kimberlite._completions import completion_free, queue_poll
 from kimberlite._pages import decode_page
 from kimberlite._reads import stream_read
@@ -46,7 +47,7 @@ pytestmark = pytest.mark.skipif(
 )
 
 NATIVE: list[Any] = [
-    aggregate_step, batch_of, build_events, build_rows, completion_free, decode_page,
+    batch_of, build_events, build_rows, command_step, completion_free, decode_page,
     describe_result, packed, queue_poll, split, stream_append, stream_read, to_packed,
 ]  # fmt: skip
 SEEDS = range(100 if LONG else 3)

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 
@@ -75,7 +74,10 @@ def test_an_erasure_of_many_steps_marks_only_its_own_survivors(client: Client) -
 
 @pytest.mark.parametrize("is_whole", [True, False])
 def test_an_erasure_between_two_pages_restarts_the_load(client: Client, is_whole: bool) -> None:
-    add(client, "a", *[1] * 1_500)
+    # These fill more than one page.
+    data = b'{"amount":1,"note":"%s"}' % (b"x" * 1_000)
+    events = [NewEvent(data, type="added", subject="a")] * 1_500
+    client.append("sums", events, create_stream=DataClass.NON_PHI)
     stream, seen = client.stream_info("sums").stream_id, []
 
     def evolve(total: int, event: Added) -> int:
@@ -108,20 +110,18 @@ def test_a_state_that_cannot_be_copied_is_loaded_again(client: Client) -> None:
     assert locked.execute(client, "sums", decide, subject="a").state[1:] == [1, 2]
 
 
-def test_a_wrapper_sees_a_transaction_and_the_marks(client: Client) -> None:
-    spy = Mock(wraps=client)
+def test_the_events_of_a_transaction_get_marks(client: Client) -> None:
     parts = [SUM.part("sums", subject="a"), SUM.part("totals")]
-    done = execute_all(spy, parts, lambda *_: [[Added(1), Added(2)], [Added(3)]], request_id="r")
+    done = execute_all(client, parts, lambda *_: [[Added(1), Added(2)], [Added(3)]], request_id="r")
     assert [(one.state, one.event_count) for one in done] == [(3, 2), (3, 1)]
-    assert spy.transact.call_count == 1
     client.erase_offsets("r", client.stream_info("sums").stream_id, [1])
     with pytest.raises(RemovedError):
-        SUM.load(spy, "sums", subject="a")
+        SUM.load(client, "sums", subject="a")
 
 
 def test_a_transaction_checks_its_parts_and_its_decision(client: Client) -> None:
     parts = [SUM.part("sums", subject="a"), SUM.part("phi", subject="a")]
-    with pytest.raises(TypeError, match="2 lists"):
+    with pytest.raises(InvalidArgumentError, match="2 lists"):
         execute_all(client, parts, lambda *_: [[Added(1)]])
     with pytest.raises(TypeError, match=r"Aggregate\.part"):
         execute_all(client, [SUM], lambda *_: [[]])  # type: ignore[list-item]

@@ -176,11 +176,14 @@ def test_export_and_import(client: Client, stream: StreamId, tmp_path: Path) -> 
 def test_only_exported_lines_have_attributes(client: Client, stream: StreamId) -> None:
     """Other lines with such members stay events themselves."""
     lines = [b'{"data":"a","type":"t"}', HEAD + b',"metadata":{}}']
-    times = [b"1970-01-01T00:59:59.5+01:00", b"2026-13-01T00:00:00.000000000Z", b"Monday"]
-    lines += [HEAD + b',"type":null}', *(HEAD + b',"time":"' + time + b'"}' for time in times)]
-    exported = HEAD + b',"time":"1969-12-31T23:59:59.500000000Z"}'
-    client.import_events(stream, io.BytesIO(b"\n".join([*lines, exported])))
-    expected = [*map(NewEvent, lines), NewEvent(b"a", time_ns=-500_000_000)]
+    times = [b"2026-13-01T00:00:00.000000000Z", b"Monday"]
+    lines += [HEAD + b',"time":"' + time + b'"}' for time in times]
+    exported = [
+        HEAD + b',"time":"1969-12-31T23:59:59.500000000Z"}',
+        HEAD + b',"time":"1970-01-01T00:59:59.5+01:00","type":null}',
+    ]
+    client.import_events(stream, io.BytesIO(b"\n".join([*lines, *exported])))
+    expected = [*map(NewEvent, lines), *[NewEvent(b"a", time_ns=-500_000_000)] * 2]
     assert contents(client.events(stream)) == expected
 
 

@@ -138,30 +138,19 @@ def test_a_loop_that_never_waits_yields_to_other_tasks() -> None:
 
 
 @while_frozen
-def test_a_wrapped_client_retries_a_conflict() -> None:
-    """Only wrapped clients pause in Python."""
+def test_a_command_retries_a_conflict() -> None:
+    """The pause between attempts is in real time."""
     codec = EventCodec({"visit": Visit})
     visits = Aggregate(codec, int, lambda count, _: count + 1, create_stream=DataClass.NON_PHI)
     visit = Visit(datetime.now(timezone.utc), date.today())
 
-    class Contended:
-        conflicts = 4
-
-        def __init__(self, client: AsyncClient) -> None:
-            self._client = client
-
-        def __getattr__(self, name: str) -> Any:
-            return getattr(self._client, name)
-
-        async def append_result(self, *arguments: Any, **options: Any) -> Any:
-            if self.conflicts:
-                self.conflicts -= 1
-                await visits.execute_async(self._client, "s", lambda _: [visit])
-            return await self._client.append_result(*arguments, **options)
-
     async def main(client: AsyncClient, _stream: StreamId) -> None:
-        contended: Any = Contended(client)
-        assert (await visits.execute_async(contended, "s", lambda _: [visit])).state == 5
+        async def decide(count: int) -> list[Visit]:
+            if count < 4:
+                await visits.execute_async(client, "s", lambda _: [visit])
+            return [visit]
+
+        assert (await visits.execute_async(client, "s", decide)).state == 5
 
     run(main)
 

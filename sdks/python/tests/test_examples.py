@@ -49,6 +49,7 @@ def run_example(name: str, *arguments: str, cwd: Path) -> str:
         ("indexes.py", [], "1"),
         ("views.py", [], "120.0\norder_rows 1 total real or null"),
         ("tracing.py", [], "same trace: True"),
+        ("before_write.py", [], '{"card":"****1111"}'),
         ("crud.py", [], "history: 5 events"),
         ("audit_trail.py", [], "heads equal=True"),
         ("live_subscription.py", [], "followed up to offset 300"),

@@ -16,6 +16,7 @@ from kimberlite import (
     Client,
     DataClass,
     ErrorReason,
+    InvalidArgumentError,
     KimberliteError,
     NewEvent,
     RemovedError,
@@ -48,8 +49,17 @@ FILES = {
     "deep": b'{"a":' + b"[" * 5000 + b"]" * 5000 + b"}\n",
     "long_number": b'{"a":' + b"1" * 5000 + b"}\n",
     "not_utf8": b'{"a":1}\n{"a":"\xed\xa0\x80"}\n',
+    "compressed_utf16": gzip.compress(PLAIN.decode().encode("utf-16")),
+    "unmarked_utf16": PLAIN.decode().encode("utf-16-le"),
+    "list": b'[{"a":1},{"a":2}]',
+    "log": b'{"a":1}\n{"Records":[{"a":1}]}\n',
+    "envelope": b'{"rows":[{"a":1},{"a":2}]}\n\n',
+    "arrays": b'{"rows":[{"a":1},{"a":2}]}\n' * 2,
+    "migrated": HEAD + b',"data":"a","subject":"p1","type":null,"time":"2020-03-01 09:00:00+00"}',
+    "local_time": HEAD + b',"data":"a","subject":"p1","time":"2020-03-01 09:00:00"}',
 }
-INVALID = {"mixture", "bad_metadata", "loose_base64", "not_utf8", "erased"}
+INVALID = {"mixture", "bad_metadata", "loose_base64", "not_utf8", "erased", "unmarked_utf16"}
+INVALID |= {"list", "log", "envelope", "local_time"}
 
 
 def cli(*arguments: str) -> int:
@@ -105,6 +115,56 @@ def test_both_importers_store_the_same(tmp_path: Path, monkeypatch: pytest.Monke
             events = stored(client, f"python{index}")
             assert events == stored(client, f"cli{index}"), name
             assert [others for _, others in events] == [0] * len(events), name
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("indent", [None, 2])
+def test_a_list_is_imported_by_the_named_path(encoding: str, indent: int | None) -> None:
+    """The error names the path of a document's records, and "$" stores the document whole."""
+    records = [{"name": "Zoë"}, {"name": "]"}, {"name": "x" * (1 << 20)}]
+    bundle = {"resourceType": "Bundle", "entry": [{"resource": record} for record in records]}
+    documents = {"$[*]": records, "$.Records[*]": {"Records": records}}
+    with database() as client:
+        for index, (path, document) in enumerate(
+            [*documents.items(), ("$.entry[*].resource", bundle)]
+        ):
+            content = json.dumps(document, indent=indent, ensure_ascii=False).encode(encoding)
+            stream = client.create_stream(f"s{index}", DataClass.PHI)
+            with pytest.raises(InvalidArgumentError, match="line 1: it is a list") as refused:
+                client.import_events(stream, io.BytesIO(content))
+            assert f"records='{path}'" in str(refused.value)
+            for new_events in (3, 0):
+                done = client.import_events(
+                    stream, io.BytesIO(content), records=path, first_offset=0
+                )
+                assert (done.events, done.new_events) == (3, new_events)
+            client.import_events(stream, io.BytesIO(content), records="$")
+            found = [json.loads(event.data) for event in client.events(stream)]
+            assert found == [*records, document]
+
+
+@pytest.mark.parametrize(
+    ("content", "records", "message"),
+    [
+        (b'{"a":1}\n"secret\xfc"\n', None, "line 2: it is not valid UTF-8"),
+        (b'{"a":1}\n"secret\0"\n', None, "line 2: it has a NUL"),
+        ("1\n".encode("utf-16") + b"\0\xd8a\0", None, "line 2: it is not valid UTF-16LE"),
+        (b'[1,\n"secret', "$[*]", "line 2: the input ends within"),
+        (b'[1,{"data":"secret","subject":"p1"}]', "$[*]", "record 2: .* lose its subject"),
+        (b"[1]", "rows", "records is invalid"),
+    ],
+)
+def test_an_unreadable_file_names_its_line(
+    content: bytes, records: str | None, message: str, tmp_path: Path
+) -> None:
+    """The error shows no content, and nothing is written."""
+    (tmp_path / "in").write_bytes(content)
+    with database() as client:
+        stream = client.create_stream("s", DataClass.PHI)
+        with pytest.raises(InvalidArgumentError, match=message) as refused:
+            client.import_events(stream, tmp_path / "in", records=records)
+        assert "secret" not in str(refused.value).replace(str(tmp_path), "")
+        assert client.stream_info(stream).next_offset == 0
 
 
 class Pipe(io.BytesIO):

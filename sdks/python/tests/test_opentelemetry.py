@@ -268,6 +268,6 @@ def test_each_call_of_a_command_has_a_span(client: Client, stream: StreamId) -> 
     saved = notes.execute(client, stream, lambda _: [noted(), noted()], subject="a")
     recorder = Recorder(client)
     notes.execute(client, stream, lambda _: [noted()], subject="a", snapshot=saved)
-    assert [span.name for span in recorder.spans] == ["read", "read", "append"]
+    assert [span.name for span in recorder.spans] == ["read", "append"]
     _, plain, traced = (event.metadata or {} for event in client.read(stream))
     assert traced["subjectcheck"] == plain["subjectcheck"]

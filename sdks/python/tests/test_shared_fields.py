@@ -12,6 +12,7 @@ from uuid import UUID
 import pandas as pd
 import pydantic
 import pytest
+from pydantic_core import core_schema
 
 from kimberlite import Client, DataClass, InvalidArgumentError, NewEvent
 from kimberlite.testing import recorded_event
@@ -118,6 +119,23 @@ def test_the_hour_24_is_rejected(hint: type, text: str) -> None:
     assert decode(codec, json.dumps({"value": text.replace("24", "23")})).value.hour == 23
     with pytest.raises(EventDecodeError, match="value"):
         decode(codec, json.dumps({"value": text}))
+
+
+def test_a_parameter_that_pydantic_stores_as_another_value_is_rejected(client: Client) -> None:
+    class Scaled(int):
+        divisor = 1
+
+        @classmethod
+        def __get_pydantic_core_schema__(cls, _source: Any, _handler: Any) -> Any:
+            write = core_schema.plain_serializer_function_ser_schema(lambda n: n / cls.divisor)
+            return core_schema.int_schema(serialization=write)
+
+    class Cents(Scaled):
+        divisor = 100
+
+    assert client.query("SELECT ?", [Scaled(1990)])[0][0] == 1990
+    with pytest.raises(InvalidArgumentError, match="Pydantic stores as another value"):
+        client.query("SELECT ?", [Cents(1990)])
 
 
 def test_a_duration_parameter_is_never_rounded(client: Client) -> None:

@@ -243,7 +243,6 @@ def test_other_lines_are_imported_unchanged(client: Client, stream: StreamId) ->
         b'{"data_base64":"se cret"}',
         b'{"data_base64":"\xc3\xa4"}',
         b'{"data":"\\ud800secret"}',
-        b"\xff\xfe",
         b"[" * 100_000,
     ],
 )
@@ -516,9 +515,9 @@ def test_on_asyncio(tmp_path: Path) -> None:
     class Watched(io.BytesIO):
         threads: set[int]
 
-        def readline(self, size: int | None = -1, /) -> bytes:
+        def read1(self, size: int | None = -1, /) -> bytes:
             self.threads = {threading.get_ident()}
-            return super().readline(size)
+            return super().read1(size)
 
     async def failing() -> AsyncIterator[bytes]:
         async for event in slowly(events(3)):

@@ -231,16 +231,16 @@ def test_concurrent_tasks_share_a_snapshot(subject: Optional[str]) -> None:
 
 
 @both_scopes
-def test_conflicts_read_only_new_events_up_to_the_limit(
+def test_conflicts_read_only_new_events_for_an_immutable_state_up_to_the_limit(
     client: Client, subject: Optional[str]
 ) -> None:
-    spy = Mock(wraps=evolve)
+    spy = Mock(wraps=lambda total, _: total + 1)
     with pytest.raises(OffsetMismatchError):
-        replace(AMOUNTS, evolve=spy).execute(
+        Aggregate(CODEC, int, spy, max_attempts=5).execute(
             client, "events", lambda _: count(deposit(client, subject, [1]).state), subject=subject
         )
-    # Each of the 100 attempts applies its own event, and each retry reads one more.
-    assert spy.call_count == 100 + 99
+    # Each of the 5 attempts applies its own event, and each retry reads one more.
+    assert spy.call_count == 5 + 4
 
 
 def test_a_command_has_the_actor_and_ignores_other_subjects(client: Client) -> None:

@@ -1,162 +1,204 @@
-/** One aggregate's state during a command. The library decides which step comes next. @internal */
+/** Runs a load or a command on one or more aggregates. The library decides what comes next. */
 
 import {
-  AGGREGATE_COMMITTED,
-  AGGREGATE_DECIDE,
-  AGGREGATE_MAX_ATTEMPTS,
-  AGGREGATE_MODIFIED,
-  AGGREGATE_REPEATED,
-  AGGREGATE_RESET,
-  AGGREGATE_SKIP_REMOVED,
+  COMMAND_COMMITTED,
+  COMMAND_CURRENT,
+  COMMAND_DECIDE,
+  COMMAND_DECLINED,
+  COMMAND_DONE,
+  COMMAND_REPEATED,
 } from './generated-abi.js';
-import { AGGREGATE_STEP, type Step } from './aggregate-step.js';
-import type { AggregatePart, CommandOptions, Executed, Snapshot } from './aggregate-types.js';
+import type { AggregatePart, CommandOptions, Executed } from './aggregate-types.js';
+import {
+  type CommandPlan,
+  type CommandSteps,
+  type PartOutput,
+  type PartPlan,
+  START_COMMAND,
+} from './command-plan.js';
 import type { TypedEvent } from './event-codec.js';
-import { Client, InvalidArgumentError, type NewEvent, type Position } from './index.js';
-import type { U64 } from './native.js';
+import { type Client, InvalidArgumentError, type NewEvent, type Page } from './index.js';
+import { bypassError } from './overrides.js';
 
-/** Returns the five numbers of `KmbAggregate` that a snapshot stores. */
-function numbersOf(saved: Snapshot<unknown> | undefined): U64[] {
-  if (!saved) {
-    return [0, 0, 0, 0, 0];
-  }
-  const numbers = [saved.resumeOffset, saved.position, saved.eventCount, saved.lastOffset];
-  if (!numbers.every(Number.isInteger)) {
-    throw new TypeError('snapshot needs integers for its position, offsets and eventCount');
-  }
-  return [...numbers, BigInt(saved.lastTimestampNs)];
-}
+/** A part whose types do not matter. @internal */
+export type AnyPart = AggregatePart<unknown, TypedEvent>;
 
-function checkCount(value: number | undefined, name: string, least: number): void {
-  if (value !== undefined && !(Number.isSafeInteger(value) && value >= least)) {
-    throw new InvalidArgumentError(`${name} must be an integer of at least ${least}`);
-  }
-}
+type Metadata = Pick<CommandOptions<never>, 'metadata' | 'metadataJson'>;
 
-/** @internal */
-export class Command<S, E extends TypedEvent> {
-  /** Without a snapshot, the first step sets it. */
-  state: S;
-  #progress: readonly U64[];
-  #events: NewEvent[] = [];
-  #asOf: Position | undefined;
-  /** The state without the events that are being appended, if it can be copied. */
-  #before: [S] | undefined;
+/** A primitive value cannot be modified, so it is its own copy. */
+const isPrimitive = (state: unknown): boolean => Object(state) !== state;
 
-  constructor(
-    private readonly part: AggregatePart<S, E>,
-    private readonly client: Client,
-    private readonly options: Omit<CommandOptions<S>, 'subject' | 'snapshot' | 'asOf'>,
-  ) {
+/** One aggregate's state during a command. */
+class Part {
+  state: unknown;
+  /** The events for the next step. */
+  events: NewEvent[] = [];
+  #isEvolved = false;
+  /** Recreates the state as it was before a decision, if that needs no load. */
+  #restore: (() => unknown) | undefined;
+
+  constructor(private readonly part: AnyPart) {
     const { definition, stream, subject, snapshot } = part;
-    const { copy, maxAttempts = AGGREGATE_MAX_ATTEMPTS, skipRemoved } = definition;
-    if (snapshot && (snapshot.stream !== stream || snapshot.subject !== subject)) {
+    if (!snapshot) {
+      return;
+    }
+    if (snapshot.stream !== stream || snapshot.subject !== subject) {
       throw new InvalidArgumentError('snapshot belongs to another stream or subject');
     }
-    if (snapshot && copy === undefined) {
+    const { state } = snapshot;
+    const copy = isPrimitive(state) ? () => state : definition.copy;
+    if (copy === undefined) {
       throw new InvalidArgumentError('a snapshot needs the option copy, such as structuredClone');
     }
-    checkCount(options.expectedVersion, 'expectedVersion', 0);
-    const attempts = Math.min(maxAttempts, Number.MAX_SAFE_INTEGER);
-    const settings = skipRemoved ? AGGREGATE_SKIP_REMOVED : 0;
-    this.#progress = [settings, attempts, 0, ...numbersOf(snapshot), 0];
-    this.state = (snapshot && copy?.(snapshot.state)) as S;
+    // The application's functions get only copies, because they may modify a state.
+    this.#restore = () => copy(state);
+    this.state = copy(state);
   }
 
-  #has(flag: number): boolean {
-    return (Number(this.#progress[0]) & flag) !== 0;
+  get plan(): PartPlan {
+    const { definition, stream, subject, snapshot, expectedVersion, isAppendOnly } = this.part;
+    const { codec, summaryType, createStream, maxAttempts, skipRemoved } = definition;
+    const summaryTypes = summaryType === undefined ? [] : codec.withOldTypes([summaryType]);
+    const settings = { summaryTypes, createStream, maxAttempts, skipRemoved };
+    return { stream, subject, snapshot, expectedVersion, isAppendOnly, ...settings };
   }
 
-  get isRepeated(): boolean {
-    return this.#has(AGGREGATE_REPEATED);
+  /** Loading again after a conflict is cheaper than a copy before every append. */
+  get isModified(): boolean {
+    return this.#isEvolved && this.#restore === undefined;
   }
 
-  get step(): Step {
-    const { definition, stream, subject } = this.part;
-    const { createStream, summaryType } = definition;
-    const { requestId, expectedVersion: expectedOffset, timeoutMs, signal } = this.options;
-    const settings = { createStream, summaryType, expectedOffset, readPosition: this.#asOf };
-    const options = { ...settings, requestId, timeoutMs, signal };
-    return { stream, subject, progress: this.#progress, events: this.#events, options };
+  /** Takes the result of a step. This part's events start at the index `first` of the page. */
+  apply(output: PartOutput, page: Page, first: number, isCommitted: boolean): void {
+    const { definition, stream, isAppendOnly } = this.part;
+    const { codec, initial, evolve } = definition;
+    this.events = [];
+    if (output.isReset && !isAppendOnly) {
+      this.state = initial();
+      this.#restore = undefined;
+    } else if (this.#isEvolved && !isCommitted && this.#restore) {
+      this.state = this.#restore();
+    }
+    this.#isEvolved = false;
+    if (output.pageEvents === 0) {
+      return;
+    }
+    this.#restore = undefined;
+    const end = first + output.pageEvents;
+    const decode = codec.pageDecoder(page, stream, first, end);
+    let { state } = this;
+    for (let index = first; index < end; index += 1) {
+      const value = decode(index);
+      state = value === undefined ? state : evolve(state, value);
+    }
+    this.state = state;
   }
 
-  /** Reads until the state is ready for a decision. */
-  async load(asOf: Position | undefined): Promise<void> {
-    const { codec, initial, evolve } = this.part.definition;
-    checkCount(asOf, 'asOf', 1);
-    this.#asOf = asOf;
-    do {
-      const { page, progress } = await Client[AGGREGATE_STEP](this.client, this.step);
-      this.#progress = progress;
-      let state = this.#has(AGGREGATE_RESET) ? initial() : this.state;
-      if (page !== undefined) {
-        const decode = codec.pageDecoder(page, this.part.stream);
-        for (let index = 0; index < page.length; index += 1) {
-          const value = decode(index);
-          state = value === undefined ? state : evolve(state, value);
-        }
-      }
-      this.state = state;
-    } while (!this.#has(AGGREGATE_DECIDE));
-  }
-
-  /** Applies a decision and prepares its append. Returns whether it has events. */
-  decide(decision: readonly E[] | undefined): boolean {
-    if (decision === undefined || !(Symbol.iterator in Object(decision))) {
+  /** Encodes a decision, and applies it to the state as readers will get it. */
+  prepare(decision: unknown, metadata: Metadata, steps: CommandSteps): void {
+    if (!(Symbol.iterator in Object(decision))) {
       throw new TypeError('decide must return an array of events, or [] for none');
     }
-    const { codec, evolve } = this.part.definition;
-    // A primitive value cannot be modified, so it is its own copy.
-    const isPrimitive = Object(this.state) !== this.state;
-    const copy = isPrimitive ? (state: S): S => state : this.part.definition.copy;
-    const { metadata, metadataJson } = this.options;
-    const values: E[] = [];
-    for (const value of decision) {
+    const { definition, stream, subject, isAppendOnly } = this.part;
+    const { codec } = definition;
+    const events: NewEvent[] = [];
+    const decided: TypedEvent[] = [];
+    for (const value of decision as Iterable<TypedEvent>) {
       const { data, decoded } = codec.roundTrip(value);
-      this.#events.push({ data, type: value.type, metadata, metadataJson });
-      values.push(decoded);
+      events.push({ data, type: value.type, subject, ...metadata });
+      decided.push(decoded);
     }
-    if (values.length === 0) {
-      return false;
+    const changed = steps.hooked(events, stream);
+    if (subject !== undefined && changed?.some((one) => one.subject && one.subject !== subject)) {
+      throw new InvalidArgumentError("beforeWrite must not change an aggregate's subject");
     }
-    this.#before = copy && [copy(this.state)];
-    const flags = Number(this.#progress[0]) | (copy ? 0 : AGGREGATE_MODIFIED);
-    this.#progress = [flags, ...this.#progress.slice(1)];
-    this.state = values.reduce((before, value) => evolve(before, value), this.state);
-    return true;
+    const values = changed?.flatMap((event) => codec.readBack(event) ?? []) ?? decided;
+    if (values.length > 0 && !isAppendOnly) {
+      this.#evolve(values);
+    }
+    this.events = changed ?? events;
   }
 
-  /** Takes the result of a write, and returns whether it has committed. */
-  settle(progress: readonly U64[]): boolean {
-    this.#progress = progress;
-    const isCommitted = this.#has(AGGREGATE_COMMITTED);
-    if (this.#before && !isCommitted) {
-      [this.state] = this.#before;
+  #evolve(values: readonly TypedEvent[]): void {
+    const before = this.state;
+    if (isPrimitive(before)) {
+      this.#restore = () => before;
     }
-    this.#events = [];
-    this.#before = undefined;
-    return isCommitted;
+    this.#isEvolved = true;
+    const { evolve } = this.part.definition;
+    this.state = values.reduce((state, value) => evolve(state, value), before);
   }
 
-  /** `outcome` is the part that knows the position of the command. */
-  result(outcome: Command<S, E> = this): Executed<S> {
-    const progress = this.#progress;
-    const eventCount = Number(progress[5]);
-    const lastOffset = Number(progress[6]);
-    const lastTimestampNs = String(progress[7]);
-    const micros = Number(BigInt(lastTimestampNs) / 1000n);
-    return {
-      state: this.state,
-      stream: this.part.stream,
-      subject: this.part.subject,
-      resumeOffset: Number(progress[3]),
-      position: Number(progress[4]),
-      eventCount,
-      lastOffset,
-      lastTimestampNs,
-      commitPosition: Number(outcome.#progress[8]),
-      repeated: outcome.isRepeated,
-      version: eventCount === 0 ? 0 : lastOffset + 1 + micros,
+  result(steps: CommandSteps, index: number): Executed<unknown> {
+    const { stream, subject, isAppendOnly } = this.part;
+    const repeated = (steps.flags & COMMAND_REPEATED) !== 0;
+    const outcome = { commitPosition: steps.commitPosition, repeated };
+    // Nothing may continue from the result of a part that was not loaded.
+    const progress = {
+      ...steps.progress(index),
+      ...(isAppendOnly && { version: 0, whole: false }),
     };
+    return { state: this.state, stream, subject, ...progress, ...outcome };
   }
+}
+
+function start(client: Client, plan: CommandPlan): CommandSteps {
+  if (typeof (client as Partial<Client> | undefined)?.[START_COMMAND] !== 'function') {
+    throw bypassError('an aggregate needs a Client of this version, not a wrapper or a mock');
+  }
+  return client[START_COMMAND](client, plan);
+}
+
+function prepare(parts: Part[], decisions: unknown, metadata: Metadata, steps: CommandSteps): void {
+  const problem = `decide must return ${parts.length} arrays of events, one for each part`;
+  if (!Array.isArray(decisions)) {
+    throw new TypeError(problem);
+  }
+  if (decisions.length !== parts.length) {
+    throw new InvalidArgumentError(`${problem}, but returned ${decisions.length}`);
+  }
+  parts.forEach((part, index) => {
+    part.prepare(decisions[index], metadata, steps);
+  });
+}
+
+/** Takes steps until the end. `decide` returns an array of events for each part. @internal */
+export async function runCommand(
+  client: Client,
+  selected: readonly AnyPart[],
+  decide: (states: unknown[]) => unknown,
+  options: Omit<CommandPlan, 'parts'> & Metadata,
+): Promise<Executed<unknown>[]> {
+  const { metadata, metadataJson, ...plan } = options;
+  const parts = selected.map((part) => new Part(part));
+  const steps = start(client, { ...plan, parts: parts.map((part) => part.plan) });
+  const has = (flag: number): boolean => (steps.flags & flag) !== 0;
+  let failure: { error: unknown } | undefined;
+  // A decision that threw or has no events stands only if the states are current.
+  const isDeclined = (): boolean =>
+    has(COMMAND_DECLINED) ||
+    (has(COMMAND_DECIDE) && has(COMMAND_CURRENT) && parts.every((one) => !one.events.length));
+  while (!has(COMMAND_DONE) && !isDeclined()) {
+    const page = await steps.step(parts);
+    let first = 0;
+    parts.forEach((part, index) => {
+      const output = steps.output(index);
+      part.apply(output, page, first, has(COMMAND_COMMITTED));
+      first += output.pageEvents;
+    });
+    if (has(COMMAND_DECIDE)) {
+      failure = undefined;
+      try {
+        const decisions = await decide(parts.map(({ state }) => state));
+        prepare(parts, decisions, { metadata, metadataJson }, steps);
+      } catch (error) {
+        failure = { error };
+        parts.forEach((part) => (part.events = []));
+      }
+    }
+  }
+  if (failure && isDeclined()) {
+    throw failure.error;
+  }
+  return parts.map((part, index) => part.result(steps, index));
 }

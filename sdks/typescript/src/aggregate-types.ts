@@ -1,7 +1,7 @@
 /** The definitions, options and results of aggregates. */
 
 import type { EventCodec, TypedEvent } from './event-codec.js';
-import type { DataClass, NewEvent, Offset, Position, StreamId } from './index.js';
+import type { Data, DataClass, NewEvent, Offset, Position, StreamId } from './index.js';
 
 /** The state of a stream or subject, from which a later call can continue. */
 export interface Snapshot<S> {
@@ -21,6 +21,10 @@ export interface Snapshot<S> {
   lastOffset: Offset;
   /** Its commit time, which identifies it after a restore; a string, so that JSON can store it. */
   lastTimestampNs: string;
+  /** Identifies the state; 0 without events. A snapshot that lacks it is loaded again. */
+  version?: number | undefined;
+  /** Whether the state is known to reflect the whole history, without skipped events. */
+  whole?: boolean | undefined;
 }
 
 /** A snapshot, and the outcome of the call that returned it. */
@@ -48,8 +52,8 @@ export interface AggregateOptions<S, E extends TypedEvent> {
    */
   evolve: (state: S, event: E) => S;
   /**
-   * Copies a state, like `structuredClone`. It is required to start from a snapshot. Without it, a
-   * command loads the state again after a conflict, instead of reading only the new events.
+   * Copies the state of a snapshot, like `structuredClone`, so that a call never modifies it. It is
+   * required to start from a snapshot whose state is an object.
    */
   copy?: ((state: S) => S) | undefined;
   /** How often a command may decide before it fails with `OFFSET_MISMATCH`; 100 by default. */
@@ -58,7 +62,10 @@ export interface AggregateOptions<S, E extends TypedEvent> {
   skipRemoved?: boolean | undefined;
   /** Lets a missing stream name load as the initial state; the first append creates the stream. */
   createStream?: DataClass | undefined;
-  /** Loads from the newest event of this type, which must contain the whole state. */
+  /**
+   * Loads from the newest event of this type, or of an old type that is upcast to it. Such an event
+   * must contain the whole state.
+   */
   summaryType?: E['type'] | undefined;
 }
 
@@ -72,26 +79,35 @@ export interface LoadOptions<S> {
   subject?: string | undefined;
   /** An earlier result to continue from, unless a removal or a restore may have affected it. */
   snapshot?: Snapshot<S> | undefined;
-  /** Omits the events after this position. Such a state cannot append. */
-  asOf?: Position | undefined;
+  /** Omits the events after this position or time. */
+  asOf?: Position | bigint | Date | undefined;
 }
 
-/** The options of `Aggregate.execute`. */
-export interface CommandOptions<S> extends LoadOptions<S> {
-  /**
-   * Makes the command safe to repeat: if the stream or subject has events of a command with this
-   * id, nothing is decided or appended.
-   */
-  requestId?: string | undefined;
-  /** The metadata of each new event. */
-  metadata?: NewEvent['metadata'];
-  /** The same as JSON text, which can have integers beyond 2^53. */
-  metadataJson?: string | undefined;
+/** The options of `Aggregate.part`. */
+export interface PartOptions<S> extends Pick<LoadOptions<S>, 'subject' | 'snapshot'> {
   /** Fails with `OFFSET_MISMATCH` unless the state still has this `version`. */
   expectedVersion?: number | undefined;
 }
 
-/** One of the aggregates of `executeAll`, from `Aggregate.part`. */
+/** The options of `Aggregate.execute`. */
+export interface CommandOptions<S> extends Omit<LoadOptions<S>, 'asOf'>, PartOptions<S> {
+  /**
+   * Makes the command safe to repeat: if the stream or subject has events of a command with this
+   * id, nothing is appended.
+   */
+  requestId?: string | undefined;
+  /**
+   * Identifies the request's content, such as an HTTP body. A repeat of the `requestId` with
+   * another fingerprint fails with `EVENT_ID_CONFLICT`.
+   */
+  fingerprint?: Data | undefined;
+  /** The metadata of each new event. */
+  metadata?: NewEvent['metadata'];
+  /** The same as JSON text, which can have integers beyond 2^53. */
+  metadataJson?: string | undefined;
+}
+
+/** One of the aggregates of `executeAll`, from `part` or `appendOnly`. */
 export interface AggregatePart<S, E extends TypedEvent> {
   /** The definition of its aggregate. */
   readonly definition: AggregateOptions<S, E>;
@@ -101,4 +117,8 @@ export interface AggregatePart<S, E extends TypedEvent> {
   readonly subject: string | undefined;
   /** An earlier result to continue from. */
   readonly snapshot: Snapshot<S> | undefined;
+  /** The version that its state must have. */
+  readonly expectedVersion?: number | undefined;
+  /** Whether it gets events without being loaded. */
+  readonly isAppendOnly?: boolean | undefined;
 }

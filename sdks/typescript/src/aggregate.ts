@@ -1,22 +1,23 @@
 /** Loads a state, decides and appends, with optimistic concurrency control. */
 
 import { AGGREGATE_MAX_ATTEMPTS } from './generated-abi.js';
-import { Command } from './aggregate-command.js';
-import { AGGREGATE_STEP, AGGREGATE_TRANSACT } from './aggregate-step.js';
+import { type AnyPart, runCommand } from './aggregate-command.js';
 import type {
   AggregateOptions,
   AggregatePart,
   CommandOptions,
   Executed,
   LoadOptions,
+  PartOptions,
 } from './aggregate-types.js';
 import { type TypedEvent, rejectOptions } from './event-codec.js';
-import { Client, InvalidArgumentError, type StreamId } from './index.js';
+import { type Client, InvalidArgumentError, type StreamId } from './index.js';
 
 /**
  * Derives a state `S` from events `E`, and runs commands on it. It holds no state itself, so one
- * aggregate serves all streams and concurrent commands. A wrapper of a client sees its calls as
- * `readPage`, `read`, `query`, `appendResult` and `transact`.
+ * aggregate serves all streams and concurrent commands. Its events pass through the client's
+ * `beforeWrite`. It does not call `read`, `readPage`, `append`, `appendResult` or `transact`, so it
+ * throws a `TypeError` for a client that overrides them.
  */
 export class Aggregate<S, E extends TypedEvent> {
   readonly #options: AggregateOptions<S, E>;
@@ -50,30 +51,49 @@ export class Aggregate<S, E extends TypedEvent> {
   }
 
   /** Selects a stream, or one subject in it, for {@link executeAll}. */
-  part(
-    stream: StreamId | string,
-    options: Pick<LoadOptions<S>, 'subject' | 'snapshot'> = {},
-  ): AggregatePart<S, E> {
-    const { subject, snapshot, ...rest } = options;
+  part(stream: StreamId | string, options: PartOptions<S> = {}): AggregatePart<S, E> {
+    const { subject, snapshot, expectedVersion, ...rest } = options;
     rejectOptions(rest);
-    return { definition: this.#options, stream, subject, snapshot };
+    const definition = this.#options;
+    return { definition, stream, subject, snapshot, expectedVersion };
+  }
+
+  /**
+   * Selects a part of {@link executeAll} that is not loaded, such as a fee account. It never
+   * conflicts, and its state is `undefined`, in `decide` and in the result. It gets its events even
+   * if it was closed or erased. They must not include a summary.
+   */
+  appendOnly(
+    stream: StreamId | string,
+    options: Pick<PartOptions<S>, 'subject'> = {},
+  ): AggregatePart<undefined, E> {
+    const { subject, ...rest } = options;
+    rejectOptions(rest);
+    // The functions of the definition are never called with this part's state.
+    const part = this.part(stream, { subject }) as unknown as AggregatePart<undefined, E>;
+    return { ...part, isAppendOnly: true };
   }
 
   /** Returns the current state of a stream, or of one subject in it. */
-  load(
+  async load(
     client: Client,
     stream: StreamId | string,
     options: LoadOptions<S> = {},
   ): Promise<Executed<S>> {
-    return this.execute(client, stream, () => [], options);
+    const { subject, snapshot, asOf, timeoutMs, signal, ...rest } = options;
+    rejectOptions(rest);
+    const part = this.part(stream, { subject, snapshot }) as unknown as AnyPart;
+    const plan = { isLoad: true, asOf, timeoutMs, signal };
+    return (await runCommand(client, [part], () => [[]], plan))[0] as Executed<S>;
   }
 
   /**
    * Loads the state, appends the events that `decide` returns, and returns the new state.
    *
-   * After a conflict, `decide` runs again, so it must not modify the state or have other side
-   * effects. No other error is retried; if it has an `appendKey`, the events may have committed.
-   * With a `requestId`, the command can then be repeated safely.
+   * With a `snapshot`, it decides first, and loads only if the append conflicts or there is nothing
+   * to append. `decide` may run again on a newer state, so it must not modify the state or have
+   * other side effects. If an error has an `appendKey`, the events may have committed. With a
+   * `requestId`, the command can then be repeated safely.
    */
   async execute(
     client: Client,
@@ -81,29 +101,20 @@ export class Aggregate<S, E extends TypedEvent> {
     decide: (state: S) => readonly E[] | PromiseLike<readonly E[]>,
     options: CommandOptions<S> = {},
   ): Promise<Executed<S>> {
-    const { subject, snapshot, asOf, expectedVersion, ...common } = options;
-    const part = { definition: this.#options, stream, subject, snapshot };
-    const command = new Command(part, client, { ...checked(common), expectedVersion });
-    do {
-      await command.load(asOf);
-      if (command.isRepeated || !command.decide(await decide(command.state))) {
-        break;
-      }
-    } while (!command.settle((await Client[AGGREGATE_STEP](client, command.step)).progress));
-    return command.result();
+    const { subject, snapshot, expectedVersion, ...common } = options;
+    const part = this.part(stream, { subject, snapshot, expectedVersion }) as unknown as AnyPart;
+    const decideAll = async ([state]: unknown[]): Promise<unknown> => [await decide(state as S)];
+    return (await runCommand(client, [part], decideAll, planOf(common)))[0] as Executed<S>;
   }
 }
 
 /** The options of {@link executeAll}. */
-export type ExecuteAllOptions = Omit<
-  CommandOptions<never>,
-  'subject' | 'snapshot' | 'asOf' | 'expectedVersion'
->;
+export type ExecuteAllOptions = Omit<CommandOptions<never>, keyof PartOptions<never>>;
 
-function checked(options: ExecuteAllOptions): ExecuteAllOptions {
-  const { requestId, metadata, metadataJson, timeoutMs, signal, ...rest } = options;
+function planOf(options: ExecuteAllOptions): ExecuteAllOptions & { isLoad: false } {
+  const { requestId, fingerprint, metadata, metadataJson, timeoutMs, signal, ...rest } = options;
   rejectOptions(rest);
-  return { requestId, metadata, metadataJson, timeoutMs, signal };
+  return { isLoad: false, requestId, fingerprint, metadata, metadataJson, timeoutMs, signal };
 }
 
 /** A list of events for each of the parts `P`. */
@@ -120,8 +131,9 @@ export type States<P> = {
  * Runs one command on several aggregates, and returns the new state of each.
  *
  * It loads the parts at one position, and passes their states to `decide`. That returns an array of
- * events for each part, which commit in one transaction unless any part has changed. Conflicts and
- * the options are as in {@link Aggregate.execute}.
+ * events for each part, which commit in one transaction unless a loaded part has changed. Conflicts
+ * and the options are as in {@link Aggregate.execute}. A `requestId` that a command on other parts
+ * has used fails with `EVENT_ID_CONFLICT`.
  */
 export async function executeAll<const P extends readonly Record<'definition', object>[]>(
   client: Client,
@@ -129,33 +141,7 @@ export async function executeAll<const P extends readonly Record<'definition', o
   decide: (states: States<P>) => Decisions<P> | PromiseLike<Decisions<P>>,
   options: ExecuteAllOptions = {},
 ): Promise<{ -readonly [K in keyof P]: Executed<States<P>[K]> }> {
-  const common = checked(options);
-  const call = { timeoutMs: common.timeoutMs, signal: common.signal };
-  const commands = parts.map(
-    (part) => new Command(part as AggregatePart<unknown, TypedEvent>, client, common),
-  );
-  for (;;) {
-    const steps = commands.map((command) => command.step);
-    const { position, progress } = await Client[AGGREGATE_TRANSACT](client, steps, call);
-    if (commands.map((command, index) => command.settle(progress[index] ?? [])).includes(true)) {
-      break;
-    }
-    for (const command of commands) {
-      await command.load(position);
-    }
-    if (commands.some((command) => command.isRepeated)) {
-      break;
-    }
-    const decided: unknown = await decide(commands.map(({ state }) => state) as States<P>);
-    if (!Array.isArray(decided) || decided.length !== commands.length) {
-      throw new TypeError(`decide must return ${parts.length} arrays of events, one for each part`);
-    }
-    const lists = decided as (readonly TypedEvent[])[];
-    if (!commands.map((command, index) => command.decide(lists[index])).includes(true)) {
-      break;
-    }
-  }
-  // Only the parts that got events know of an earlier command.
-  const outcome = commands.find((command) => command.isRepeated);
-  return commands.map((command) => command.result(outcome)) as never;
+  const selected = parts as readonly object[] as readonly AnyPart[];
+  const decideAll = decide as (states: unknown[]) => unknown;
+  return (await runCommand(client, selected, decideAll, planOf(options))) as never;
 }

@@ -68,6 +68,36 @@ export function u64(value: U64, name: string): U64 {
   return value;
 }
 
+/** The last nanosecond of a date, so that an event's own time includes the event. @internal */
+export function lastNanosecond(date: Date, name: string): bigint {
+  const milliseconds = date.getTime();
+  if (Number.isNaN(milliseconds)) {
+    throw new InvalidArgumentError(`${name} is an invalid Date`);
+  }
+  return BigInt(milliseconds) * 1_000_000n + 999_999n;
+}
+
+/**
+ * Converts the position or time at which a read ends. The library takes 0 for unset, so a given 0
+ * becomes 1, which is also before all events. @internal
+ */
+export function past(
+  asOf: U64 | Date | undefined,
+  asOfTimeNs: bigint | undefined,
+): { asOf: U64; asOfTimeNs: U64 } {
+  const given = (value: U64 | undefined, name: string): U64 =>
+    value === undefined ? 0 : u64(value, name) || 1;
+  if (typeof asOf !== 'object' || Object.prototype.toString.call(asOf) !== '[object Date]') {
+    const position = given(asOf as U64 | undefined, 'asOf');
+    return { asOf: position, asOfTimeNs: given(asOfTimeNs, 'asOfTimeNs') };
+  }
+  if (asOfTimeNs !== undefined) {
+    throw new InvalidArgumentError('pass only one of asOf and asOfTimeNs');
+  }
+  const nanoseconds = lastNanosecond(asOf, 'asOf');
+  return { asOf: 0, asOfTimeNs: given(nanoseconds > 0n ? nanoseconds : 0n, 'asOf') };
+}
+
 /** Checks a deadline; 0 means the client's. @internal */
 export function deadline(timeoutMs: number | undefined): U64 {
   if (timeoutMs === undefined) {

@@ -7,7 +7,7 @@ import { ClosedError } from './generated.js';
 import type { Started, U64 } from './native.js';
 import { type Answer, queue, run } from './queue.js';
 import type { Traceable, Tracer, WriteSpan } from './tracer.js';
-import type { CallOptions } from './types.js';
+import type { BeforeWrite, CallOptions } from './types.js';
 
 /** Closes clients in the background that were collected without being closed. */
 const forgotten = new FinalizationRegistry((handle: U64) => {
@@ -23,6 +23,7 @@ export class ClientHandle implements Traceable {
   constructor(
     readonly handle: U64,
     readonly addresses: readonly string[],
+    readonly beforeWrite: BeforeWrite | undefined,
   ) {
     forgotten.register(this, handle, this);
   }

@@ -1,18 +1,11 @@
 import { addon } from './addon.js';
 import { WorkerMethods } from './worker-methods.js';
-import { relayStep, relayTransaction } from './aggregate-relay.js';
-import {
-  AGGREGATE_STEP,
-  AGGREGATE_TRANSACT,
-  type Step,
-  type Stepped,
-  type Transacted,
-} from './aggregate-step.js';
 import { listOf, pack } from './append.js';
 import {
   dataClassOf,
   expectedOffsetOf,
   flag,
+  lastNanosecond,
   nameOrId,
   targetStream,
   parameters,
@@ -29,7 +22,10 @@ import {
   READ_EVENTS,
 } from './generated-abi.js';
 import { Batch } from './batch.js';
+import { hooked } from './before-write.js';
 import { Caller, ClientHandle, type Start } from './caller.js';
+import { type CommandPlan, type CommandSteps, START_COMMAND } from './command-plan.js';
+import { NativeCommandSteps } from './command-steps.js';
 import { isOwn } from './copies.js';
 import { Cursor } from './cursor.js';
 import type { FollowedEvent, StreamEvent } from './events.js';
@@ -38,9 +34,16 @@ import { type ClientOptions, type DataClass, InvalidArgumentError } from './gene
 import type { Offset, StreamId } from './ids.js';
 import { logByDefault } from './logging.js';
 import { withJson } from './json.js';
-import type { Connection, NativeAggregate, Started, StreamRecord, U64 } from './native.js';
+import type { Connection, Started, StreamRecord, U64 } from './native.js';
 import { OPTIONS } from './option-names.js';
 import { checkKnown, checkObject, isLiteral } from './options.js';
+import {
+  COMMAND_METHODS,
+  LOAD_METHODS,
+  bypassError,
+  checkActing,
+  recognizerOf,
+} from './overrides.js';
 import { type Page, pageOf } from './page.js';
 import { type Answer, counted, queue, run } from './queue.js';
 import { type QueryResult, resultOf } from './rows.js';
@@ -48,11 +51,18 @@ import { eventsOf, pagesOf, readOf } from './reads.js';
 import { INVOKE, type Invocation, type RecordReader } from './records.js';
 import { NamedReader, Subscription, openFeed } from './subscriptions.js';
 import { TRACEABLE, type Traceable } from './tracer.js';
-import { appendedOf, packTransaction, transactedOf, writeOptionsOf } from './transactions.js';
+import {
+  appendedOf,
+  hookedAppends,
+  packTransaction,
+  transactedOf,
+  writeOptionsOf,
+} from './transactions.js';
 import type {
   ActingOptions,
   AppendOptions,
   AppendResult,
+  BeforeWrite,
   CallOptions,
   CreateStreamOptions,
   Data,
@@ -86,6 +96,11 @@ export interface ConnectOptions extends ClientOptions {
   tenantId: number | bigint;
   /** The token issued by the server's administrator; an embedded database does not need one. */
   authToken?: string | undefined;
+  /**
+   * Sees, and may change or reject, every event that this client, its acting clients and aggregates
+   * are about to write.
+   */
+  beforeWrite?: BeforeWrite | undefined;
   /** Cancels connecting. */
   signal?: AbortSignal | undefined;
 }
@@ -93,7 +108,10 @@ export interface ConnectOptions extends ClientOptions {
 const handleOf = (answer: Answer): U64 => answer.exact(0);
 
 function connection(options: ConnectOptions): Connection {
-  const { addresses, tenantId, authToken, signal: _signal, ...more } = options;
+  const { addresses, tenantId, authToken, beforeWrite, signal: _signal, ...more } = options;
+  if (beforeWrite !== undefined && typeof beforeWrite !== 'function') {
+    throw wrongType('beforeWrite', 'a function', beforeWrite);
+  }
   if (!Array.isArray(addresses)) {
     throw wrongType('addresses', 'an array of strings', addresses);
   }
@@ -142,12 +160,7 @@ function momentOf(moment: Moment): [number, U64] {
   if (moment.timestampNs !== undefined) {
     return [AtKind.Timestamp, storedU64(moment.timestampNs, 'timestampNs')];
   }
-  const milliseconds = moment.timestamp.getTime();
-  if (Number.isNaN(milliseconds)) {
-    throw new InvalidArgumentError('timestamp is an invalid Date');
-  }
-  // The end of the millisecond, so that a query at an event's own time includes the event.
-  return [AtKind.Timestamp, u64(BigInt(milliseconds) * 1_000_000n + 999_999n, 'timestamp')];
+  return [AtKind.Timestamp, u64(lastNanosecond(moment.timestamp, 'timestamp'), 'timestamp')];
 }
 
 /**
@@ -185,13 +198,14 @@ export class Client extends WorkerMethods implements AsyncDisposable {
   static async connect(options: ConnectOptions): Promise<Client> {
     checkObject(options, 'options', ['addresses', 'tenantId']);
     logByDefault();
+    const { beforeWrite } = options;
     const start = (tag: number): Started => {
       const settings = connection(options);
       const needsEngine = settings.addresses.some((address) => addon.engineIsNeeded?.(address));
       return (needsEngine ? addon.supplyEngine?.() : null) ?? queue.connect(settings, tag);
     };
     const handle = await run(undefined, start, handleOf, options.signal);
-    const caller = new Caller(new ClientHandle(handle, [...options.addresses]));
+    const caller = new Caller(new ClientHandle(handle, [...options.addresses], beforeWrite));
     return new (Client.#classOf(this))(caller, options.tenantId);
   }
 
@@ -210,13 +224,21 @@ export class Client extends WorkerMethods implements AsyncDisposable {
    * ```
    *
    * It sends nothing and shares the connections, so make one for each request of a service. It need
-   * not be disconnected; that only refuses further calls through it.
+   * not be disconnected; that only refuses further calls through it. It has this client's class and
+   * `beforeWrite`. Throws a `TypeError` if a method of this instance is patched.
    */
   actingFor(user: string, options: ActingOptions = {}): Client {
     checkKnown(options, 'options', ['purpose']);
     const purpose = text(options.purpose ?? '', 'purpose');
-    const caller = this.#caller.actingFor(text(user, 'user'), purpose);
-    return new (Client.#classOf(this.constructor))(caller, this.tenantId, this.#connected);
+    const caller = Client.#callerOf(this).actingFor(text(user, 'user'), purpose);
+    const acting = new (Client.#classOf(this.constructor))(caller, this.tenantId, this.#connected);
+    checkActing(this, acting, Client.prototype);
+    return acting;
+  }
+
+  /** The hook that was passed to {@link Client.connect}. It cannot be replaced. */
+  get beforeWrite(): BeforeWrite | undefined {
+    return this.#caller.client.beforeWrite;
   }
 
   /** @internal */
@@ -306,54 +328,39 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     return await this.#append(stream, list, options, appendedOf(list.length));
   }
 
-  /** The methods that aggregates call, from before a program could replace them. */
-  static readonly #aggregateMethods = (
-    ['readPage', 'read', 'query', 'appendResult', 'transact'] as const
-  ).map((name) => [name, Reflect.get(this.prototype, name)] as const);
+  /** Recognizes the methods whose work aggregates do, even after a program has replaced them. */
+  static readonly #isOriginal = new Map(
+    COMMAND_METHODS.map((name) => [name, recognizerOf(Reflect.get(this.prototype, name))]),
+  );
 
-  static #isPlain(client: Client): boolean {
+  /** `outer` is the client as the program passed it, which may be a proxy of this one. @internal */
+  [START_COMMAND](outer: Client, plan: CommandPlan): CommandSteps {
+    for (const name of plan.isLoad ? LOAD_METHODS : COMMAND_METHODS) {
+      if (!Client.#isOriginal.get(name)?.(Reflect.get(outer, name))) {
+        throw bypassError(
+          `this client overrides, wraps or patches ${name}, which an aggregate does not call`,
+        );
+      }
+    }
+    return new NativeCommandSteps(Client.#callerOf(this), plan);
+  }
+
+  static #callerOf(client: object): Caller {
     // Neither a proxy nor an object that inherits from a client has the private field.
-    return #caller in client && this.#aggregateMethods.every(([name, own]) => client[name] === own);
-  }
-
-  /** Starts or commits a command on several aggregates, through the public methods. @internal */
-  static [AGGREGATE_TRANSACT](
-    client: Client,
-    parts: readonly Step[],
-    options: CallOptions,
-  ): Promise<Transacted> {
-    return relayTransaction(client, parts, options, this.#isPlain(client));
-  }
-
-  /** Takes an aggregate's step, through the public methods if anything observes them. @internal */
-  static [AGGREGATE_STEP](client: Client, step: Step): Promise<Stepped> {
-    const isPlain = this.#isPlain(client);
-    return isPlain && client.#caller.client.tracer === undefined
-      ? client.#step(step)
-      : relayStep(client, step, isPlain);
-  }
-
-  #step({ stream, subject, progress, events, options }: Step): Promise<Stepped> {
-    const reads = events.length === 0;
-    const decode = (answer: Answer): Stepped => {
-      const [payload, next] = answer.payload as [unknown, U64[]];
-      const number = (index: number): number => answer.number(index);
-      return { page: reads ? pageOf({ number, payload }) : undefined, progress: next };
-    };
-    const aggregate: NativeAggregate = [
-      subject === undefined ? null : text(subject, 'subject'),
-      progress.map((value) => u64(value, 'snapshot')),
-    ];
-    return this.#append(stream, events, options, decode, aggregate);
+    if (!(#caller in client)) {
+      throw bypassError('this call cannot go through a proxy or another wrapper of a client');
+    }
+    return client.#caller;
   }
 
   #append<T>(
     stream: StreamId | string,
-    events: Iterable<Data | NewEvent>,
+    given: Iterable<Data | NewEvent> & object,
     options: AppendOptions<StreamId | string>,
     decode: (answer: Answer) => T,
-    aggregate?: NativeAggregate,
   ): Promise<T> {
+    const { beforeWrite } = this.#caller.client;
+    const events = beforeWrite === undefined ? given : hooked(beforeWrite, given, stream);
     return this.#run(
       'append',
       stream,
@@ -375,7 +382,6 @@ export class Client extends WorkerMethods implements AsyncDisposable {
           attributes,
           timeoutMs,
           tag,
-          aggregate,
         );
       },
       decode,
@@ -403,12 +409,14 @@ export class Client extends WorkerMethods implements AsyncDisposable {
     options: TransactOptions<StreamId | string> = {},
   ): Promise<TransactResult> {
     checkKnown(options, 'options', OPTIONS.transact);
+    const { beforeWrite } = this.#caller.client;
+    const written = beforeWrite === undefined ? appends : hookedAppends(beforeWrite, appends);
     return await this.#caller.run(
       'transact',
       undefined,
       (client, timeoutMs, tag, span) => {
         const traced = span?.options(options) ?? options;
-        const { more, parts, appendCount, ...packed } = packTransaction(appends, traced);
+        const { more, parts, appendCount, ...packed } = packTransaction(written, traced);
         span?.sending(packed);
         const batch = [packed.data, packed.lengths, packed.attributes] as const;
         return queue.transact(client, more, parts, appendCount, ...batch, timeoutMs, tag);

@@ -237,14 +237,42 @@ export class EventCodec<E extends TypedEvent> {
     }
   }
 
+  /** Returns the value that readers will get for an event from `beforeWrite`. @internal */
+  readBack({ type, data }: NewEvent): E | undefined {
+    const decoder = this.#decoders.get(type);
+    if (decoder === null || (decoder === undefined && this.#ignoreUnknown)) {
+      return undefined;
+    }
+    let problem = 'the type is unknown';
+    try {
+      if (decoder) {
+        return decoder.decode(typeof data === 'string' ? data : strictUtf8.decode(data));
+      }
+    } catch (error) {
+      problem = decoder?.target.explain(error) ?? 'its data does not match the type';
+    }
+    throw new InvalidArgumentError(
+      `beforeWrite returned an event of type "${type ?? ''}" that no load could decode: ${problem}`,
+    );
+  }
+
   /**
-   * Returns a function that decodes each event of a page, in order. It creates no event objects
-   * unless it needs {@link decode} for an event without a value.
+   * Returns a function that decodes the events of a page from `first` before `limit`, in order. It
+   * creates no event objects unless it needs {@link decode} for an event without a value.
    *
    * @internal
    */
-  pageDecoder(page: Page, stream: StreamId | string): (index: number) => E | undefined {
-    const { data, lengths } = page;
+  pageDecoder(
+    page: Page,
+    stream: StreamId | string,
+    first: number,
+    limit: number,
+  ): (index: number) => E | undefined {
+    const { lengths } = page;
+    const bytesBefore = (index: number): number =>
+      lengths.subarray(0, index).reduce((sum, length) => sum + length, 0);
+    const isAll = first === 0 && limit === page.length;
+    const data = isAll ? page.data : page.data.subarray(bytesBefore(first), bytesBefore(limit));
     const types = page.texts(Attribute.Type);
     const all = data.toString();
     const isAscii = all.length === data.length && !all.includes('\uFFFD');

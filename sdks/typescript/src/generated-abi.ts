@@ -53,6 +53,9 @@ export const NO_OFFSET = 18446744073709551615n;
 /** A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription. */
 export const FOREVER = 18446744073709551615n;
 
+/** The lowest position that a result has. A read as of it returns no events. */
+export const FIRST_POSITION = 1;
+
 /** The starting position that selects only new events. */
 export const FROM_NOW = 18446744073709551615n;
 
@@ -164,10 +167,10 @@ export const AGGREGATE_REPEATED = 32;
 /** KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a conflict loads it again. */
 export const AGGREGATE_MODIFIED = 64;
 
-/** KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets it. */
+/** KmbAggregate flag: no step sets it, and steps ignore it. */
 export const AGGREGATE_UNCHECKED = 128;
 
-/** KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step sets it. */
+/** KmbAggregate flag: the state has skipped removed events. Only a step sets it. */
 export const AGGREGATE_SKIPPED = 256;
 
 /** The batch_size that the SDKs' batch handlers use by default. */
@@ -179,11 +182,68 @@ export const AGGREGATE_MAX_ATTEMPTS = 100;
 /** How many bytes of an event's data the metadata field subjectcheck covers. */
 export const AGGREGATE_CHECKED_BYTES = 256;
 
-/** The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal. */
-export const AGGREGATE_RELAY_CALL = 1000;
+/** KmbCommand flag: the states are only loaded, from a current read. The last step sets DONE instead of DECIDE. */
+export const COMMAND_LOAD_ONLY = 1;
 
-/** The number under which kmb_invoke starts or commits a command on several aggregates. Its records are internal. */
-export const AGGREGATE_TRANSACT_CALL = 1001;
+/** KmbCommand flag: as_of is a position, after which events are omitted. Requires LOAD_ONLY. */
+export const COMMAND_AS_OF_POSITION = 2;
+
+/** KmbCommand flag: as_of is a time, after which events are omitted. Requires LOAD_ONLY. */
+export const COMMAND_AS_OF_TIME = 4;
+
+/** KmbCommand flag: a request id was given, even if its length is 0, which is an error. */
+export const COMMAND_HAS_REQUEST_ID = 8;
+
+/** KmbCommand flag: a fingerprint was given, even if its length is 0. */
+export const COMMAND_HAS_FINGERPRINT = 16;
+
+/** KmbCommand flag: after the page, the states are complete, and the next step takes the decision. */
+export const COMMAND_DECIDE = 32;
+
+/** KmbCommand flag: after the page, the command has ended. */
+export const COMMAND_DONE = 64;
+
+/** KmbCommand flag: with DONE, the step has committed its events, and the parts include them. */
+export const COMMAND_COMMITTED = 128;
+
+/** KmbCommand flag: with DONE, an earlier command had the request id, and nothing was appended. */
+export const COMMAND_REPEATED = 256;
+
+/** KmbCommand flag: with DONE, the last decision had no events, and its states were current. */
+export const COMMAND_DECLINED = 512;
+
+/** KmbCommand flag: the states come from a current read, so a decision without events needs no further step. */
+export const COMMAND_CURRENT = 1024;
+
+/** KmbCommand flag: the library has validated the snapshots. Only a step sets it. */
+export const COMMAND_STARTED = 2048;
+
+/** KmbCommand flag: every decision waits for a current read. A step sets it after the first attempt. */
+export const COMMAND_CONFIRM = 4096;
+
+/** KmbCommandPart flag: erased and expired events are skipped instead of causing REMOVED. */
+export const PART_SKIP_REMOVED = 1;
+
+/** KmbCommandPart flag: the part is not loaded, never conflicts, and cannot get a summary. */
+export const PART_APPEND_ONLY = 2;
+
+/** KmbCommandPart flag: a subject was given, even if its length is 0, which is an error. */
+export const PART_HAS_SUBJECT = 4;
+
+/** KmbCommandPart flag: a missing stream name loads as empty, and the commit creates the stream. */
+export const PART_CREATE_STREAM = 8;
+
+/** KmbCommandPart flag: the command fails with OFFSET_MISMATCH unless the part has expected_version. */
+export const PART_EXPECT_VERSION = 16;
+
+/** KmbCommandPart flag: the state has skipped no removed events. Store it with a snapshot. */
+export const PART_WHOLE = 32;
+
+/** KmbCommandPart flag: the caller has applied the new events to its only copy of the state, so the part is loaded again unless they commit. */
+export const PART_MODIFIED = 64;
+
+/** KmbCommandPart flag: replace the state with the initial one before applying the page. */
+export const PART_RESET = 128;
 
 /** The default number of events per read in the SDKs. */
 export const READ_EVENTS = 1000;
@@ -304,7 +364,7 @@ export const CompletionKind = {
   CreateStream: 2,
   /** kmb_submit_stream_append; values: first offset, position, timestamp_ns. */
   Append: 3,
-  /** kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage. */
+  /** kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step; result: KmbPage. */
   ReadPage: 4,
   /** kmb_submit_subscription_open; result: KmbSubscription. */
   Subscribe: 5,

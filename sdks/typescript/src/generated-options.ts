@@ -13,7 +13,7 @@ import {
   SUBSCRIBE_REMOVAL_NOTICES,
   SUBSCRIBE_ACCEPT_GAP,
 } from './generated-abi.js';
-import { dataClassOf, flag, text, u64 } from './arguments.js';
+import { dataClassOf, flag, past, text, u64 } from './arguments.js';
 import type { PackedAppend, PackedOptions } from './native.js';
 import type { StreamId } from './ids.js';
 import type { AppendOptions, RangeOptions, StateOptions } from './types.js';
@@ -42,24 +42,26 @@ export function packAppend(options: AppendOptions<StreamId | string>): PackedApp
 }
 
 /** @internal */
-export const READ_OPTIONS = ['backwards', 'beforeOffset', 'skipExpired', 'lastTimestampNs', 'asOf', 'wholeHistory', 'historyPosition'] as const;
+export const READ_OPTIONS = ['backwards', 'beforeOffset', 'skipExpired', 'lastTimestampNs', 'asOf', 'wholeHistory', 'historyPosition', 'asOfTimeNs'] as const;
 
 /** Checks the options and packs them for the library. @internal */
 export function packRead(options: RangeOptions): PackedOptions {
-  const { backwards, beforeOffset, skipExpired, lastTimestampNs, asOf, wholeHistory, historyPosition } = options;
+  const { backwards, beforeOffset, skipExpired, lastTimestampNs, asOf, wholeHistory, historyPosition, asOfTimeNs } = options;
   let flags = 0;
   flags |= flag(backwards, 'backwards') ? READ_BACKWARDS : 0;
   flags |= beforeOffset !== undefined ? READ_BEFORE_OFFSET : 0;
   flags |= flag(skipExpired, 'skipExpired') ? READ_SKIP_EXPIRED : 0;
   flags |= flag(wholeHistory, 'wholeHistory') ? READ_WHOLE_HISTORY : 0;
-  if (beforeOffset === undefined && lastTimestampNs === undefined && asOf === undefined && historyPosition === undefined) {
+  if (beforeOffset === undefined && lastTimestampNs === undefined && asOf === undefined && historyPosition === undefined && asOfTimeNs === undefined) {
     return { flags, numbers: undefined };
   }
+  const bounds = past(asOf, asOfTimeNs);
   const numbers = [
     beforeOffset === undefined ? 0 : u64(beforeOffset, 'beforeOffset'),
     lastTimestampNs === undefined ? 0 : u64(lastTimestampNs, 'lastTimestampNs'),
-    asOf === undefined ? 0 : u64(asOf, 'asOf'),
+    bounds.asOf,
     historyPosition === undefined ? 0 : u64(historyPosition, 'historyPosition'),
+    bounds.asOfTimeNs,
   ];
   return { flags, numbers };
 }

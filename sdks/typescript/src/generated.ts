@@ -805,7 +805,7 @@ export const Limit = {
   TRANSACTION_STREAMS: 256,
   /** Subject conditions in one append or transaction. */
   SUBJECT_CONDITIONS: 256,
-  /** The number of a stream's newest events whose ids an idempotent append is compared with. */
+  /** An idempotent append detects the id of an erased event while that is among this many of the stream's newest events. The ids of retained events are always detected. */
   IDEMPOTENCY_WINDOW_EVENTS: 100000,
   /** Event types in one filter; also applies to subjects. */
   FILTER_VALUES: 256,

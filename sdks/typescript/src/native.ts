@@ -76,9 +76,6 @@ export interface NativeWrite extends PackedAppend {
   readonly conditions: readonly NativeCondition[];
 }
 
-/** An aggregate's subject, and the fields of `KmbAggregate` after its size. @internal */
-export type NativeAggregate = readonly [subject: string | null, progress: readonly U64[]];
-
 /** The generated options of a read or a subscription. @internal */
 export interface PackedOptions {
   readonly flags: number;
@@ -177,7 +174,16 @@ export interface NativeQueue {
     attributes: number,
     timeoutMs: U64,
     tag: number,
-    aggregate?: NativeAggregate,
+  ): Started;
+  /** `numbers` has the fields of `KmbCommand` and of each `KmbCommandPart`, without their sizes. */
+  commandStep(
+    client: U64,
+    numbers: readonly U64[],
+    text: Uint8Array,
+    data: Uint8Array,
+    lengths: Uint32Array,
+    timeoutMs: U64,
+    tag: number,
   ): Started;
   transact(
     client: U64,

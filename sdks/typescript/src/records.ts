@@ -126,13 +126,6 @@ export class Invocation {
     }
   }
 
-  /** Adds fields without names. */
-  extend(...values: readonly (U64 | boolean | Uint8Array)[]): void {
-    for (const value of values) {
-      this.#fields.push(['', typeof value === 'boolean' ? Number(value) : value]);
-    }
-  }
-
   numbers(key: string, values: readonly U64[], name = key): void {
     this.#fields.push([key, encode(list(values, name, u64).map((value) => ['', value]))]);
   }

@@ -4,7 +4,7 @@
  * @module
  */
 
-import { Client, type NewEvent, type Offset, StreamEvent } from './index.js';
+import { Client, type ConnectOptions, type NewEvent, type Offset, StreamEvent } from './index.js';
 import { NS_IN_MS, millisecondsOf } from './times.js';
 
 /**
@@ -14,8 +14,11 @@ import { NS_IN_MS, millisecondsOf } from './times.js';
  * await using client = await testClient();
  * ```
  */
-export async function testClient(tenantId: number | bigint = 1): Promise<Client> {
-  return Client.connect({ addresses: ['memory:?allow_removal=lazy'], tenantId });
+export async function testClient(
+  tenantId: number | bigint = 1,
+  options: Pick<ConnectOptions, 'beforeWrite'> = {},
+): Promise<Client> {
+  return Client.connect({ ...options, addresses: ['memory:?allow_removal=lazy'], tenantId });
 }
 
 /** Returns an event as a read would, to test a handler or a codec without a database. */

@@ -3,6 +3,7 @@
 import { REPEAT_UNKNOWN, REPEAT_YES } from './generated-abi.js';
 import { type Packed, listOf, pack } from './append.js';
 import { expectedOffsetOf, keyOf, list, targetStream, text, u64 } from './arguments.js';
+import { hooked } from './before-write.js';
 import { hasAppendOptions, packAppend } from './generated-options.js';
 import { InvalidArgumentError } from './generated.js';
 import type { StreamId } from './ids.js';
@@ -13,6 +14,7 @@ import { type Answer, counted } from './queue.js';
 import type {
   AppendOptions,
   AppendResult,
+  BeforeWrite,
   Data,
   NewEvent,
   StreamAppend,
@@ -28,6 +30,8 @@ export interface PackedTransaction extends Packed {
   readonly appendCount: number;
   readonly more: NativeWrite | undefined;
 }
+
+const APPEND_PROPERTIES = ['streamId', 'events', 'expectedOffset'];
 
 /** Returns the id of a part's stream, or 0 for a name, and adds its line of `streamNames`. */
 function idOf(stream: U64 | string, name: string, lines: string[]): U64 {
@@ -83,6 +87,18 @@ function streamOf(
   return idOf(part.streamId, `${name}.streamId`, lines);
 }
 
+/** Returns the appends of a transaction with the events that the hook wants. @internal */
+export function hookedAppends(
+  beforeWrite: BeforeWrite,
+  appends: readonly StreamAppend<StreamId | string>[],
+): StreamAppend<StreamId | string>[] {
+  return list(appends, 'appends', (append, name) => {
+    checkKnown(append, name, APPEND_PROPERTIES);
+    const { streamId, events, expectedOffset } = append;
+    return { streamId, events: hooked(beforeWrite, events, streamId), expectedOffset };
+  });
+}
+
 /** Packs a transaction; the result is valid until anything else is packed. @internal */
 export function packTransaction(
   appends: readonly StreamAppend<StreamId | string>[],
@@ -92,7 +108,7 @@ export function packTransaction(
   const events: (Data | NewEvent)[] = [];
   const lines: string[] = [];
   const written = list(appends, 'appends', (append, name): NativePart => {
-    const stream = streamOf(append, name, ['streamId', 'events', 'expectedOffset'], lines);
+    const stream = streamOf(append, name, APPEND_PROPERTIES, lines);
     const expected = expectedOffsetOf(append.expectedOffset, `${name}.expectedOffset`);
     const before = events.length;
     for (const event of listOf(append.events)) {

@@ -17,6 +17,7 @@ export type {
   CommandOptions,
   Executed,
   LoadOptions,
+  PartOptions,
   Snapshot,
 } from './aggregate-types.js';
 export {

@@ -42,6 +42,29 @@ export interface NewEvent extends Omit<EventAttributes, 'metadata'> {
   readonly metadata?: object | undefined;
 }
 
+/** An event that is about to be written. It is a copy, with one property for each attribute. */
+export interface PendingEvent {
+  /** Its bytes. */
+  data: Buffer;
+  /** What has happened. */
+  type?: string;
+  /** Whom or what it is about. */
+  subject?: string;
+  /** The writer's id for it. */
+  eventId?: string;
+  /** When it happened, in nanoseconds since the Unix epoch. */
+  timeNs?: bigint;
+  /** Its metadata. A value that a `number` would round is a `JSON.rawJSON` object. */
+  metadata?: Record<string, unknown>;
+}
+
+/**
+ * Receives an event, and its stream's id or name as the call gave it. It returns the event to
+ * write, or throws to reject the whole write. It must not be async. It may run more than once for
+ * an event, and must then return the same result.
+ */
+export type BeforeWrite = (event: PendingEvent, stream: StreamId | string) => NewEvent;
+
 /** A {@link NewEvent} that {@link fromCloudEvents} has parsed. */
 export interface ParsedEvent extends EventAttributes {
   /** Its bytes. */
@@ -328,9 +351,9 @@ export interface RangeOptions extends ConsistencyOptions, EventFilter {
    */
   lastTimestampNs?: bigint | undefined;
   /**
-   * Omits the events after this position. Removed events stay removed.
+   * Omits the events after this position. Removed events stay removed. It also takes a `Date`.
    */
-  asOf?: number | bigint | undefined;
+  asOf?: number | bigint | Date | undefined;
   /**
    * Fails with {@link RemovedError} if an erasure took some events of the subjects and left others;
    * a forward read checks only those from its start on. Without subjects, a forward read fails if
@@ -344,6 +367,11 @@ export interface RangeOptions extends ConsistencyOptions, EventFilter {
    * the last event that was read.
    */
   historyPosition?: number | bigint | undefined;
+  /**
+   * Omits the events that were committed after this time. It cannot be combined with `asOf`. In
+   * nanoseconds since the Unix epoch.
+   */
+  asOfTimeNs?: bigint | undefined;
   // /generated
   /**
    * The approximate size limit of a page in bytes, but at least one event is read; by default the

@@ -49,7 +49,7 @@ test('every method rejects options that are not an object, and a misspelling', a
   await using client = await testClient();
   const calls = await callsOf(client);
   const untested = Object.getOwnPropertyNames(Client.prototype).filter((name) => !(name in calls));
-  assert.deepEqual(untested, ['disconnect']);
+  assert.deepEqual(untested, ['beforeWrite', 'disconnect']);
   const { signal } = new AbortController();
   for (const [name, call] of Object.entries(calls)) {
     for (const options of [0, 1n, 'now', true, null, [], new Map(), signal, call]) {

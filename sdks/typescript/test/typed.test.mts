@@ -145,20 +145,21 @@ inBothScopes('concurrent commands share a snapshot', async (client, id, subject)
   assert.deepEqual(snapshot.state, range(1001));
 });
 
-inBothScopes('conflicts read only new events, up to the limit', async (client, id, subject) => {
+inBothScopes('a primitive state reads only new events', async (client, id, subject) => {
   let evolved = 0;
   const counting = new Aggregate({
-    ...definition,
-    copy: structuredClone,
-    evolve: (state, event) => {
+    codec,
+    initial: () => 0,
+    maxAttempts: 5,
+    evolve: (total) => {
       evolved += 1;
-      return evolve(state, event);
+      return total + 1;
     },
   });
   const decide = async () => count((await amounts.execute(client, id, count, { subject })).state);
   await assert.rejects(counting.execute(client, id, decide, { subject }), OffsetMismatchError);
-  // Each of the 100 attempts applies its own event, and each retry reads one more.
-  assert.equal(evolved, 100 + 99);
+  // Each of the 5 attempts applies its own event, and each retry reads one more.
+  assert.equal(evolved, 5 + 4);
 });
 
 inBothScopes('a cancellation ends a command', async (client, id, subject) => {
@@ -253,5 +254,8 @@ inBothScopes('a request id makes a command safe to repeat', async (client, id, s
       [true, again.version, first.commitPosition],
     );
   }
-  await assert.rejects(amounts.execute(client, id, count, { requestId: '' }), /requestId is empty/);
+  await assert.rejects(
+    amounts.execute(client, id, count, { requestId: '' }),
+    /request.?id is empty/i,
+  );
 });

@@ -61,6 +61,18 @@ withStream("a query at an event's own time includes the event", async (client, s
   }
 });
 
+withStream('a read takes a date, and 0 is before all events', async (client, stream) => {
+  await client.append(stream, ['x']);
+  const [event] = await client.read(stream);
+  assert.ok(event);
+  assert.equal((await client.read(stream, { asOf: event.timestamp })).length, 1);
+  await client.append(stream, ['y']);
+  assert.equal((await client.read(stream, { asOf: event.timestamp })).length, 1);
+  for (const asOf of [0, 0n, new Date(0), new Date(-1)]) {
+    assert.equal((await client.read(stream, { asOf })).length, 0);
+  }
+});
+
 withStream('all typed arrays and buffers can be parameters', async (client) => {
   const bytes = new Uint8Array([1, 2, 3, 4]);
   const params = [bytes.buffer, new Uint16Array(bytes.buffer, 2), new DataView(bytes.buffer, 1, 2)];

@@ -43,7 +43,6 @@ import type {
   Deliver,
   Delivery,
   Failure,
-  NativeAggregate,
   NativeParam,
   NativePart,
   NativePlace,
@@ -351,19 +350,27 @@ class Queue implements NativeQueue {
     attributes: number,
     timeoutMs: U64,
     tag: number,
-    aggregate?: NativeAggregate,
   ): Started {
     const [start, subjects] = writeMessage(client, timeoutMs, options);
     const [id, name] = streamMessage(stream);
-    const numbers = [...start, ...id, expectedOffset, attributes];
+    const numbers = [...start, 0, ...id, expectedOffset, attributes];
     const pieces = [...subjects, ...name, bytesOf(lengths), data];
-    if (aggregate === undefined) {
-      return this.#call(CompletionKind.Append, tag, numbers, pieces);
-    }
-    const [subject, progress] = aggregate;
-    numbers.push(1, lengths.length, Number(subject !== null), ...progress);
+    return this.#call(CompletionKind.Append, tag, numbers, pieces);
+  }
+
+  commandStep(
+    client: U64,
+    numbers: readonly U64[],
+    text: Uint8Array,
+    data: Uint8Array,
+    lengths: Uint32Array,
+    timeoutMs: U64,
+    tag: number,
+  ): Started {
+    const [start] = writeMessage(client, timeoutMs);
+    const all = [...start, numbers.length, ...numbers];
     const decode: Decode = ({ payload, more }) => [payload.whole(), more.numbers()];
-    return this.#call(CompletionKind.Append, tag, numbers, [...pieces, subject ?? ''], decode);
+    return this.#call(CompletionKind.Append, tag, all, [text, bytesOf(lengths), data], decode);
   }
 
   transact(

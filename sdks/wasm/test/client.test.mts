@@ -285,12 +285,11 @@ withClient('competing commands create their stream, which is followed by name', 
     (await subscription.nextEvents()).map((event) => codec.decode(event)?.data.text),
     ['é4'],
   );
-  // A wrapper sees the appends of a command.
+  // A command does not bypass a wrapper that masks events.
   const wrapper = client.actingFor('dr-lee');
   wrapper.appendResult = (stream, _events, options) =>
     client.appendResult(stream, [{ type: 'noted', data: '{"text":"*"}' }], options);
   const secret = () => [{ type: 'noted' as const, data: { text: 'SECRET' } }];
-  const done = await notes.execute(wrapper, 'notes', secret, { requestId: 'r' });
-  const again = await notes.execute(wrapper, 'notes', secret, { requestId: 'r' });
-  assert.deepEqual([again.state, again.commitPosition], ['é0é2é4*', done.commitPosition]);
+  await assert.rejects(notes.execute(wrapper, 'notes', secret), /beforeWrite/);
+  assert.equal((await notes.load(client, 'notes')).state, 'é0é2é4');
 });

@@ -12,11 +12,13 @@ use crate::{csharp, files, java, native, typescript, wasm};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The SDKs that `everyday` measures.
+/// The SDKs that `everyday` and `commands` measure.
 pub const SERVICES: [Sdk; 3] = [Sdk::Rust, Sdk::Python, Sdk::Typescript];
 /// PostgreSQL's drivers. Rust's is pinned in benches/postgres.
 const PSYCOPG: &str = "psycopg[binary]==3.3.11";
 const PG: &str = "pg@8.23.1";
+/// The codec's baseline in `commands`.
+const PYDANTIC: &str = "pydantic==2.14.4";
 
 /// Variables that would replace an installed package or its library.
 const OVERRIDES: [&str; 4] =
@@ -99,7 +101,9 @@ impl Installer<'_> {
                 ("Rust", [cmd!("{built}/kimberlite-bench service"), theirs].map(line))
             }
             Sdk::Python => {
-                let python = self.install_wheel(&project, Some(PSYCOPG))?;
+                let python = self.install_wheel(&project, &[PSYCOPG, PYDANTIC])?;
+                let typed_layer = line(cmd!("{python} -I {root}/benches/typed_layer.py"));
+                self.bench.arg("--typed-layer").arg(typed_layer);
                 ("Python", both(cmd!("{python} -I {root}/benches/everyday.py")))
             }
             Sdk::Typescript => {
@@ -158,8 +162,8 @@ impl Installer<'_> {
         })
     }
 
-    /// Creates an environment with the SDK and another package; returns its interpreter.
-    fn install_wheel(&self, project: &Path, other: Option<&str>) -> Result<PathBuf, String> {
+    /// Creates an environment with the SDK and other packages; returns its interpreter.
+    fn install_wheel(&self, project: &Path, others: &[&str]) -> Result<PathBuf, String> {
         let (root, packages) = (self.root, self.packages);
         let python = install::python_environment(root, project)?;
         let pip =
@@ -170,7 +174,7 @@ impl Installer<'_> {
         let wheel = find(project, ".whl")?;
         let wheel = self.package(&wheel.file_name().unwrap_or_default().to_string_lossy())?;
         pip(words!("install --no-index {wheel}"))?;
-        if let Some(other) = other {
+        for &other in others {
             let versions = root.join("sdks/python/requirements-test.txt");
             pip(words!("install --no-compile {other} --constraint {versions}"))?;
         }
@@ -183,8 +187,8 @@ impl Installer<'_> {
         here: &Target,
         flag: Option<&str>,
     ) -> Result<Installed, String> {
-        let (root, python) =
-            (self.root, self.install_wheel(project, flag.is_none().then_some("pyarrow"))?);
+        let root = self.root;
+        let python = self.install_wheel(project, flag.is_none().then_some("pyarrow").as_slice())?;
         Ok(Installed {
             program: line(cmd!("{python} -I {root}/benches/sdk.py {flag...}")),
             empty: line(cmd!("{python} -I {root}/benches/runtime.py {flag...}")),

@@ -72,6 +72,10 @@ pub fn normalize<'a>(operation: &'a str, args: &mut Json) -> Result<&'a str, Str
             (operation, defaults)
         }
         "aggregate" => {
+            if let Some(total) = args.get("false_total").cloned() {
+                let saved = args["snapshot"].get_mut(0).ok_or("false_total needs a snapshot")?;
+                *saved = total;
+            }
             (operation, json!({ "skip_removed": false, "max_attempts": 100, "during_decide": [] }))
         }
         "query" => (operation, json!({ "params": [], "times": [], "min_position": 0 })),

@@ -25,8 +25,16 @@ const STORED: [&str; 8] = [
 ];
 
 /// The fields of an aggregate's snapshot.
-const SNAPSHOT: [&str; 6] =
-    ["total", "resume_offset", "position", "event_count", "last_offset", "last_timestamp_ns"];
+const SNAPSHOT: [&str; 8] = [
+    "total",
+    "resume_offset",
+    "position",
+    "event_count",
+    "last_offset",
+    "last_timestamp_ns",
+    "version",
+    "whole",
+];
 
 /// Whether a field needs more than the number of events.
 pub fn needs_events(field: &str) -> bool {

@@ -26,14 +26,14 @@ const COLUMNS: [(&str, usize); 4] =
 
 /// The state of the page cache, for all databases' files.
 #[derive(Clone, Copy, PartialEq)]
-enum PageCache {
+pub(super) enum PageCache {
     Full,
     Empty,
 }
 
 impl PageCache {
     /// Some systems evict idle pages even with free memory, so each measurement needs this.
-    fn prepare(self, directory: &Path) -> Result<(), Failure> {
+    pub(super) fn prepare(self, directory: &Path) -> Result<(), Failure> {
         if self == PageCache::Empty {
             return drop_cache(directory);
         }
@@ -69,7 +69,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     eprintln!("  loading took {} s", short(started.elapsed().as_secs_f64()));
     let (mut report, mut table) = (Report::default(), Table::default());
     database.count_reads(context, &mut table)?;
-    let server = database.start_server(context)?;
+    let server = database.start_server(context, &[])?;
     let [_, ours, theirs] =
         context.arguments.service.first_chunk().ok_or("--service is missing")?;
     let mut sides = vec![(Side::open(ours, &server.address, server.pid())?, database.data())];

@@ -24,6 +24,8 @@ use crate::table::Table;
 pub const MEMORY_MIB: u64 = 512;
 /// The server's share of that for the index.
 const INDEX_CACHE_BYTES: u64 = (MEMORY_MIB << 20) / 12;
+/// A scrub's CPU time would count as that of the commands.
+pub const NO_SCRUB: [&str; 2] = ["--scrub-mib-per-second", "0"];
 const CONCURRENT_APPENDS: usize = 1000;
 /// Of this many aggregates, one has its own stream, and one is a subject of the PHI stream. The
 /// others are subjects of one shared stream.
@@ -200,16 +202,24 @@ impl AgedDatabase {
         Ok([all, runs, all_without, runs_without, erasure as f64 / 1e6])
     }
 
-    pub fn start_server(&self, context: &BenchContext) -> Result<Server, Failure> {
-        let (config, memory_bytes) = (self.folder.join("server.toml"), MEMORY_MIB << 20);
+    /// The configuration of a server for this database.
+    pub fn settings(&self) -> String {
+        let memory_bytes = MEMORY_MIB << 20;
         let key_file = self.folder.join("keys");
-        let settings = format!(
+        format!(
             "[removal]\nenabled = true\n[resources]\nmemory_bytes = {memory_bytes}\n\
              [encryption]\nkey_file = {key_file:?}\n"
-        );
-        std::fs::write(&config, settings)?;
-        let flags = ["--config", &config.to_string_lossy(), "--scrub-mib-per-second", "0"];
-        let server = Server::start(&context.arguments.built, &self.folder, &flags)?;
+        )
+    }
+
+    pub fn start_server(&self, context: &BenchContext, flags: &[&str]) -> Result<Server, Failure> {
+        let config = self.folder.join("server.toml");
+        std::fs::write(&config, self.settings())?;
+        let config = config.to_string_lossy();
+        let mut all_flags = vec!["--config", &*config];
+        all_flags.extend(NO_SCRUB);
+        all_flags.extend_from_slice(flags);
+        let server = Server::start(&context.arguments.built, &self.folder, &all_flags)?;
         // Writeback and background indexing must not overlap the measurements.
         wait_until_idle(server.pid())?;
         rustix::fs::syncfs(std::fs::File::open(&self.folder)?)?;

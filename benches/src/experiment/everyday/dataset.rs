@@ -90,7 +90,7 @@ impl Dataset {
     }
 }
 
-pub fn start_server(
+fn start_server(
     context: &BenchContext,
     folder: &Path,
     is_encrypted: bool,
@@ -106,7 +106,7 @@ pub fn start_server(
     Server::start(&context.arguments.built, folder, &["--config", &config.to_string_lossy()])
 }
 
-pub async fn load_streams(client: &Client, aggregates: usize) -> Result<(), Failure> {
+async fn load_streams(client: &Client, aggregates: usize) -> Result<(), Failure> {
     let call = &CallOptions::default();
     let names: Vec<String> = (0..aggregates).map(|number| format!("account-{number}")).collect();
     let mut ids = Vec::new();

@@ -1,6 +1,7 @@
 //! Runs a PostgreSQL server of its own.
 
 use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -30,24 +31,50 @@ pub struct Postgres {
 impl Postgres {
     /// Creates a database in a new directory, and waits until it accepts connections.
     pub fn start(data: &Path, buffers_mib: u64) -> Result<Postgres, Failure> {
-        let (programs, owner) = (programs()?, owner()?);
-        std::fs::create_dir_all(data)?;
-        std::os::unix::fs::chown(data, owner, None)?;
-        let command = |name: &str| {
-            let mut command = Command::new(programs.join(name));
-            command.current_dir("/").arg("-D").arg(data);
-            if let Some(owner) = owner {
-                command.uid(owner);
-            }
-            command
-        };
+        create_directory(data)?;
         let flags =
             ["--auth=trust", "--username=bench", "--encoding=UTF8", "--no-locale", "--no-sync"];
-        output(command("initdb").args(flags)).map_err(|e| {
+        output(command("initdb", data)?.args(flags)).map_err(|e| {
             format!("{e}\nIf PostgreSQL cannot access the directory, use --folder.")
         })?;
+        Postgres::launch(data, buffers_mib)
+    }
+
+    /// Starts two copies in `folder`. From then on, a commit waits until one of them has synced it.
+    pub fn start_standbys(
+        &self,
+        folder: &Path,
+        buffers_mib: u64,
+    ) -> Result<[Postgres; 2], Failure> {
+        let start = |name: &str| -> Result<Postgres, Failure> {
+            let data = folder.join(name);
+            create_directory(&data)?;
+            let flags = ["--write-recovery-conf", "--checkpoint=fast", "--dbname", &self.url];
+            output(command("pg_basebackup", &data)?.args(flags))?;
+            Postgres::launch(&data, buffers_mib)
+        };
+        let standbys = [start("standby-1")?, start("standby-2")?];
+        self.sql("ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (*)'")?;
+        // The backups' checkpoints would otherwise cause full-page writes.
+        self.sql("ALTER SYSTEM SET full_page_writes = off")?;
+        self.sql("SELECT pg_reload_conf()")?;
+        let started = Instant::now();
+        let ready = "SELECT count(*) FROM pg_stat_replication \
+                     WHERE sync_state = 'quorum' AND state = 'streaming'";
+        while self.sql(ready)? != "2" {
+            if started.elapsed() > START_TIMEOUT {
+                return Err("PostgreSQL's standbys do not catch up".into());
+            }
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        Ok(standbys)
+    }
+
+    fn launch(data: &Path, buffers_mib: u64) -> Result<Postgres, Failure> {
         let port = TcpListener::bind("127.0.0.1:0")?.local_addr()?.port();
-        let (mut server, log) = (command("postgres"), data.with_extension("log"));
+        let mut server = command("postgres", data)?;
+        let log = data.with_extension("log");
+        let programs = programs()?;
         server.arg(format!("--shared_buffers={buffers_mib}MB"));
         server.arg(format!("--port={port}")).args(SETTINGS).stderr(std::fs::File::create(&log)?);
         let (child, started) = (server.spawn()?, Instant::now());
@@ -79,6 +106,22 @@ impl Drop for Postgres {
             let _ = self.child.wait();
         }
     }
+}
+
+fn create_directory(data: &Path) -> Result<(), Failure> {
+    std::fs::create_dir_all(data)?;
+    std::fs::set_permissions(data, PermissionsExt::from_mode(0o700))?;
+    Ok(std::os::unix::fs::chown(data, owner()?, None)?)
+}
+
+/// One of PostgreSQL's programs, which works on this data directory as its owner.
+fn command(name: &str, data: &Path) -> Result<Command, Failure> {
+    let mut command = Command::new(programs()?.join(name));
+    command.current_dir("/").arg("-D").arg(data);
+    if let Some(owner) = owner()? {
+        command.uid(owner);
+    }
+    Ok(command)
 }
 
 /// The directory of PostgreSQL's programs, which Debian leaves out of PATH.

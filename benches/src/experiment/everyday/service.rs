@@ -3,8 +3,10 @@
 //!
 //! | line | work | response |
 //! | --- | --- | --- |
-//! | `open ADDRESS TOKEN` | connects | 0 |
+//! | `open ADDRESSES TOKEN` | connects; commas separate the addresses | 0 |
 //! | `KIND CALLERS NUMBER…` | loads each of these aggregates, and appends an event to it | totals |
+//! | `keep KIND CALLERS NUMBER…` | loads each one now, so that its next command need not | 0 0 |
+//! | `all KIND CALLERS NUMBER…` | runs one command on every [`PARTS`] of them | totals |
 //! | `catch-up EVENTS` | reads this many events of all aggregates, in commit order | totals |
 //!
 //! The totals are the number of events that were read, and the sum of their amounts.
@@ -17,6 +19,8 @@ use serde::{Deserialize, Serialize};
 use crate::Failure;
 
 pub const MAX_CALLERS: usize = 32;
+/// The number of aggregates in a command on several.
+pub const PARTS: usize = 8;
 pub const EVENT_TYPE: &str = "deposited";
 
 /// How a command finds its aggregate.
@@ -86,6 +90,14 @@ pub trait Service: Sized {
     async fn command(&self, caller: usize, kind: Kind, aggregate: usize)
     -> Result<Totals, Failure>;
     async fn catch_up(&self, events: usize) -> Result<Totals, Failure>;
+
+    async fn keep(&self, _kind: Kind, _aggregate: usize) -> Result<(), Failure> {
+        Err("this service keeps no states".into())
+    }
+
+    async fn command_on_all(&self, _kind: Kind, _aggregates: &[usize]) -> Result<Totals, Failure> {
+        Err("this service has no commands on several aggregates".into())
+    }
 }
 
 /// Responds to standard input until it ends.
@@ -102,6 +114,16 @@ pub fn serve<S: Service>() -> Result<(), Failure> {
             (["catch-up", events], Some(service)) => {
                 service.block_on(1, service.catch_up(events.parse()?))?
             }
+            (["keep", word, _, aggregates @ ..], Some(service)) => {
+                let kind = Kind::parse(word)?;
+                for aggregate in aggregates {
+                    service.block_on(1, service.keep(kind, aggregate.parse()?))?;
+                }
+                Totals::default()
+            }
+            (["all", word, _, aggregates @ ..], Some(service)) => {
+                commands_on_all(service, Kind::parse(word)?, aggregates)?
+            }
             ([word, callers, aggregates @ ..], Some(service)) => {
                 commands(service, Kind::parse(word)?, callers.parse()?, aggregates)?
             }
@@ -110,6 +132,21 @@ pub fn serve<S: Service>() -> Result<(), Failure> {
         println!("{} {}", totals.events, totals.amount);
     }
     Ok(())
+}
+
+fn commands_on_all(
+    service: &impl Service,
+    kind: Kind,
+    aggregates: &[&str],
+) -> Result<Totals, Failure> {
+    let numbers: Vec<usize> = aggregates.iter().map(|it| it.parse()).collect::<Result<_, _>>()?;
+    let mut totals = Totals::default();
+    for parts in numbers.chunks(PARTS) {
+        let loaded = service.block_on(1, service.command_on_all(kind, parts))?;
+        totals.events += loaded.events;
+        totals.amount += loaded.amount;
+    }
+    Ok(totals)
 }
 
 fn commands(

@@ -50,7 +50,8 @@ pub(crate) struct Args {
     /// is -
     #[arg(value_name = "EVENT", allow_negative_numbers = true,
           conflicts_with_all = ["file", "format", "encoding", "separator", "number", "mappings",
-                                "skip_lines", "skip_footer", "header", "no_header", "columns"])]
+                                "skip_lines", "skip_footer", "header", "no_header", "columns",
+                                "records"])]
     events: Vec<String>,
 
     /// Treats - and file names as literal event data

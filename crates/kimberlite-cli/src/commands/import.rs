@@ -45,6 +45,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
   kimberlite import visits visits.csv --subject-from 'patient/{PATIENT}'
   kimberlite import adt adt.hl7 --subject-from 'patient/{PID-3.4}/{PID-3}'
   kimberlite import bank statement.csv --skip-lines 4 --skip-footer 1
+  kimberlite import trail cloudtrail.json.gz --records '$.Records[*]'
   kimberlite import visits visits.ndjson.gz
   zcat visits.ndjson.gz | kimberlite import visits -")]
 pub(crate) struct Args {
@@ -373,6 +374,7 @@ fn progress_at(
         is_divided: false,
         options: None,
         digest: None,
+        last_file_end: None,
     })
 }
 
@@ -415,7 +417,7 @@ async fn resume<'a>(
         import.progress.finished = false;
         import.events_before = Some(import.progress.events);
     }
-    import.skip_appended(next_offset).await?;
+    import.skip_appended(file, next_offset).await?;
     Ok(import)
 }
 
@@ -457,16 +459,11 @@ async fn continued(
         }
         return Ok(Some(reader));
     }
-    if let Some(mut reader) = before_incomplete(file, progress, page.as_ref())? {
-        if progress.finished {
-            reader.learn_line_ends(progress.position);
-        }
-        note(&format!(
-            "the event at offset {} is an incomplete line of {name}, which was still being \
-             written\n  the complete line becomes another event",
-            done - 1
-        ));
-        return Ok(Some(reader));
+    if !is_place
+        && let Some(earlier) = event_until(file, (at, before, lines), progress.position)?
+        && is_first_of(page.as_ref(), Some(&earlier))
+    {
+        return Err(grown(&reader, earlier.number, done - 1));
     }
     let stored = page.as_ref().and_then(|page| page.event(0));
     if is_place && last.zip(stored).is_some_and(|(line, event)| has_data(&line.event.data, event)) {
@@ -538,21 +535,30 @@ fn other_file(reader: &EventReader, before: Option<&str>, options: &str) -> Fail
     ))
 }
 
-/// A reader before the last imported event, if the file ended within it at that time: then the file
-/// up to there still yields the stored event.
-fn before_incomplete(
+/// The event that a file yields if it ends at `end`, and that event does too. The event starts at a
+/// position, after a number of events and of lines.
+fn event_until(
     file: &ImportFile,
-    progress: &ImportProgress,
-    stored: Option<&Page>,
-) -> CliResult<Option<EventReader>> {
-    let (at, before) = (progress.last_start, progress.events - 1);
-    let open =
-        || EventReader::open_at(&file.source, &file.settings, at, before, progress.last_line);
-    let mut earlier = open()?;
-    earlier.input.end_at(progress.position);
-    let last = earlier.next().unwrap_or_default();
-    let is_same = is_first_of(stored, last.as_ref());
-    if is_same && earlier.last_end == progress.position { open().map(Some) } else { Ok(None) }
+    (start, events, lines): (u64, u64, Option<u64>),
+    end: u64,
+) -> CliResult<Option<ImportEvent>> {
+    let mut earlier = EventReader::open_at(&file.source, &file.settings, start, events, lines)?;
+    earlier.input.end_at(end);
+    let event = earlier.next().unwrap_or_default();
+    Ok(event.filter(|_| earlier.last_end == end))
+}
+
+/// The error if the event at `offset` has only the beginning of the file's event `number`.
+fn grown(reader: &EventReader, number: u64, offset: u64) -> Failure {
+    let place = reader.place_at(number);
+    let message = format!(
+        "{place} has grown since it was imported, so the event at offset {offset} is incomplete"
+    );
+    let header = if reader.header_line().is_some() { ", below the column names," } else { "" };
+    Failure::new(exit::CONFLICT, message).hint(format!(
+        "erase or correct that event; then write this line and the later ones to a separate \
+         file{header} and import that"
+    ))
 }
 
 struct Import<'a> {
@@ -605,7 +611,7 @@ impl<'a> Import<'a> {
 
     /// Skips events that an earlier run appended without saving the progress. Other events are a
     /// conflict: somebody else appended them. The run after a conflict skips them, too.
-    async fn skip_appended(&mut self, next_offset: u64) -> CliResult<()> {
+    async fn skip_appended(&mut self, file: &ImportFile, next_offset: u64) -> CliResult<()> {
         let from = self.progress.next_offset();
         let mut pages = Pages::new(self.client, self.stream, from..next_offset);
         // The file's next event, once another one was found in its place.
@@ -630,6 +636,10 @@ impl<'a> Import<'a> {
                 };
                 if wanted.is_stored(event.data, attributes) {
                     self.advance(1);
+                } else if let Some(earlier) = self.before_growth(file)?
+                    && earlier.is_stored(event.data, attributes)
+                {
+                    return Err(grown(&self.reader, earlier.number, event.offset));
                 } else if attributes.event_type == Some(ERASED) {
                     // Continuing could append the erased event again.
                     let message = format!(
@@ -661,6 +671,18 @@ impl<'a> Import<'a> {
         Ok(())
     }
 
+    /// The reader's last event as an interrupted run saw it, if the file ended within it then.
+    fn before_growth(&self, file: &ImportFile) -> CliResult<Option<ImportEvent>> {
+        let Import { reader, progress, .. } = self;
+        let is_within = |end: &u64| (reader.last_start + 1..reader.last_text_end).contains(end);
+        match progress.last_file_end.filter(is_within) {
+            Some(end) => {
+                event_until(file, (reader.last_start, progress.events, reader.last_line), end)
+            }
+            None => Ok(None),
+        }
+    }
+
     fn advance(&mut self, events: u64) {
         if let Some(offset) = self.progress.resume_offset.take() {
             self.progress.base_offset = offset - self.progress.events;
@@ -686,6 +708,10 @@ impl<'a> Import<'a> {
             let (mut events, end) = read_batch(&mut self.reader, self.first.take(), self.batch);
             if !events.is_empty() {
                 authorities.admit(self.client, self.reader.numberings()).await?;
+                if self.path.is_some() && self.reader.input.fill().is_ok_and(<[u8]>::is_empty) {
+                    self.progress.last_file_end = Some(self.reader.last_end);
+                    self.save()?;
+                }
                 let place = (self.stream, self.appender.expected.unwrap_or_default());
                 let (core, call) = (self.client.as_core(), CallOptions::default());
                 let result = self.importer.append(core, place, &mut events, &call).await;

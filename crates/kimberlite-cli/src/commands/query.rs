@@ -12,7 +12,6 @@ use crate::rows::RowFormat;
 use crate::signals::Signals;
 use crate::statements::{self, QueryStyle, statement_rows};
 use crate::time;
-use crate::transfer::encoding::decode_text;
 
 /// Runs SQL, or a SQL shell if no statement is given
 ///
@@ -32,9 +31,9 @@ pub(crate) struct Args {
     #[arg(value_name = "SQL")]
     statement: Option<String>,
 
-    /// Binds the next ? in the statement. Values such as 7, -1.50 and .5 are numbers; all others
-    /// are strings, including 007, +1 and 1e3. To set the type, prefix the value with int:, float:,
-    /// text:, bool: or base64:, or pass null
+    /// Binds the next ? in the statement. Values such as 7 and -1.5 are numbers. Any that a number
+    /// would respell are strings, such as 007, 250.10 and 1e3. To set the type, prefix the value
+    /// with int:, float:, text:, bool: or base64:, or pass null
     #[arg(short, long, value_name = "VALUE", value_parser = parameter,
           allow_negative_numbers = true)]
     param: Vec<Value>,
@@ -164,9 +163,11 @@ fn is_workbook_name(path: &Path) -> bool {
 pub(super) fn script() -> CliResult<String> {
     let mut text = Vec::new();
     let read = io::stdin().take(limit::SQL_BYTES + 1).read_to_end(&mut text);
-    read.map_err(|e| Failure::usage(format!("standard input: {e}")))?;
-    let text = decode_text(text).map_err(|e| Failure::usage(format!("standard input {e}")))?;
-    if text.len() as u64 > limit::SQL_BYTES {
+    // The limit applies before decoding too, because UTF-16 that was cut off may become shorter.
+    let bytes = read.map_err(|e| Failure::usage(format!("standard input: {e}")))?;
+    let text = kimberlite_wire::text::decode(&text);
+    let text = text.map_err(|e| Failure::usage(format!("standard input: {e}")))?;
+    if bytes.max(text.len()) as u64 > limit::SQL_BYTES {
         let bound = limit::SQL_BYTES;
         return Err(Failure::usage(format!("standard input is larger than {bound} bytes")));
     }
@@ -179,7 +180,9 @@ fn binding(text: &str) -> Result<(String, Value), String> {
     Ok((name.strip_prefix([':', '@', '$']).unwrap_or(name).to_string(), parameter(value)?))
 }
 
-/// Parses a parameter, by its prefix or its form.
+/// Parses a parameter, by its prefix or its form. Without a prefix, it is a number only if SQL
+/// converts that number back to the same text, because it may be a key such as the code 250.10.
+/// SQL still compares the string with a number as the number that it spells.
 pub(crate) fn parameter(text: &str) -> Result<Value, String> {
     let wrong = |what: &str| format!("{text:?} is not {what}");
     if let Some(rest) = text.strip_prefix("text:") {
@@ -189,7 +192,9 @@ pub(crate) fn parameter(text: &str) -> Result<Value, String> {
         return rest.parse().map(Value::Int64).map_err(|_| wrong("a 64-bit integer"));
     }
     if let Some(rest) = text.strip_prefix("float:") {
-        return rest.parse().map(Value::Float64).map_err(|_| wrong("a number"));
+        // SQL would bind NaN as NULL.
+        let number = rest.parse().ok().filter(|number: &f64| !number.is_nan());
+        return number.map(Value::Float64).ok_or_else(|| wrong("a number"));
     }
     if let Some(rest) = text.strip_prefix("bool:") {
         return rest.parse().map(Value::Bool).map_err(|_| wrong("bool:true or bool:false"));
@@ -202,35 +207,28 @@ pub(crate) fn parameter(text: &str) -> Result<Value, String> {
     if text == "null" {
         return Ok(Value::Null);
     }
-    if !is_number(text) {
-        return Ok(Value::String(text.to_string()));
-    }
-    if text.contains('.') {
-        return text.parse().map(Value::Float64).map_err(|_| wrong("a number"));
-    }
-    // SQL would round it, and a long number is more likely a key.
-    text.parse().map(Value::Int64).map_err(|_| {
-        format!(
+    // A comparison with a number would round it, and a long number is more likely a key.
+    let digits = text.strip_prefix('-').unwrap_or(text);
+    let is_integer = digits.bytes().all(|byte| byte.is_ascii_digit());
+    if is_integer && !digits.is_empty() && !digits.starts_with('0') && text.parse::<i64>().is_err()
+    {
+        return Err(format!(
             "{text} does not fit in 64 bits; use text:{text}, or float:{text} for an approximation"
-        )
-    })
+        ));
+    }
+    Ok(same_number(text).unwrap_or_else(|| Value::String(text.to_string())))
 }
 
-/// Whether a text is a plain number: digits, optionally with a minus and a decimal point. Numbers
-/// with leading zeros, such as 007, are more likely keys.
-fn is_number(text: &str) -> bool {
-    let digits = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
-    let size = text.strip_prefix('-').unwrap_or(text);
-    let (whole, fraction) = match size.split_once('.') {
-        Some((whole, fraction)) => (whole, Some(fraction)),
-        None => (size, None),
-    };
-    let has_needless_zero = whole.len() > 1 && whole.starts_with('0');
-    let is_whole = digits(whole) && !has_needless_zero;
-    match fraction {
-        Some(fraction) => is_whole && digits(fraction) && !fraction.is_empty(),
-        None => is_whole && !whole.is_empty(),
+/// Returns the number that SQL writes as exactly this text.
+fn same_number(text: &str) -> Option<Value> {
+    if let Ok(integer) = text.parse::<i64>() {
+        return (integer.to_string() == text).then_some(Value::Int64(integer));
     }
+    let real: f64 = text.parse().ok()?;
+    // SQLite may write a longer or smaller real with 17 digits, as in 0.00099900000000000011.
+    let digit_count = text.bytes().filter(u8::is_ascii_digit).count();
+    let is_plain = digit_count <= 9 && (1e-3..1e9).contains(&real.abs());
+    (text == "0.0" || (is_plain && format!("{real:?}") == text)).then_some(Value::Float64(real))
 }
 
 #[cfg(test)]
@@ -243,16 +241,19 @@ mod tests {
         let string = |text: &str| Ok(Value::String(text.to_string()));
         assert_eq!(parameter("7"), Ok(Value::Int64(7)));
         assert_eq!(parameter("-1.5"), Ok(Value::Float64(-1.5)));
-        let decimals = [("1.50", 1.5), ("1.0", 1.0), ("-0.50", -0.5), (".5", 0.5), ("2.5", 2.5)];
-        for (text, number) in decimals {
+        for (text, number) in [("1.0", 1.0), ("0.0", 0.0), ("0.001", 1e-3), ("2.5", 2.5)] {
             assert_eq!(parameter(text), Ok(Value::Float64(number)), "{text}");
         }
+        assert_eq!(parameter("float:1.50"), Ok(Value::Float64(1.5)));
+        assert!(parameter("float:nan").is_err());
         assert_eq!(parameter("9223372036854775807"), Ok(Value::Int64(i64::MAX)));
-        let error = parameter("9223372036854775809").unwrap_err();
-        assert!(error.contains("text:9223372036854775809"), "{error}");
+        for text in ["250.10", ".5", "-0", "-0.0", "0.00001", "1234567.123456789", "true"] {
+            assert_eq!(parameter(text), string(text), "{text}");
+        }
         for text in ["007", "00.5", "inf", "nan", "+1", "1e3", "1.", ".", "-", "", "1.2.3", "1,5"] {
             assert_eq!(parameter(text), string(text), "{text}");
         }
+        assert!(parameter("9223372036854775809").unwrap_err().contains("text:9223372036854775809"));
         assert_eq!(parameter("text:7"), string("7"));
         assert_eq!(parameter("int:-7"), Ok(Value::Int64(-7)));
         assert_eq!(parameter("bool:true"), Ok(Value::Bool(true)));

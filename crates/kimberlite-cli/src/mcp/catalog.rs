@@ -72,7 +72,7 @@ fn query_tool() -> Tool {
     let description = format!(
         "Runs one SQLite SELECT on streams and views. _events has the events of all streams, with \
          the columns stream and position. Read JSON with data->>'field'. Booleans in JSON are 1 \
-         and 0: write = true or = false without quotes, because = 'true' matches none. A stream's \
+         and 0: write = true or = false without quotes. try_number(x) skips other text. A stream's \
          timestamp (when it was recorded) and time (when it occurred, or NULL) are Unix seconds, \
          and timestamp_ns and time_ns are nanoseconds: compare them with ISO 8601 strings, and \
          format them with datetime(timestamp), which is in UTC. A time in JSON stays as it was \

@@ -82,6 +82,12 @@ pub(super) fn json(
         (Err(_), false) if settings.decimal == Some(Decimal::Text) => Ok(json_string(&cell.text)),
         (Err(problem), _) => Err(problem),
         (Ok(Some(number)), true) => Ok(as_json_number(&number) + exponent),
+        (Ok(None), true) if is_converted && number(text, separator, None) != Ok(None) => {
+            Err(problem(
+                "contains a number with another decimal separator than --decimal names",
+                "write all numbers with the same one, or omit --number to keep this column as text",
+            ))
+        }
         (Ok(None), true) => Err(problem(
             "must contain numbers, but this is not one",
             "--null TEXT stores null for cells with a text such as n/a; without --number the \
@@ -160,6 +166,15 @@ pub(crate) fn is_plain_number(text: &str) -> bool {
 /// Thousands separators other than points and commas: spaces of several widths, apostrophes.
 const THOUSANDS_SEPARATORS: [char; 6] = [' ', '\u{a0}', '\u{2009}', '\u{202f}', '\'', '’'];
 
+/// Whether digits are divided into thousands. The first group never starts with zero, so 0.875 is
+/// not 875 in any notation.
+fn are_thousands(groups: &[&str]) -> bool {
+    let Some((first, rest)) = groups.split_first() else { return false };
+    (1..=3).contains(&first.len())
+        && !first.starts_with('0')
+        && rest.iter().all(|group| group.len() == 3)
+}
+
 /// Normalizes a number to a decimal point and no thousands separators; `None` for anything else.
 /// Ambiguous numbers are a problem.
 fn number(
@@ -185,9 +200,7 @@ fn number(
     }
     if whole.contains(THOUSANDS_SEPARATORS) {
         let groups: Vec<&str> = whole.split(THOUSANDS_SEPARATORS).collect();
-        let is_grouped = (1..=3).contains(&groups[0].len())
-            && groups[1..].iter().all(|group| group.len() == 3)
-            && groups.iter().all(|group| is_digits(group));
+        let is_grouped = are_thousands(&groups) && groups.iter().all(|group| is_digits(group));
         let plain = format!("{sign}{}{decimals}", groups.concat());
         return if is_grouped { number(&plain, separator, decimal) } else { Ok(None) };
     }
@@ -197,8 +210,7 @@ fn number(
             None => (size, None),
         };
         let groups: Vec<&str> = whole.split(thousands).collect();
-        let is_grouped = groups.len() == 1
-            || (1..=3).contains(&groups[0].len()) && groups[1..].iter().all(|g| g.len() == 3);
+        let is_grouped = groups.len() == 1 || are_thousands(&groups);
         let is_number =
             is_grouped && groups.iter().all(|g| is_digits(g)) && decimals.is_none_or(is_digits);
         let point = if decimals.is_some() { "." } else { "" };
@@ -314,6 +326,32 @@ mod tests {
             assert_eq!(of(other, b',', None, true), None, "{other}");
         }
         assert_eq!(of("", b',', None, true).as_deref(), Some("null"));
+    }
+
+    /// A fraction with three digits is never read as thousands, in either notation.
+    #[test]
+    fn thousands_never_start_with_zero() {
+        let of = |text: &str, decimal, numbers: &[String]| {
+            let settings =
+                CellSettings { numbers: numbers.to_vec(), decimal, ..Default::default() };
+            json(&cell(text), "n", b';', &settings)
+        };
+        let column = ["n".to_string()];
+        for (decimal, mark, thousands) in [(Decimal::Comma, ",", "."), (Decimal::Point, ".", ",")] {
+            let written = |form: &str| form.replace('_', thousands).replace('#', mark);
+            for form in ["0_875", "-0_875", "(0_875)", "00_875", "012_345", "0_875#5", "0 875#5"] {
+                let text = written(form);
+                assert!(of(&text, Some(decimal), &column).is_err(), "{text}");
+                assert_eq!(of(&text, Some(decimal), &[]), Ok(json_string(&text)));
+            }
+            let (what, _) = of(&written("0_875"), Some(decimal), &column).unwrap_err();
+            assert!(what.contains("another decimal separator"), "{what}");
+            for (form, number) in [("0#875", "0.875"), ("10_875", "10875"), ("1_000#5", "1000.5")] {
+                assert_eq!(of(&written(form), Some(decimal), &column).as_deref(), Ok(number));
+            }
+        }
+        assert_eq!(of("0.875", None, &column).as_deref(), Ok("0.875"));
+        assert!(of("0,875", None, &column).is_err());
     }
 
     /// With --decimal alone, an amount is converted whatever its sign. Other signed cells are not.

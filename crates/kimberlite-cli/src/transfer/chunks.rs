@@ -82,7 +82,7 @@ impl ChunkReader {
     fn source(&mut self, source: &Source, settings: &ReadSettings) -> CliResult<()> {
         let mut reader = EventReader::open(source, settings)?;
         loop {
-            let must_wait = reader.input.may_pause && !reader.input.has_more_here();
+            let must_wait = reader.may_wait();
             let is_full = self.chunk.events.len() >= self.chunk_events;
             if must_wait || is_full || self.chunk.bytes >= CHUNK_BYTES {
                 self.chunk.place = reader.last_place();

@@ -3,8 +3,8 @@
 
 use kimberlite::NewEvent;
 use kimberlite::core::from_cloud_event;
-use kimberlite::core::import::{ExportedEvent, identify};
-use memchr::{memchr, memchr3};
+use kimberlite::core::import::{ExportedEvent, JsonScanner, identify};
+use memchr::memchr;
 use serde::de::IgnoredAny;
 
 use super::MAX_LINE_BYTES;
@@ -113,7 +113,9 @@ impl CloudEvents {
 
     /// Consumes the object that begins here, and returns its text.
     fn object(&mut self, input: &mut PreparedInput) -> CliResult<Vec<u8>> {
-        let (line, mut text, mut scanner) = (input.lines, Vec::new(), ObjectScanner::default());
+        let line = input.lines;
+        let mut text = Vec::new();
+        let mut scanner = JsonScanner::default();
         self.count += 1;
         loop {
             let here = input.fill()?;
@@ -137,61 +139,6 @@ impl CloudEvents {
                 let place = self.at(&input.name, line);
                 return Err(Failure::usage(format!("{place}: the input ends before its }}")));
             }
-        }
-    }
-}
-
-/// Finds the end of a JSON object that arrives in pieces. Whether it is valid is checked later.
-#[derive(Default)]
-struct ObjectScanner {
-    depth: u64,
-    is_in_string: bool,
-    is_escaped: bool,
-}
-
-impl ObjectScanner {
-    /// The index after the object's last byte, if that is in this piece. The first piece begins
-    /// with its `{`.
-    fn end_in(&mut self, piece: &[u8]) -> Option<usize> {
-        let mut at = 0;
-        while at < piece.len() {
-            if std::mem::take(&mut self.is_escaped) {
-                at += 1;
-            } else if self.is_in_string {
-                at += memchr3(b'"', b'\\', b'\n', &piece[at..])? + 1;
-                match piece[at - 1] {
-                    b'"' => self.is_in_string = false,
-                    b'\\' => self.is_escaped = true,
-                    // No string has a line end, so the error is in this line.
-                    _ => return Some(at - 1),
-                }
-            } else {
-                at += memchr3(b'"', b'{', b'}', &piece[at..])? + 1;
-                match piece[at - 1] {
-                    b'"' => self.is_in_string = true,
-                    b'{' => self.depth += 1,
-                    _ if self.depth == 1 => return Some(at),
-                    _ => self.depth -= 1,
-                }
-            }
-        }
-        None
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Braces and quotes in strings do not end an object, wherever its pieces are divided.
-    #[test]
-    fn finds_the_end_in_any_piece() {
-        let object = br#"{"a":"}\"}\\","b":[{"c":"{"}]}"#;
-        let text = [&object[..], b",{}"].concat();
-        for split in 0..object.len() {
-            let mut scanner = ObjectScanner::default();
-            assert_eq!(scanner.end_in(&text[..split]), None, "{split}");
-            assert_eq!(scanner.end_in(&text[split..]), Some(object.len() - split), "{split}");
         }
     }
 }

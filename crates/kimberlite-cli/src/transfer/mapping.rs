@@ -99,6 +99,18 @@ impl AttributeMapping {
         !self.templates[attribute as usize].is_empty()
     }
 
+    /// The identifying attributes that options set, named like the fields of an export.
+    pub(super) fn supplied_fields(&self) -> Vec<&'static str> {
+        let attributes = [
+            ("subject", MappedAttribute::Subject, &self.constants.subject),
+            ("event_id", MappedAttribute::EventId, &self.constants.event_id),
+            ("type", MappedAttribute::Type, &self.constants.event_type),
+        ];
+        let supplied =
+            attributes.into_iter().filter(|(_, it, constant)| self.maps(*it) || constant.is_some());
+        supplied.map(|(field, ..)| field).collect()
+    }
+
     fn confirmations(&self) -> Confirmations<'_> {
         Confirmations {
             not_nulls: &self.not_nulls,

@@ -12,7 +12,7 @@ mod column_sums;
 mod csv;
 mod decompress;
 mod documents;
-pub(crate) mod encoding;
+mod encoding;
 mod end_mark;
 pub(crate) mod erased_events;
 pub(crate) mod export_file;
@@ -24,6 +24,7 @@ mod hl7_batches;
 mod hl7_fields;
 pub(crate) mod identity;
 pub(crate) mod json_members;
+mod json_records;
 mod line_list;
 pub(crate) mod mapping;
 pub(crate) mod numbering;
@@ -31,10 +32,8 @@ pub(crate) mod options;
 pub(crate) mod progress_file;
 pub(crate) mod raw;
 pub(crate) mod reader;
-mod readings;
 mod record;
 pub(crate) mod settings;
-mod single_byte;
 pub(crate) mod source;
 mod stray_quotes;
 mod subject_guard;
@@ -47,11 +46,7 @@ mod text;
 mod times;
 pub(crate) mod transaction;
 
-use kimberlite::limit;
-
-/// The longest possible NDJSON line of an event: JSON needs at most six bytes for one.
-pub(crate) const MAX_LINE_BYTES: u64 =
-    6 * (limit::EVENT_BYTES + limit::METADATA_BYTES + 3 * limit::ATTRIBUTE_BYTES) + 1_024;
+pub(crate) use kimberlite::core::import::MAX_LINE_BYTES;
 
 /// The formats of exports that can be resumed and imported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use std::fmt;
 use clap::builder::RangedU64ValueParser;
 use clap::{ArgGroup, ValueEnum};
 use kimberlite::NewEvent;
+use kimberlite::core::import::RecordPath;
 use kimberlite_value::TimeZone;
 
 use super::cells::{self, Decimal};
@@ -37,9 +38,14 @@ pub(crate) struct FileOptions {
     pub(crate) dry_run: bool,
 
     /// The text encoding, such as windows-1252 or utf-16le; utf-8,windows-1252 for files that mix
-    /// both; bytes disables conversion [default: detects UTF-8 and UTF-16]
+    /// both; bytes disables conversion [default: by the byte order mark, otherwise utf-8]
     #[arg(long, value_name = "NAME", value_parser = Encoding::parse)]
     encoding: Option<Encoding>,
+
+    /// Takes the events from JSON documents of any size and layout: '$[*]' from a list,
+    /// '$.Records[*]' or '$.entry[*].resource' from within one; '$' stores each document whole
+    #[arg(long, value_name = "PATH", value_parser = RecordPath::parse)]
+    records: Option<RecordPath>,
 
     /// The cell separator for tables, or an event separator other than newline: ; or \t or \0
     #[arg(long, value_name = "TEXT", value_parser = separator, allow_hyphen_values = true)]
@@ -165,6 +171,7 @@ impl FileOptions {
             format,
             fallback,
             encoding: self.encoding,
+            records: self.records.clone(),
             separator: self.separator.clone().map(|separator| separator.0),
             cells: cells::CellSettings {
                 numbers: self.number.clone(),
@@ -205,7 +212,8 @@ impl fmt::Display for FileOptions {
         }
         let separator = self.separator.as_ref().map(|separator| escaped(&separator.0));
         let single = [
-            ("encoding", self.encoding.map(Encoding::option)),
+            ("encoding", self.encoding.as_ref().map(Encoding::to_string)),
+            ("records", self.records.as_ref().map(RecordPath::to_string)),
             ("separator", separator),
             ("time", self.time.clone()),
             ("date-order", name(self.date_order)),

@@ -52,6 +52,10 @@ pub(crate) struct ImportProgress {
     /// The [`PrefixDigest`] at `position`, in hexadecimal. Earlier releases did not record it.
     #[serde(default)]
     pub(crate) digest: Option<String>,
+    /// The file's end when its last event was about to be appended. After a kill, this shows
+    /// whether the stream has the beginning of a row that has grown since.
+    #[serde(default)]
+    pub(crate) last_file_end: Option<u64>,
 }
 
 /// The SHA-256 of a file's imported part, after decompression and decoding. It has its own input,

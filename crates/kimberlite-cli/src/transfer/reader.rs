@@ -1,10 +1,12 @@
 //! Reads events one by one in every format, and tracks their positions in the file.
 
 use kimberlite::core::import::{
-    ExportedEvent, ImportEvent, JsonLines, check_attributes, check_json, identity,
+    ExportedEvent, ImportEvent, JsonLines, LineError, RecordReader, check_attributes, check_json,
+    find_record_list, identity,
 };
 use kimberlite::system_event_type::{ERASED, PLACEHOLDER};
 use kimberlite::{NewEvent, limit};
+use kimberlite_wire::text::TextEncoding;
 
 use super::cloud_events::CloudEvents;
 use super::csv::TableReader;
@@ -18,7 +20,7 @@ use super::numbering::Numbering;
 use super::settings::{EventFileFormat, ReadSettings};
 use super::source::{self, Source};
 use super::text::{InputLine, Preparation, PreparedInput};
-use super::{MAX_LINE_BYTES, cells, raw};
+use super::{MAX_LINE_BYTES, cells, json_records, raw};
 use crate::failure::{CliResult, Failure};
 
 /// The extensions of tables.
@@ -40,7 +42,13 @@ pub(crate) struct EventReader {
     pub(crate) input: PreparedInput,
     pub(crate) format: EventFileFormat,
     state: FormatState,
+    /// Finds the JSON of each event, if that is not a line.
+    records: Option<RecordReader>,
     settings: ReadSettings,
+    /// The attributes that options set, named like the fields of an export.
+    supplied_fields: Vec<&'static str>,
+    /// The number of records before the last one.
+    records_before: u64,
     mapping_notes: MappingNotes,
     /// The start of the last event.
     pub(crate) last_start: u64,
@@ -65,18 +73,20 @@ pub(crate) struct EventReader {
 impl EventReader {
     /// Opens a source at its beginning.
     pub(crate) fn open(source: &Source, settings: &ReadSettings) -> CliResult<EventReader> {
-        // Zeros as separators do not indicate UTF-16.
-        let has_zeros = settings.separator.as_ref().is_some_and(|bytes| bytes.contains(&0));
-        let utf8 = has_zeros.then_some(Encoding::Named(encoding_rs::UTF_8));
+        let encoding = settings.encoding.unwrap_or(Encoding::Text(TextEncoding::UTF_8));
+        let allows_nul = settings.separator.as_ref().is_some_and(|bytes| bytes.contains(&0));
         let reading = match settings.format {
             Some(EventFileFormat::Whole) => Preparation::Bytes,
             Some(EventFileFormat::Raw) => Preparation::Decompressed,
-            _ => Preparation::Text(settings.encoding.or(utf8)),
+            _ => Preparation::Text { encoding, allows_nul },
         };
         let mut input = PreparedInput::open(source, reading)?;
-        let format = settings.format.unwrap_or_else(|| format_of(&input, source, settings));
+        let mut format = settings.format.unwrap_or_else(|| format_of(&input, source, settings));
+        if format == EventFileFormat::Exported && settings.keeps_documents_whole() {
+            format = EventFileFormat::Json;
+        }
         settings.check(format, &input)?;
-        if settings.format.is_none() && settings.separator.is_none() {
+        if settings.format.is_none() && settings.separator.is_none() && settings.records.is_none() {
             check_lines(&input, source, format)?;
         }
         let state = match format {
@@ -109,6 +119,9 @@ impl EventReader {
             input,
             format,
             state,
+            supplied_fields: settings.mapping.supplied_fields(),
+            records_before: 0,
+            records: settings.records.clone().map(RecordReader::new),
             settings,
             mapping_notes: MappingNotes::default(),
             last_start: position,
@@ -145,11 +158,19 @@ impl EventReader {
             let state = std::mem::replace(&mut reader.state, FormatState::Plain);
             reader = EventReader { state, ..EventReader::open(source, settings)? };
         }
-        match &mut reader.state {
-            FormatState::CloudEvents(objects) => objects.skip_to(&mut reader.input, position)?,
+        match (&mut reader.state, &mut reader.records) {
+            (FormatState::CloudEvents(objects), _) => {
+                objects.skip_to(&mut reader.input, position)?
+            }
+            (_, Some(records)) => {
+                // Only the earlier records show where in a document the position is.
+                for _ in 0..events {
+                    json_records::next(records, &mut reader.input)?;
+                }
+            }
             _ => reader.input.skip_to(position, lines)?,
         }
-        if reader.input.position < position {
+        if reader.input.position < position && reader.records.is_none() {
             return Err(Failure::usage(format!(
                 "{} has {} bytes, but {position} were already imported",
                 reader.input.name, reader.input.position
@@ -189,15 +210,10 @@ impl EventReader {
             }
             FormatState::Raw { .. } => self.record()?,
             FormatState::Whole { .. } => self.whole()?,
-            FormatState::Plain | FormatState::Exported(_) => self.line()?,
+            FormatState::Plain if self.format == EventFileFormat::Lines => self.line()?,
+            FormatState::Plain | FormatState::Exported(_) => self.json_value()?,
         };
         let Some(mut found) = found.filter(|_| !self.leaves_line()) else { return Ok(None) };
-        if matches!(
-            self.format,
-            EventFileFormat::Lines | EventFileFormat::Csv | EventFileFormat::Hl7
-        ) {
-            self.check_text(&found)?;
-        }
         let was_erased = found.event.event_type.as_deref() == Some(ERASED);
         let record = std::mem::take(&mut found.event);
         ImportEvent { event: found.event, exported: self.last_exported, .. } =
@@ -243,6 +259,12 @@ impl EventReader {
         }
     }
 
+    /// Whether reading the next event may have to wait for a pipe.
+    pub(crate) fn may_wait(&self) -> bool {
+        // The buffered bytes after a record may be only the end of its document.
+        self.input.may_pause && (self.records.is_some() || !self.input.has_more_here())
+    }
+
     /// The position of the last event, for messages; `None` before the first.
     pub(crate) fn last_place(&self) -> Option<String> {
         let name = &self.input.name;
@@ -267,6 +289,9 @@ impl EventReader {
         match self.format {
             EventFileFormat::Whole => "the whole file".to_string(),
             EventFileFormat::Raw => format!("event {}", self.events),
+            _ if self.records.is_some() => {
+                format!("line {}, record {}", found.line + 1, self.records_before + 1)
+            }
             _ => format!("line {}", found.line + 1),
         }
     }
@@ -363,7 +388,7 @@ impl EventReader {
         self.has_unclear_end().then(|| {
             format!(
                 "{name}: the last line has no line end and is taken as complete\n  if it is still \
-                 being written, the next import adds the complete line as another event"
+                 being written, the next import stops and names its event"
             )
         })
     }
@@ -371,6 +396,7 @@ impl EventReader {
     /// The detected format, for messages.
     pub(crate) fn format_description(&self) -> String {
         let format = match &self.state {
+            _ if self.records.is_some() => "JSON records".to_string(),
             FormatState::Csv(table) => {
                 format!("a table with {} between cells", table.separator_name())
             }
@@ -413,59 +439,83 @@ impl EventReader {
             self.is_cut = !is_ended;
             let text_end = start + bytes.trim_ascii_end().len() as u64;
             let end = self.input.position;
-            let mut found = FileEvent { event: NewEvent::new(bytes), start, text_end, end, line };
-            if self.format != EventFileFormat::Lines {
-                self.check_text(&found)?;
-                found.event = self.json(found.event.data).map_err(|what| {
-                    let place = format!("{}, line {}", self.input.name, line + 1);
-                    let hint = match what.starts_with(cells::NO_TIME) {
-                        true => "--time must name the field with the time of each event",
-                        false => hint_for(self, is_ended),
-                    };
-                    Failure::usage(format!("{place}: it {what}")).hint(hint)
-                })?;
-            }
-            return Ok(Some(found));
+            return Ok(Some(FileEvent { event: NewEvent::new(bytes), start, text_end, end, line }));
         }
     }
 
-    fn json(&mut self, line: Vec<u8>) -> Result<NewEvent, String> {
-        let time = self.settings.cells.time.as_deref();
-        if self.events == 0 && is_list_of_objects(&line) {
-            return Err("is a list of objects, which would become a single event".to_string());
+    /// The event of the next line or record of JSON.
+    fn json_value(&mut self) -> CliResult<Option<FileEvent>> {
+        let found = match &mut self.records {
+            Some(records) => json_records::next(records, &mut self.input)?,
+            None => self.json_line()?,
+        };
+        let Some(mut found) = found else { return Ok(None) };
+        if self.settings.keeps_documents_whole() {
+            // The progress is then the same as for an import of these documents as lines.
+            self.input.skip_line_end();
+            found.end = self.input.position;
         }
-        if let Some(field) = time {
-            cells::check_time(&line, field)?;
+        self.records_before = self.events;
+        let json = std::mem::take(&mut found.event.data);
+        found.event = self.json(json).map_err(|error| self.explain(error, &found))?;
+        Ok(Some(found))
+    }
+
+    /// The next line, unless it is a list of records.
+    fn json_line(&mut self) -> CliResult<Option<FileEvent>> {
+        let is_first = self.events == 0;
+        let found = self.line().map_err(|failure| match is_first {
+            true => json_records::explain_long_line(failure, &self.input.head),
+            false => failure,
+        })?;
+        let Some(found) = found else { return Ok(None) };
+        // `append` must not hold back an event until a pipe delivers the next one.
+        let may_wait = !self.input.may_pause || self.format == EventFileFormat::Exported;
+        if let Some(list) = find_record_list(&found.event.data, is_first)
+            && (list.is_certain || may_wait && self.input.peek_lines(1)?.trim_ascii().is_empty())
+        {
+            // It is not an incomplete line, which could be left for the next import.
+            self.is_cut = false;
+            return Err(json_records::refuse(&list).during(self.place_of(&found)));
+        }
+        Ok(Some(found))
+    }
+
+    fn json(&mut self, json: Vec<u8>) -> Result<NewEvent, LineError> {
+        if let Some(field) = &self.settings.cells.time {
+            cells::check_time(&json, field).map_err(LineError::Invalid)?;
         }
         match &mut self.state {
             FormatState::Exported(lines) => {
                 let event;
-                (event, self.last_exported) = lines.event(line)?;
+                (event, self.last_exported) = lines.event(json, &self.supplied_fields)?;
                 Ok(event)
             }
-            _ => check_json(&line).map(|()| NewEvent::new(line)),
+            _ => check_json(&json).map(|()| NewEvent::new(json)).map_err(LineError::Invalid),
         }
+    }
+
+    fn explain(&mut self, error: LineError, found: &FileEvent) -> Failure {
+        let failure = match error {
+            LineError::Invalid(what) if what.starts_with(cells::NO_TIME) => {
+                Failure::usage(format!("it {what}"))
+                    .hint("--time must name the field with the time of each event")
+            }
+            LineError::Invalid(what) => Failure::usage(format!("it {what}")).hint(hint_for(self)),
+            LineError::LosesAttributes(fields) => {
+                self.is_cut = false;
+                json_records::refuse_similar_line(&fields)
+            }
+        };
+        failure.during(self.place_of(found))
     }
 
     /// Replaces the text of a CloudEvent with its event.
     fn cloud_event(&mut self, mut found: FileEvent) -> CliResult<FileEvent> {
-        self.check_text(&found)?;
         if let FormatState::CloudEvents(objects) = &self.state {
             (found.event, self.last_exported) = objects.event(&found, &self.input.name)?;
         }
         Ok(found)
-    }
-
-    /// Refuses invalid text, which no search would find.
-    fn check_text(&mut self, found: &FileEvent) -> CliResult<()> {
-        if self.settings.encoding == Some(Encoding::Bytes) {
-            return Ok(());
-        }
-        let Err(error) = std::str::from_utf8(&found.event.data) else { return Ok(()) };
-        let byte = error.valid_up_to() + 1;
-        let message = format!("{}: byte {byte} is not UTF-8", self.place_of(found));
-        let hint = self.input.encoding_hint(&found.event.data, found.line);
-        Err(Failure::usage(message).hint(format!("{hint}\n  --encoding bytes keeps it as it is")))
     }
 
     fn record(&mut self) -> CliResult<Option<FileEvent>> {
@@ -522,6 +572,10 @@ fn format_of(input: &PreparedInput, source: &Source, settings: &ReadSettings) ->
     if input.head.starts_with(raw::MAGIC) {
         return EventFileFormat::Raw;
     }
+    if settings.records.is_some() {
+        let is_append = settings.fallback == EventFileFormat::Lines;
+        return if is_append { EventFileFormat::Json } else { settings.fallback };
+    }
     if hl7::is_hl7(&input.head) && settings.separator.is_none() {
         return EventFileFormat::Hl7;
     }
@@ -559,7 +613,7 @@ fn check_lines(input: &PreparedInput, source: &Source, format: EventFileFormat) 
     let other = match document {
         // The error for the first line knows more about the value.
         Document::Json if is_import => return Ok(()),
-        Document::Json => "`jq -c . FILE` writes one value per line",
+        Document::Json => &json_records::document_hint(&input.head),
         Document::Xml => "--format lines stores each line as an event",
         Document::Statement if input.head.contains(&b'\r') => {
             "`append --separator '\\r\\n-\\r\\n'` stores each statement as an event"
@@ -571,28 +625,21 @@ fn check_lines(input: &PreparedInput, source: &Source, format: EventFileFormat) 
     Err(Failure::usage(message).hint(format!("{whole}\n  {other}")))
 }
 
-/// Whether a line is a list of records, as other programs write them.
-fn is_list_of_objects(line: &[u8]) -> bool {
-    let inner = line.trim_ascii().strip_prefix(b"[").map(<[u8]>::trim_ascii_start);
-    inner.is_some_and(|inner| inner.starts_with(b"{"))
-}
-
 /// What to do about an invalid line.
-fn hint_for(reader: &EventReader, is_ended: bool) -> &'static str {
+fn hint_for(reader: &EventReader) -> String {
     let head = reader.input.head.trim_ascii_start();
-    match reader.format {
-        _ if head.starts_with(b"[") => {
-            "write one value per line, for example with `jq -c '.[]' FILE`"
-        }
-        _ if !is_ended && reader.events > 0 => "it has no line end and may still be incomplete",
-        _ if head.starts_with(b"{") => {
-            "each line must be one JSON value; `jq -c . FILE` writes them like that"
-        }
+    let hint = match reader.format {
+        _ if reader.is_cut && reader.events > 0 => "it has no line end and may still be incomplete",
+        _ if head.starts_with(b"[") || head.starts_with(b"{") => match reader.events {
+            0 => return json_records::document_hint(head),
+            _ => "each line must be one JSON value; --records '$' stores any JSON values whole",
+        },
         EventFileFormat::Exported => {
             "if the file has another format, use --format csv, hl7 or lines"
         }
         _ => "--format lines accepts any lines",
-    }
+    };
+    hint.to_string()
 }
 
 fn cut_short(input: &PreparedInput, events: u64) -> Failure {

@@ -1,5 +1,7 @@
 //! The formats of input files, and the settings for reading them.
 
+use kimberlite::core::import::RecordPath;
+
 use super::cells;
 use super::encoding::Encoding;
 use super::mapping::{AttributeMapping, MappedAttribute};
@@ -36,6 +38,8 @@ pub(crate) struct ReadSettings {
     /// The format if none is detected.
     pub(crate) fallback: EventFileFormat,
     pub(crate) encoding: Option<Encoding>,
+    /// The path of the events in JSON documents; `None` if they are lines.
+    pub(crate) records: Option<RecordPath>,
     /// The separator between events, or between the cells of a row.
     pub(crate) separator: Option<Vec<u8>>,
     pub(crate) cells: cells::CellSettings,
@@ -44,6 +48,11 @@ pub(crate) struct ReadSettings {
 }
 
 impl ReadSettings {
+    /// Whether `--records '$'` makes each JSON document an event, unchanged.
+    pub(super) fn keeps_documents_whole(&self) -> bool {
+        self.records.as_ref().is_some_and(RecordPath::is_whole)
+    }
+
     /// Refuses options that do not apply to the format.
     pub(super) fn check(&self, format: EventFileFormat, input: &PreparedInput) -> CliResult<()> {
         let cells = &self.cells;
@@ -51,6 +60,11 @@ impl ReadSettings {
         let has_fields =
             has_rows || matches!(format, EventFileFormat::Json | EventFileFormat::Exported);
         let has_times = has_rows || self.mapping.maps(MappedAttribute::Time);
+        if self.records.is_some() && (has_rows || !has_fields) {
+            let message =
+                format!("--records does not apply to {}, which is not read as JSON", input.name);
+            return Err(Failure::usage(message).hint("use it with --format ndjson"));
+        }
         let wrong = [
             (
                 "--separator",

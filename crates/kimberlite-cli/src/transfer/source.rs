@@ -123,7 +123,10 @@ impl PeekedReader {
                 Ok(0) => peeked.ended = true,
                 Ok(count) => peeked.head.extend_from_slice(&buffer[..count]),
                 Err(e) if e.kind() == io::ErrorKind::Interrupted => continue,
-                Err(e) => (peeked.error, peeked.ended) = (Some(e), true),
+                Err(e) => {
+                    peeked.error = Some(e);
+                    break;
+                }
             }
             let head = &peeked.head;
             let may_be_mark = MARKS.iter().any(|m| m.len() > head.len() && m.starts_with(head));
@@ -175,7 +178,7 @@ const MARKS: [&[u8]; 8] = [
     decompress::GZIP_MARK,
     decompress::ZSTD_MARK,
     b"\xef\xbb\xbf",
-    b"\xff\xfe\0\0",
+    b"\xff\xfe",
     b"\xfe\xff",
     b"KMBRAW01",
     b"MSH|^~\\&",

@@ -97,11 +97,11 @@ impl RowReader {
                 (true, false) => 1,
                 (true, true) => raw.iter().rev().take_while(|b| matches!(b, b'\r' | b'\n')).count(),
             };
-            let text = String::from_utf8(field.text).map_err(|e| {
-                let message = format!("{}, line {}: a cell is not UTF-8", input.name, row.line + 1);
-                Failure::usage(message).hint(input.encoding_hint(e.as_bytes(), row.line))
-            })?;
             let place = || format!("{}, line {}", input.name, row.line + 1);
+            let text = String::from_utf8(field.text).map_err(|_| {
+                Failure::usage(format!("{}: a cell is not UTF-8", place()))
+                    .hint("cells become JSON strings, so --encoding must name their encoding")
+            })?;
             let mut cell = match self.quotes {
                 Quotes::Standard => cell_of(&raw[..raw.len() - end], text, &place)?,
                 Quotes::Literal => Cell { text, is_quoted: false },

@@ -4,15 +4,13 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::sync::Arc;
 
-use kimberlite::limit;
+use kimberlite_wire::text::{TextDecoder, TextEncoding, TextError};
 use memchr::{memchr, memchr_iter, memchr2};
 
 use super::decompress::{self, CompressionFormat};
-use super::encoding::{self, Encoding};
+use super::encoding::{self, DecodingReader, Encoding};
 use super::end_mark::WithoutEndMark;
 use super::raw;
-use super::readings::Sample;
-use super::single_byte::TextProblem;
 use super::source::{PeekedReader, Source};
 use crate::failure::{CliResult, Failure, exit};
 
@@ -26,8 +24,24 @@ pub(crate) enum Preparation {
     Bytes,
     /// Decompressed.
     Decompressed,
-    /// Decompressed and converted from this encoding, or from the detected one.
-    Text(Option<Encoding>),
+    /// Decompressed and decoded. A byte order mark takes precedence over the encoding.
+    Text { encoding: Encoding, allows_nul: bool },
+}
+
+impl Preparation {
+    /// Prepares the decompressed bytes after any byte order mark.
+    fn decode(self, bytes: impl Read + Send + 'static) -> Box<dyn Read + Send> {
+        match self {
+            Preparation::Bytes | Preparation::Decompressed => Box::new(bytes),
+            Preparation::Text { encoding: Encoding::Bytes, .. } => {
+                Box::new(WithoutEndMark::new(bytes))
+            }
+            Preparation::Text { encoding: Encoding::Text(encoding), allows_nul } => {
+                let decoder = TextDecoder::after_mark(encoding).allow_nul(allows_nul);
+                Box::new(DecodingReader::new(WithoutEndMark::new(bytes), decoder))
+            }
+        }
+    }
 }
 
 /// A prepared source.
@@ -35,6 +49,8 @@ pub(crate) struct PreparedInput {
     reader: BufReader<Box<dyn Read + Send>>,
     /// The file itself if its bytes are not converted, so that reading can start anywhere.
     file: Option<File>,
+    /// How the bytes are prepared, also after a seek in `file`.
+    preparation: Preparation,
     /// Its name in messages.
     pub(crate) name: Arc<str>,
     /// The beginning.
@@ -47,8 +63,6 @@ pub(crate) struct PreparedInput {
     pub(crate) position: u64,
     /// Number of lines consumed.
     pub(crate) lines: u64,
-    /// The number of lines before the first consumed character beyond ASCII.
-    lines_before_letter: Option<u64>,
     /// Whether the next bytes may not be written yet.
     pub(crate) may_pause: bool,
     /// Whether lines end with CR only, as on old Macs and in HL7.
@@ -85,25 +99,32 @@ impl PreparedInput {
             layers.push(compression.name().to_string());
         }
         let mut position = 0;
-        if let Preparation::Text(wanted) = reading
+        let mut preparation = reading;
+        if let Preparation::Text { encoding, .. } = &mut preparation
             && !peeked.head().starts_with(raw::MAGIC)
         {
             decompress::refuse_binary(peeked.head(), &name)?;
-            let (found, mark) = encoding_of(&peeked, wanted, &name)?;
-            peeked.skip(mark);
-            position = mark as u64;
-            peeked = PeekedReader::new(Box::new(WithoutEndMark::new(peeked)), is_regular);
-            if let Some(encoding) = found {
-                peeked = PeekedReader::new(encoding.convert(Box::new(peeked)), is_regular);
-                (file, position) = (None, 0);
-                layers.push(encoding.name());
+            if let Encoding::Text(encoding) = encoding {
+                let mark_bytes;
+                (*encoding, mark_bytes) = encoding.or_marked(peeked.head());
+                peeked.skip(mark_bytes);
+                if *encoding == TextEncoding::UTF_8 {
+                    position = mark_bytes as u64;
+                } else {
+                    file = None;
+                    layers.push(encoding.to_string());
+                }
             }
+            peeked = PeekedReader::new(preparation.decode(peeked), is_regular);
+        } else {
+            preparation = Preparation::Bytes;
         }
         let head = peeked.head().to_vec();
         // A CR at the very end may be the first half of a line end.
         let lone_cr = memchr(b'\r', &head).is_some_and(|at| at + 1 < head.len());
         Ok(PreparedInput {
             file: file.filter(|_| is_regular),
+            preparation,
             name: name.into(),
             head_is_all: peeked.is_all(),
             cr_ends: lone_cr && memchr(b'\n', &head).is_none(),
@@ -112,7 +133,6 @@ impl PreparedInput {
             reader: BufReader::with_capacity(BUFFER_BYTES, Box::new(peeked)),
             position,
             lines: 0,
-            lines_before_letter: None,
             may_pause: !is_regular,
             last_was_cr: false,
             end: None,
@@ -140,8 +160,8 @@ impl PreparedInput {
             };
             let opened = open().map_err(|e| unreadable(self.name.to_string(), &e))?;
             (self.position, self.lines) = (opened.0, lines);
-            let rest = WithoutEndMark::new(opened.1);
-            self.reader = BufReader::with_capacity(BUFFER_BYTES, Box::new(rest));
+            let rest = self.preparation.decode(opened.1);
+            self.reader = BufReader::with_capacity(BUFFER_BYTES, rest);
             return Ok(());
         }
         while self.position < position {
@@ -198,9 +218,6 @@ impl PreparedInput {
     /// Consumes buffered bytes.
     pub(crate) fn advance(&mut self, count: usize) {
         let bytes = &self.reader.buffer()[..count];
-        if self.lines_before_letter.is_none() && !bytes.is_ascii() {
-            self.lines_before_letter = Some(self.lines);
-        }
         self.lines += self.ends_in(bytes);
         self.position += count as u64;
         self.reader.consume(count);
@@ -227,6 +244,15 @@ impl PreparedInput {
             self.advance(1);
         }
         Ok(())
+    }
+
+    /// Consumes a line end that is already buffered.
+    pub(crate) fn skip_line_end(&mut self) {
+        match self.reader.buffer() {
+            [b'\r', b'\n', ..] => self.advance(2),
+            [b'\n', ..] => self.advance(1),
+            _ => {}
+        }
     }
 
     /// The next line; `None` at the end.
@@ -278,25 +304,6 @@ impl PreparedInput {
         Ok((!bytes.is_empty()).then_some(InputLine { bytes, is_ended: false }))
     }
 
-    /// What to do about `bytes`, which are not UTF-8, in the line after `lines` others. All text
-    /// that was consumed before is UTF-8; the rest is read for the answer.
-    pub(crate) fn encoding_hint(&mut self, bytes: &[u8], lines: u64) -> String {
-        let mut is_mixed = self.lines_before_letter.is_some_and(|first| first < lines);
-        let mut sample = Sample::default();
-        sample.add(bytes);
-        while !self.may_pause {
-            let Ok(Some(InputLine { bytes, .. })) = self.line(limit::EVENT_BYTES) else { break };
-            if std::str::from_utf8(&bytes).is_err() {
-                sample.add(&bytes);
-            } else {
-                is_mixed |= !bytes.is_ascii();
-            }
-        }
-        let mixed =
-            if is_mixed { "other lines are UTF-8, so the file mixes encodings; " } else { "" };
-        format!("{mixed}{}", sample.hint(is_mixed))
-    }
-
     /// Consumes bytes up to and including an end, which is not returned.
     fn until(
         &mut self,
@@ -334,32 +341,6 @@ impl Read for PreparedInput {
     }
 }
 
-/// The encoding to convert from, if it is not UTF-8, and the length of the byte order mark.
-fn encoding_of(
-    peeked: &PeekedReader,
-    wanted: Option<Encoding>,
-    name: &str,
-) -> CliResult<(Option<Encoding>, usize)> {
-    if wanted == Some(Encoding::Bytes) {
-        return Ok((None, 0));
-    }
-    // A byte order mark takes precedence over the option.
-    let detected = encoding::detect(peeked.head()).map_err(|what| {
-        Failure::usage(format!("{name} {what}")).hint("convert it with `iconv -t UTF-8`")
-    })?;
-    let utf8 = encoding_rs::UTF_8;
-    let (encoding, mark) = match (detected, wanted) {
-        (Some((marked, mark)), Some(Encoding::Utf8Or(other))) if mark > 0 && marked == utf8 => {
-            (Encoding::Utf8Or(other), mark)
-        }
-        (Some((encoding, mark)), _) if mark > 0 => (Encoding::Named(encoding), mark),
-        (_, Some(wanted)) => (wanted, 0),
-        (Some((encoding, _)), None) => (Encoding::Named(encoding), 0),
-        (None, None) => return Ok((None, 0)),
-    };
-    Ok(((encoding != Encoding::Named(utf8)).then_some(encoding), mark))
-}
-
 fn place(name: &str, lines_before: u64) -> String {
     format!("{name}, line {}", lines_before + 1)
 }
@@ -372,14 +353,13 @@ fn too_long(place: &str, max_bytes: u64) -> Failure {
 /// Converts a read error: either the file is invalid or the disk failed.
 fn unreadable(place: String, error: &io::Error) -> Failure {
     use io::ErrorKind::{InvalidData, InvalidInput, Other, UnexpectedEof};
-    let message = format!("{place}: {error}");
-    if let Some(problem) = error.get_ref().and_then(|e| e.downcast_ref::<TextProblem>()) {
-        return Failure::usage(message).hint(problem.hint.as_str());
+    if let Some(error) = error.get_ref().and_then(|e| e.downcast_ref::<TextError>()) {
+        return Failure::usage(format!("{place} {error}")).hint(encoding::hint(*error));
     }
+    let message = format!("{place}: {error}");
     // zstd reports invalid data as `Other`, which errors of the operating system never are.
     if !matches!(error.kind(), InvalidData | InvalidInput | Other | UnexpectedEof) {
         return Failure::failed(message);
     }
-    Failure::new(exit::USAGE, message)
-        .hint("the file is damaged or truncated, or --encoding is wrong")
+    Failure::new(exit::USAGE, message).hint("the file is damaged or truncated")
 }

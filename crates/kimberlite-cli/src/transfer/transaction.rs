@@ -14,7 +14,6 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 
-use super::encoding::decode_text;
 use super::source::Source;
 use crate::failure::{CliResult, Failure};
 use crate::time;
@@ -109,7 +108,8 @@ pub(crate) fn read(source: &Source) -> CliResult<NamedTransaction> {
     if read.map_err(|e| Failure::failed(format!("{name}: {e}")))? as u64 > MAX_INPUT_BYTES {
         return Err(Failure::usage(format!("{name} has more than {MAX_INPUT_BYTES} bytes")));
     }
-    let text = decode_text(bytes).map_err(|e| Failure::usage(format!("{name} {e}")))?;
+    let text = kimberlite_wire::text::decode(&bytes);
+    let text = text.map_err(|e| Failure::usage(format!("{name}: {e}")))?;
     parse(&text).map_err(|why| {
         Failure::usage(format!("{name}: {why}"))
             .hint("`kimberlite transact --help` shows the JSON of a transaction")

@@ -78,7 +78,7 @@ fn subject(account: u64) -> (&'static str, String) {
 }
 
 /// Repeats a call until the cluster responds. Returns whether it has repeated it.
-fn settled<T>(mut call: impl FnMut() -> Result<T, Error>) -> (Result<T, Error>, bool) {
+pub fn settled<T>(mut call: impl FnMut() -> Result<T, Error>) -> (Result<T, Error>, bool) {
     let mut attempts = 0;
     let result = kimberlite_testbed::wait_for("a response", || {
         attempts += 1;
@@ -125,13 +125,23 @@ impl Bank {
         }
     }
 
-    fn transfer(&self, client: &Client, rng: &mut fastrand::Rng) {
+    /// Decides first on the thread's snapshots, which removals and other threads have made stale.
+    fn transfer(
+        &self,
+        client: &Client,
+        rng: &mut fastrand::Rng,
+        saved: &mut [Option<Snapshot<Account>>],
+    ) {
         let request = self.last_request.fetch_add(1, SeqCst) + 1;
         let (from, amount, closes) = (rng.u64(..ACCOUNTS), rng.i64(1..60), rng.u8(..4) == 0);
         let to = (from + rng.u64(1..ACCOUNTS)) % ACCOUNTS;
         let options = CommandOptions::default().request_id(request.to_string());
         let outcome = settled(|| {
-            let parts = (self.accounts.part(subject(from)), self.accounts.part(subject(to)));
+            let mut part = |account: u64| match saved[account as usize].take() {
+                Some(snapshot) => self.accounts.part(snapshot),
+                None => self.accounts.part(subject(account)),
+            };
+            let parts = (part(from), part(to));
             let mut events = 0;
             let done = execute_all_blocking(client, parts, &options, |(source, target)| {
                 let (mut seen, name) = (source.state().clone(), None);
@@ -153,7 +163,8 @@ impl Bank {
                 }
                 Ok::<_, Error>(())
             })?;
-            let (source, target) = (done.parts.0.state().clone(), done.parts.1.state().clone());
+            let source = saved[from as usize].insert(done.parts.0.into_snapshot()).state.clone();
+            let target = saved[to as usize].insert(done.parts.1.into_snapshot()).state.clone();
             let legs = vec![(from, -amount, source), (to, amount, target)];
             Ok((!done.repeated).then_some(Committed { position: done.position, legs, events }))
         });
@@ -265,7 +276,7 @@ impl Bank {
                             }
                             (_, 0) => self.claim(client, &mut rng),
                             (_, 1) => self.check_load(client, account, &mut None),
-                            _ => self.transfer(client, &mut rng),
+                            _ => self.transfer(client, &mut rng, &mut saved),
                         }
                     }
                 })

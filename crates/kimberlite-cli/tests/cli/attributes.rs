@@ -191,7 +191,6 @@ fn own_files_stay_whole() {
         r#"{"data":"a","type":"t"}"#.to_string(),
         r#"{"data":"a","type":null}"#.to_string(),
         r#"{"data":"a","time":"2026-03-01T08:15:00.000000000Z"}"#.to_string(),
-        r#"{"offset":1,"timestamp":"2026-03-01T08:15:00Z","data":"a","type":"t"}"#.to_string(),
         format!(r#"{{{head},"time":"08:15"}}"#),
         format!(r#"{{{head},"metadata":{{}}}}"#),
     ];

@@ -14,7 +14,7 @@ const FILES: [(&str, &str, &str, &str); 7] = [
     ("c", "export visits -f cloudevents", " -f cloudevents", "c, line 2:"),
     ("whole", "export visits -f cloudevents", "", "whole, line 2:"),
     ("selection", "read visits --subject p7 -f ndjson", "", "selection, line 1:"),
-    ("followed", "follow -l 4 -f ndjson", "", "followed, line 2:"),
+    ("followed", "follow -l 4 -f ndjson", " --subject-from subject", "followed, line 2:"),
     ("rows", "read visits -f csv", " -f csv", "rows, line 3:"),
 ];
 

@@ -33,8 +33,6 @@ fn forms(text: &str) -> Vec<(&'static str, Vec<u8>)> {
         ("end mark of DOS", format!("{windows}\x1a").into_bytes()),
         ("UTF-16LE", utf16(&windows, true, false)),
         ("UTF-16BE", utf16(text, true, true)),
-        ("UTF-16LE without a mark", utf16(&windows, false, false)),
-        ("UTF-16BE without a mark", utf16(text, false, true)),
         ("gzip", gzip(text.as_bytes())),
         ("gzip in two parts", [gzip(&text.as_bytes()[..9]), gzip(&text.as_bytes()[9..])].concat()),
         ("zstd", zstd(text.as_bytes())),
@@ -110,13 +108,13 @@ fn ambiguous_files_are_refused() {
     let workbook = b"PK\x03\x04\x14\0\x06\0 and so on".to_vec();
     let cut = gzip(VISITS.repeat(9).as_bytes());
     let rows: [(&[u8], &str); 7] = [
-        (&latin, "f, line 1: byte 26 is not UTF-8"),
+        (&latin, "f, line 1 is not valid UTF-8"),
         (&workbook, "a ZIP archive or a workbook"),
         (&cut[..cut.len() / 2], "damaged or truncated"),
         (&cut[..cut.len() - 4], "damaged or truncated"),
         (b"\xff\xfe\0\0a\0\0\0", "UTF-32"),
         (&[VISITS.as_bytes(), b"oops\n", VISITS.as_bytes()].concat(), "f, line 3"),
-        (b"[\n {\"a\": 1}\n]\n", "jq -c '.[]'"),
+        (b"[\n {\"a\": 1}\n]\n", "--records '$[*]'"),
     ];
     for (bytes, words) in rows {
         home.write("f", bytes);
@@ -134,8 +132,7 @@ fn ambiguous_files_are_refused() {
     assert!(home.ok(&["read", "s", "--from", "2"]).ends_with("\tcaf\\xe9\n"));
 }
 
-/// A line in UTF-8 is refused under another encoding, and so are bytes that the encoding does not
-/// define; a file that mixes encodings is named as such, with the option that reads it.
+/// Text in another encoding is rejected with its line and the option, and so is a wrong option.
 #[test]
 fn encodings_are_checked() {
     let home = Home::new();
@@ -144,17 +141,18 @@ fn encodings_are_checked() {
     let hl7 = b"MSH|^~\\&|A||||||||||||||8859/1\rPID|1||M\xfcller\r\
                 MSH|^~\\&|A||||||||||||||UNICODE UTF-8\rPID|1||J\xc3\xbcrgen\r";
     let windows = ["--encoding", "windows-1252"];
+    let unmarked = utf16("name\nMüller\n", false, false);
     let rows: [(&[u8], &[&str], &[&str]); 10] = [
-        (mixed, &[], &["line 4: a cell is not UTF-8", "--encoding utf-8,windows-1252"]),
-        (late, &[], &["line 2: a cell is not UTF-8", "--encoding utf-8,windows-1252"]),
-        (mixed, &windows, &["line 2: the line is UTF-8, not windows-1252", "iconv"]),
-        (hl7, &[], &["mixes encodings"]),
-        (hl7, &windows, &["line 4: the line is UTF-8"]),
-        (b"name\nM\xfcller\n", &[], &["line 2", "--encoding windows-1252", "Müller\n"]),
-        (b"name\nM\x81ller\n", &[], &["line 2", "iconv -f cp850"]),
-        (b"name\nM\x81ller\n", &windows, &["line 2", "DOS code page", "iconv -f cp850"]),
-        (b"name\nAndr\x82\nRen\x82e\n", &[], &["line 2", "iconv -f cp850"]),
-        (b"a;b\nJ\xc3\xbcrgen;M\xfcller\n", &windows, &["line 2: the line mixes UTF-8"]),
+        (mixed, &[], &["line 4 is not valid UTF-8", "--encoding"]),
+        (late, &[], &["line 2 is not valid UTF-8", "--encoding"]),
+        (mixed, &windows, &["line 2 has UTF-8, not windows-1252", "--encoding utf-8,NAME"]),
+        (hl7, &[], &["line 2 is not valid UTF-8"]),
+        (hl7, &windows, &["line 4 has UTF-8"]),
+        (b"name\na\nb\nc\0d\n", &[], &["line 4 has a NUL", "--encoding bytes"]),
+        (&unmarked, &[], &["line 1 has a NUL", "--encoding utf-16le"]),
+        (&unmarked, &windows, &["line 1 has a NUL"]),
+        (b"name\nRen\x82e\n", &windows, &["line 2 is not valid windows-1252", "iconv"]),
+        (b"a;b\nJ\xc3\xbcrgen;M\xfcller\n", &windows, &["line 2 has UTF-8"]),
     ];
     for (bytes, options, words) in rows {
         let name = if bytes == hl7 { "f.hl7" } else { "f.csv" };
@@ -176,6 +174,24 @@ fn encodings_are_checked() {
         assert_eq!(names(stream), ["Jürgen", "Zoë", "Müller"]);
         std::fs::remove_file(home.path("f.csv.progress")).expect("the import's progress");
     }
+    home.write("wide.csv", &unmarked);
+    home.ok(&["import", "wide", "wide.csv", "--create", "phi", "--encoding", "utf-16le"]);
+    assert_eq!(names("wide"), ["Müller"]);
+}
+
+/// What was added to an imported file is validated like the rest, although reading starts there.
+#[test]
+fn added_text_is_validated() {
+    let home = Home::new();
+    let import = ["import", "s", "f", "--format", "lines", "--create", "phi"];
+    home.write("f", "a\nb\n");
+    home.ok(&import);
+    for added in [&b"M\xfcller\n"[..], b"c\0\n"] {
+        home.write("f", [b"a\nb\n", added].concat());
+        crate::common::failed(&home.run(&import), 2, &["f, line 3 ", "--encoding"]);
+    }
+    home.ok(&[&import[..], &["--encoding", "bytes"]].concat());
+    assert_eq!(events(&home, "s"), ["a", "b", "c\0"]);
 }
 
 /// Messages in two encodings are read in theirs.
@@ -509,7 +525,7 @@ fn refusals_leave_nothing_behind() {
     let home = Home::new();
     home.write("list.json", r#"[{"a":1},{"a":2}]"#);
     let list = home.run(&["import", "s", "list.json", "--create", "non-phi"]);
-    assert!(list.code == 2 && list.err.contains("jq -c '.[]'"), "{list:?}");
+    assert!(list.code == 2 && list.err.contains("--records '$[*]'"), "{list:?}");
     home.write("times.ndjson", "{\"a\":1}\n");
     let time = home.run(&["import", "s", "times.ndjson", "--create", "non-phi", "--time", "at"]);
     assert!(time.code == 2 && time.err.contains("--time must name the field"), "{time:?}");

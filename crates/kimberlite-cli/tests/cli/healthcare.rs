@@ -98,7 +98,7 @@ fn doubtful_patients_write_nothing() {
         ("f", hl7("7"), "--subject PID-3", "--subject-from 'PID-3'"),
         ("f", hl7("7"), "--subject-from PID3", "not a field of an HL7 message"),
         ("f", hl7("7"), "--time-from MSH-7", "--time-zone"),
-        ("f", r#"{"a":[{"k":1},{"k":1}]}"#.into(), "--subject-from a[k=1].k", "several"),
+        ("f", r#"{"a":[{"k":1},{"k":1}],"b":2}"#.into(), "--subject-from a[k=1].k", "several"),
         ("f", r#"{"id":"undefined"}"#.into(), id, "line 1"),
         ("f.csv", "id,a\n7,x\nNULL,y\n8,z\n".into(), id, "line 3: \"p/{id}\" contains NULL"),
         ("f.csv", "id,a\n7,x\n\\N,y".into(), "--event-id-from id", "--null '\\N'"),

@@ -42,6 +42,7 @@ mod pipes;
 mod proofs;
 #[cfg(unix)]
 mod providers;
+mod records;
 mod released;
 mod removal;
 mod resume;
@@ -55,6 +56,8 @@ mod tenants;
 #[cfg(target_os = "linux")]
 mod terminal;
 mod transact;
+#[cfg(unix)]
+mod transfer_model;
 #[cfg(unix)]
 mod vault;
 mod views;

@@ -333,7 +333,7 @@ fn descriptions_say_how_values_appear() {
     check("are 1 and 0", "SELECT data->>'ok' FROM labs WHERE id < 2", json!([[1], [0]]));
     check("write = true", &ids("data->>'ok' = true"), json!([[0]]));
     check("or = false", &ids("data->>'ok' = false"), json!([[1]]));
-    check("= 'true' matches none", &ids("data->>'ok' = 'true'"), json!([]));
+    check("try_number(x) skips", &ids("try_number(data->>'at') > 0"), json!([]));
     check(
         "or NULL) are Unix seconds",
         "SELECT time FROM labs",

@@ -126,19 +126,40 @@ fn statements_begin_with_comments() {
     }
 }
 
-/// Parameters that look like numbers are numbers, even with trailing zeros; likely keys and names
-/// stay text.
+/// Parameters that look like numbers are numbers; likely keys and names stay text.
 #[test]
 fn numbers_are_numbers() {
     let home = Home::new();
     home.ok(&["append", "s", "--create", "non-phi", "longer than half a byte"]);
     let sql = "SELECT typeof(?), typeof(?), typeof(?), typeof(?), typeof(?)";
-    let params = ["1.50", "1.0", "-0.50", "-7", "007"].map(|value| ["--param", value]).concat();
+    let params = ["1.5", "1.0", "-0.5", "-7", "007"].map(|value| ["--param", value]).concat();
     let types = home.ok(&[&["query", sql, "--format", "csv"][..], &params].concat());
     assert!(types.trim_end().ends_with("real,real,real,integer,text"), "{types}");
     let none = "SELECT count(*) AS n FROM s WHERE length(data) < ?";
     let none = home.ok(&["query", none, "--param", "0.50", "--format", "csv"]);
     assert_eq!(none.lines().last(), Some("0"));
+}
+
+/// A parameter finds only the subject with its spelling, and still the JSON number that it spells.
+#[test]
+fn parameters_keep_their_spelling() {
+    let home = Home::new();
+    let keys = "250.1 250.10 250 250.0 250.00 0250 2.5e2 .5 0.5 0 0.0 0.000999 0.00001 1.0e-05 \
+                true 1 1234567.12345678 1234567.123456781 99999999999999.9 100000000000000.0";
+    for key in keys.split(' ') {
+        let data = r#"{"amount": 250.1}"#;
+        home.ok(&["append", "s", "--create", "non-phi", "--subject", key, data]);
+    }
+    let last_line = |sql: &str, option: &str, value: &str| {
+        let rows = home.ok(&["query", sql, option, value, "--format", "csv"]);
+        rows.lines().last().unwrap().to_string()
+    };
+    for key in keys.split(' ') {
+        let sql = "SELECT group_concat(subject, ' ') FROM s WHERE subject = ?";
+        assert_eq!(last_line(sql, "--param", key), key);
+    }
+    let sql = "SELECT data ->> 'amount' = :a AND data ->> 'amount' + 1 > :a FROM s LIMIT 1";
+    assert_eq!(last_line(sql, "--bind", "a=250.10"), "1");
 }
 
 /// An event that is too large is refused with its position and the limit.

@@ -237,8 +237,8 @@ fn import_of_a_file_that_grows() {
     }
 }
 
-/// A table's last row without a line end is imported, with a note. If it was incomplete, the
-/// complete row becomes another event, and from then on such rows are left until they are complete.
+/// A table's last row without a line end is imported, with a note. Once the file has ended with a
+/// line end, such rows are left until they are complete.
 #[test]
 fn import_of_a_table_that_grows() {
     let home = Home::new();
@@ -256,10 +256,11 @@ fn import_of_a_table_that_grows() {
     grow("a;b\n1;2\n3;12", 0, "is taken as complete", &["1;2", "3;12"]);
     grow("", 0, "", &["1;2", "3;12"]);
     grow("\n4;5", 0, "is taken as complete", &["1;2", "3;12", "4;5"]);
-    let grown = ["1;2", "3;12", "4;5", "4;56", "7;8", "9;10"];
-    grow("6\n7;8\n9;1", 0, "the event at offset 2 is an incomplete line", &grown[..5]);
+    let grown = ["1;2", "3;12", "4;5", "6;7", "7;8", "9;10"];
+    grow("\n6;7\n", 0, "", &grown[..4]);
+    grow("7;8\n9;1", 0, "is left for the next import", &grown[..5]);
     grow("", 0, "is left for the next import", &grown[..5]);
-    grow("0\n1", 2, "line 7: the file ends after 1 of 2 cells", &grown);
+    grow("0\n1", 2, "line 8: the file ends after 1 of 2 cells", &grown);
     grow(";1\n", 0, "", &[&grown[..], &["1;1"]].concat());
 
     // After an interruption the rest of a file is imported whole.
@@ -276,6 +277,40 @@ fn import_of_a_table_that_grows() {
     home.write("whole.csv.progress", progress.to_string());
     home.write("whole.csv", "a;b\n1;2\n3;4\n5;6");
     assert!(home.run(&import).out.starts_with("imported: 3 events"));
+}
+
+/// If an imported last row has grown, every later run stops and names its event. That also holds
+/// if the first run was killed before it could record the row.
+#[test] // slow
+fn import_stops_at_a_row_that_has_grown() {
+    let home = Home::new();
+    for (format, first, added, line) in [
+        ("csv", "id,amount\n1,100\n2,12", "50\n3,7\n", 3),
+        ("lines", "paid 100\npaid 12", "50", 2),
+        ("ndjson", "100\n12", "50\n", 2),
+        ("hl7", "MSH|^~\\&|A\rPID|1\rMSH|^~\\&|B\rPID|2\r", "OBX|1\r", 3),
+    ] {
+        let import = ["import", format, format, "--format", format, "--create", "non-phi"];
+        home.write(format, first);
+        failed(&home.run(&import), 0, &[]);
+        let stored = events(&home, format);
+        home.write(format, format!("{first}{added}"));
+        let path = format!("{format}.progress");
+        let finished: serde_json::Value = serde_json::from_slice(&home.file(&path)).expect("JSON");
+        let mut killed = finished.clone();
+        for field in ["events", "position", "last_start"] {
+            killed[field] = 0.into();
+        }
+        killed["finished"] = false.into();
+        for progress in [finished, killed] {
+            home.write(&path, progress.to_string());
+            let place = format!("line {line} has grown");
+            for _ in 0..2 {
+                failed(&home.run(&import), 6, &[&place, "the event at offset 1 is incomplete"]);
+            }
+        }
+        assert_eq!(events(&home, format), stored, "{format}");
+    }
 }
 
 /// With other options the same file has other events. The error names the options of before, and

@@ -65,9 +65,6 @@ pub async fn invoke(
         56 => Box::pin(verify(client, record, call)).await,
         57 => Box::pin(verify_locally(client, record, call)).await,
         58 => Box::pin(open_producer(client, record, call)).await,
-        kimberlite_wire::constant::AGGREGATE_TRANSACT_CALL => {
-            Box::pin(crate::aggregate::records::transact(client, record, call)).await
-        }
         _ => invoke_offline(number, record),
     }
 }
@@ -78,10 +75,6 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         4 => verify_proof(record),
         5 => verify_checkpoint(record),
         40 => parse_removal_notice(record),
-        kimberlite_wire::constant::AGGREGATE_RELAY_CALL => crate::aggregate::relay::step(record),
-        kimberlite_wire::constant::AGGREGATE_TRANSACT_CALL => {
-            crate::aggregate::relay::transact(record)
-        }
         _ if [
             6, 7, 8, 1, 2, 3, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 12, 13, 14, 32, 33,
             34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,

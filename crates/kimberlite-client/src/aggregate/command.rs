@@ -1,155 +1,103 @@
-//! One aggregate's calls, and the reads that loading and appending share.
+//! A command, as an SDK keeps it between steps.
 
-use std::pin::pin;
-use std::task::Poll;
+use kimberlite_wire::block::content_hash;
+use kimberlite_wire::constant::{
+    AGGREGATE_MAX_ATTEMPTS, COMMAND_AS_OF_POSITION, COMMAND_AS_OF_TIME, COMMAND_DECIDE,
+    COMMAND_DONE, COMMAND_LOAD_ONLY,
+};
+use kimberlite_wire::{CommandPart, Error};
 
-use kimberlite_wire::constant::AGGREGATE_SKIP_REMOVED;
-use kimberlite_wire::system_event_type::{ERASED, PLACEHOLDER};
-use kimberlite_wire::{Error, ErrorCode, ErrorReason, Value};
+use super::part::Part;
+use crate::append_options::check_request_id;
 
-use super::calls::{Calls, Found};
-use super::numbering::{History, history, preceding};
-use super::page_view::PageView;
-use super::progress::Progress;
-use super::scope::Scope;
-use crate::cancellation::{Stop, cancelled};
-use crate::filter::EventFilter;
-use crate::read::options::ReadOptions;
-use crate::types::StreamRef;
-
-/// Finds a removal after a position of events before an offset. It reads all of the tenant's
-/// removals, so only the cases that a read cannot decide use it.
-const REMOVALS_QUERY: &str = "SELECT 1 FROM _removals WHERE position > ? AND first_offset < ? \
-    AND (stream_id = ? OR stream = ? COLLATE NOCASE) LIMIT 1";
-
-pub(super) async fn unless_stopped<T>(
-    stop: &Stop,
-    work: impl Future<Output = Result<T, Error>>,
-) -> Result<T, Error> {
-    let mut work = pin!(work);
-    std::future::poll_fn(|context| match stop.poll(context) {
-        Poll::Ready(()) => Poll::Ready(Err(cancelled())),
-        Poll::Pending => work.as_mut().poll(context),
-    })
-    .await
+/// A load or a command on one or more aggregates.
+#[derive(Clone, Default)]
+pub struct Command {
+    /// A combination of the `COMMAND_*` flags, except those for which a field is an `Option`.
+    pub flags: u32,
+    /// With its flag, the position or the time in nanoseconds after which events are omitted.
+    pub as_of: u64,
+    /// Makes the command safe to repeat.
+    pub request_id: Option<String>,
+    /// The contents of the request, which a repeat must have too.
+    pub fingerprint: Option<Vec<u8>>,
+    /// The trace context for the next step's events.
+    pub traceparent: Option<String>,
+    /// The number of decisions on current states that have conflicted.
+    pub conflicts: u64,
+    /// The position of the command's events, even of a repeated one. Without any, that of its read.
+    pub commit_position: u64,
+    /// Its aggregates.
+    pub parts: Vec<Part>,
 }
 
-pub(super) struct Command<'a, C> {
-    pub(super) calls: C,
-    pub(super) stop: &'a Stop,
-    pub(super) scope: Scope<'a>,
-}
-
-impl<C: Calls> Command<'_, C> {
-    /// Reads the aggregate's events in a range, of the types that its filter has.
-    pub(super) async fn read(
-        &self,
-        progress: Progress,
-        mut read: ReadOptions,
-    ) -> Result<C::Page, Error> {
-        read.skip_expired |= progress.has(AGGREGATE_SKIP_REMOVED);
-        // With any filter, the page has positions, which a repeated command returns.
-        if self.scope.subject.is_some() || self.scope.append.request_id.is_some() {
-            let filter = read.filter.unwrap_or_default();
-            read.filter = Some(self.scope.subject.into_iter().fold(filter, EventFilter::subject));
-        }
-        self.calls.read(&read).await
+impl Command {
+    /// Whether any of these `COMMAND_*` flags is set.
+    pub fn has(&self, flags: u32) -> bool {
+        self.flags & flags != 0
     }
 
-    /// Returns a page with the newest summary, if there is one.
-    pub(super) async fn summary(&self, progress: Progress) -> Result<Option<C::Page>, Error> {
-        let Some(summary_type) = &self.scope.append.summary_type else { return Ok(None) };
-        let read = ReadOptions::backwards().max_events(1).skip_expired(true);
-        let filter = EventFilter::default().event_type(summary_type);
-        let page = self.read(progress, read.filter(filter).as_of(self.as_of())).await?;
-        Ok(Some(page).filter(|page| page.count() > 0))
+    /// The number of events that the next step takes.
+    pub fn event_count(&self) -> u64 {
+        self.parts.iter().map(|part| part.new_events).fold(0, u64::saturating_add)
     }
 
-    /// The position at which the state is loaded; 0 for the newest.
-    pub(super) fn as_of(&self) -> u64 {
-        self.scope.append.read_position
+    pub(super) fn loaded_parts(&self) -> impl Iterator<Item = &Part> {
+        self.parts.iter().filter(|part| part.is_loaded())
     }
 
-    pub(super) async fn removals(&self, position: u64, end_offset: u64) -> Result<Found, Error> {
-        let (id, name) = match self.scope.stream {
-            StreamRef::Id(id) => (id.0, String::new()),
-            StreamRef::Name(name) => (0, name.clone()),
+    /// The fingerprint as the database compares it; empty without one.
+    pub(super) fn fingerprint_hash(&self) -> Vec<u8> {
+        self.fingerprint.as_ref().map(|bytes| content_hash(bytes).to_vec()).unwrap_or_default()
+    }
+
+    /// The lowest limit of the parts that can conflict.
+    pub(super) fn max_attempts(&self) -> u64 {
+        let limit = |part: &Part| match part.max_attempts {
+            0 => AGGREGATE_MAX_ATTEMPTS.into(),
+            given => given,
         };
-        let mut params = Vec::from([position, end_offset, id].map(|n| Value::Int64(n as i64)));
-        params.push(Value::String(name));
-        self.calls.query(REMOVALS_QUERY, &params).await
+        self.loaded_parts().map(limit).min().unwrap_or(1)
     }
 
-    /// Fails if a page shows removed events. `earlier` is the number of events before it.
-    pub(super) async fn reject_removals(
-        &self,
-        page: &C::Page,
-        earlier: u64,
-        has_expired: bool,
-    ) -> Result<(), Error> {
-        let erased = (0..page.count())
-            .find(|at| matches!(page.attributes(*at).event_type, Some(ERASED | PLACEHOLDER)));
-        let (end, numbers) =
-            (page.resume_offset(), self.scope.subject.map(|_| history(page, earlier)));
-        let removed = match (erased, numbers) {
-            (Some(index), _) => format!("the event at offset {}", page.place(index).0),
-            (_, Some(History::PerhapsIncomplete))
-                if self.removals(0, end).await?.first.is_none() =>
-            {
-                return Ok(());
-            }
-            (_, Some(History::Incomplete | History::PerhapsIncomplete)) => {
-                format!("an event of the subject before offset {end}")
-            }
-            _ => return Ok(()),
-        };
-        Err(self.removed(&removed, has_expired))
-    }
-
-    pub(super) fn removed(&self, removed: &str, has_expired: bool) -> Error {
-        let (stream, verb) = (
-            self.scope.stream,
-            if has_expired { "has expired or was erased" } else { "was erased" },
-        );
-        let detail = format!(
-            "{removed} of stream {stream} {verb}. Set skip_removed to use the remaining events, or to \
-             append a new summary."
-        );
-        let error = Error::new(ErrorCode::Removed, detail);
-        error.with_reason(if has_expired {
-            ErrorReason::EventsExpired
-        } else {
-            ErrorReason::EventErased
-        })
-    }
-
-    /// Whether a subject's command has skipped removed events. The last event usually tells.
-    pub(super) async fn has_gap(&self, progress: Progress) -> Result<bool, Error> {
-        if !progress.has(AGGREGATE_SKIP_REMOVED)
-            || self.scope.subject.is_none()
-            || progress.event_count == 0
-        {
-            return Ok(false);
+    /// Validates the command for a step that has this many events.
+    pub(super) fn check(&self, event_count: u64) -> Result<(), Error> {
+        if self.has(COMMAND_DONE) {
+            return Err(Error::invalid("the command is done, and takes no further step"));
         }
-        let (mut from, mut earlier) = (progress.last_offset, progress.event_count - 1);
-        let mut is_shortcut = earlier > 0;
-        while from < progress.resume_offset {
-            let page = self.read(progress, ReadOptions::from_offset(from)).await?;
-            match self.reject_removals(&page, earlier, false).await {
-                Err(error) if error.code == ErrorCode::Removed => return Ok(true),
-                checked => checked?,
-            }
-            let is_unnumbered =
-                std::mem::take(&mut is_shortcut) && history(&page, earlier) == History::Unnumbered;
-            (from, earlier) = match is_unnumbered {
-                true => match self.summary(progress).await? {
-                    Some(summary) => (summary.place(0).0, preceding(&summary)),
-                    None => (0, 0),
-                },
-                false if page.resume_offset() >= page.stream_end_offset() => break,
-                false => (page.resume_offset(), earlier.saturating_add(page.count() as u64)),
-            };
+        if event_count != self.event_count() {
+            return Err(Error::invalid("the parts' new_events do not add up to the step's events"));
         }
-        Ok(false)
+        if event_count > 0 && (!self.has(COMMAND_DECIDE) || self.has(COMMAND_LOAD_ONLY)) {
+            return Err(Error::invalid("events require a command with the flag COMMAND_DECIDE"));
+        }
+        if self.has(COMMAND_AS_OF_POSITION) && self.has(COMMAND_AS_OF_TIME) {
+            return Err(Error::invalid("as_of is either a position or a time"));
+        }
+        if self.has(COMMAND_AS_OF_POSITION | COMMAND_AS_OF_TIME) {
+            if !self.has(COMMAND_LOAD_ONLY) {
+                return Err(Error::invalid("a state that is loaded with as_of cannot append"));
+            }
+        } else if self.as_of != 0 {
+            return Err(Error::invalid("as_of requires the flag of a position or of a time"));
+        }
+        match &self.request_id {
+            Some(request_id) => check_request_id(request_id)?,
+            None if self.fingerprint.is_some() => {
+                return Err(Error::invalid("a fingerprint requires a request_id"));
+            }
+            None => {}
+        }
+        self.check_parts()
+    }
+
+    fn check_parts(&self) -> Result<(), Error> {
+        for part in &self.parts {
+            part.check()?;
+            if self.has(COMMAND_LOAD_ONLY) && !part.is_loaded() {
+                return Err(Error::invalid("an append-only part cannot be loaded"));
+            }
+        }
+        CommandPart::check_all(&Vec::from_iter(self.parts.iter().map(Part::to_wire)))
     }
 }

@@ -1,53 +1,53 @@
-//! The rules of aggregates: whether a state is still valid, and when a command decides again.
+//! The rules of aggregates: when a command loads, decides again, and ends.
 //!
-//! An SDK calls [`step`] in a loop, and passes back the [`Progress`] that the last step returned.
-//! The SDK only keeps the state, converts events, and calls `evolve` and `decide`. A command on
-//! several aggregates loads each with [`step`], and commits with [`transact`].
+//! An SDK calls [`step`] in a loop, with the same [`Command`]. The SDK only keeps the states,
+//! converts events, and calls `evolve` and `decide`.
+//!
+//! Invariant: every outcome other than a new commit comes from a current read. A decision may use
+//! a snapshot or an unconfirmed load, because its commit validates the states.
+//!
+//! | flags before | events | the step | flags after |
+//! | --- | --- | --- | --- |
+//! | none, with a snapshot for each part | no | does nothing | `DECIDE` |
+//! | no `DECIDE` | no | loads a page | none, `DECIDE`, or `DONE` for a load or a repeat |
+//! | `DECIDE` | yes | commits | `DONE` and `COMMITTED`, or none after a conflict or a repeat |
+//! | `DECIDE` and `CURRENT` | no | does nothing | `DONE` and `DECLINED` |
+//! | `DECIDE` | no | confirms the states | `DONE` and `DECLINED`, or as after a load |
 
-mod append;
-mod calls;
+mod backoff;
 mod command;
+mod commit;
 mod load;
-mod numbering;
-mod page_view;
-mod progress;
-pub(crate) mod records;
-pub(crate) mod relay;
-mod scope;
+mod packed;
+mod part;
 mod steps;
-mod transaction;
 
+pub use command::Command;
 use kimberlite_wire::{Error, EventBatch};
+pub use packed::{COMMAND_NUMBERS, PART_NUMBERS, packed_attributes};
+pub use part::{Part, Progress};
 
-use self::calls::DirectCalls;
-use self::command::Command;
-pub use self::progress::Progress;
-pub use self::scope::Scope;
-pub use self::transaction::{Part, transact};
+use self::steps::Step;
 use crate::cancellation::Stop;
 use crate::client::Client;
 use crate::config::CallOptions;
 use crate::read::page::Page;
 
-/// Reads the next page of a command or, with `events`, appends its decision and returns an empty
-/// page. The flags of the new progress tell the caller what to do, in this order:
+/// Takes a command's next step. Any error ends the command. Afterwards, in this order:
 ///
-/// 1. With `AGGREGATE_RESET`, replace the state with the initial one.
-/// 2. Apply the page to the state.
-/// 3. With `AGGREGATE_COMMITTED`, the command is complete. With `AGGREGATE_DECIDE`, decide, and
-///    pass any events to the next step, but if `AGGREGATE_REPEATED` is set too, the command is
-///    complete. Otherwise, take the next step without events.
+/// 1. Reset the state of each part that has `PART_RESET`, and apply its events from the page.
+/// 2. With `COMMAND_DONE`, stop. If `COMMAND_DECLINED` is set too, the last decision stands.
+/// 3. With `COMMAND_DECIDE`, decide, set each part's `new_events`, and pass the events to the next
+///    step. If the decision fails or has no events, take that step without any.
 ///
 /// Apply the decided events to a copy of the state before passing them, so that an event which
-/// `evolve` rejects is not stored. Without a copy, set `AGGREGATE_MODIFIED`.
+/// `evolve` rejects is not stored. Without a copy, set `PART_MODIFIED`.
 pub async fn step(
     client: &Client,
     stop: &Stop,
-    scope: Scope<'_>,
-    progress: Progress,
+    command: &mut Command,
     events: Option<EventBatch>,
     options: &CallOptions,
-) -> Result<(Page, Progress), Error> {
-    let calls = DirectCalls { client, stop, scope, options };
-    Command { calls, stop, scope }.step(progress, events).await
+) -> Result<Page, Error> {
+    Step { backend: &client.backend, stop, options }.take(command, events).await
 }

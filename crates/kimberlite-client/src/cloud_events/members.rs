@@ -59,7 +59,7 @@ pub(super) fn has_json_data(members: &Members<'_>) -> bool {
 }
 
 /// The text of an object.
-pub(crate) fn object<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
+pub(super) fn object<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
     let member = |(name, json)| format!("\"{name}\":{json}");
     format!("{{{}}}", members.into_iter().map(member).collect::<Vec<_>>().join(","))
 }
@@ -71,7 +71,7 @@ pub(super) fn quoted(text: &str) -> String {
 }
 
 /// The names and texts of members.
-pub(crate) fn texts<'a>(members: &'a Members<'_>) -> impl Iterator<Item = (&'a str, &'a str)> {
+pub(super) fn texts<'a>(members: &'a Members<'_>) -> impl Iterator<Item = (&'a str, &'a str)> {
     members.iter().map(|(name, value)| (name.as_str(), value.get()))
 }
 

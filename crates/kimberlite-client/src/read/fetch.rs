@@ -115,6 +115,7 @@ async fn read_runs(
     let ReadOptions { from_offset, max_events, backwards, .. } = *options;
     let request = Tagged::from(request(backend, stream.0, options, call)?)
         .with(tag::AS_OF, options.as_of)
+        .with(tag::AS_OF_TIME, options.as_of_time_ns)
         .with(tag::WHOLE_HISTORY, options.whole_history)
         .with(tag::HISTORY_POSITION, options.history_position);
     let answer = backend.call(request, Bytes::new(), call, None).await?;

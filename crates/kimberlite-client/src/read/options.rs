@@ -1,5 +1,7 @@
 //! The options of a read.
 
+use kimberlite_wire::constant::FIRST_POSITION;
+
 use crate::filter::EventFilter;
 
 /// Selects the events of a read. The default is the first 1,000 events.
@@ -23,8 +25,12 @@ pub struct ReadOptions {
     /// The commit time of the last event that the application has read, or 0. The read fails with
     /// OFFSET_OUT_OF_RANGE if the stream was recreated or restored, and no longer has that event.
     pub last_timestamp_ns: u64,
-    /// Omits the events after this position, unless it is 0. Removed events stay removed.
+    /// Omits the events after this position. Removed events stay removed. 0 means unset; no result
+    /// has that position.
     pub as_of: u64,
+    /// Omits the events that were committed after this time in nanoseconds, unless it is 0. It
+    /// cannot be combined with `as_of`.
+    pub as_of_time_ns: u64,
     /// Fails with REMOVED if an erasure took some events of the subjects and left others; a forward
     /// read checks only those from `from_offset` on. Without subjects, a forward read fails if earlier
     /// events were erased after its first one was appended, and a backward read if any event before
@@ -48,6 +54,7 @@ impl Default for ReadOptions {
             skip_expired: false,
             last_timestamp_ns: 0,
             as_of: 0,
+            as_of_time_ns: 0,
             whole_history: false,
             history_position: 0,
         }
@@ -90,9 +97,14 @@ impl ReadOptions {
         ReadOptions { last_timestamp_ns, ..self }
     }
 
-    /// Omits the events after this position.
+    /// Omits the events after this position. For 0, that is all of them.
     pub fn as_of(self, as_of: u64) -> ReadOptions {
-        ReadOptions { as_of, ..self }
+        ReadOptions { as_of: as_of.max(FIRST_POSITION), ..self }
+    }
+
+    /// Omits the events that were committed after this time, in nanoseconds since the Unix epoch.
+    pub fn as_of_time_ns(self, as_of_time_ns: u64) -> ReadOptions {
+        ReadOptions { as_of_time_ns: as_of_time_ns.max(1), ..self }
     }
 
     /// Rejects a history in which an erasure has left a gap.
@@ -107,6 +119,7 @@ impl ReadOptions {
 
     /// Whether the response consists of whole blocks.
     pub(super) fn is_plain(&self) -> bool {
-        self.filter.is_none() && !self.backwards && self.as_of == 0 && !self.whole_history
+        let is_current = self.as_of == 0 && self.as_of_time_ns == 0;
+        self.filter.is_none() && !self.backwards && is_current && !self.whole_history
     }
 }

@@ -2,17 +2,18 @@
 
 use std::time::Duration;
 
-use kimberlite_client::aggregate::{Progress, Scope, step};
+use kimberlite_client::aggregate::{Command, Part, step};
 use kimberlite_client::blocking::Client;
 use kimberlite_client::constant::*;
 use kimberlite_client::*;
+use kimberlite_server::{Server, ServerConfig};
 use kimberlite_testbed::wait_until;
 
-use crate::common::NONE;
+use crate::common::{NONE, TOKEN};
 use crate::rollback::copy_directory;
 
 const STRICT: u32 = 0;
-const LENIENT: u32 = AGGREGATE_SKIP_REMOVED;
+const LENIENT: u32 = PART_SKIP_REMOVED;
 
 /// An aggregate on the stream `S`, which it creates.
 struct Account {
@@ -28,46 +29,54 @@ fn connect(address: &str) -> Client {
     Client::connect(Config::new([format!("{address}?allow_removal=true")])).unwrap()
 }
 
-/// Returns the progress with which a new command starts from a snapshot.
-fn saved(progress: Progress, flags: u32) -> Progress {
-    Progress { flags, conflicts: 0, ..progress }
+/// Returns a new command that starts from the snapshot that another one has left.
+fn saved(earlier: &Command, flags: u32) -> Command {
+    let part = earlier.parts[0].clone();
+    let part = Part { flags: flags | part.flags & PART_WHOLE, ..part };
+    Command { flags: COMMAND_CONFIRM, parts: vec![part], ..Command::default() }
 }
 
 impl Account {
-    /// Takes a step with an event for each letter.
-    fn step(&self, stop: &Stop, from: Progress, letters: &str) -> Result<(Page, Progress), Error> {
-        let append = AppendOptions::default().create_stream(DataClass::NonPhi);
-        let scope = Scope { stream: &"s".into(), subject: self.subject, append: &append };
-        let events = EventBatch::from_events(letters.as_bytes().chunks(1)).ok();
-        block_on(step(&self.client.to_async(), stop, scope, from, events, &NONE))
+    fn command(&self, flags: u32) -> Command {
+        let part = Part::new("s".into(), self.subject.map(String::from));
+        let part = Part { flags, create_stream: Some(DataClass::NonPhi), ..part };
+        Command { parts: vec![part], ..Command::default() }
     }
 
-    /// Loads until the state is current. Returns the letters read, after a `!` for each reset.
-    fn load(&self, mut progress: Progress) -> Result<(String, Progress), Error> {
+    /// Takes a step with an event for each letter.
+    fn step(&self, stop: &Stop, command: &mut Command, letters: &str) -> Result<Page, Error> {
+        let events = EventBatch::from_events(letters.as_bytes().chunks(1)).ok();
+        command.parts[0].new_events = letters.len() as u64;
+        block_on(step(&self.client.to_async(), stop, command, events, &NONE))
+    }
+
+    /// Steps until a decision is due. Returns the letters read, after a `!` for each reset.
+    fn load(&self, mut command: Command) -> Result<(String, Command), Error> {
         let mut letters = String::new();
         loop {
-            let page;
-            (page, progress) = self.step(&Stop::default(), progress, "")?;
-            letters += if progress.flags & AGGREGATE_RESET == 0 { "" } else { "!" };
+            let page = self.step(&Stop::default(), &mut command, "")?;
+            letters += if command.parts[0].flags & PART_RESET == 0 { "" } else { "!" };
             letters += std::str::from_utf8(page.data()).unwrap();
-            if progress.flags & AGGREGATE_DECIDE != 0 {
-                return Ok((letters, progress));
+            if command.has(COMMAND_DECIDE | COMMAND_DONE) {
+                return Ok((letters, command));
             }
         }
     }
 
-    fn read(&self, progress: Progress) -> Result<String, ErrorCode> {
-        self.load(progress).map(|(letters, _)| letters).map_err(|error| error.code)
+    fn read(&self, command: Command) -> Result<String, ErrorCode> {
+        self.load(command).map(|(letters, _)| letters).map_err(|error| error.code)
     }
 
-    fn append(&self, loaded: Progress, letters: &str) -> Result<Progress, ErrorCode> {
-        self.step(&Stop::default(), loaded, letters).map(|(_, next)| next).map_err(|e| e.code)
+    fn append(&self, loaded: &Command, letters: &str) -> Result<Command, ErrorCode> {
+        let mut command = loaded.clone();
+        self.step(&Stop::default(), &mut command, letters).map_err(|error| error.code)?;
+        Ok(command)
     }
 
-    fn execute(&self, letters: &str) -> Progress {
-        let (_, loaded) = self.load(saved(Progress::default(), LENIENT)).unwrap();
-        let committed = self.append(loaded, letters).unwrap();
-        assert_ne!(committed.flags & AGGREGATE_COMMITTED, 0);
+    fn execute(&self, letters: &str) -> Command {
+        let (_, loaded) = self.load(self.command(LENIENT)).unwrap();
+        let committed = self.append(&loaded, letters).unwrap();
+        assert!(committed.has(COMMAND_COMMITTED));
         committed
     }
 
@@ -81,24 +90,111 @@ impl Account {
     }
 }
 
-/// A snapshot reads only later events. An erasure between two pages invalidates it.
+/// A snapshot reads only later events, until one of its own is erased.
 #[test]
 fn a_snapshot_continues_until_an_erasure() {
     for account in accounts() {
         let first = account.execute("ab");
         let whole = account.execute(&"c".repeat(1_000));
-        assert_eq!(account.read(saved(first, STRICT)), Ok("c".repeat(1_000)));
-        let (_, half) = account.step(&Stop::default(), Progress::default(), "").unwrap();
+        assert_eq!(account.read(saved(&first, STRICT)), Ok("c".repeat(1_000)));
         account.erase(0);
-        assert_eq!(account.read(half), Err(ErrorCode::Removed));
         for snapshot in [first, whole] {
-            assert_eq!(account.read(saved(snapshot, STRICT)), Err(ErrorCode::Removed));
-            assert!(account.read(saved(snapshot, LENIENT)).unwrap().starts_with("!bc"));
+            assert_eq!(account.read(saved(&snapshot, STRICT)), Err(ErrorCode::Removed));
+            assert!(account.read(saved(&snapshot, LENIENT)).unwrap().starts_with("!bc"));
         }
     }
 }
 
-/// Only a number at the top level of the metadata counts, and the newest such number decides.
+/// A long history takes several pages, and an erasure between two of them is noticed.
+#[test]
+fn an_erasure_between_pages_restarts_the_load() {
+    let server = erasing_server();
+    let mut config = Config::new([server.local_addr().to_string()]).token(TOKEN);
+    config.options.max_response_bytes = 4 << 20;
+    let account = Account { client: Client::connect(config).unwrap(), subject: Some("a") };
+    account.execute("ab");
+    for _ in 0..8 {
+        let event = NewEvent::new("c".repeat(400_000)).subject("a");
+        let batch = EventBatch::from_events([event]).unwrap();
+        account.client.append(account.id(), ExpectedOffset::Any, batch, &NONE).unwrap();
+    }
+    let [strict, lenient] = [STRICT, LENIENT].map(|flags| {
+        let mut command = account.command(flags);
+        let first = account.step(&Stop::default(), &mut command, "").unwrap().data().len();
+        assert!(!command.has(COMMAND_DECIDE));
+        assert_eq!(first + account.read(command.clone()).unwrap().len(), 3_200_002);
+        command
+    });
+    account.erase(0);
+    assert_eq!(account.read(strict), Err(ErrorCode::Removed));
+    assert!(account.read(lenient).unwrap().starts_with("!bc"));
+}
+
+fn erasing_server() -> Server {
+    let mut config = ServerConfig::development(TOKEN);
+    config.removal.enabled = true;
+    config.tokens.iter_mut().for_each(|token| token.allow_removal = true);
+    Server::start(config).unwrap()
+}
+
+/// Returns a command that has decided on a snapshot, without a read.
+fn deciding_first(account: &Account, earlier: &Command, flags: u32) -> Command {
+    let (letters, command) = account.load(Command { flags: 0, ..saved(earlier, flags) }).unwrap();
+    assert_eq!((letters.as_str(), command.flags), ("", COMMAND_DECIDE));
+    command
+}
+
+/// A decision without events stands on a current snapshot, and is made again on a stale one.
+#[test]
+fn a_declined_decision_is_confirmed() {
+    for account in accounts() {
+        let snapshot = account.execute("ab");
+        let (letters, done) = account.load(deciding_first(&account, &snapshot, STRICT)).unwrap();
+        assert!(letters.is_empty() && done.has(COMMAND_DECLINED));
+        assert!(done.commit_position >= snapshot.commit_position);
+        account.execute("c");
+        for (modified, expected) in [(0, "c"), (PART_MODIFIED, "!abc")] {
+            let mut command = deciding_first(&account, &snapshot, STRICT);
+            command.parts[0].flags |= modified;
+            let (letters, again) = account.load(command).unwrap();
+            assert_eq!(letters, expected);
+            assert!(again.has(COMMAND_DECIDE) && again.has(COMMAND_CURRENT));
+            assert!(account.load(again).unwrap().1.has(COMMAND_DECLINED));
+        }
+    }
+}
+
+/// A stale snapshot uses up no attempt, and a modified state is loaded from the start.
+#[test]
+fn a_stale_snapshot_decides_again() {
+    for account in accounts() {
+        let snapshot = account.execute("ab");
+        account.execute("c");
+        for (modified, expected) in [(0, "c"), (PART_MODIFIED, "!abc")] {
+            let mut command = deciding_first(&account, &snapshot, STRICT);
+            command.parts[0].flags |= modified;
+            command.parts[0].max_attempts = 1;
+            let (letters, again) = account.load(account.append(&command, "x").unwrap()).unwrap();
+            assert_eq!((letters.as_str(), again.conflicts), (expected, 0));
+        }
+    }
+}
+
+/// Only a command that skips removed events decides on a snapshot that has skipped some.
+#[test]
+fn a_snapshot_with_a_gap_validates_no_strict_command() {
+    for account in accounts() {
+        account.execute("ab");
+        account.erase(0);
+        let snapshot = account.execute("c");
+        let strict = Command { flags: 0, ..saved(&snapshot, STRICT) };
+        assert_eq!(account.read(strict), Err(ErrorCode::Removed));
+        let lenient = deciding_first(&account, &snapshot, LENIENT);
+        assert!(account.append(&lenient, "d").unwrap().has(COMMAND_COMMITTED));
+    }
+}
+
+/// Other programs' metadata has no effect on whether a history is whole.
 #[test]
 fn foreign_metadata_neither_hides_nor_invents_a_gap() {
     let [_, account] = accounts();
@@ -107,9 +203,9 @@ fn foreign_metadata_neither_hides_nor_invents_a_gap() {
         .map(|json| NewEvent::new("x").subject("a").metadata(json));
     let batch = EventBatch::from_events(foreign).unwrap();
     account.client.append(account.id(), ExpectedOffset::Any, batch, &NONE).unwrap();
-    assert_eq!(account.read(Progress::default()).unwrap(), "!abxx");
+    assert_eq!(account.read(account.command(STRICT)).unwrap(), "!abxx");
     account.erase(0);
-    assert_eq!(account.read(Progress::default()), Err(ErrorCode::Removed));
+    assert_eq!(account.read(account.command(STRICT)), Err(ErrorCode::Removed));
 }
 
 /// A command that skips removed events does not hide them from one that does not.
@@ -125,34 +221,24 @@ fn skipping_a_gap_does_not_hide_it() {
         account.erase(0);
         for letters in ["c", "d"] {
             account.execute(letters);
-            assert_eq!(account.read(Progress::default()), Err(ErrorCode::Removed));
+            assert_eq!(account.read(account.command(STRICT)), Err(ErrorCode::Removed));
         }
     }
 }
 
-/// Metadata that a program copies to another stream or subject reports no erasure, even where
-/// other events were erased. A number from an earlier release counts only there.
+/// Metadata that a program copies to another subject reports no erasure, even where other events
+/// were erased.
 #[test]
 fn copied_metadata_invents_no_gap() {
-    for has_erasure in [false, true] {
-        let [_, account] = accounts();
-        Account { client: account.client.clone(), subject: Some("other") }.execute("xyz");
-        let page = account.client.read(account.id(), 2, 1, 0, &NONE).unwrap();
-        if has_erasure {
-            account.erase(0);
-        }
-        for (json, is_gap) in [
-            (page.attributes(0).unwrap().metadata.unwrap(), false),
-            (r#"{"subjectsequence":7}"#, has_erasure),
-        ] {
-            let batch =
-                EventBatch::from_events([NewEvent::new("z").subject("a").metadata(json)]).unwrap();
-            account.client.append(account.id(), ExpectedOffset::Any, batch, &NONE).unwrap();
-            assert_eq!(
-                account.read(Progress::default()).err(),
-                is_gap.then_some(ErrorCode::Removed)
-            );
-        }
+    let [_, account] = accounts();
+    Account { client: account.client.clone(), subject: Some("other") }.execute("xyz");
+    let page = account.client.read(account.id(), 2, 1, 0, &NONE).unwrap();
+    account.erase(0);
+    for json in [page.attributes(0).unwrap().metadata.unwrap(), r#"{"subjectsequence":7}"#] {
+        let event = NewEvent::new("z").subject("a").metadata(json);
+        let batch = EventBatch::from_events([event]).unwrap();
+        account.client.append(account.id(), ExpectedOffset::Any, batch, &NONE).unwrap();
+        assert_eq!(account.read(account.command(STRICT)).err(), None);
     }
 }
 
@@ -161,7 +247,7 @@ fn copied_metadata_invents_no_gap() {
 fn saved_offsets_stay_with_their_stream() {
     let [account, _] = accounts();
     let (client, old) = (&account.client, account.execute("ab"));
-    assert_eq!(account.read(Progress::default()).unwrap(), "!ab");
+    assert_eq!(account.read(account.command(STRICT)).unwrap(), "!ab");
     client.erase_stream("r", account.id(), &Default::default(), &NONE).unwrap();
     client.delete_stream(account.id(), &Default::default(), &NONE).unwrap();
     let id = client.create_stream("s", DataClass::NonPhi, &NONE).unwrap();
@@ -176,7 +262,8 @@ fn saved_offsets_stay_with_their_stream() {
         assert_eq!(read(ReadOptions::from_offset(2u64)), Err(ErrorCode::StreamNotFound));
     }
     assert_eq!([0u64, 2].map(|offset| read(ReadOptions::from_offset(offset))), [Ok(3), Ok(1)]);
-    let saved = ReadOptions::from_offset(2u64).last_timestamp_ns(old.last_timestamp_ns);
+    let saved =
+        ReadOptions::from_offset(2u64).last_timestamp_ns(old.parts[0].progress.last_timestamp_ns);
     assert_eq!(read(saved), Err(ErrorCode::OffsetOutOfRange));
 }
 
@@ -184,24 +271,28 @@ fn saved_offsets_stay_with_their_stream() {
 #[test]
 fn conflicts_are_retried_until_no_attempt_remains() {
     for account in accounts() {
-        let start = Progress { flags: LENIENT, max_attempts: 3, ..Progress::default() };
+        let mut start = account.command(LENIENT);
+        start.parts[0].max_attempts = 3;
         let (_, missing) = account.load(start).unwrap();
         account.execute("ab");
-        let (letters, second) = account.load(account.append(missing, "x").unwrap()).unwrap();
-        assert_eq!(letters, "ab");
-        account.erase(0);
-        let (letters, third) = account.load(account.append(second, "x").unwrap()).unwrap();
-        assert_eq!((&*letters, third.conflicts), ("!b", 2));
+        let (letters, second) = account.load(account.append(&missing, "x").unwrap()).unwrap();
+        assert!(letters.ends_with("ab"));
         account.execute("c");
-        assert_eq!(account.append(third, "x"), Err(ErrorCode::OffsetMismatch));
+        let (letters, newer) = account.load(account.append(&second, "x").unwrap()).unwrap();
+        assert_eq!((&*letters, newer.conflicts), ("c", 2));
+        account.erase(0);
+        let (letters, third) = account.load(account.append(&second, "x").unwrap()).unwrap();
+        assert_eq!((&*letters, third.conflicts), ("!bc", 2));
+        account.execute("d");
+        assert_eq!(account.append(&third, "x").err(), Some(ErrorCode::OffsetMismatch));
         let stop = Stop::default();
         stop.request();
-        for letters in ["", "x"] {
-            let stopped = account.step(&stop, second, letters);
+        for (mut command, letters) in [(account.command(STRICT), ""), (second.clone(), "x")] {
+            let stopped = account.step(&stop, &mut command, letters);
             assert_eq!(stopped.unwrap_err().code, ErrorCode::Cancelled);
         }
         block_on(account.client.to_async().close(60_000)).unwrap();
-        assert_eq!(account.append(second, "x"), Err(ErrorCode::Closed));
+        assert_eq!(account.append(&second, "x").err(), Some(ErrorCode::Closed));
     }
 }
 
@@ -217,13 +308,13 @@ fn a_snapshot_does_not_survive_expiry_or_its_stream() {
         });
         // Without a snapshot, a subject whose events are all gone looks like a new one.
         let fresh = account.subject.map(|_| "!".to_string()).ok_or(ErrorCode::Removed);
-        assert_eq!(account.read(Progress::default()), fresh);
-        assert_eq!(account.read(saved(snapshot, STRICT)), Err(ErrorCode::Removed));
-        assert_eq!(account.read(saved(snapshot, LENIENT)).unwrap(), "!");
+        assert_eq!(account.read(account.command(STRICT)), fresh);
+        assert_eq!(account.read(saved(&snapshot, STRICT)), Err(ErrorCode::Removed));
+        assert_eq!(account.read(saved(&snapshot, LENIENT)).unwrap(), "!");
         account.client.delete_stream(account.id(), &Default::default(), &NONE).unwrap();
-        assert_eq!(account.read(saved(snapshot, STRICT)).unwrap(), "!");
+        assert_eq!(account.read(saved(&snapshot, STRICT)).unwrap(), "!");
         account.execute("cde");
-        assert_eq!(account.read(saved(snapshot, STRICT)).unwrap(), "!cde");
+        assert_eq!(account.read(saved(&snapshot, STRICT)).unwrap(), "!cde");
     }
 }
 
@@ -237,48 +328,19 @@ fn a_snapshot_does_not_hide_a_restore() {
             subject,
         };
         let account = open(&original);
-        let kept = saved(account.execute("ab"), LENIENT);
+        let kept = saved(&account.execute("ab"), LENIENT);
         block_on(account.client.to_async().close(60_000)).unwrap();
         copy_directory(original.path(), copy.path());
-        let lost = saved(open(&original).execute("xy"), LENIENT);
+        let lost = saved(&open(&original).execute("xy"), LENIENT);
         let restored = open(&copy);
-        assert_eq!(restored.read(lost).unwrap(), "!ab");
+        assert_eq!(restored.read(lost.clone()).unwrap(), "!ab");
         restored.execute("cde");
         assert_eq!(restored.read(lost).unwrap(), "!abcde");
-        assert_eq!(restored.read(kept).unwrap(), "cde");
+        assert_eq!(restored.read(kept.clone()).unwrap(), "cde");
         // Positions repeat after a restore, so only its time reveals this erasure.
         restored.erase(0);
-        assert_eq!(restored.read(Progress { position: 1 << 40, ..kept }).unwrap(), "!bcde");
-    }
-}
-
-/// A relayed step accepts a complete record, and no truncated or damaged one makes it panic.
-#[test]
-fn relayed_records_are_validated() {
-    use kimberlite_client::record::FieldValue::{Bytes, Number};
-    use kimberlite_client::record::{put_field, take_field};
-    use kimberlite_wire::constant::AGGREGATE_RELAY_CALL;
-
-    let row = ["0", "5", "noted", "a", "", r#"{"subjectsequence":0}"#, "3", "s", "1", "2", ""];
-    let row = row.join("\0");
-    let scope = [Number(1), Bytes(b"s"), Number(0), Number(1), Bytes(b"a"), Bytes(b"")];
-    let options = [Number(0), Number(0), Number(0), Bytes(b""), Number(0)];
-    let page = [Number(0), Number(3), Number(1), Number(1), Bytes(row.as_bytes()), Bytes(b"{}")];
-    let mut record = Vec::new();
-    for value in [Number(0); 10].into_iter().chain(scope).chain(options).chain(page) {
-        put_field(&mut record, "", value).unwrap();
-    }
-    let step = |record: &[u8]| kimberlite_client::invoke_offline(AGGREGATE_RELAY_CALL, record);
-    let is_done = |response: Vec<u8>| take_field(&mut &*response).unwrap().1 == Bytes(b"done");
-    assert!(step(&record).is_ok_and(is_done));
-    for at in 0..record.len() {
-        assert!(!step(&record[..at]).is_ok_and(is_done), "{at} bytes");
-        for byte in [0, b'9', 255] {
-            let mut damaged = record.clone();
-            damaged[at] = byte;
-            if let Err(error) = step(&damaged) {
-                assert_ne!(error.code, ErrorCode::Internal, "{error}");
-            }
-        }
+        let mut kept = kept;
+        kept.parts[0].progress.position = 1 << 40;
+        assert_eq!(restored.read(kept).unwrap(), "!bcde");
     }
 }

@@ -183,11 +183,11 @@ fn unusable_token_files() {
         let config = Config::new([server.local_addr().to_string()]);
         Client::connect_with(config, ConnectOptions::default().token_file(&file))
     };
-    for content in [&b" \n"[..], b"\xff\xfea\0", &[b'a'; 32_769]] {
+    for content in [&b" \n"[..], b"a\xfc", b"a\0", &[b'a'; 32_769]] {
         assert_eq!(open(content).unwrap_err().code, ErrorCode::InvalidArgument);
     }
     assert_eq!(open(&[b'a'; 32_768]).unwrap_err().code, ErrorCode::AuthFailed);
-    let client = open(b"a").unwrap();
+    let client = open(b"\xff\xfea\0").unwrap();
     std::fs::remove_file(&file).unwrap();
     settings.tokens[1] = entry("a", "");
     server.reload(&settings).unwrap();

@@ -7,6 +7,7 @@
 //! `KIMBERLITE_CORRUPT=1` adds storage faults to every seed, and `KIMBERLITE_ENCRYPT=1` encryption.
 
 mod clients;
+mod command_stories;
 mod compression;
 mod connection;
 mod corruption;

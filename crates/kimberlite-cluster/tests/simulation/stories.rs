@@ -9,6 +9,7 @@ use kimberlite_wire::{
     ChangeClusterRequest, ClusterChange, CreateStreamRequest, DataClass, Error, ErrorCode, Request,
 };
 
+use crate::command_stories;
 use crate::connection::{Connection, TENANT};
 use crate::join_stories;
 use crate::machine::{ELECTION_MS, address};
@@ -27,7 +28,8 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 56] = [
+pub const ALL: [(&str, Story); 57] = [
+    ("a deposed leader commits no command", command_stories::a_deposed_leader_commits_no_command),
     ("a replacement copies files", join_stories::a_replacement_copies_files),
     ("a copy resumes", join_stories::a_copy_resumes),
     ("a voter survives a crash in its copy", join_stories::a_voter_survives_a_crash_in_its_copy),

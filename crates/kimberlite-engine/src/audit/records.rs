@@ -148,6 +148,16 @@ pub(crate) struct StreamAccess<'a> {
     pub(crate) may_block: bool,
 }
 
+impl StreamAccess<'_> {
+    /// A start record outside any window, for a write that commits it with its own events.
+    pub(crate) fn record(&self, caller: &Caller) -> Result<EventBatch, Error> {
+        debug_assert!(!self.is_open_ended);
+        let terms =
+            StartTerms { until_ns: u64::MAX, access_id: None, window_name: "", window_ms: 0 };
+        access_started(caller.requester(), self, &terms)
+    }
+}
+
 /// The values of an attribute that a record names. Without any, the record covers all.
 pub(super) fn recorded(values: &[String]) -> &[String] {
     // Each also takes its quotes and a comma.

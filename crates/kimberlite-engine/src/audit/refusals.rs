@@ -46,13 +46,20 @@ impl Attempt {
     };
 
     pub(crate) fn of(request: &Request) -> Attempt {
-        let (stream_id, stream_ids) = match request.appends() {
-            [] => (request.stream_id(), Vec::new()),
-            [only] => (only.stream_id, Vec::new()),
+        let parts = match request {
+            Request::LoadHistories(load) => &load.parts[..],
+            Request::CommitCommand(commit) => &commit.parts,
+            _ => &[],
+        };
+        let (stream_id, stream_ids) = match (request.appends(), parts) {
+            ([], []) => (request.stream_id(), Vec::new()),
+            ([only], _) => (only.stream_id, Vec::new()),
+            (_, [only]) => (only.stream_id, Vec::new()),
             // The request is not validated yet, and the record must stay small.
-            several => {
-                let appends = several.iter().take(limit::TRANSACTION_STREAMS as usize);
-                (0, appends.map(|append| append.stream_id).collect())
+            (appends, parts) => {
+                let by_id = parts.iter().map(|part| part.stream_id).filter(|id| *id != 0);
+                let ids = appends.iter().map(|append| append.stream_id).chain(by_id);
+                (0, ids.take(limit::TRANSACTION_STREAMS as usize).collect())
             }
         };
         let (operation, tenant_id) = (request.operation(), request.tenant_id());

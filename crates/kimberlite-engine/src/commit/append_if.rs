@@ -39,6 +39,9 @@ impl CommitGroup<'_> {
                     [first] if !is_transaction => self.accept(request, appends, first)?,
                     _ => self.accept_alone(request, appends)?,
                 };
+                for record in guards.command.iter().flat_map(|command| &command.access_records) {
+                    self.audit(request.caller.tenant_id(), record)?;
+                }
                 (first_offsets, outcome)
             }
         };
@@ -57,6 +60,10 @@ impl CommitGroup<'_> {
         for guard in &guards.ids {
             let next_offset = self.next_offset(&write.request, guard.stream_id)?;
             self.check_ids(&tails, guard, guards, next_offset)?;
+        }
+        if let Some(command) = &guards.command {
+            self.check_versions(&tails, guards, command)?;
+            return self.check_conditions(write);
         }
         // An erasure changes no offset, so the other conditions cannot detect it.
         if let Some(position) = guards.read_position {
@@ -87,6 +94,11 @@ impl CommitGroup<'_> {
                 && !(is_history && since_offset == 0)
             {
                 stream.check_retained(since_offset)?;
+            }
+            // No mark would show that the new events continue a history which has expired.
+            let first_retained = self.first_retained(stream_id);
+            if is_history && (1..=first_retained).contains(&since_offset) {
+                return Err(expired_after_read(stream_id, first_retained));
             }
             let newest = self.find_subject(&tails, guard)?;
             if let Some(offset) = newest.filter(|offset| *offset >= since_offset) {
@@ -144,7 +156,7 @@ impl CommitGroup<'_> {
         let stream_id = guard.stream_id;
         let max_ids = if guards.lists_used_ids { MAX_LISTED_IDS } else { 1 };
         let mut erased = self.find_erased_ids(guard, next_offset, max_ids)?;
-        let mut used_ids = self.find_ids(tails, guard, next_offset, max_ids)?;
+        let mut used_ids = self.find_ids(tails, guard, max_ids)?;
         let Some((&index, &offset)) = erased.first_key_value().or(used_ids.first_key_value())
         else {
             return Ok(());
@@ -160,26 +172,24 @@ impl CommitGroup<'_> {
         Err(error)
     }
 
-    /// Finds at least the first `max_ids` ids that are in the window. If plain appends have
+    /// Finds at least the first `max_ids` ids that retained events have. If plain appends have
     /// repeated one, its oldest use counts.
     fn find_ids(
         &mut self,
         tails: &TailCache,
         guard: &IdGuard,
-        next_offset: u64,
         max_ids: usize,
     ) -> Result<UsedIds, Error> {
         let stream_id = guard.stream_id;
         let applied = tails.get((stream_id, Attribute::EventId))?.window();
-        let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
-        // An event may have been removed, or have left the window, since the lookup found it.
+        debug_assert!(applied.start() <= guard.tail_start);
+        // An event may have been removed since the lookup found it.
         let stream = self.catalogue.stream(stream_id);
-        let counts = |at: u64| at >= start && stream.is_some_and(|s| !s.has_removed(at..at + 1));
+        let counts = |at: u64| stream.is_some_and(|s| !s.has_removed(at..at + 1));
         let looked_up = Vec::from_iter(guard.found.iter().copied().filter(|(_, at)| counts(*at)));
         let staged = self.staged_values(stream_id, Attribute::EventId)?;
         let recent = guard.ids.iter().enumerate().filter_map(|(index, id)| {
-            let oldest =
-                |window: &ValueWindow| window.offsets(*id).filter(|at| *at >= start).last();
+            let oldest = |window: &ValueWindow| window.offsets(*id).last();
             Some((index, oldest(applied).or_else(|| oldest(staged?))?))
         });
         let mut used = UsedIds::new();
@@ -234,7 +244,7 @@ impl CommitGroup<'_> {
     }
 
     /// The offset of the subject's newest event, if the lookup has reached it.
-    fn find_subject(
+    pub(super) fn find_subject(
         &mut self,
         tails: &TailCache,
         guard: &SubjectGuard,
@@ -246,7 +256,7 @@ impl CommitGroup<'_> {
         Ok(staged.or(applied).or(guard.found))
     }
 
-    fn staged_values(
+    pub(super) fn staged_values(
         &mut self,
         stream_id: u64,
         attribute: Attribute,
@@ -279,6 +289,15 @@ fn erased_after_read(stream_id: u64, position: u64) -> Error {
          was read and read it again"
     );
     Error::new(ErrorCode::Removed, detail).without_effect()
+}
+
+fn expired_after_read(stream_id: u64, first_retained: u64) -> Error {
+    let detail = format!(
+        "the events that were read from stream {stream_id} have expired; discard them and read it \
+         again"
+    );
+    let error = Error::new(ErrorCode::Removed, detail).with_reason(ErrorReason::EventsExpired);
+    error.with_value(first_retained).without_effect()
 }
 
 fn created_after_read(stream_id: u64, position: u64) -> Error {

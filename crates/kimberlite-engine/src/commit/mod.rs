@@ -40,6 +40,7 @@ mod staged_values;
 #[cfg(test)]
 mod tests;
 mod type_gaps;
+mod versions;
 mod views;
 mod worker_groups;
 mod write_path;
@@ -48,6 +49,6 @@ pub(crate) use self::committer::Committer;
 pub(crate) use self::decider::Decider;
 pub(crate) use self::moves::{frozen_state, released_ledger, streams_hash};
 pub(crate) use self::retention::change_retention;
-pub(crate) use self::salts::discard_unused_salts;
+pub(crate) use self::salts::{discard_unused_salts, new_salt};
 pub(crate) use self::views::name_taken;
 pub(crate) use self::write_path::WritePath;

@@ -1,14 +1,16 @@
 //! Sequences erasures and expiries, whose events were selected outside the committer.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use kimberlite_proof::LedgerEntry;
-use kimberlite_wire::{AppendResponse, Response};
+use kimberlite_wire::{AppendResponse, Attribute, Error, Response};
 
 use super::rule_changes::RuleChanges;
 use super::sequencer::CommitGroup;
-use crate::queue::{CommitResult, RemovalBatch, RemovalChange};
-use crate::state::{Command, GapMarks, QuotaChange};
+use crate::queue::{CommitResult, ExpirySurvivors, RemovalBatch, RemovalChange};
+use crate::state::{Command, ExpiryNote, GapMarks, QuotaChange, ValueHash};
+use crate::sync::lock;
 
 impl CommitGroup<'_> {
     /// Responds like an append of the step's audit record, or with `None` to an outdated batch.
@@ -38,11 +40,12 @@ impl CommitGroup<'_> {
                     self.forget_erased(tenant_id)?;
                 }
                 self.push_notes(&batch.notes);
+                self.push_expiry_marks(tenant_id, &batch.survivors);
                 if !batch.records.is_empty() {
                     self.push_release(tenant_id, batch.released_bytes);
                     self.ledger(tenant_id, &batch.records)?;
                     self.staged.removing.insert(tenant_id);
-                    batch.records.iter().for_each(|record| self.stage_erasure(record));
+                    batch.records.iter().for_each(|record| self.stage_removal(record));
                     for stream_id in batch.records.iter().filter_map(deleted_stream) {
                         self.staged.streams.remove(&stream_id);
                         self.staged.deleted.insert(stream_id);
@@ -98,7 +101,44 @@ impl CommitGroup<'_> {
         is_needed
     }
 
-    fn stage_erasure(&mut self, record: &LedgerEntry) {
+    fn push_expiry_marks(&mut self, tenant_id: u64, survivors: &[Arc<ExpirySurvivors>]) {
+        // If a new block cannot be decoded, its stream expires without marks.
+        let notes = Vec::from_iter(survivors.iter().filter_map(|it| self.complete_note(it).ok()));
+        if !notes.is_empty() {
+            self.push_command(&Command::MarkExpiries { tenant_id, notes });
+        }
+    }
+
+    /// Adds the first event of each emptied subject that was appended to since the search.
+    fn complete_note(&mut self, survivors: &ExpirySurvivors) -> Result<ExpiryNote, Error> {
+        let ExpirySurvivors { note, emptied, watch } = survivors;
+        // The watch is incomplete if its tail has failed.
+        lock(&watch.applied.tails).get((note.stream_id, Attribute::Subject))?;
+        let mut revived = HashMap::<ValueHash, u64>::new();
+        let mut add = |offset: u64, subject: ValueHash| {
+            if emptied.contains(&subject) {
+                revived.entry(subject).or_insert(offset);
+            }
+        };
+        lock(&watch.first_offsets).iter().for_each(|(subject, offset)| add(*offset, *subject));
+        if let Some(staged) = self.staged_values(note.stream_id, Attribute::Subject)? {
+            staged.values().for_each(|(offset, subject)| add(offset, subject));
+        }
+        let mut note = note.clone();
+        note.survivors.add(revived.into_values());
+        Ok(note)
+    }
+
+    /// A stream's first retained offset after the expiries of this group.
+    pub(super) fn first_retained(&self, stream_id: u64) -> u64 {
+        let applied = self.catalogue.stream(stream_id).map_or(0, |stream| stream.first_offset());
+        applied.max(self.staged.expiring.get(&stream_id).copied().unwrap_or(0))
+    }
+
+    fn stage_removal(&mut self, record: &LedgerEntry) {
+        if let LedgerEntry::Expire(expire) = record {
+            self.staged.expiring.insert(expire.stream_id, expire.end_offset);
+        }
         if let LedgerEntry::Erase(erase) = record
             && !erase.is_closing()
         {

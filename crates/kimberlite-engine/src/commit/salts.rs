@@ -31,7 +31,11 @@ pub(super) fn trailer(origin: Origin<'_>) -> Vec<u8> {
 
 /// Gives a [`trailer`] a new salt.
 pub(super) fn draw(trailer: &mut [u8]) {
-    let salt = UNUSED.with_borrow_mut(|(generation, unused)| {
+    trailer[FIELD_HEADER.len()..][..SALT_BYTES].copy_from_slice(&new_salt());
+}
+
+pub(crate) fn new_salt() -> [u8; SALT_BYTES] {
+    UNUSED.with_borrow_mut(|(generation, unused)| {
         let current = GENERATION.load(Ordering::Relaxed);
         if std::mem::replace(generation, current) != current {
             unused.clear();
@@ -45,8 +49,7 @@ pub(super) fn draw(trailer: &mut [u8]) {
             getrandom::fill(salts.as_flattened_mut()).expect("the system provides random bytes");
             unused.extend(salts);
         }
-    });
-    trailer[FIELD_HEADER.len()..][..SALT_BYTES].copy_from_slice(&salt);
+    })
 }
 
 /// The writer of one block: with a new salt, if it has a trailer.

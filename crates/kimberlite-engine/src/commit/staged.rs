@@ -257,6 +257,8 @@ pub(super) struct StagedChanges {
     pub(super) removing: HashSet<u64>,
     /// The streams in which they erase events, each with the events whose subjects they may affect.
     pub(super) erasing: HashMap<u64, OffsetSet>,
+    /// The streams in which they expire events, each with its new first offset.
+    pub(super) expiring: HashMap<u64, u64>,
     /// The streams that the group deletes.
     pub(super) deleted: HashSet<u64>,
     pub(super) last_stream_id: u64,

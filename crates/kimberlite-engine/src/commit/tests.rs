@@ -321,6 +321,7 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
         unchanged: vec![kimberlite_wire::StreamOffset { stream_id: 2, offset: 0 }],
         records: vec![kimberlite_proof::LedgerEntry::Delete(deletion)],
         notes: Vec::new(),
+        survivors: Vec::new(),
         later_notes: Vec::new(),
         released_bytes: None,
         bytes: 0,

@@ -15,7 +15,7 @@ use crate::state::{Stream, column_values};
 
 /// How much one step reads, unless a single block is larger.
 pub(super) const STEP_BYTES: usize = 256 << 10;
-/// For more ids, reading the whole window takes less time than looking up each.
+/// One search looks for at most so many ids, because each of its steps looks up all of them.
 const MAX_SEARCHED_IDS: usize = 2048;
 /// The calling thread takes at most so many steps, for a write with at most so many ids.
 const INLINE_STEPS: usize = 4;
@@ -23,7 +23,7 @@ const MAX_INLINE_IDS: usize = 32;
 
 /// Finishes a short lookup on the calling thread if it needs only cached data, which takes less
 /// time than waking another thread.
-pub(super) fn try_inline(reads: &ReadPath, caller: &Caller, guards: &mut WriteGuards) {
+pub(crate) fn try_inline(reads: &ReadPath, caller: &Caller, guards: &mut WriteGuards) {
     let id_count: usize = guards.ids.iter().map(|guard| guard.ids.len()).sum();
     if guards.needs_lookup() && id_count <= MAX_INLINE_IDS {
         // A step that fails changes nothing, so the lookup queue repeats it and reports the error.
@@ -46,27 +46,24 @@ pub(super) fn step(
     }
 }
 
-/// One step of a search for the events that have any of an append's ids.
+/// One step of a search for the retained events that have any of an append's next ids.
 fn search_ids(reads: &ReadPath, stream: &Stream, guard: &mut IdGuard) -> Result<(), Error> {
     let offsets = guard.unsearched.start.max(stream.first_offset())..guard.unsearched.end;
-    let ids = column_values(guard.batch.attributes(), Attribute::EventId, guard.batch.count())?;
-    let (blocks, next) = if ids.len() > MAX_SEARCHED_IDS {
-        let blocks = reads.loader.find_blocks(stream, &mut None, offsets.clone(), STEP_BYTES)?;
-        let next = blocks.last().map_or(offsets.end, BlockLocation::end_offset);
-        (blocks, next)
-    } else {
-        let (filter, mut blocks, mut bytes) = (AttributeFilter::for_event_ids(&ids), Vec::new(), 0);
-        let mut search = BlockSearch::new(&filter, offsets);
-        search.step(&reads.cached_loader, stream, |block| {
-            blocks.push(*block);
-            bytes += block.len();
-            Ok((bytes >= STEP_BYTES).then_some(()))
-        })?;
-        (blocks, search.rest.start)
-    };
+    let all = column_values(guard.batch.attributes(), Attribute::EventId, guard.batch.count())?;
+    let numbers = guard.searched_ids..all.len().min(guard.searched_ids + MAX_SEARCHED_IDS);
+    let ids = &all[numbers.clone()];
+    let filter = AttributeFilter::for_event_ids(ids);
+    let mut search = BlockSearch::new(&filter, offsets);
+    let mut blocks = Vec::new();
+    let mut bytes = 0;
+    search.step(&reads.cached_loader, stream, |block| {
+        blocks.push(*block);
+        bytes += block.len();
+        Ok((bytes >= STEP_BYTES).then_some(()))
+    })?;
     if !blocks.is_empty() {
-        let (indexes, mut found) =
-            (HashMap::<&[u8], usize>::from_iter(ids.into_iter().zip(0..)), vec![]);
+        let indexes = HashMap::<&[u8], usize>::from_iter(ids.iter().copied().zip(numbers.clone()));
+        let mut found = Vec::new();
         visit_blocks(reads, stream, &blocks, |view| {
             let stored = column_values(view.attributes(), Attribute::EventId, view.header.count)?;
             let stored = stored.into_iter().zip(view.header.first_offset..);
@@ -75,7 +72,11 @@ fn search_ids(reads: &ReadPath, stream: &Stream, guard: &mut IdGuard) -> Result<
         })?;
         guard.found.append(&mut found);
     }
-    guard.unsearched.start = next;
+    guard.unsearched.start = search.rest.start;
+    if guard.unsearched.is_empty() && numbers.end < all.len() {
+        guard.searched_ids = numbers.end;
+        guard.unsearched = 0..guard.tail_start;
+    }
     Ok(())
 }
 

@@ -32,10 +32,10 @@ struct Lane {
 
 #[derive(Debug)]
 pub(crate) struct LookupQueue {
-    pub(super) reads: Arc<ReadPath>,
-    writes: Arc<WritePath>,
+    pub(crate) reads: Arc<ReadPath>,
+    pub(crate) writes: Arc<WritePath>,
     /// Separate from the pool for queries, so that slow queries cannot delay writes.
-    pub(super) pool: QueryPool,
+    pub(crate) pool: QueryPool,
     /// Each lane has exactly one task in the pool, which removes the lane when it is empty.
     lanes: Mutex<HashMap<Lane, VecDeque<CommitJob>>>,
     /// The size of the jobs that have not reached the commit queue. At 0, writes skip the lock.

@@ -10,5 +10,7 @@ mod metadata;
 mod outcome;
 mod request;
 
+pub(crate) use self::lookup::try_inline;
 pub(crate) use self::lookup_queue::LookupQueue;
-pub(crate) use self::request::append_if;
+pub(crate) use self::outcome::audit_matches;
+pub(crate) use self::request::{append_if, id_guard};

@@ -139,8 +139,7 @@ impl PendingOutcome {
         (!may_read).then(|| self.caller.principal())
     }
 
-    /// The result of the write that this one repeats. One match locates all of its events,
-    /// including those that have left the window.
+    /// The result of the write that this one repeats. One match locates all of its events.
     fn original(&self, matched: MatchedEvent) -> Result<Option<AppendIfResponse>, Error> {
         let reads = &self.lookups.reads;
         let stream = reads.known_stream(&self.caller, matched.stream_id)?;
@@ -169,26 +168,34 @@ impl PendingOutcome {
         Ok(Some(AppendIfResponse { first_offsets, timestamp_ns: block.timestamp_ns, position }))
     }
 
-    /// A match confirms that a subject, an id or an event exists. Without a record, writers could
-    /// probe PHI streams and leave no trace.
     async fn audit(&self, disclosed: Vec<(u64, Range<u64>)>) -> Result<(), Error> {
-        let (reads, mut audited) = (&self.lookups.reads, Vec::new());
-        for (stream_id, offsets) in disclosed {
-            let stream = reads.known_stream(&self.caller, stream_id)?;
-            if stream.identity.data_class == DataClass::Phi {
-                audited.push((stream, offsets));
-            }
-        }
-        let accesses = audited.iter().map(|(stream, offsets)| {
-            stream_access(stream, Operation::AppendIf, Delivery::exactly(offsets.clone()))
-        });
-        let accesses: Vec<_> = accesses.collect();
-        let tickets = reads.audit.accesses(&self.caller, &accesses).await?;
-        for (ticket, (_, offsets)) in tickets.iter().zip(&audited) {
-            ticket.add(offsets.start, offsets.end);
-        }
-        Ok(())
+        audit_matches(&self.lookups.reads, &self.caller, disclosed).await
     }
+}
+
+/// A match confirms that a subject, an id or an event exists. Without a record, writers could
+/// probe PHI streams and leave no trace.
+pub(crate) async fn audit_matches(
+    reads: &ReadPath,
+    caller: &Caller,
+    disclosed: Vec<(u64, Range<u64>)>,
+) -> Result<(), Error> {
+    let mut audited = Vec::new();
+    for (stream_id, offsets) in disclosed {
+        let stream = reads.known_stream(caller, stream_id)?;
+        if stream.identity.data_class == DataClass::Phi {
+            audited.push((stream, offsets));
+        }
+    }
+    let accesses = audited.iter().map(|(stream, offsets)| {
+        stream_access(stream, Operation::AppendIf, Delivery::exactly(offsets.clone()))
+    });
+    let accesses: Vec<_> = accesses.collect();
+    let tickets = reads.audit.accesses(caller, &accesses).await?;
+    for (ticket, (_, offsets)) in tickets.iter().zip(&audited) {
+        ticket.add(offsets.start, offsets.end);
+    }
+    Ok(())
 }
 
 /// Whether the stream has these data and attributes, starting at an offset.

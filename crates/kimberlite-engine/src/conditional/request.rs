@@ -81,7 +81,7 @@ pub(crate) fn append_if(
     Ok(Box::pin(async move { pending.finish(committed.await, deadline).await }))
 }
 
-fn id_guard((stream_id, batch): &(u64, EventBatch)) -> Result<IdGuard, Error> {
+pub(crate) fn id_guard((stream_id, batch): &(u64, EventBatch)) -> Result<IdGuard, Error> {
     let ids = ValueHash::of_column(batch.attributes(), Attribute::EventId, batch.count())?;
     if let Some(index) = ids.iter().position(|id| *id == ValueHash::ABSENT) {
         return Err(Error::invalid(format!(
@@ -102,6 +102,8 @@ fn id_guard((stream_id, batch): &(u64, EventBatch)) -> Result<IdGuard, Error> {
         stream_id: *stream_id,
         ids,
         batch: batch.clone(),
+        tail_start: 0,
+        searched_ids: 0,
         unsearched: 0..0,
         found: vec![],
     })

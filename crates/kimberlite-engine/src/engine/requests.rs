@@ -9,6 +9,7 @@ use kimberlite_wire::{Error, Operation, ReadLogRequest, Request, SentTwice, Tagg
 use super::{Engine, EngineInner};
 use crate::audit::{Attempt, AuditedCall};
 use crate::caller::Caller;
+use crate::command;
 use crate::commit::{change_retention, checks};
 use crate::conditional;
 use crate::ledger;
@@ -100,6 +101,17 @@ impl Engine {
                 let write = (request, payload, &tags);
                 conditional::append_if(lookups, caller, write, deadline, may_block)
                     .unwrap_or_else(|error| ready(Err(error)))
+            }
+            Request::LoadHistories(request) => {
+                let call = (Operation::LoadHistories, 0);
+                let lookups = lookups.clone();
+                self.read_as_of(caller, call, tags, deadline, |_, caller, tags, deadline| {
+                    command::load_histories(lookups, caller, request, tags, deadline)
+                })
+            }
+            Request::CommitCommand(request) => {
+                let write = (request, payload);
+                Box::pin(command::commit_command(lookups.clone(), caller.clone(), write, deadline))
             }
             Request::ClaimReader(claim) => {
                 let removal_notices = tags.or_default(tag::REMOVAL_NOTICES);
@@ -220,20 +232,18 @@ impl Engine {
             Request::ListReaders(_) | Request::DescribeGroup(_) | Request::WaitForReader(_) => {
                 self.describe_readers(caller.clone(), request, deadline)
             }
-            Request::ReadFiltered(request) => Box::pin(read::read_filtered(
-                reads.clone(),
-                caller.clone(),
-                request,
-                tags,
-                deadline,
-            )),
-            Request::ReadBackwards(request) => Box::pin(read::read_backwards(
-                reads.clone(),
-                caller.clone(),
-                request,
-                tags,
-                deadline,
-            )),
+            Request::ReadFiltered(request) => {
+                let call = (Operation::ReadFiltered, request.min_position);
+                self.read_as_of(caller, call, tags, deadline, |reads, caller, tags, deadline| {
+                    read::read_filtered(reads, caller, request, tags, deadline)
+                })
+            }
+            Request::ReadBackwards(request) => {
+                let call = (Operation::ReadBackwards, request.min_position);
+                self.read_as_of(caller, call, tags, deadline, |reads, caller, tags, deadline| {
+                    read::read_backwards(reads, caller, request, tags, deadline)
+                })
+            }
             Request::CheckHistory(request) => ready(read::check_history(reads, caller, &request)),
             Request::CheckReader(request) => ready(read::check_reader(reads, caller, &request)),
             Request::Follow(request) => {
@@ -334,6 +344,32 @@ impl Engine {
         let wait = Deadline::after(wait, &self.inner.writes.queue);
         let files = (self.is_encrypted(), self.compactor().clone());
         Box::pin(read::read_log(self.read_paths(), caller.clone(), request, files, wait, deadline))
+    }
+
+    /// Starts a read, after it has found the position for the field `as_of_time`.
+    fn read_as_of<F>(
+        &self,
+        caller: &Arc<Caller>,
+        (operation, min_position): (Operation, u64),
+        mut tags: Tags,
+        mut deadline: Deadline,
+        read: impl FnOnce(Arc<read::ReadPath>, Arc<Caller>, Tags, Deadline) -> F + Send + 'static,
+    ) -> BoxFuture<'static, Result<TaggedResponse, Error>>
+    where
+        F: Future<Output = Result<TaggedResponse, Error>> + Send + 'static,
+    {
+        let reads = self.inner.reads.clone();
+        let caller = caller.clone();
+        if tags.get(tag::AS_OF_TIME).is_none() {
+            return Box::pin(read(reads, caller, tags, deadline));
+        }
+        let queries = self.inner.queries.clone();
+        Box::pin(async move {
+            reads.check(&caller, operation)?;
+            reads.wait_for_position(min_position, &mut deadline).await?;
+            query::as_of::resolve_tags(&queries, &mut tags, &mut deadline).await?;
+            read(reads, caller, tags, deadline).await
+        })
     }
 
     /// Only a leader knows the leases, so on a member the request passes the committer first.

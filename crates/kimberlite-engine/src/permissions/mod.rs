@@ -271,7 +271,10 @@ pub(crate) fn check_role(
     }
     // Clients open a producer by themselves before the first append, which is what users know of.
     let named = match operation {
-        Operation::OpenProducer | Operation::AppendIf => Operation::Append,
+        Operation::OpenProducer | Operation::AppendIf | Operation::CommitCommand => {
+            Operation::Append
+        }
+        Operation::LoadHistories => Operation::Read,
         other => other,
     };
     let admits_auditor = least == Role::Admin && operation.auditor() != Auditor::No;

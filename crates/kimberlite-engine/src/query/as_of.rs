@@ -1,8 +1,11 @@
-//! Queries of the past: finds the position of the log that a query reads.
+//! Queries and reads of the past: finds the position of the log that they see.
+//!
+//! Invariant: that position is never 0. Callers pass it on as an option, where 0 means "now".
 
 use std::time::Duration;
 
-use kimberlite_wire::{AtKind, Error, QueryRequest};
+use kimberlite_wire::constant::FIRST_POSITION;
+use kimberlite_wire::{AtKind, Error, QueryRequest, Tags, tag};
 
 use super::query_path::QueryPath;
 use crate::clock::format_utc;
@@ -37,7 +40,7 @@ pub(super) async fn resolve(
     let applied = queries.reads.applied.position();
     match as_of {
         AsOf::Now => Ok(applied),
-        AsOf::Position(position) if position <= applied => Ok(position),
+        AsOf::Position(position) if position <= applied => Ok(position.max(FIRST_POSITION)),
         AsOf::Position(position) => {
             let detail = format!(
                 "the query asks for position {position}, but the newest one is {applied}; omit the \
@@ -47,6 +50,21 @@ pub(super) async fn resolve(
         }
         AsOf::Time(timestamp_ns) => position_at(queries, timestamp_ns, deadline).await,
     }
+}
+
+/// Gives a read that has the field `as_of_time` the field `as_of`. The caller must be authorized,
+/// because this may log the time.
+pub(crate) async fn resolve_tags(
+    queries: &QueryPath,
+    tags: &mut Tags,
+    deadline: &mut Deadline,
+) -> Result<(), Error> {
+    let Some(timestamp_ns) = tags.get(tag::AS_OF_TIME) else { return Ok(()) };
+    if tags.get(tag::AS_OF).is_some() {
+        return Err(Error::invalid("as_of has both a position and a time; pass only one of them"));
+    }
+    tags.set(tag::AS_OF, position_at(queries, timestamp_ns, deadline).await?);
+    Ok(())
 }
 
 /// The last position whose timestamp is at most this one. If a later entry could still get such a
@@ -67,7 +85,8 @@ async fn position_at(
         let passed = async { passed.await?.map(drop) };
         deadline.bound("passing the time of the query", passed).await?;
     }
-    queries.reads.applied.position_at(queries.reads.loader.index(), timestamp_ns)
+    let position = queries.reads.applied.position_at(queries.reads.loader.index(), timestamp_ns)?;
+    Ok(position.max(FIRST_POSITION))
 }
 
 /// Waits until the database's clock has reached a time that lies a little ahead.
@@ -81,7 +100,7 @@ async fn wait_for_clock(
     if lead > deadline.remaining(MAX_CLOCK_LEAD) {
         let (at, now) = (format_utc(timestamp_ns), format_utc(now_ns));
         let detail = format!(
-            "the query asks for {at}, but the database's clock is at {now}; omit the time to query \
+            "the call asks for {at}, but the database's clock is at {now}; omit the time to query \
              current data"
         );
         return Err(Error::invalid(detail).with_value(now_ns));

@@ -6,22 +6,13 @@ use kimberlite_crypto::KeyRing;
 use kimberlite_log::AttributeFilter;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
-use crate::read::{ReadPath, TenantSnapshot, findings_keys};
+use crate::read::{ReadPath, TenantSnapshot};
 use crate::sql::{ALL_EVENTS, ScannedEvents, StreamDirectory};
 
 /// The tenant's newest key, or a new one. `None` if none can be stored, as in a read-only database
 /// or during an upgrade. The findings then remain unrecorded.
 pub(super) async fn key(reads: &ReadPath, tenant_id: u64) -> Option<KeyRing> {
-    // Searching past the subjects of open requests would cost more than adding a key after them.
-    let newest = || {
-        let requests = reads.applied.catalogue().tenant(tenant_id)?.requests.clone()?;
-        findings_keys::load(&reads.loader, &requests, requests.head().0.checked_sub(1)?)
-    };
-    if let Some(key) = newest() {
-        return Some(key);
-    }
-    reads.audit.store_key(tenant_id, findings_keys::generate().ok()?).await.ok()?;
-    newest()
+    KeyRing::parse(&reads.newest_key(tenant_id).await.ok()?).ok()
 }
 
 /// Removes the subjects that have no events from some scans, and the scans that this leaves empty.

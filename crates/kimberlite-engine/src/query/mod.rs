@@ -3,7 +3,7 @@
 //! [`run_query`] answers a request. Invariant: a statement reads one snapshot, and only after its
 //! caller's rights were checked and, for health data, its audit record is durable.
 
-mod as_of;
+pub(crate) mod as_of;
 mod audit;
 mod findings;
 mod indexes;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use kimberlite_wire::{Attribute, EventBatch, SubjectCondition, Tags, limit, tag};
+use kimberlite_wire::{Attribute, EventBatch, SubjectCondition, Tags, tag};
 
 use crate::state::{AppliedState, ValueHash};
 use crate::sync::{Mutex, lock};
@@ -14,9 +14,13 @@ use crate::sync::{Mutex, lock};
 pub(crate) struct IdGuard {
     pub(crate) stream_id: u64,
     pub(crate) ids: Vec<ValueHash>,
-    /// Erased ids have another hash, which is computed only if the window contains any.
+    /// Erased ids have another hash, which is computed only if the stream remembers any.
     pub(crate) batch: EventBatch,
-    /// The offsets in the window, but before the stream's tail, that remain to be searched.
+    /// The stream's tail has the events from this offset on.
+    pub(crate) tail_start: u64,
+    /// The number of ids whose search has ended.
+    pub(crate) searched_ids: usize,
+    /// The offsets before `tail_start` that remain to be searched for the next ids.
     pub(crate) unsearched: Range<u64>,
     /// The index of each id that the search has found, and the offset at which it has.
     pub(crate) found: Vec<(usize, u64)>,
@@ -30,6 +34,34 @@ pub(crate) struct SubjectGuard {
     pub(crate) unsearched: Range<u64>,
     /// The offset of an event that the search has found.
     pub(crate) found: Option<u64>,
+}
+
+/// The version of one loaded part of a command.
+#[derive(Debug)]
+pub(crate) struct VersionGuard {
+    /// The part's index in its command.
+    pub(crate) part: usize,
+    pub(crate) stream_id: u64,
+    /// The index of its [`SubjectGuard`]; `None` for a whole stream.
+    pub(crate) condition: Option<usize>,
+    /// The offset of the state's last event.
+    pub(crate) last: Option<u64>,
+    /// Whether the subject's guard has searched back to that event.
+    pub(crate) must_find_last: bool,
+    /// The stream's stamp for that event when the version was compared.
+    pub(crate) erasure_stamp: u64,
+    /// An expiry up to this offset leaves the version as it is.
+    pub(crate) retained_from: u64,
+    /// Whether the comparison has failed already.
+    pub(crate) is_outdated: bool,
+}
+
+/// Replaces the usual meaning of a write's subject conditions.
+#[derive(Debug, Default)]
+pub(crate) struct CommandGuard {
+    pub(crate) versions: Vec<VersionGuard>,
+    /// Audit records that commit with the events.
+    pub(crate) access_records: Vec<EventBatch>,
 }
 
 /// The stored event because of which a write was rejected.
@@ -65,6 +97,7 @@ pub(crate) struct WriteGuards {
     pub(crate) read_position: Option<u64>,
     /// The same for every stream of the write, but only for the subjects if a stream has any.
     pub(crate) history_position: Option<u64>,
+    pub(crate) command: Option<CommandGuard>,
     /// Whether the writer wants to know all of its ids that are in use.
     pub(crate) lists_used_ids: bool,
     /// The committer sets it whenever it validates the write, which may happen more than once.
@@ -83,10 +116,9 @@ impl WriteGuards {
         // A lagging member may not have the stream yet. Its tail then receives all of its events.
         let end = |stream_id| catalogue.stream(stream_id).map_or(0, |stream| stream.head().0);
         for guard in &mut ids {
-            let next_offset = end(guard.stream_id);
-            let tail = tails.pin((guard.stream_id, Attribute::EventId), None, next_offset);
-            let start = next_offset.saturating_sub(limit::IDEMPOTENCY_WINDOW_EVENTS);
-            guard.unsearched = start..tail.window().start();
+            let key = (guard.stream_id, Attribute::EventId);
+            guard.tail_start = tails.hold(key, end(guard.stream_id));
+            guard.unsearched = 0..guard.tail_start;
         }
         let mut subjects = Vec::with_capacity(conditions.len());
         for condition in conditions {
@@ -110,6 +142,7 @@ impl WriteGuards {
             subjects,
             read_position: tags.get(tag::READ_POSITION),
             history_position: tags.get(tag::HISTORY_POSITION),
+            command: None,
             lists_used_ids: tags.or_default(tag::LISTS_USED_IDS),
             matched: Arc::default(),
         }
@@ -125,7 +158,8 @@ impl WriteGuards {
     pub(super) fn bytes(&self) -> usize {
         let ids = self.ids.iter().map(|guard| size_of_val(guard.ids.as_slice()));
         let subjects = self.subjects.iter().map(|s| size_of_val(s) + s.condition.subject.len());
-        ids.chain(subjects).sum()
+        let records = self.command.iter().flat_map(|command| &command.access_records);
+        ids.chain(subjects).chain(records.map(|record| record.payload().len())).sum()
     }
 }
 
@@ -133,7 +167,7 @@ impl Drop for WriteGuards {
     fn drop(&mut self) {
         let mut tails = lock(&self.applied.tails);
         for guard in &self.ids {
-            tails.unpin((guard.stream_id, Attribute::EventId), None);
+            tails.release((guard.stream_id, Attribute::EventId), guard.tail_start);
         }
         for guard in &self.subjects {
             tails.unpin((guard.condition.stream_id, Attribute::Subject), Some(guard.hash));

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use super::batch_contents::BatchContents;
 use super::guards::WriteGuards;
 use super::reply::ReplySender;
+use super::subject_watch::ExpirySurvivors;
 use crate::caller::Caller;
 use crate::clock::TimeDemand;
 use crate::state::{
@@ -224,6 +225,8 @@ pub(crate) struct RemovalBatch {
     pub(crate) records: Vec<LedgerEntry>,
     /// As in [`RemovalChange::Notes`]. They precede the records.
     pub(crate) notes: Vec<Command>,
+    /// The marks of the expiry records, which also precede them.
+    pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
     /// These follow the records, so that they never survive a crash without them.
     pub(crate) later_notes: Vec<Command>,
     /// The usage that the records free. They are rejected without it if the tenant has a quota.

@@ -9,14 +9,18 @@ mod deadline;
 mod guards;
 mod job;
 pub(crate) mod reply;
+mod subject_watch;
 
 pub(crate) use self::batch_contents::BatchContents;
 pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
 pub(crate) use self::deadline::Deadline;
-pub(crate) use self::guards::{IdGuard, MatchedEvent, Matches, SubjectGuard, UsedIds, WriteGuards};
+pub(crate) use self::guards::{
+    CommandGuard, IdGuard, MatchedEvent, Matches, SubjectGuard, UsedIds, VersionGuard, WriteGuards,
+};
 pub(crate) use self::job::{
     AppendEvents, AppendOperation, BlockBodies, BlockBody, CommitJob, CommitResult, EventsRequest,
     FilingBatch, Heartbeat, MeasuredUsage, MoveKind, MoveRequest, QuotaRequest, ReaderChange,
     RemovalBatch, RemovalChange, ReplyTo, RetentionChange, StreamEvents, Transaction,
     WriteOperation,
 };
+pub(crate) use self::subject_watch::{ExpirySurvivors, SubjectWatch};

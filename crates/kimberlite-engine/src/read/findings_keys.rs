@@ -1,6 +1,7 @@
-//! The keys that encrypt the findings of queries in the audit trail.
+//! The keys that encrypt the findings of queries in the audit trail. They also key the digests of
+//! commands with a part that has no events.
 //!
-//! The trail cannot be erased, but a key can: it is an event in the stream `_requests`. Every
+//! Those cannot be erased, but a key can: it is an event in the stream `_requests`. Every
 //! erasure request erases all of its tenant's keys, because erasing only those whose findings
 //! include the subject would reveal that they do.
 
@@ -51,14 +52,18 @@ pub(crate) fn offsets(loader: &BlockLoader, requests: &Stream) -> Result<Vec<Ran
     Ok(blocks.iter().map(|block| block.first_offset..block.end_offset()).collect())
 }
 
-/// The keys from an offset on, if there are any. An unreadable key counts as erased, which only
-/// makes reports wider.
-pub(crate) fn load(loader: &BlockLoader, requests: &Stream, from_offset: u64) -> Option<KeyRing> {
-    let line = |block: BlockLocation| {
+/// The keys at some offsets, oldest first. An unreadable key counts as erased, which only makes
+/// reports wider, and repeats of commands conflicts.
+pub(crate) fn texts(loader: &BlockLoader, requests: &Stream, offsets: Range<u64>) -> Vec<String> {
+    let text = |block: BlockLocation| {
         let bytes = loader.load_checked(requests, &[block]).ok()?;
         let text = parse_block(&bytes).ok()?.events().next()?.strip_prefix(&[KIND])?;
-        Some(format!("{}\n", str::from_utf8(text).ok()?))
+        Some(str::from_utf8(text).ok()?.to_string())
     };
-    let blocks = blocks(loader, requests, from_offset..requests.head().0).ok()?;
-    KeyRing::parse(&String::from_iter(blocks.into_iter().filter_map(line))).ok()
+    blocks(loader, requests, offsets).unwrap_or_default().into_iter().filter_map(text).collect()
+}
+
+/// All keys, if there are any.
+pub(crate) fn load(loader: &BlockLoader, requests: &Stream) -> Option<KeyRing> {
+    KeyRing::parse(&texts(loader, requests, 0..requests.head().0).join("\n")).ok()
 }

@@ -113,8 +113,8 @@ fn has_changed(
     Ok(may_affect(stream, last, position) || has_mark(reads, stream, subjects, last)?)
 }
 
-/// Whether any of the subjects has a marked event at or after an offset.
-fn has_mark(
+/// Whether any of the subjects has an event at or after an offset that an erasure has marked.
+pub(crate) fn has_mark(
     reads: &ReadPath,
     stream: &Stream,
     subjects: &[String],

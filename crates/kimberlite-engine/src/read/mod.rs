@@ -18,12 +18,14 @@ mod history_check;
 mod log_entries;
 pub(crate) mod log_reads;
 mod named_readers;
+mod newest_key;
 mod read_path;
 mod reader_lag;
 mod reader_wait;
 mod removal_records;
 mod snapshot;
 mod stream_finder;
+pub(crate) mod subject_history;
 mod subscription;
 mod transactions;
 pub(crate) mod usage;
@@ -34,7 +36,9 @@ pub(crate) use self::caller_permissions::describe_permissions;
 pub(crate) use self::catalogue::{list_streams, list_tenants, stream_info};
 pub(crate) use self::erased_exports::with_erased_events;
 pub(crate) use self::events::{block_payload, read_events, read_range, stream_access};
-pub(crate) use self::filtered::{follow, notice_place, read_backwards, read_filtered};
+pub(crate) use self::filtered::{
+    follow, last_position, notice_place, read_backwards, read_filtered,
+};
 pub(crate) use self::held_events::HeldEvents;
 pub(crate) use self::history::{check_history, check_seen};
 pub(crate) use self::log_entries::read_log;

@@ -323,7 +323,7 @@ impl SystemRows for TenantSnapshot {
             last_expiry_ns,
             present: Arc::new(TenantSnapshot { grants: None, position, ..self.clone() }),
             last_deletion_ns,
-            findings_keys: requests.and_then(|it| findings_keys::load(&self.loader, &it, 0)),
+            findings_keys: requests.and_then(|it| findings_keys::load(&self.loader, &it)),
             applied: self.applied.clone(),
             directory,
         }))

@@ -223,6 +223,7 @@ impl Expiry {
             }
             let mut search = ExpireSearch::new(tenant, rules);
             search.is_automatic = self.mode == ExpiryMode::Automatic;
+            search.finds_survivors = self.mode != ExpiryMode::DryRun;
             if self.run(search).await? {
                 return Ok(());
             }
@@ -257,6 +258,7 @@ impl Expiry {
             });
             let records = batch.records.iter().copied().map(LedgerEntry::Expire).collect();
             let unchanged = std::mem::take(&mut batch.unchanged);
+            self.task.survivors = std::mem::take(&mut batch.survivors);
             if self.task.record(records, unchanged, audit).await?.is_none() {
                 return Ok(false);
             }

@@ -9,8 +9,10 @@ use kimberlite_proof::{Deletion, Expire};
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{Attribute, Error, Place, StreamOffset};
 
+use super::expiry_survivors::{StepBudget, find_survivors};
 use super::rules::Rules;
 use crate::blocks::{BlockLoader, BlockSearch};
+use crate::queue::ExpirySurvivors;
 use crate::read::ReadPath;
 use crate::state::{NANOS_PER_MILLI, Policy, PolicyScope, Stream, column_values, stream_names};
 
@@ -21,6 +23,7 @@ pub(crate) const STEP_STREAMS: usize = 1_024;
 #[derive(Default)]
 pub(crate) struct ExpiryBatch {
     pub(crate) records: Vec<Expire>,
+    pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
     /// The streams that expire as a whole, and so must not grow first.
     pub(crate) unchanged: Vec<StreamOffset>,
     /// The streams to delete after these records.
@@ -38,13 +41,22 @@ pub(crate) struct ExpireSearch {
     pub(crate) scope: PolicyScope,
     /// Whether to skip streams whose policies have changed within a day.
     pub(crate) is_automatic: bool,
+    /// Whether the records are going to commit, and so need marks.
+    pub(crate) finds_survivors: bool,
+}
+
+/// How much of a stream's due events a step has taken.
+#[derive(PartialEq, Eq)]
+enum Taken {
+    All,
+    Part,
 }
 
 impl ExpireSearch {
     pub(crate) fn new(tenant_id: u64, rules: Rules) -> ExpireSearch {
         let expires = rules.retention.policies.values().any(|policy| policy.expire_after_ms > 0);
         let (after, scope) = (expires.then_some(0), PolicyScope::new(0, ""));
-        ExpireSearch { tenant_id, rules, after, scope, is_automatic: false }
+        ExpireSearch { tenant_id, rules, after, scope, is_automatic: false, finds_survivors: false }
     }
 
     pub(crate) fn is_done(&self) -> bool {
@@ -60,10 +72,18 @@ impl ExpireSearch {
         };
         self.after = streams.get(STEP_STREAMS - 1).map(|last| last.identity.stream_id);
         let mut batch = ExpiryBatch::default();
-        for stream in streams.iter().filter(|stream| self.includes(stream)) {
+        let mut budget = StepBudget::of_step();
+        for stream in &streams {
             let (id, name) = (stream.identity.stream_id, &stream.identity.name);
-            let Some(policy) = self.rules.retention.expiry_of(id, name) else { continue };
-            self.add_stream(reads, stream, policy, &mut batch)?;
+            let policy = self.rules.retention.expiry_of(id, name);
+            let Some(policy) = policy.filter(|_| self.includes(stream)) else { continue };
+            if budget.is_spent()
+                || self.add_stream(reads, stream, policy, &mut budget, &mut batch)? == Taken::Part
+            {
+                // The next step continues with this stream.
+                self.after = Some(id - 1);
+                break;
+            }
             if policy.delete_empty && !stream.is_internal() {
                 self.add_deletion(stream, policy, &mut batch);
             }
@@ -100,14 +120,16 @@ impl ExpireSearch {
         reads: &ReadPath,
         stream: &Stream,
         policy: Policy,
+        budget: &mut StepBudget,
         batch: &mut ExpiryBatch,
-    ) -> Result<(), Error> {
-        let (rules, index, identity) = (&self.rules, reads.loader.index(), &stream.identity);
-        let (stream_id, first) = (identity.stream_id, stream.first_offset());
+    ) -> Result<Taken, Error> {
+        let rules = &self.rules;
+        let index = reads.loader.index();
+        let first = stream.first_offset();
         let next_offset = stream.end_at(index, rules.position)?;
         let due = stream.first_at_or_after(index, self.young_ns(policy), next_offset)?;
         if due <= first || (policy.whole_stream && due < next_offset) {
-            return Ok(());
+            return Ok(Taken::All);
         }
         let kept_ns = rules.kept_from_ns(stream).unwrap_or(u64::MAX);
         let unprotected = first..stream.first_at_or_after(index, kept_ns, due)?.max(first);
@@ -115,15 +137,42 @@ impl ExpireSearch {
             end if policy.whole_stream && end < due => first,
             end => end,
         };
-        batch.kept += due - end;
-        if end == first {
-            return Ok(());
+        let mut step_end = end;
+        // Nobody loads histories from internal streams.
+        let needs_marks = self.finds_survivors && !stream.is_internal();
+        if end > first && (policy.whole_stream || (needs_marks && end == stream.head().0)) {
+            // Nothing survives unless the stream grows first, so its events need not be read.
+            let stream_id = stream.identity.stream_id;
+            batch.unchanged.push(StreamOffset { stream_id, offset: end });
+        } else if end > first
+            && needs_marks
+            && let Some(survivors) = find_survivors(reads, stream, first..end, budget)?
+        {
+            step_end = survivors.note.end_offset;
+            batch.survivors.push(Arc::new(survivors));
         }
+        if step_end > first {
+            self.add_record(reads, stream, first..step_end, batch)?;
+        }
+        if step_end < end {
+            return Ok(Taken::Part);
+        }
+        batch.kept += due - end;
+        Ok(Taken::All)
+    }
+
+    fn add_record(
+        &self,
+        reads: &ReadPath,
+        stream: &Stream,
+        Range { start: first, end }: Range<u64>,
+        batch: &mut ExpiryBatch,
+    ) -> Result<(), Error> {
+        let index = reads.loader.index();
+        let identity = &stream.identity;
+        let stream_id = identity.stream_id;
         let (record, position) = expire_record(&reads.loader, stream, end)?;
         batch.records.push(record);
-        batch
-            .unchanged
-            .extend(policy.whole_stream.then_some(StreamOffset { stream_id, offset: end }));
         batch.bytes += stream
             .data_bytes_before(index, end)?
             .saturating_sub(stream.data_bytes_before(index, first)?);

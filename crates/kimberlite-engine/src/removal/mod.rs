@@ -10,6 +10,7 @@ mod deleted_tenant;
 pub(crate) mod erase_search;
 pub(crate) mod expire;
 pub(crate) mod expire_search;
+pub(crate) mod expiry_survivors;
 mod give_up;
 pub(crate) mod members;
 pub(crate) mod mentions;

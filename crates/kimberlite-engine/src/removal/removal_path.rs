@@ -148,8 +148,8 @@ impl RemovalPath {
     }
 
     pub(crate) fn note_request(&self, operation: Operation) {
-        use Operation::{Query, Read, ReadBackwards, ReadFiltered};
-        let reads = [Read, ReadFiltered, ReadBackwards, Query];
+        use Operation::{LoadHistories, Query, Read, ReadBackwards, ReadFiltered};
+        let reads = [Read, ReadFiltered, ReadBackwards, LoadHistories, Query];
         if !self.is_used.load(Ordering::Relaxed)
             && (operation.has_events() || operation.is_endless() || reads.contains(&operation))
         {

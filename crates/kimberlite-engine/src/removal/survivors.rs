@@ -1,4 +1,4 @@
-//! Finds the events that an erasure marks, because their subjects lose other events.
+//! Finds the events that a removal marks, because their subjects lose other events.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -11,6 +11,18 @@ use kimberlite_wire::{Attribute, Error};
 use crate::blocks::{BlockBatch, BlockLoader, BlockSearch};
 use crate::state::{GapMarks, Stream, column_values, parse_block};
 
+/// One search of the index looks for at most so many subjects, because each of its steps looks up
+/// all of them.
+const MAX_SEARCHED_SUBJECTS: usize = 1_024;
+/// A scan of the stream is cheaper than the index while it finds a subject in so many events, and
+/// in so many bytes.
+const SCANNED_EVENTS_PER_SUBJECT: u64 = 64;
+const SCANNED_BYTES_PER_SUBJECT: usize = 64 << 10;
+/// How much a scan reads at once.
+const SCAN_BYTES: usize = 1 << 20;
+/// A search looks up its remaining subjects again after so many blocks that had none of them.
+const MAX_FUTILE_BLOCKS: usize = 32;
+
 /// Follows an erasure through its streams, step by step.
 #[derive(Default)]
 pub(crate) struct SurvivorSearch {
@@ -18,10 +30,6 @@ pub(crate) struct SurvivorSearch {
     erased: HashMap<Vec<u8>, Vec<u64>>,
     /// Whether the current step erases events whose subjects are unknown.
     is_incomplete: bool,
-    /// The stream of `newest`.
-    stream_id: u64,
-    /// By subject: the event that an earlier step has marked as the newest.
-    newest: HashMap<Vec<u8>, u64>,
 }
 
 impl SurvivorSearch {
@@ -47,21 +55,15 @@ impl SurvivorSearch {
         is_by_offset: bool,
     ) -> Result<GapMarks, Error> {
         let (stream_id, end) = (record.stream_id, stream.head().0);
-        if std::mem::replace(&mut self.stream_id, stream_id) != stream_id {
-            self.newest.clear();
-        }
         let erased = std::mem::take(&mut self.erased);
         let ranges = record.ranges.iter().map(|range| range.first_offset..range.end_offset);
         let survivors = Survivors { loader, stream, erasing: ranges.collect() };
-        self.newest.retain(|_, offset| !survivors.erasing.contains(*offset));
-        let subjects = erased.keys().map(Vec::as_slice).filter(|it| !self.newest.contains_key(*it));
+        let subjects = Vec::from_iter(erased.keys().map(Vec::as_slice));
         let mut offsets = OffsetSet::default();
-        for (subject, offset) in survivors.find(&Vec::from_iter(subjects), 0..end, true)? {
-            offsets.insert(offset..offset + 1);
-            self.newest.insert(subject.to_vec(), offset);
-        }
-        for (subject, taken) in &erased {
-            let Some(&newest) = self.newest.get(subject) else { continue };
+        // Every step marks the newest event again, so that it changes the subject's version.
+        for (subject, newest) in survivors.find(&subjects, 0..end, true)? {
+            offsets.insert(newest..newest + 1);
+            let taken = &erased[subject];
             let starts = [0].into_iter().chain(taken.iter().map(|offset| offset + 1));
             let mut has_earlier = false;
             for (start, offset) in starts.zip(taken).filter(|_| is_by_offset) {
@@ -97,7 +99,7 @@ pub(crate) fn mark_newest(
         next = block.end_offset();
     }
     let subjects = Vec::from_iter(subjects.iter().map(Vec::as_slice).filter(|it| !it.is_empty()));
-    let survivors = Survivors { loader, stream, erasing: OffsetSet::default() };
+    let survivors = Survivors::new(loader, stream);
     survivors.find(&subjects, 0..end, true)?.values().for_each(|at| marks.insert(*at..at + 1));
     Ok(())
 }
@@ -115,14 +117,94 @@ fn subjects_of(
     Ok((block.first_offset..).zip(values.into_iter().map(<[u8]>::to_vec)).collect())
 }
 
+/// Passes each block that has any of these offsets to `visit` with its subjects, until that returns
+/// `false`. Erased events have none.
+pub(super) fn scan_subjects(
+    loader: &BlockLoader,
+    stream: &Stream,
+    mut offsets: Range<u64>,
+    mut visit: impl FnMut(&BlockLocation, &[&[u8]]) -> bool,
+) -> Result<(), Error> {
+    let mut page = None;
+    while !offsets.is_empty() {
+        let blocks = loader.find_blocks(stream, &mut page, offsets.clone(), SCAN_BYTES)?;
+        let Some(last) = blocks.last() else { break };
+        offsets.start = last.end_offset();
+        let batch = BlockBatch::read(loader, &blocks)?;
+        let mut at = 0;
+        for block in &blocks {
+            let stored = batch.stored(loader, stream, (at, block))?;
+            at += block.len();
+            let erased = stream.erased(block.first_offset..block.end_offset());
+            let tombstone;
+            let view = match stored.original() {
+                Some(view) if erased.is_empty() => view,
+                _ => {
+                    tombstone = stored.tombstone(&erased)?;
+                    parse_block(&tombstone)?
+                }
+            };
+            if !visit(block, &column_values(view.attributes(), Attribute::Subject, block.count)?) {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}
+
 /// The events of a stream that remain after a step.
-struct Survivors<'a> {
+pub(super) struct Survivors<'a> {
     loader: &'a BlockLoader,
     stream: &'a Stream,
     erasing: OffsetSet,
 }
 
-impl Survivors<'_> {
+impl<'a> Survivors<'a> {
+    pub(super) fn new(loader: &'a BlockLoader, stream: &'a Stream) -> Survivors<'a> {
+        Survivors { loader, stream, erasing: OffsetSet::default() }
+    }
+
+    /// Returns the oldest offset in a range of each subject that has one, and leaves the other
+    /// subjects in the set. The range begins with a block.
+    pub(super) fn take_oldest(
+        &self,
+        subjects: &mut HashSet<Box<[u8]>>,
+        mut offsets: Range<u64>,
+    ) -> Result<Vec<u64>, Error> {
+        debug_assert!(self.erasing.is_empty());
+        let mut found = Vec::new();
+        if subjects.len() > MAX_SEARCHED_SUBJECTS {
+            // The allowance starts at an eighth of what all subjects would earn.
+            let credit = subjects.len() / 8;
+            let start = offsets.start;
+            let mut bytes = 0;
+            scan_subjects(self.loader, self.stream, offsets.clone(), |block, values| {
+                for (offset, value) in (block.first_offset..).zip(values) {
+                    if subjects.remove(*value) {
+                        found.push(offset);
+                    }
+                }
+                offsets.start = block.end_offset();
+                bytes += block.len();
+                let earned = credit + found.len();
+                !subjects.is_empty()
+                    && offsets.start - start < SCANNED_EVENTS_PER_SUBJECT * earned as u64
+                    && bytes < SCANNED_BYTES_PER_SUBJECT.saturating_mul(earned)
+            })?;
+        }
+        if offsets.is_empty() {
+            return Ok(found);
+        }
+        let rest = Vec::from_iter(std::mem::take(subjects));
+        for chunk in rest.chunks(MAX_SEARCHED_SUBJECTS) {
+            let wanted = Vec::from_iter(chunk.iter().map(|subject| &**subject));
+            let oldest = self.find(&wanted, offsets.clone(), false)?;
+            found.extend(oldest.values());
+            subjects.extend(chunk.iter().filter(|it| !oldest.contains_key(&***it)).cloned());
+        }
+        Ok(found)
+    }
+
     /// Returns the oldest or newest offset in a range for each of the subjects that has one.
     fn find<'s>(
         &self,
@@ -135,12 +217,18 @@ impl Survivors<'_> {
             offsets.start.max(stream.first_offset()).max(stream.emptied_below())..offsets.end;
         let is_left = |offset| !erasing.contains(offset) && !stream.was_erased(offset..offset + 1);
         let mut missing = HashSet::<&'s [u8]>::from_iter(subjects.iter().copied());
-        let (filter, mut found) = (AttributeFilter::new(&[""; 0], subjects), HashMap::new());
-        let search = BlockSearch::new(&filter, offsets.clone());
-        let mut search = if wants_newest { search.backwards() } else { search };
-        while !missing.is_empty() && !search.rest.is_empty() {
+        let mut found = HashMap::new();
+        let mut rest = offsets.clone();
+        while !missing.is_empty() && !rest.is_empty() {
+            // A subject that was found may have many more blocks, which the filter must not pass.
+            let filter = AttributeFilter::new(&[""; 0], &Vec::from_iter(missing.iter().copied()));
+            let search = BlockSearch::new(&filter, rest);
+            let mut search = if wants_newest { search.backwards() } else { search };
+            let wanted = missing.len();
+            let mut futile_blocks = 0;
             search.step(loader, stream, |block| {
                 let all = block.first_offset..block.end_offset();
+                let before = missing.len();
                 if !erasing.covers(all.clone()) && !stream.was_erased(all.clone()) {
                     let mut events = subjects_of(loader, stream, block)?;
                     if wants_newest {
@@ -153,8 +241,11 @@ impl Survivors<'_> {
                         }
                     }
                 }
-                Ok(missing.is_empty().then_some(()))
+                futile_blocks += usize::from(missing.len() == before);
+                let is_outdated = missing.len() < wanted && futile_blocks >= MAX_FUTILE_BLOCKS;
+                Ok((missing.is_empty() || is_outdated).then_some(()))
             })?;
+            rest = search.rest;
         }
         Ok(found)
     }

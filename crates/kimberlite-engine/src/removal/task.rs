@@ -17,7 +17,9 @@ use super::rules::Rules;
 use crate::audit::records::encode_record;
 use crate::caller::{Caller, LOCAL_PRINCIPAL, Requester};
 use crate::permissions;
-use crate::queue::{Deadline, FilingBatch, RemovalBatch, RemovalChange, WriteOperation};
+use crate::queue::{
+    Deadline, ExpirySurvivors, FilingBatch, RemovalBatch, RemovalChange, WriteOperation,
+};
 use crate::read::ReadPath;
 use crate::read::usage::released_usage;
 use crate::state::{Command, Filing, Retention};
@@ -56,6 +58,8 @@ pub(crate) struct Task {
     turn: Option<OwnedMutexGuard<()>>,
     /// Commands for the next commit.
     pub(crate) notes: Vec<Command>,
+    /// See [`RemovalBatch::survivors`].
+    pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
     /// See [`RemovalBatch::later_notes`].
     pub(crate) later_notes: Vec<Command>,
 }
@@ -77,6 +81,7 @@ impl Task {
             activity: ACTIVITY,
             turn: None,
             notes: Vec::new(),
+            survivors: Vec::new(),
             later_notes: Vec::new(),
         }
     }
@@ -170,6 +175,8 @@ impl Task {
         let notes = std::mem::take(&mut self.notes);
         let sizes = records.iter().map(|record| record.encode().len() + EVENT_OVERHEAD_BYTES);
         let note_sizes = notes.iter().chain(&self.later_notes).map(|note| note.encode().len());
+        let survivors = std::mem::take(&mut self.survivors);
+        let mark_sizes = survivors.iter().map(|it| it.note.stored_bytes());
         // A receipt's proof goes to outsiders, who must not learn the token or the address.
         let source = self.caller.source().filter(|_| audit["event"] != "erasure_completed");
         let by = Requester::new(self.caller.origin(), source.map(|source| &**source));
@@ -180,10 +187,11 @@ impl Task {
             time_ns: self.time_ns,
             is_automatic: self.is_automatic,
             unchanged,
-            bytes: sizes.chain(note_sizes).sum(),
+            bytes: sizes.chain(note_sizes).chain(mark_sizes).sum(),
             later_notes: std::mem::take(&mut self.later_notes),
             released_bytes,
             notes,
+            survivors,
             records,
             audit_tenant_id: self.caller.tenant_id(),
             audit: encode_record(by, audit)?,

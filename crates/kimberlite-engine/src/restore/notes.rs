@@ -15,8 +15,8 @@ use crate::removal::survivors::mark_newest;
 use crate::removal::task::Task;
 use crate::state::chains::each_block;
 use crate::state::{
-    CallProgress, Catalogue, Command, ErasureCall, ErasureNote, Filing, Stage, Transition,
-    parse_block,
+    CallProgress, Catalogue, Command, ErasureCall, ErasureNote, ExpiryNote, Filing, Stage,
+    Transition, parse_block,
 };
 
 pub(super) fn is_erasure_note(entry: &LogEntry) -> bool {
@@ -52,6 +52,14 @@ pub(crate) async fn reapply_notes(
                 };
                 marks.offsets.remove(stream.head().0..u64::MAX);
                 marks.searched_end = u64::MAX;
+                *tenant_id
+            }
+            // So does repeating an expiry, unless compaction has emptied its blocks.
+            (Command::MarkExpiries { tenant_id, notes }, catalogue) => {
+                notes.retain_mut(|note| restrict_expiry(note, catalogue, *tenant_id));
+                if notes.is_empty() {
+                    continue;
+                }
                 *tenant_id
             }
             _ => continue,
@@ -111,6 +119,14 @@ pub(crate) async fn restore_subjects(
         }
     }
     Ok(())
+}
+
+/// Limits an expiry's marks to the restored events, and returns whether the restore needs them.
+fn restrict_expiry(note: &mut ExpiryNote, catalogue: &Catalogue, tenant_id: u64) -> bool {
+    let Ok(stream) = catalogue.client_stream(tenant_id, note.stream_id) else { return false };
+    let next_offset = stream.head().0;
+    note.survivors.remove(next_offset..u64::MAX);
+    note.first_offset < stream.emptied_below() && note.end_offset < next_offset
 }
 
 /// Limits a filing to the restored positions, streams and stored subjects.

@@ -16,6 +16,7 @@ use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
 use crate::removal::erase_search::EraseSearch;
 use crate::removal::expire_search::{expire_record, header_before};
+use crate::removal::expiry_survivors::{StepBudget, find_survivors};
 use crate::removal::random::random;
 use crate::removal::removal_path::{RemovalPath, ledgers_after};
 use crate::removal::rules::Rules;
@@ -286,6 +287,13 @@ impl Reapplied {
         };
         if is_whole && record.chain != expire.chain {
             return Err(foreign(&stream));
+        }
+        // The marks of emptied blocks were carried over with the notes.
+        if end < stream.head().0 && stream.emptied_below() <= first_offset && !stream.is_internal()
+        {
+            let budget = &mut StepBudget::unlimited();
+            let found = find_survivors(&self.task.path.reads, &stream, first_offset..end, budget)?;
+            self.task.survivors.extend(found.map(Arc::new));
         }
         self.records.push(LedgerEntry::Expire(record));
         Ok(end - first_offset)

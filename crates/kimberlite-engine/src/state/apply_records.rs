@@ -81,8 +81,10 @@ impl EngineStateMachine {
                 LedgerEntry::Expire(expire @ Expire { stream_id, end_offset, .. }) => {
                     let advances =
                         catalogue.stream(stream_id).is_some_and(|s| s.first_offset() < end_offset);
-                    catalogue
-                        .change_removed(stream_id, |removed| removed.expire(position, &expire));
+                    let next_offset = catalogue.stream(stream_id).map_or(0, |s| s.head().0);
+                    catalogue.change_removed(stream_id, |removed| {
+                        removed.expire(position, &expire, next_offset)
+                    });
                     tails.forget(stream_id, expire.first_offset..end_offset);
                     if let Some(stream) = catalogue.stream(stream_id) {
                         let digest = stream.digest();

@@ -46,6 +46,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 46, encode: encode_gaps, decode: decode_gaps },
     Section { tag: 47, encode: encode_format_1, decode: decode_format_1 },
     Section { tag: 48, encode: erasure_checkpoint::encode, decode: erasure_checkpoint::decode },
+    Section { tag: 49, encode: encode_gap_extensions, decode: decode_gap_extensions },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -306,6 +307,29 @@ fn encode_gaps(catalogue: &Catalogue, out: &mut Vec<u8>) {
 fn decode_gaps(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     for removed in catalogue.removals.streams.values() {
         lock(removed).gaps = Field::take(reader)?;
+    }
+    Ok(())
+}
+
+/// Writes the expiry marks, and the counts of the erasure marks.
+fn encode_gap_extensions(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    for (stream_id, removed) in &catalogue.removals.streams {
+        let removed = lock(removed);
+        if removed.gaps.has_extension() {
+            stream_id.put(out);
+            removed.gaps.put_extension(out);
+        }
+    }
+}
+
+fn decode_gap_extensions(
+    catalogue: &mut Catalogue,
+    reader: &mut Reader<'_>,
+) -> Result<(), DecodeError> {
+    while !reader.is_empty() {
+        let removed = catalogue.removals.streams.get(&u64::take(reader)?);
+        let removed = removed.ok_or(DecodeError::new("has the marks of an unknown stream"))?;
+        lock(removed).gaps.take_extension(reader)?;
     }
     Ok(())
 }

@@ -10,7 +10,9 @@ use kimberlite_wire::{BackupState, DataClass, Error, ErrorCode};
 
 use super::append_rule::AppendRule;
 use super::erasure_notes::ErasureNote;
+use super::expiry_marks::ExpiryNote;
 use super::field_index::FieldIndex;
+use super::fields::{put_list, take_list};
 use super::filing::Filing;
 use super::group_changes::{GroupAdvance, GroupChanges};
 use super::history_gaps::GapMarks;
@@ -77,6 +79,9 @@ pub(crate) enum Command {
     SetFiling { tenant_id: u64, reference: Hash, filing: Filing },
     /// Marks the survivors of the erasure whose record follows. It needs member format 5.
     MarkGaps { tenant_id: u64, marks: GapMarks },
+    /// Marks the survivors of the expiries whose records follow. It is encoded as an extension of a
+    /// `MarkGaps` for stream 0, which members of 0.1.1 apply without any effect.
+    MarkExpiries { tenant_id: u64, notes: Vec<ExpiryNote> },
     /// Replaces what is known about a backup. It needs member format 3.
     SetBackup(BackupState),
     /// Only makes earlier releases refuse the log, so that the index may hold copies of events, and
@@ -208,6 +213,12 @@ impl Command {
                 tenant_id.put(out_ref);
                 marks.put(out_ref);
             }
+            Command::MarkExpiries { tenant_id, notes } => {
+                MARK_GAPS.put(out_ref);
+                tenant_id.put(out_ref);
+                GapMarks::default().put(out_ref);
+                put_list(notes.iter(), out_ref);
+            }
             Command::RequireFormat5 => 41u8.put(out_ref),
             Command::SetBackup(backup) => {
                 14u8.put(out_ref);
@@ -253,6 +264,7 @@ impl Command {
             | Command::ChangeQuota { tenant_id, .. }
             | Command::SetFiling { tenant_id, .. }
             | Command::MarkGaps { tenant_id, .. }
+            | Command::MarkExpiries { tenant_id, .. }
             | Command::NoteErasure { tenant_id, .. } => Some(*tenant_id),
             Command::ExpireProducers { .. }
             | Command::NumberPrincipal { .. }
@@ -337,7 +349,13 @@ impl Command {
                 Command::SetFiling { tenant_id, reference, filing }
             }
             MARK_GAPS => {
-                Command::MarkGaps { tenant_id: u64::take(reader)?, marks: Field::take(reader)? }
+                let tenant_id = u64::take(reader)?;
+                match GapMarks::take(reader)? {
+                    GapMarks { stream_id: 0, .. } => {
+                        Command::MarkExpiries { tenant_id, notes: take_list(reader)? }
+                    }
+                    marks => Command::MarkGaps { tenant_id, marks },
+                }
             }
             14 => Command::SetBackup(Field::take(reader)?),
             15 => Command::ConfirmClock {
@@ -395,7 +413,11 @@ mod tests {
             Command::OpenProducer { producer_id: 3, tenant_id: 7, principal: "ann".to_string() },
             Command::ExpireProducers { producer_ids: vec![1, 2, 9] },
             Command::RequireFormat5,
-            Command::MarkGaps { tenant_id: 7, marks: GapMarks::default() },
+            Command::MarkGaps {
+                tenant_id: 7,
+                marks: GapMarks { stream_id: 2, ..GapMarks::default() },
+            },
+            Command::MarkExpiries { tenant_id: 7, notes: vec![ExpiryNote::default()] },
             Command::CreateLedger { tenant_id: 7, stream_id: 3 },
             Command::ConfirmClock { tenant_id: 7, clock_ns: 9 },
             Command::SetView { tenant_id: 7, view: View { version: 2, ..View::default() } },
@@ -423,6 +445,14 @@ mod tests {
                 assert_eq!(error.code, ErrorCode::Corruption, "{command:?} truncated at {end}");
             }
         }
+    }
+
+    /// Members of 0.1.1 ignore trailing bytes, and the marks of a stream that does not exist.
+    #[test]
+    fn expiry_marks_begin_like_the_marks_of_no_stream() {
+        let ignored = Command::MarkGaps { tenant_id: 7, marks: GapMarks::default() };
+        let marks = Command::MarkExpiries { tenant_id: 7, notes: vec![ExpiryNote::default()] };
+        assert!(marks.encode().starts_with(&ignored.encode()));
     }
 
     /// These bytes are stored on disks and must not change.

@@ -2,18 +2,25 @@
 //!
 //! An erased event has no subject, so a read by subject cannot see that it is missing. An erasure
 //! therefore marks surviving events of the subjects that it affects. A mark is only an offset: it
-//! names neither a request nor a position, which would link its subject to erased offsets.
+//! names neither a request nor a position, which would link its subject to erased offsets. Expiry
+//! marks survivors too, in a separate set, because it does not break a history that has a summary.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
-use super::fields::{fields, put_list, take_list};
+use super::expiry_marks::ExpiryMarks;
+use super::fields::{fields, put_list, put_pairs, take_list, take_pairs};
 
 /// The longest list of changes that the erasure marks keep. A longer list merges its oldest
 /// changes, so that they cover more but never less.
 const MAX_CHANGES: usize = 4_096;
+
+/// The count of a mark from a checkpoint without counts. Another member may know the true count, so
+/// this one must never reach a number that the other has put into a version.
+const UNKNOWN_COUNT: u64 = 1 << 31;
 
 /// The marks that precede an erasure's record for one stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,6 +69,11 @@ impl Changes {
 pub(crate) struct HistoryGaps {
     /// Events whose subject has lost another event.
     pub(crate) marks: OffsetSet,
+    /// By marked offset: how many erasure records have marked it.
+    counts: BTreeMap<u64, u64>,
+    /// The marks of the erasure whose record comes next.
+    next_marks: OffsetSet,
+    pub(crate) expiry: ExpiryMarks,
     /// Each erasure covers the offsets from its first one on.
     erasures: Changes,
     /// The events that an erasure did not search for marks.
@@ -76,7 +88,8 @@ impl HistoryGaps {
     /// For a checkpoint without this state, whose newest removal has this position.
     pub(super) fn unknown(position: u64, has_erased: bool, has_expired: bool) -> HistoryGaps {
         let expired_at = if has_expired { position } else { 0 };
-        let mut gaps = HistoryGaps { expired_at, ..HistoryGaps::default() };
+        let expiry = ExpiryMarks::unknown(expired_at);
+        let mut gaps = HistoryGaps { expired_at, expiry, ..HistoryGaps::default() };
         if has_erased {
             gaps.erase(position, 0, false);
         }
@@ -84,7 +97,13 @@ impl HistoryGaps {
     }
 
     pub(super) fn mark(&mut self, marks: &GapMarks, next_offset: u64) {
-        marks.offsets.ranges().for_each(|range| self.marks.insert(range));
+        for range in marks.offsets.ranges() {
+            for offset in range.clone() {
+                self.counts.insert(offset, self.count(offset));
+            }
+            self.marks.insert(range.clone());
+            self.next_marks.insert(range);
+        }
         self.next_unsearched = marks.searched_end..next_offset;
     }
 
@@ -93,6 +112,39 @@ impl HistoryGaps {
         self.erasures.add(position, first_offset..u64::MAX);
         let unsearched = std::mem::take(&mut self.next_unsearched);
         self.unsearched.add(position, if has_marks { unsearched } else { 0..u64::MAX });
+        // A load between the marks and their record still gets the events, so only now may the
+        // versions change.
+        for range in std::mem::take(&mut self.next_marks).ranges() {
+            self.counts.range_mut(range).for_each(|(_, count)| *count += 1);
+        }
+    }
+
+    /// Drops the erasure marks of removed events.
+    pub(super) fn unmark(&mut self, offsets: Range<u64>) {
+        for offset in self.marks.within(offsets.clone()).flatten() {
+            self.counts.remove(&offset);
+        }
+        self.marks.remove(offsets);
+    }
+
+    fn count(&self, offset: u64) -> u64 {
+        match self.counts.get(&offset) {
+            Some(count) => *count,
+            None if self.marks.contains(offset) => UNKNOWN_COUNT,
+            None => 0,
+        }
+    }
+
+    /// A number that changes with every erasure that affects the subject whose newest event is at
+    /// this offset, or that could not search that event. It is 0 until then.
+    pub(super) fn erasure_stamp(&self, newest: u64) -> u64 {
+        let unsearched_at = self.unsearched.newest(newest, 0).unwrap_or(0);
+        unsearched_at.rotate_left(32) ^ self.count(newest)
+    }
+
+    /// The position of the newest erasure or expiry; 0 for none.
+    pub(super) fn last_removal(&self) -> u64 {
+        self.erasures.0.last().map_or(0, |last| last.position).max(self.expired_at)
     }
 
     /// The newest erasure after a position that took an event at or before this offset.
@@ -105,8 +157,27 @@ impl HistoryGaps {
         self.erasures.0.last().is_some_and(|last| last.position > position)
     }
 
-    pub(super) fn may_lack_mark(&self, offset: u64, position: u64) -> bool {
+    pub(crate) fn may_lack_mark(&self, offset: u64, position: u64) -> bool {
         self.unsearched.newest(offset, position).is_some()
+    }
+
+    /// Whether it has any of the state that [`HistoryGaps::put_extension`] writes.
+    pub(super) fn has_extension(&self) -> bool {
+        !self.counts.is_empty() || !self.expiry.is_unknown(self.expired_at)
+    }
+
+    /// Writes the state that checkpoints of 0.1.1 lack.
+    pub(super) fn put_extension(&self, out: &mut Vec<u8>) {
+        put_pairs(self.counts.iter(), out);
+        self.next_marks.put(out);
+        self.expiry.put(out);
+    }
+
+    pub(super) fn take_extension(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        self.counts = take_pairs(reader)?;
+        self.next_marks = Field::take(reader)?;
+        self.expiry = Field::take(reader)?;
+        Ok(())
     }
 }
 
@@ -123,13 +194,16 @@ impl Field for HistoryGaps {
     }
 
     fn take(reader: &mut Reader<'_>) -> Result<HistoryGaps, DecodeError> {
-        Ok(HistoryGaps {
+        let mut gaps = HistoryGaps {
             marks: Field::take(reader)?,
             erasures: Changes(take_list(reader)?),
             unsearched: Changes(take_list(reader)?),
             next_unsearched: u64::take(reader)?..u64::take(reader)?,
             expired_at: Field::take(reader)?,
-        })
+            ..HistoryGaps::default()
+        };
+        gaps.expiry = ExpiryMarks::unknown(gaps.expired_at);
+        Ok(gaps)
     }
 }
 

@@ -286,6 +286,14 @@ impl EngineStateMachine {
                     catalogue.change_removed(marks.stream_id, |it| it.gaps.mark(&marks, end));
                 }
             }
+            Command::MarkExpiries { notes, .. } => {
+                for note in notes {
+                    let stream_id = note.stream_id;
+                    if let Some(end) = catalogue.stream(stream_id).map(|stream| stream.head().0) {
+                        catalogue.change_removed(stream_id, |it| it.gaps.expiry.note(note, end));
+                    }
+                }
+            }
             Command::SetBackup(backup) => catalogue.removals.backups.set(backup),
             Command::RequireFormat5 => {}
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),

@@ -22,6 +22,7 @@ mod erasure_checkpoint;
 mod erasure_notes;
 mod erasure_request;
 mod erasure_requests;
+mod expiry_marks;
 mod field_index;
 mod fields;
 mod filing;
@@ -84,6 +85,7 @@ pub(crate) use self::erasure_request::{
     CallAudit, CallScope, ErasureRequest, OwnRecord, RequestEvent,
 };
 pub(crate) use self::erasure_requests::{DeletedGroup, LedgerRemoval, RequestList};
+pub(crate) use self::expiry_marks::ExpiryNote;
 pub(crate) use self::field_index::FieldIndex;
 pub(crate) use self::filing::{Filing, Selection, Similar, Stage, Transition};
 pub(crate) use self::group_members::{Lapse, request_timeout};
@@ -107,7 +109,7 @@ pub(crate) use self::retention_time::{RetentionTime, Suspension};
 pub(crate) use self::stream::{Stream, StreamIdentity};
 pub(crate) use self::stream_changes::StreamChanges;
 pub(crate) use self::subscribers::{Subscriber, Timer};
-pub(crate) use self::tail_cache::{TailCache, parse_block};
+pub(crate) use self::tail_cache::{FirstOffsets, TailCache, parse_block};
 pub use self::tenant_filter::TenantFilter;
 pub(crate) use self::value_window::{ValueHash, ValueWindow, column_values};
 pub(crate) use self::views::{View, Views};

@@ -33,7 +33,7 @@ pub(crate) struct RemovedEvents {
     pub(super) unrecorded_erased: OffsetSet,
     /// These await an `expire` record.
     pub(super) unrecorded_expired: OffsetSet,
-    /// This has its own checkpoint section.
+    /// This has its own checkpoint sections.
     pub(crate) gaps: HistoryGaps,
 }
 
@@ -43,16 +43,18 @@ impl RemovedEvents {
         let first_offset = erase.ranges.iter().map(|range| range.first_offset).min();
         self.gaps.erase(position, first_offset.unwrap_or(u64::MAX), has_marks);
         for range in &erase.ranges {
-            self.gaps.marks.remove(range.first_offset..range.end_offset);
+            self.gaps.unmark(range.first_offset..range.end_offset);
+            self.gaps.expiry.erase(range.first_offset..range.end_offset);
             self.erased.insert(range.first_offset..range.end_offset);
             self.unrecorded_erased.remove(range.first_offset..range.end_offset);
         }
         self.shared.extend(erase.shared.iter().map(|b| (b.first_offset, (index, b.body_hash))));
     }
 
-    pub(super) fn expire(&mut self, position: u64, expire: &Expire) {
+    pub(super) fn expire(&mut self, position: u64, expire: &Expire, next_offset: u64) {
         self.gaps.expired_at = position;
-        self.gaps.marks.remove(0..expire.end_offset);
+        self.gaps.unmark(0..expire.end_offset);
+        self.gaps.expiry.expire(position, expire.first_offset..expire.end_offset, next_offset);
         if expire.end_offset > self.first_offset {
             (self.first_offset, self.chain) = (expire.end_offset, expire.chain);
         }

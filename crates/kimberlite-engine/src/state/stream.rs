@@ -298,6 +298,16 @@ impl Stream {
         })
     }
 
+    /// A number that changes with every erasure of the subject whose newest event is at an offset.
+    pub(crate) fn erasure_stamp(&self, newest: u64) -> u64 {
+        self.removed().map_or(0, |removed| removed.gaps.erasure_stamp(newest))
+    }
+
+    /// A number that changes with every erasure and expiry in the stream.
+    pub(crate) fn removal_stamp(&self) -> u64 {
+        self.removed().map_or(0, |removed| removed.gaps.last_removal())
+    }
+
     /// REMOVED if the event at this offset has expired.
     #[inline]
     pub(crate) fn check_retained(&self, offset: u64) -> Result<(), Error> {

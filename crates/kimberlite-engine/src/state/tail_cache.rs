@@ -8,12 +8,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
+use std::sync::Arc;
 
 use kimberlite_wire::block::{BlockHeader, BlockView};
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Attribute, Error, ErrorCode, limit};
 
 use super::value_window::{ValueHash, ValueWindow};
+use crate::sync::{Mutex, lock};
 
 /// Conditions that reach back further search the attribute index.
 const SUBJECT_WINDOW_EVENTS: u32 = 16_384;
@@ -23,12 +25,19 @@ const TAIL_OVERHEAD_BYTES: usize = 768;
 /// A stream id, and either `EventId` or `Subject`.
 pub(crate) type TailKey = (u64, Attribute);
 
+/// The first offset of each value since [`TailCache::watch`].
+pub(crate) type FirstOffsets = Arc<Mutex<HashMap<ValueHash, u64>>>;
+
 #[derive(Debug)]
 pub(crate) struct Tail {
     window: ValueWindow,
     /// The subjects of pending conditions. Unlike the window, these entries outlast any number of
     /// appends, so a slow index search never has to be repeated.
     watched: HashMap<ValueHash, WatchedSubject>,
+    /// Those of running expiries, which also outlast any number of appends.
+    watches: Vec<FirstOffsets>,
+    /// The offsets from which pending writes need the window, each with their number.
+    held_from: BTreeMap<u64, usize>,
     /// Set if a block could not be decoded, which leaves the window incomplete.
     failure: Option<Error>,
     pins: usize,
@@ -47,6 +56,8 @@ impl Tail {
         Tail {
             window: ValueWindow::new(end, window_events(attribute)),
             watched: HashMap::new(),
+            watches: Vec::new(),
+            held_from: BTreeMap::new(),
             failure: None,
             pins: 0,
             released: (0, end),
@@ -79,9 +90,16 @@ impl Tail {
             if let Some(watched) = self.watched.get_mut(&hash) {
                 watched.newest = Some(self.window.end());
             }
+            for first_offsets in &self.watches {
+                lock(first_offsets).entry(hash).or_insert(self.window.end());
+            }
             self.window.push(hash);
         }
         Ok(())
+    }
+
+    fn update_hold(&mut self) {
+        self.window.keep_from = self.held_from.first_key_value().map_or(u64::MAX, |it| *it.0);
     }
 }
 
@@ -118,7 +136,7 @@ impl TailCache {
 
     /// Keeps a tail, and tracks a subject in it, until [`TailCache::unpin`]. `end` is the stream's
     /// next offset, read under this cache's lock.
-    pub(crate) fn pin(&mut self, key: TailKey, subject: Option<ValueHash>, end: u64) -> &Tail {
+    pub(crate) fn pin(&mut self, key: TailKey, subject: Option<ValueHash>, end: u64) -> &mut Tail {
         let tail = self.tails.entry(key).or_insert_with(|| {
             let tail = Tail::new(key.1, end);
             self.bytes += TAIL_OVERHEAD_BYTES + tail.window.bytes();
@@ -131,6 +149,44 @@ impl TailCache {
             tail.watched.entry(subject).or_insert(WatchedSubject { pins: 0, newest }).pins += 1;
         }
         tail
+    }
+
+    /// Pins a tail, and keeps its window from sliding until [`TailCache::release`]. Returns the
+    /// offset from which the window has all events until then.
+    pub(crate) fn hold(&mut self, key: TailKey, end: u64) -> u64 {
+        let tail = self.pin(key, None, end);
+        // The window may be longer than usual, and must shrink although holds overlap.
+        let start = tail.window.start().max(end.saturating_sub(window_events(key.1).into()));
+        *tail.held_from.entry(start).or_default() += 1;
+        tail.update_hold();
+        start
+    }
+
+    pub(crate) fn release(&mut self, key: TailKey, start: u64) {
+        if let Some(tail) = self.tails.get_mut(&key)
+            && let Some(count) = tail.held_from.get_mut(&start)
+        {
+            *count -= 1;
+            if *count == 0 {
+                tail.held_from.remove(&start);
+                tail.update_hold();
+            }
+        }
+        self.unpin(key, None);
+    }
+
+    /// Pins a tail, and notes the first offset of each later value until [`TailCache::unwatch`].
+    pub(crate) fn watch(&mut self, key: TailKey, end: u64) -> FirstOffsets {
+        let first_offsets = FirstOffsets::default();
+        self.pin(key, None, end).watches.push(first_offsets.clone());
+        first_offsets
+    }
+
+    pub(crate) fn unwatch(&mut self, key: TailKey, first_offsets: &FirstOffsets) {
+        if let Some(tail) = self.tails.get_mut(&key) {
+            tail.watches.retain(|other| !Arc::ptr_eq(other, first_offsets));
+        }
+        self.unpin(key, None);
     }
 
     pub(crate) fn unpin(&mut self, key: TailKey, subject: Option<ValueHash>) {

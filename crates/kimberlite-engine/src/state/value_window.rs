@@ -67,6 +67,8 @@ struct Slot {
 pub(crate) struct ValueWindow {
     start: u64,
     max_events: usize,
+    /// The window grows beyond `max_events` rather than drop this offset.
+    pub(super) keep_from: u64,
     slots: VecDeque<Slot>,
     /// One more than the newest offset in each bucket, or 0. The length is a power of two.
     buckets: Vec<u64>,
@@ -78,6 +80,7 @@ impl ValueWindow {
         ValueWindow {
             start,
             max_events: max_events as usize,
+            keep_from: u64::MAX,
             slots: VecDeque::new(),
             buckets: vec![0],
         }
@@ -97,7 +100,7 @@ impl ValueWindow {
 
     /// Adds the next event.
     pub(crate) fn push(&mut self, hash: ValueHash) {
-        if self.slots.len() == self.max_events {
+        while self.slots.len() >= self.max_events && self.start < self.keep_from {
             self.slots.pop_front();
             self.start += 1;
         }
@@ -132,6 +135,11 @@ impl ValueWindow {
         chain.filter(move |&index| self.slots[index].hash == hash).map(|i| self.start + i as u64)
     }
 
+    /// The offsets and values, oldest first.
+    pub(crate) fn values(&self) -> impl Iterator<Item = (u64, ValueHash)> + '_ {
+        (self.start..).zip(self.slots.iter().map(|slot| slot.hash))
+    }
+
     fn bucket(&self, hash: ValueHash) -> usize {
         hash.0[0] as usize & (self.buckets.len() - 1)
     }
@@ -146,11 +154,12 @@ impl ValueWindow {
         }
     }
 
-    /// Doubles the capacity if necessary, but not beyond the window's size.
+    /// Doubles the capacity if necessary, but exceeds the window's size only in small steps.
     fn reserve(&mut self) {
         let len = self.slots.len();
         if len == self.slots.capacity() {
-            self.slots.reserve_exact(len.max(4).min(self.max_events - len));
+            let room = if len < self.max_events { self.max_events - len } else { len.div_ceil(16) };
+            self.slots.reserve_exact(len.max(4).min(room));
         }
     }
 }

@@ -110,7 +110,7 @@ fn events_name_their_writers() {
     );
     assert_eq!(ann.query("SELECT * FROM visits").unwrap()[0].len(), 3);
     let aliased = "SELECT data ->> 'purpose' AS purpose, id AS written_by, 1 AS sql FROM visits \
-                   WHERE purpose = 'own' AND written_by > 3 AND sql";
+                   GROUP BY id HAVING purpose = 'own' AND written_by > 3 AND sql";
     assert_eq!(run(&ann, aliased, &[]), ["own 4 1", "own 5 1"]);
     let wrote = run(&ann, statement("SELECT stream, id"), &["p/7"]);
     let wanted =
@@ -230,8 +230,10 @@ fn old_records_have_columns() {
     let wanted = ["access_started read 1 0 3 - - 1"];
     assert_eq!(run(&first, &format!("{columns} WHERE id = 2"), &[]), wanted);
     assert_eq!(run(&second, columns, &[]), ["query_started query 1 - - - - 1"]);
-    let own = "SELECT id AS event, count(*) AS sql FROM _audit WHERE event < 2 GROUP BY event";
+    let own = "SELECT id AS event, count(*) AS sql FROM _audit WHERE id < 2 GROUP BY event";
     assert_eq!(run(&first, own, &[]), ["0 1", "1 1"]);
+    let same = "SELECT data ->> 'event' AS event FROM _audit WHERE event NOTNULL AND id = 2";
+    assert_eq!(run(&first, same, &[]), ["access_started"]);
     assert_eq!(first.query("SELECT * FROM _audit").unwrap()[0].len(), 3);
     assert_eq!(
         first.count("SELECT count(*) FROM _audit WHERE stream = upper(stream) COLLATE NOCASE"),

@@ -287,6 +287,33 @@ fn an_id_is_looked_up_in_the_index() {
     assert!((1..100_000).contains(&bytes), "{bytes} bytes of a megabyte");
 }
 
+/// The reads of an idempotent append grow with the index's runs, not with the stream's events.
+#[test] // slow
+fn an_id_takes_few_reads_in_an_old_stream() {
+    let event = |n: usize| NewEvent::new("").event_id(format!("e{n}"));
+    let reads = [15_000, 150_000].map(|count| {
+        let disk = FaultyDisk::new(1);
+        let client = writer(&open(on(&disk, 1 << 16)));
+        let (stream, filler) = (client.stream("orders"), client.stream("filler"));
+        for first in (0..count).step_by(500) {
+            append(&client, stream, &Vec::from_iter((first..first + 500).map(event)));
+        }
+        (0..3).for_each(|_| _ = client.append(filler, &[&[0; 40_000]]).unwrap());
+        client.engine.close();
+        let disk = Arc::new(GatedDisk::over(disk));
+        let storage = Storage::Disk(disk.clone());
+        let client = writer(&open(EngineOptions { storage, ..small() }));
+        let work = work_of(|| {
+            assert_eq!(once(stream, &[event(77)]).run(&client).unwrap().first_offsets, [77]);
+            let appended = once(stream, &[event(count)]).run(&client).unwrap();
+            assert_eq!(appended.first_offsets, [count as u64]);
+        });
+        work.read_bytes + disk.take_query_bytes()
+    });
+    println!("{reads:?} bytes");
+    assert!(reads[0] > 0 && reads[1] < 3 * reads[0], "{reads:?} bytes");
+}
+
 /// Blocks that are read repeatedly stay in memory, also when they are old.
 #[test]
 fn repeated_reads_fill_the_block_cache() {

@@ -102,9 +102,9 @@ fn only_identical_events_are_a_repeat() {
     assert_eq!(client.info(s).unwrap().next_offset, 4);
 }
 
-/// With or without a cache, a write is recognized until its last event leaves its stream's window.
+/// With or without a cache, a write is recognized however many events have followed it.
 #[test]
-fn the_window_has_an_exact_edge() {
+fn old_ids_are_found() {
     for index_cache_bytes in [0, 1 << 20] {
         let client =
             writer(&open(EngineOptions { storage: Storage::Memory, index_cache_bytes, ..small() }));
@@ -112,13 +112,15 @@ fn the_window_has_an_exact_edge() {
         let transaction = once(busy, &[event("t")]).to(quiet, &[event("t")]);
         let append = once(busy, &[event("a"), event("b")]);
         let [transacted, appended] = [&transaction, &append].map(|w| w.run(&client).unwrap());
-        let window = limit::IDEMPOTENCY_WINDOW_EVENTS;
-        fill(&client, busy, window - 1);
-        assert_eq!(append.run(&client), Ok(appended));
-        fill(&client, busy, 1);
-        assert_eq!(append.run(&client).unwrap().first_offsets, [window + 3]);
-        assert_eq!(transaction.run(&client), Ok(transacted));
-        // Conditions have no window. The index ignores case, but conditions do not.
+        for count in [limit::IDEMPOTENCY_WINDOW_EVENTS - 1, 1, 1] {
+            fill(&client, busy, count);
+            assert_eq!(append.run(&client).as_ref(), Ok(&appended));
+            assert_eq!(transaction.run(&client).as_ref(), Ok(&transacted));
+        }
+        // A large batch is searched in parts, and only its last id is in use.
+        let ids = (0..5_000).map(|n| event(&n.to_string())).chain([event("b")]);
+        assert_eq!(code(once(busy, &Vec::from_iter(ids)).run(&client)), EventIdConflict);
+        // The index ignores case, but conditions do not.
         assert_eq!(code(plain(busy, "x").unless(0, "t", 0).run(&client)), OffsetMismatch);
         plain(busy, "x").unless(0, "t", 1).unless(0, "T", 0).run(&client).unwrap();
     }
@@ -138,13 +140,14 @@ fn a_slow_lookup_blocks_nobody_else() {
     let passes = once(s, &[event("ann")]).unless(0, "ann", 0).start(&slow);
     let conflicts = plain(s, "bob").unless(0, "bob", 0).start(&slow);
     let repeats = once(s, &[event("bob")]).start(&slow);
-    let last = slow.start_append(s, 20_003, &events(["last"]), NO_KEY);
+    let filled = limit::IDEMPOTENCY_WINDOW_EVENTS + 1;
+    let last = slow.start_append(s, filled + 3, &events(["last"]), NO_KEY);
     wait_until("the lookup blocks", || disk.blocked_reads() > 0);
     plain(t, "x").run(&slow).unwrap();
     let bob = plain(s, "bob").run(&other).unwrap();
-    fill(&other, s, 20_000);
+    fill(&other, s, filled);
     drop(gate);
-    assert_eq!(block_on(passes).unwrap().first_offsets, [20_002]);
+    assert_eq!(block_on(passes).unwrap().first_offsets, [filled + 2]);
     assert_eq!(code(block_on(conflicts)), OffsetMismatch);
     assert_eq!(block_on(repeats), Ok(bob));
     block_on(last).unwrap();

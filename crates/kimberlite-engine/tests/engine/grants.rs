@@ -91,8 +91,8 @@ fn every_operation_obeys_grants() {
                 (_, Operation::ListStreams | Operation::OpenProducer) => true,
                 (_, Operation::DescribePermissions) => true,
                 (_, Operation::StreamInfo) => reads || appends,
-                // The request has a subject condition.
-                (_, Operation::AppendIf) => reads && appends,
+                // The request has a subject condition, or a version.
+                (_, Operation::AppendIf | Operation::CommitCommand) => reads && appends,
                 (Role::Writer, _) => appends,
                 _ if names_stream => reads,
                 _ => !grants.is_empty(),

@@ -28,7 +28,7 @@ const TARGETS: [Target; 5] =
 const CLASSES: [DataClass; 3] = [DataClass::Phi, DataClass::NonPhi, DataClass::Deidentified];
 
 /// Each operation and the minimum role for it.
-const OPERATIONS: [(Operation, Role); 48] = [
+const OPERATIONS: [(Operation, Role); 50] = [
     (Operation::CreateStream, Role::Writer),
     (Operation::Append, Role::Writer),
     (Operation::Read, Role::Reader),
@@ -44,6 +44,8 @@ const OPERATIONS: [(Operation, Role); 48] = [
     (Operation::OpenProducer, Role::Writer),
     (Operation::Transact, Role::Writer),
     (Operation::AppendIf, Role::Writer),
+    (Operation::CommitCommand, Role::Writer),
+    (Operation::LoadHistories, Role::Reader),
     (Operation::ReadFiltered, Role::Reader),
     (Operation::ReadBackwards, Role::Reader),
     (Operation::CheckHistory, Role::Reader),
@@ -226,6 +228,21 @@ pub fn request(operation: Operation, target: Target, (stream_id, name): (u64, St
             payload_crc: events(["x"]).crc(),
             ..Default::default()
         }),
+        Operation::LoadHistories => Request::LoadHistories(LoadHistoriesRequest {
+            parts: vec![CommandPart { stream_id, stream: name, ..Default::default() }],
+            ..Default::default()
+        }),
+        Operation::CommitCommand => {
+            let known = HistoryVersion { is_whole: true, ..Default::default() };
+            let part =
+                CommandPart { stream_id, stream: name, known, count: 1, ..Default::default() };
+            Request::CommitCommand(CommitCommandRequest {
+                parts: vec![CommandPart { subject: "patient/1".into(), ..part }],
+                count: 1,
+                payload_crc: events(["x"]).crc(),
+                ..Default::default()
+            })
+        }
         Operation::Transact => Request::Transact(TransactRequest {
             appends: vec![StreamAppend { stream_id, expected_offset: ANY, count: 1 }],
             count: 1,
@@ -350,6 +367,7 @@ fn expected(operation: Operation, minimum_role: Role, role: Role, target: Target
         AppendIf | Transact | ReadFiltered | ReadBackwards | Follow if target != Target::Own => {
             StreamNotFound
         }
+        LoadHistories | CommitCommand if target != Target::Own => StreamNotFound,
         Prove | ReadLedger if target == Target::Audit => PermissionDenied,
         Prove | CheckHistory if target != Target::Own => StreamNotFound,
         // Nobody has claimed it.
@@ -421,10 +439,10 @@ fn every_combination_has_the_expected_result() {
 #[test]
 fn require_actor_covers_access_and_removal() {
     use Operation::*;
-    let reads = [Read, ReadFiltered, ReadBackwards, Query, Prove, ReadLog];
+    let reads = [Read, ReadFiltered, ReadBackwards, LoadHistories, Query, Prove, ReadLog];
     let follows = [Subscribe, Follow];
     let claims = [ClaimReader, GroupHeartbeat];
-    let writes = [Append, AppendIf, Transact];
+    let writes = [Append, AppendIf, Transact, CommitCommand];
     let removals =
         [Erase, SettleErasure, Expire, DeleteStream, GiveUpBlock, DeleteTenant, MoveTenant];
     let rules = [SetPolicy, ReleaseHold, ConfirmClock];
@@ -559,6 +577,7 @@ fn exactly_the_access_to_health_data_is_recorded() {
                         operation,
                         Read | ReadFiltered
                             | ReadBackwards
+                            | LoadHistories
                             | Subscribe
                             | Follow
                             | Query

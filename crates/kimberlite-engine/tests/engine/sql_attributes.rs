@@ -211,7 +211,7 @@ fn names_of_a_statement_come_first() {
     check(&[
         ("SELECT text ->> '$.type' AS type, count(*) FROM visits GROUP BY type", "a 2; b 3"),
         ("SELECT data ->> '$.type' 'type', count(*) FROM visits GROUP BY \"type\"", "a 2; b 3"),
-        ("SELECT text ->> '$.subject' subject FROM visits WHERE subject = 'x' LIMIT 1", "x"),
+        ("SELECT text ->> '$.subject' subject FROM visits GROUP BY 1 HAVING subject = 'x'", "x"),
         ("SELECT id AS event_id FROM visits ORDER BY -event_id LIMIT 1", "4"),
         ("SELECT count(*) AS metadata FROM visits GROUP BY id / 3 HAVING metadata = 2", "2"),
         ("SELECT DISTINCT type FROM visits, json_each(text)", "text"),
@@ -230,13 +230,16 @@ fn names_of_a_statement_come_first() {
             "5",
         ),
         // An alias compares as what it stands for.
-        ("SELECT data ->> 'time' AS time FROM visits WHERE time = 'soon'", "soon"),
-        ("SELECT data ->> 'time' AS time FROM visits WHERE time IN (2026, 7)", "2026; 7"),
-        ("SELECT id AS time_ns FROM visits WHERE time_ns < 1769853600 AND id = 1", "1"),
-        ("SELECT timestamp AS time FROM visits WHERE time > '2026-01-31' LIMIT 1", "1769855400"),
-        ("SELECT time(timestamp) AS time FROM visits WHERE time > '9:00' LIMIT 1", "10:30:00"),
+        ("SELECT data ->> 'time' AS time FROM visits GROUP BY id HAVING time = 'soon'", "soon"),
+        (
+            "SELECT data ->> 'time' AS time FROM visits GROUP BY id HAVING time IN (2026, 7)",
+            "2026; 7",
+        ),
+        ("SELECT id AS time_ns FROM labs WHERE time_ns < 1769853600 AND id = 1", "1"),
+        ("SELECT timestamp AS time FROM labs WHERE time > '2026-01-31' LIMIT 1", "1769855400"),
+        ("SELECT time(timestamp) AS time FROM labs WHERE time > '9:00' LIMIT 1", "10:30:00"),
         ("SELECT date(time) FROM (SELECT 2440587.5 AS time)", "1970-01-01"),
-        ("SELECT 7 AS type FROM visits WHERE type = '7' LIMIT 1", "7"),
+        ("SELECT 7 AS type FROM labs WHERE type = '7' LIMIT 1", "7"),
     ]);
 }
 

@@ -76,8 +76,13 @@ fn every_test_for_equality_matches_base64() {
         ] {
             check(&admin, from, &BYTES, equal);
         }
-        // Bytes also equal their own text.
-        check(&admin, "t WHERE data ->> 'x' = ?", b"abc", &[2, 3]);
+        // Their own text is the Base64 of other bytes.
+        check(&admin, "t WHERE data ->> 'x' = ?", b"abc", &[2]);
+        check(&admin, "t WHERE data ->> 'x' = ?", b"YWJj", &[]);
+        check(&admin, "v WHERE raw = ?", b"YWJj", &[2]);
+        check(&admin, "t WHERE id < 3 AND unbase64(data ->> 'x') = ?", b"abc", &[2]);
+        check(&admin, "t WHERE CAST(data ->> 'x' AS BLOB) = ?", b"abc", &[3]);
+        check(&admin, "t WHERE coalesce(data ->> 'x', ?1) = ?1", b"abc", &[2, 4]);
     }
 }
 

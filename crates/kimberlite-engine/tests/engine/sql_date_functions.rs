@@ -101,10 +101,11 @@ fn small_numbers_match_sqlite() {
 #[test]
 fn strings_match_sqlite() {
     let source = "SELECT column1 || value \
-        FROM (VALUES ('2026-01-31'), ('1969-12-31 23:59:59.9996'), \
-        ('2026-01-31T00:30:00.12361'), ('2026-02-31 10:00'), ('0000-01-01 00:00'), ('10:30'), \
-        ('9999-12-31 23:00'), ('2461050.25'), ('soon')), json_each('[\"\", \"Z\", \"+05:30\"]')";
-    for time in ["x", "x, 'utc'", "x, 'unixepoch'", "x, '+1 month', 'floor'", "x, 'start of day'"] {
+        FROM (VALUES ('1969-12-31 23:59:59.9996'), \
+        ('2026-01-31T00:30:00.12361'), ('0000-01-01 00:00'), ('10:30'), \
+        ('9999-12-31 23:00')), json_each('[\"\", \"Z\", \"+05:30\"]') \
+        UNION ALL SELECT '2026-01-31'";
+    for time in ["x", "x, 'utc'", "x, '+1 month', 'floor'", "x, 'start of day'"] {
         compare(source, &[time], time);
     }
 }

@@ -181,20 +181,21 @@ fn other_dialects_get_advice() {
     }
 }
 
-/// A date string in an event counts as its year only when it is combined with a year.
+/// A date string in an event does not count as its year.
 #[test]
 fn event_values_are_not_misread_as_numbers() {
     let run = |result: &str| {
         let sql = format!("SELECT {result} FROM (SELECT '[\"1990-05-01\"]' ->> 0 AS born)");
         query(&databases().0, &sql, &[]).map(|rows| rows[0][0].clone())
     };
-    for result in ["CURRENT_DATE - born", "max(born) - min(born)", "born + 7", "born < 1995"] {
+    for result in
+        ["CURRENT_DATE - born", "max(born) - min(born)", "born + 0", "2026 - born", "born < 1995"]
+    {
         assert!(run(result).unwrap_err().detail.contains("used as a number"), "{result}");
     }
     for (result, expected) in [
-        ("2026 - born", 36),
-        ("strftime('%Y', '2026-01-01') - born", 36),
-        ("born + 0", 1990),
+        ("2026 - date(born)", 36),
+        ("strftime('%Y', '2026-01-01') - strftime('%Y', born)", 36),
         ("unixepoch(1769853600999)", 1_769_853_600),
         ("unixepoch(1769853600999999, '+1 second')", 1_769_853_601),
         ("CAST('true' AS BOOLEAN) + CAST('false' AS BOOLEAN)", 1),

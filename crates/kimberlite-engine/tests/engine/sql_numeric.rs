@@ -75,15 +75,17 @@ fn math_functions_return_known_values() {
     }
 }
 
-/// Domain errors and arguments that are not numbers give NULL.
+/// Domain errors give NULL, and arguments that are not numbers fail.
 #[test]
 fn undefined_results_are_null() {
     for call in ["sqrt(-1)", "ln(0)", "log(1, 5)", "log(2, 0)", "acos(2)", "mod(1, 0)"] {
         assert_eq!(over("0", call), Ok(Value::Null), "{call}");
     }
-    for x in ["NULL", "''", "'n/a'", "'8 kg'", "'inf'", "'NaN'", "'0x10'", "'.'", "x'ff'"] {
-        let calls = "coalesce(floor(x), cos(x), pow(x, 0), pow(1, x), log(2, x))";
-        assert_eq!(over(x, calls), Ok(Value::Null), "{x}");
+    for call in ["floor(x)", "cos(x)", "pow(x, 0)", "pow(1, x)", "log(2, x)"] {
+        assert_eq!(over("NULL", call), Ok(Value::Null), "{call}");
+        for x in ["''", "'n/a'", "'8 kg'", "'inf'", "'NaN'", "'0x10'", "'.'", "x'ff'"] {
+            assert_eq!(over(x, call).unwrap_err().code, ErrorCode::QueryExecution, "{call}: {x}");
+        }
     }
 }
 
@@ -134,13 +136,15 @@ fn invalid_arguments_are_rejected() {
         assert!(error.detail.contains(words) && !error.detail.contains("secret"), "{error}");
     };
     for call in ["median(x)", "stddev(x)", "median(x) OVER (ROWS 1 PRECEDING)"] {
-        for values in ["1, 2, 'secret'", "''", "'5 kg'", "1, 9e999", "x'00'"] {
-            rejects(values, call, "not a finite number");
+        for values in ["1, 2, 'secret'", "''", "'5 kg'", "x'00'"] {
+            rejects(values, call, "not a number");
         }
+        rejects("1, 9e999", call, "not a finite number");
     }
-    for fraction in ["101", "-1", "NULL", "'secret'", "x"] {
+    for fraction in ["101", "-1", "NULL", "x"] {
         rejects("1, 2", &format!("percentile(x, {fraction})"), "from 0 to 100");
     }
+    rejects("1, 2", "percentile(x, 'secret')", "not a number");
     rejects("1", "percentile_cont(x, 50)", "from 0 to 1 ");
 }
 

@@ -74,8 +74,7 @@ fn ambiguous_values_name_the_explicit_form() {
         (r#""1.2.68""#, "parse_time(x, 'dmy', 1950)", "1968-02-01"),
         (r#""2026/01/10 07:00 EST""#, "replace(x, 'EST', '-05:00')", "2026-01-10 12:00"),
     ] {
-        let uses = ["x > '1990-01-01'", "date('now') <= x", "timestamp < x", "date(x)"];
-        for expression in &uses[..if explicit.contains("julian") { 3 } else { 4 }] {
+        for expression in ["x > '1990-01-01'", "date('now') <= x", "timestamp < x", "date(x)"] {
             let error = evaluate(json, expression).expect_err(json);
             assert_eq!(error.code, ErrorCode::QueryExecution);
             assert!(error.detail.contains(explicit), "{json}, {expression}: {error}");
@@ -106,7 +105,7 @@ fn other_comparisons_keep_their_meaning() {
         (r#""1.2.30""#, "x < '1.3.10' AND x = '1.2.30'"),
         (r#""2026-1-5""#, "x <> '2026-01-5'"),
         (r#""01/02/2026""#, "x = '01/02/2026' AND x <> '01/03/2026'"),
-        (r#""pending""#, "x > '2026-01-01' AND date(x) IS NULL AND parse_time(x) IS NULL"),
+        (r#""pending""#, "x <> '2026-01-01' AND x > 'a' AND parse_time(x) IS NULL"),
         ("15551234567", "x <> '2026-01-01' AND x > '20260101' AND x > 5"),
         ("170812800000", "date(x / 1000, 'unixepoch') = '1975-06-01'"),
         ("2026011012", "date(x) = '2034-03-15'"),

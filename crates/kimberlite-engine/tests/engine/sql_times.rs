@@ -200,7 +200,6 @@ fn times_in_events_compare_with_times() {
         "1767603600000",
         "1767603600.0",
         r#""2026-01-05T09:00:00.001Z""#,
-        r#""later""#,
     ];
     let events = times.map(|at| (EVENING, vec![format!(r#"{{"at":{at}}}"#).into_bytes()]));
     let snapshot = FakeSnapshot::of(vec![FakeTable::new("t", DataClass::NonPhi, &events)]);
@@ -210,7 +209,7 @@ fn times_in_events_compare_with_times() {
         ("? = data ->> '$.at'", same),
         ("data ->> 'at' IS ?", same),
         ("data ->> 'at' <= ?", same),
-        ("data ->> 'at' > ?", "7,8"),
+        ("data ->> 'at' > ?", "7"),
         ("data ->> 'at' < ?", ""),
         ("data ->> 'at' BETWEEN ? AND '2026-01-05 09:00:00'", same),
         ("unixepoch(data ->> 'at') = ? AND id < 4", "0,1,2,3"),

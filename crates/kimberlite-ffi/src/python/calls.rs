@@ -15,7 +15,8 @@ use crate::numbers::KmbError;
 use crate::queue::{kmb_completion_free, kmb_queue_poll};
 use crate::reads::{KmbFilter, KmbReadOptions, kmb_submit_stream_read};
 use crate::streams::{
-    KmbAppendOptions, KmbSubjectCondition, kmb_submit_aggregate_step, submit_batch,
+    KmbAppendOptions, KmbCommand, KmbCommandPart, KmbSubjectCondition, kmb_submit_command_step,
+    submit_batch,
 };
 
 /// Runs an export, which never panics, and returns its code.
@@ -167,37 +168,41 @@ pub(super) unsafe fn stream_append(constants: &Object, arguments: &Object) -> Ou
     })
 }
 
-pub(super) unsafe fn aggregate_step(constants: &Object, arguments: &Object) -> Outcome {
-    let [condition_class, large_bytes] = constants.unpack()?;
-    let [client, queue, stream, subject, progress, packed, options, call, tag, operation, detail] =
+pub(super) unsafe fn command_step(constants: &Object, arguments: &Object) -> Outcome {
+    let [large_bytes] = constants.unpack()?;
+    let [client, queue, structs, text, packed, call, tag, operation, detail] =
         arguments.unpack()?;
-    let [data, lens, count, attributes] = packed.unpack()?;
-    let (data, lens, count) = (data.as_bytes()?, lens.as_bytes()?, count.to_usize()?);
-    let subject = subject.optional().map(Object::as_bytes).transpose()?;
-    let (progress, attributes) = (progress.as_bytes()?, attributes.to_u64()? as u32);
-    let (client, queue, call) = (client.to_pointer()?, queue.to_pointer()?, call_options(call)?);
-    let (tag, operation, detail) = (tag.to_u64()?, operation.to_pointer()?, detail.to_pointer()?);
-    with_append_options(condition_class, stream, options, |stream, options| {
-        // SAFETY: the inputs are immutable and outlive the call; the caller guarantees the outputs.
-        call_export(data.len() > large_bytes.to_usize()?, || unsafe {
-            kmb_submit_aggregate_step(
-                client,
-                queue,
-                stream,
-                subject.map_or(null(), |subject| subject.as_ptr().cast()),
-                subject.map_or(0, <[u8]>::len),
-                data.as_ptr(),
-                data.len(),
-                lens.as_ptr().cast(),
-                count,
-                &KmbAppendOptions { attributes, ..options },
-                progress.as_ptr().cast(),
-                call,
-                tag,
-                operation,
-                detail,
-            )
-        })
+    let [data, lens, _count, _attributes] = packed.unpack()?;
+    let data = data.as_bytes()?;
+    let lens = lens.as_bytes()?;
+    let text = text.as_bytes()?;
+    let structs = structs.as_bytes()?;
+    require(structs.len() >= size_of::<KmbCommand>())?;
+    let (command, parts) = structs.split_at(size_of::<KmbCommand>());
+    let client = client.to_pointer()?;
+    let queue = queue.to_pointer()?;
+    let call = call_options(call)?;
+    let tag = tag.to_u64()?;
+    let operation = operation.to_pointer()?;
+    let detail = detail.to_pointer()?;
+    // SAFETY: the inputs are immutable and outlive the call; the caller guarantees the outputs.
+    call_export(data.len() > large_bytes.to_usize()?, || unsafe {
+        kmb_submit_command_step(
+            client,
+            queue,
+            command.as_ptr().cast(),
+            parts.as_ptr().cast(),
+            parts.len() / size_of::<KmbCommandPart>(),
+            text.as_ptr(),
+            text.len(),
+            data.as_ptr(),
+            data.len(),
+            lens.as_ptr().cast(),
+            call,
+            tag,
+            operation,
+            detail,
+        )
     })
 }
 

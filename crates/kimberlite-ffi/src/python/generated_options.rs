@@ -21,6 +21,7 @@ pub(super) fn read_options(options: &Object) -> Outcome<KmbReadOptions> {
         as_of,
         whole_history,
         history_position,
+        as_of_time_ns,
     ] = options.unpack()?;
     let mut raw = KmbReadOptions::from_packed(0, []);
     if backwards.to_bool()? {
@@ -39,6 +40,7 @@ pub(super) fn read_options(options: &Object) -> Outcome<KmbReadOptions> {
         raw.flags |= KMB_READ_WHOLE_HISTORY;
     }
     raw.history_position = history_position.to_u64()?;
+    raw.as_of_time_ns = as_of_time_ns.to_u64()?;
     Ok(raw)
 }
 

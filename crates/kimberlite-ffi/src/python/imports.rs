@@ -3,19 +3,19 @@
 
 use std::ffi::c_char;
 
-use kimberlite_client::import::{ImportEvent, Importer, JsonLines, check_attributes};
+use kimberlite_client::import::{ImportEvent, Importer, JsonLines, LineError, check_attributes};
 use kimberlite_client::record::{FieldValue, put_field};
 use kimberlite_client::{CallOptions, Client, Page, StreamId};
-use kimberlite_wire::{CompletionKind, Error, ErrorCode, ErrorReason, NewEvent};
+use kimberlite_wire::{CompletionKind, Error, ErrorCode, ErrorReason, EventBatch, NewEvent};
 
-use crate::boundary::arguments::{slice, text};
+use crate::boundary::arguments::{OutParam, slice, text};
 use crate::boundary::boundary;
 use crate::calls::{Call, KmbCallOptions};
 use crate::detail::KmbDetail;
 use crate::numbers::KmbError;
 use crate::objects::client::{self, KmbClient};
 use crate::queue::KmbQueue;
-use crate::results::record_pointer;
+use crate::results::{KmbPage, page_pointer, record_pointer};
 use crate::streams::packed_batch;
 
 /// An import between two batches. `_transfers.py` declares the same fields.
@@ -37,11 +37,42 @@ struct ImportState {
     skips_erased: u64,
     /// Nonzero for the pass that only checks the source.
     is_check: u64,
+    /// Nonzero if the lines are the records of documents.
+    has_records: u64,
+    /// Nonzero if each line is an event, even if it looks like an export.
+    is_whole: u64,
+}
+
+/// Returns the events of a batch up to the first invalid one, for the hook `before_write`. The
+/// source is as in [`kmb_python_v1_submit_import`], which reports that event.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn kmb_python_v1_import_events(
+    state: *const ImportState,
+    name: *const c_char,
+    name_len: usize,
+    data: *const u8,
+    data_len: usize,
+    lens: *const u32,
+    count: usize,
+    attributes: u32,
+    page_out: *mut *mut KmbPage,
+    detail_out: *mut *mut KmbDetail,
+) -> KmbError {
+    boundary!(detail_out, {
+        let page_out = OutParam::new("page_out", page_out)?;
+        let source = (data, data_len, lens, count, attributes);
+        let (batch, _) = Batch::read(state, text("name", name, name_len)?, source)?;
+        let events = batch.events.iter().map(|imported| &imported.event);
+        let events = (events.len() > 0).then(|| EventBatch::from_events(events)).transpose()?;
+        page_out.write(page_pointer(Some(Page::of_batch(events.as_ref())?)).0);
+        Ok(())
+    })
 }
 
 /// Submits a batch: the lines of the file `name` in `data` if `count` is 0, and otherwise packed
 /// events. The events before an invalid one are imported. The completion has a KmbRecord with the
-/// first six fields of the next state, and a warning that may be empty.
+/// first six fields of the next state. Unless `new_count` is 0, the `new_` arguments have a
+/// replacement for each event of [`kmb_python_v1_import_events`].
 #[unsafe(no_mangle)]
 unsafe extern "C" fn kmb_python_v1_submit_import(
     client: *mut KmbClient,
@@ -54,6 +85,11 @@ unsafe extern "C" fn kmb_python_v1_submit_import(
     lens: *const u32,
     count: usize,
     attributes: u32,
+    new_data: *const u8,
+    new_data_len: usize,
+    new_lens: *const u32,
+    new_count: usize,
+    new_attributes: u32,
     call: *const KmbCallOptions,
     tag: u64,
     operation_out: *mut u64,
@@ -62,19 +98,32 @@ unsafe extern "C" fn kmb_python_v1_submit_import(
     boundary!(detail_out, {
         let kind = CompletionKind::Invoke;
         let call = Call::submitted(queue, kind, tag, operation_out)?.with_options(call)?;
-        let name = (count == 0).then_some(text("name", name, name_len)?.to_string());
-        let mut batch = Batch { state: state.read_unaligned(), name, events: Vec::new() };
-        let read = match count {
-            0 => batch.read_lines(slice("data", data, data_len)?),
-            _ => {
-                let events = packed_batch(data, data_len, lens, count, attributes)?;
-                batch.read_events(&Page::of_batch(Some(&events))?)
-            }
-        };
+        let source = (data, data_len, lens, count, attributes);
+        let (mut batch, read) = Batch::read(state, text("name", name, name_len)?, source)?;
+        if new_count > 0 {
+            let events = packed_batch(new_data, new_data_len, new_lens, new_count, new_attributes)?;
+            batch.replace_events(&Page::of_batch(Some(&events))?)?;
+        }
         call.run(client::get(client)?, async move |client, call| {
             let result = batch.import(&client, &call).await?;
             read.map(|()| record_pointer(result))
         })
+    })
+}
+
+fn explain(error: LineError) -> Error {
+    Error::invalid(match error {
+        LineError::Invalid(what) => format!(
+            "it {what}. Each line must be a JSON value, or an object whose data is text, or whose \
+             data_base64 is base64. Pass records='$' for JSON values of several lines"
+        ),
+        LineError::LosesAttributes(fields) => format!(
+            "it resembles an exported event but is not one, and would lose its {}. An export has \
+             no other fields, a numeric offset, strings as data and attributes, and RFC 3339 times \
+             with an offset. Correct the line, import NewEvent objects, or pass records='$' to \
+             store whole lines without attributes",
+            fields.join(", ")
+        ),
     })
 }
 
@@ -85,26 +134,70 @@ struct Batch {
     events: Vec<ImportEvent>,
 }
 
+/// The arguments `data`, `data_len`, `lens`, `count` and `attributes`.
+type Source = (*const u8, usize, *const u32, usize, u32);
+
+fn events_of(page: &Page) -> impl Iterator<Item = NewEvent> {
+    page.events_with_attributes().map(|(stored, attributes)| {
+        let mut event = NewEvent::new(stored.data);
+        event.event_type = attributes.event_type.map(str::to_string);
+        event.subject = attributes.subject.map(str::to_string);
+        event.event_id = attributes.event_id.map(str::to_string);
+        event.metadata = attributes.metadata.map(str::to_string);
+        event.time_ns = attributes.time_ns;
+        event
+    })
+}
+
 impl Batch {
+    /// Returns the events before the first invalid one, and the error of that one.
+    unsafe fn read(
+        state: *const ImportState,
+        name: &str,
+        (data, data_len, lens, count, attributes): Source,
+    ) -> Result<(Batch, Result<(), Error>), Error> {
+        let name = (count == 0).then(|| name.to_string());
+        // SAFETY: The SDK passes a whole state, and buffers of the given lengths.
+        unsafe {
+            let mut batch = Batch { state: state.read_unaligned(), name, events: Vec::new() };
+            let read = if count == 0 {
+                batch.read_lines(slice("data", data, data_len)?)
+            } else {
+                let events = packed_batch(data, data_len, lens, count, attributes)?;
+                batch.read_events(&Page::of_batch(Some(&events))?)
+            };
+            Ok((batch, read))
+        }
+    }
+
+    /// Each event keeps its exported identity, so that changing it cannot undo an erasure.
+    fn replace_events(&mut self, replacements: &Page) -> Result<(), Error> {
+        if replacements.lens().len() != self.events.len() {
+            return Err(Error::invalid("an import needs one replacement for each event"));
+        }
+        let originals = std::mem::take(&mut self.events);
+        for (original, mut event) in originals.into_iter().zip(events_of(replacements)) {
+            check_attributes(&mut event, "after before_write, its")
+                .map_err(|error| self.error_at(original.number, error))?;
+            self.events.push(ImportEvent { event, ..original });
+        }
+        Ok(())
+    }
+
     fn read_lines(&mut self, text: &[u8]) -> Result<(), Error> {
         use JsonLines::{DataAlone, Export, Other, Unknown};
         let kinds = [Unknown, Export, DataAlone, Other];
         let mut lines = kinds.get(self.state.first_line as usize).copied().unwrap_or_default();
-        // Only the last line of a file has no line end, so this byte is the end mark of DOS.
-        for line in text.strip_suffix(b"\x1a").unwrap_or(text).split_inclusive(|b| *b == b'\n') {
+        for line in text.split_inclusive(|b| *b == b'\n') {
             self.state.number += 1;
-            let line = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line);
             if line.trim_ascii().is_empty() {
                 continue;
             }
             let line = line.strip_suffix(b"\r\n").or(line.strip_suffix(b"\n")).unwrap_or(line);
-            let utf8 = str::from_utf8(line).map_err(|_| "is not UTF-8".to_string());
-            let event = utf8.and_then(|_| lines.event(line.to_vec())).map_err(|what| {
-                Error::invalid(format!(
-                    "it {what}. Each line must be a JSON value, or an object whose data is text, \
-                     or whose data_base64 is base64"
-                ))
-            });
+            let event = match self.state.is_whole {
+                0 => lines.event(line.to_vec(), &[]).map_err(explain),
+                _ => Ok((NewEvent::new(line), None)),
+            };
             let event =
                 event.and_then(|(event, id)| ImportEvent::new(event, id, self.state.number));
             self.push(event)?;
@@ -114,13 +207,7 @@ impl Batch {
     }
 
     fn read_events(&mut self, page: &Page) -> Result<(), Error> {
-        for (stored, attributes) in page.events_with_attributes() {
-            let mut event = NewEvent::new(stored.data);
-            event.event_type = attributes.event_type.map(str::to_string);
-            event.subject = attributes.subject.map(str::to_string);
-            event.event_id = attributes.event_id.map(str::to_string);
-            event.metadata = attributes.metadata.map(str::to_string);
-            event.time_ns = attributes.time_ns;
+        for event in events_of(page) {
             self.push(ImportEvent::new(event, None, self.state.number))?;
             self.state.number += 1;
         }
@@ -135,6 +222,9 @@ impl Batch {
 
     fn error_at(&self, number: u64, error: Error) -> Error {
         let detail = match &self.name {
+            Some(name) if self.state.has_records != 0 => {
+                format!("{name}, record {number}: {}", error.detail)
+            }
             Some(name) => format!("{name}, line {number}: {}", error.detail),
             None => format!("event {number} of the source: {}", error.detail),
         };

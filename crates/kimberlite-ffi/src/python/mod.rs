@@ -7,8 +7,8 @@
 //!
 //! The exports are private to the SDK's `_accelerator.py` and are not part of the C ABI. After a
 //! release, change their version with any function's arguments, constants or result. A package that
-//! does not find its version uses its Python implementations. The exports of `clock`, `imports`
-//! and `log` have none.
+//! does not find its version uses its Python implementations. The exports of `clock`,
+//! `import_lines`, `imports` and `log` have none.
 
 mod api;
 mod batches;
@@ -16,6 +16,7 @@ mod calls;
 mod clock;
 mod events;
 mod generated_options;
+mod import_lines;
 mod imports;
 mod log;
 mod object;
@@ -51,7 +52,7 @@ static BUILTINS: &[MethodDef] = builtins![
     batches::batch_of,
     batches::packed,
     batches::to_packed,
-    calls::aggregate_step,
+    calls::command_step,
     calls::completion_free,
     calls::queue_poll,
     calls::stream_append,

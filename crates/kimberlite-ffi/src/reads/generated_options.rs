@@ -43,12 +43,16 @@ pub struct KmbReadOptions {
     /// read fails with KMB_ERR_OFFSET_OUT_OF_RANGE if the stream was recreated or restored, and no
     /// longer has that event. In nanoseconds since the Unix epoch; 0 means unset.
     pub last_timestamp_ns: u64,
-    /// Omits the events after this position. Removed events stay removed.
+    /// Omits the events after this position. Removed events stay removed. 0 means unset; no result
+    /// has that position.
     pub as_of: u64,
     /// Fails a forward read with KMB_ERR_REMOVED if events before its start were removed after this
     /// position. With subjects, only their erasures count, and the read must start directly after
     /// the last event that was read.
     pub history_position: u64,
+    /// Omits the events that were committed after this time. It cannot be combined with as_of. In
+    /// nanoseconds since the Unix epoch; 0 means unset.
+    pub as_of_time_ns: u64,
 }
 
 /// Selects the events of a subscription. Zero the struct and set size. It is copied before the call
@@ -127,6 +131,7 @@ impl KmbReadOptions {
             last_timestamp_ns: numbers.next().unwrap_or(0),
             as_of: numbers.next().unwrap_or(0),
             history_position: numbers.next().unwrap_or(0),
+            as_of_time_ns: numbers.next().unwrap_or(0),
             ..zeroed
         }
     }
@@ -144,6 +149,7 @@ impl KmbReadOptions {
         options.as_of = self.as_of;
         options.whole_history = self.flags & KMB_READ_WHOLE_HISTORY != 0;
         options.history_position = self.history_position;
+        options.as_of_time_ns = self.as_of_time_ns;
         Ok(options)
     }
 }

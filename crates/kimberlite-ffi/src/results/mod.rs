@@ -2,7 +2,6 @@
 //! and free it. Operations make them; a queue frees those that nobody takes. A result owns its
 //! memory, so it outlives the client, reader, cursor or subscription that it came from.
 
-mod aggregate;
 mod blocks;
 mod page;
 pub(crate) mod query_result;
@@ -13,7 +12,6 @@ mod tenant_list;
 mod transacted;
 mod verification;
 
-pub use aggregate::*;
 pub use blocks::*;
 pub use page::*;
 pub use query_result::*;

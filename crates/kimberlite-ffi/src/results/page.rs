@@ -2,7 +2,6 @@
 
 use kimberlite_client::Page;
 
-use super::aggregate::KmbAggregate;
 use crate::boundary::arguments::{OutParam, null};
 use crate::boundary::{boundary, quietly};
 use crate::detail::KmbDetail;
@@ -88,17 +87,17 @@ pub struct KmbOrigins {
     pub text_ends: *const u32,
 }
 
-/// Only the page of an aggregate's step has a progress; that of others is zero.
-pub(crate) type OwnedPage = OwnedResult<KmbPage, (Page, KmbAggregate)>;
+/// The page of a command's step also owns the structs that the step has updated, as words.
+pub(crate) type OwnedPage = OwnedResult<KmbPage, (Page, Vec<u64>)>;
 
 /// A page for the caller, who frees it; NULL for `None`.
 pub(crate) fn page_pointer(page: Option<Page>) -> ResultPointer<KmbPage> {
     let Some(page) = page else { return ResultPointer(std::ptr::null_mut()) };
-    step_pointer(page, KmbAggregate::default())
+    step_pointer(page, Vec::new())
 }
 
-/// Like [`page_pointer`], for a page that carries the progress of an aggregate.
-pub(crate) fn step_pointer(page: Page, aggregate: KmbAggregate) -> ResultPointer<KmbPage> {
+/// Like [`page_pointer`], for a page that carries the updated structs of a step.
+pub(crate) fn step_pointer(page: Page, structs: Vec<u64>) -> ResultPointer<KmbPage> {
     let public = KmbPage {
         count: page.count(),
         first_offset: page.first_offset(),
@@ -111,7 +110,7 @@ pub(crate) fn step_pointer(page: Page, aggregate: KmbAggregate) -> ResultPointer
         end_offset: page.stream_end_offset(),
         position: page.position(),
     };
-    OwnedPage::new(public, (page, aggregate)).into_pointer()
+    OwnedPage::new(public, (page, structs)).into_pointer()
 }
 
 /// Returns the attributes of a page's events, without copying them.

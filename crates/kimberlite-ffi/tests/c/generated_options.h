@@ -28,6 +28,7 @@ static void add_read_options(const cJSON *a, KmbReadOptions *options) {
   options->as_of = number(a, "as_of");
   options->flags |= flag(a, "whole_history", KMB_READ_WHOLE_HISTORY);
   options->history_position = number(a, "history_position");
+  options->as_of_time_ns = number(a, "as_of_time_ns");
 }
 
 static void add_subscribe_options(const cJSON *a, KmbSubscribeOptions *options) {

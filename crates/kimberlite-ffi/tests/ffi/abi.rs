@@ -38,6 +38,8 @@ fn structs_have_their_sizes_in_c() {
         KmbBytes,
         KmbCallOptions,
         KmbCells,
+        KmbCommand,
+        KmbCommandPart,
         KmbCompletion,
         KmbDelivery,
         KmbDetail,

@@ -11,7 +11,8 @@ use kimberlite_server::{
     ConfigText, ServerConfig, Tenants, TokenConfig, explain_token, new_token, parse_expiry,
     parse_role,
 };
-use kimberlite_wire::{Error, ErrorCode, Role, limit};
+use kimberlite_wire::text::{MAX_TOKEN_FILE_BYTES, decode_token};
+use kimberlite_wire::{Error, ErrorCode, Role};
 use serde::Serialize;
 
 use super::args::TokenArgs;
@@ -112,15 +113,17 @@ fn add_restrictions(args: &TokenArgs, lines: &mut String) -> Result<(), Error> {
     Ok(())
 }
 
-/// Reads a token from standard input, without the line ending.
+/// Reads a token from standard input, as clients read it from a file.
 fn read_token() -> Result<String, Error> {
-    let mut text = String::new();
-    // One byte more than the longest token with its line ending, so that a longer one is detected.
-    let mut input = std::io::stdin().take(limit::TOKEN_BYTES + 3);
-    input
-        .read_to_string(&mut text)
-        .map_err(|e| Error::invalid(format!("cannot read the token from standard input: {e}")))?;
-    Ok(text.trim_end_matches(['\r', '\n']).to_string())
+    let unreadable =
+        |why: String| Error::invalid(format!("cannot read the token from standard input: {why}"));
+    let mut bytes = Vec::new();
+    let mut input = std::io::stdin().take(MAX_TOKEN_FILE_BYTES as u64 + 1);
+    if input.read_to_end(&mut bytes).map_err(|e| unreadable(e.to_string()))? > MAX_TOKEN_FILE_BYTES
+    {
+        return Err(unreadable(format!("it exceeds the limit of {MAX_TOKEN_FILE_BYTES} bytes")));
+    }
+    decode_token(&bytes).map_err(unreadable)
 }
 
 /// The entry as it is written in the configuration file.

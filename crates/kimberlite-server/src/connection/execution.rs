@@ -109,7 +109,10 @@ pub(crate) fn try_block(
     let may_commit = operation.has_events()
         || matches!(
             operation,
-            Operation::Read | Operation::ReadFiltered | Operation::ReadBackwards
+            Operation::Read
+                | Operation::ReadFiltered
+                | Operation::ReadBackwards
+                | Operation::LoadHistories
         );
     let is_alone = lone_requests > LONE_REQUESTS && shared.cluster.is_none();
     if may_commit && is_alone { thread.try_block() } else { None }

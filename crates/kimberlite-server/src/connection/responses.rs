@@ -189,7 +189,7 @@ impl Connection {
 /// The error text for a missed deadline. Only a change may still take effect.
 pub(crate) const fn timeout_detail(operation: Operation) -> &'static str {
     match operation {
-        Operation::Append | Operation::AppendIf => {
+        Operation::Append | Operation::AppendIf | Operation::CommitCommand => {
             "the request's deadline passed on the server; the append may still take effect"
         }
         _ if matches!(

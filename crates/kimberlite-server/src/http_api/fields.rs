@@ -200,6 +200,20 @@ fn params(json: &str) -> Result<(Vec<String>, Vec<Value>), Error> {
     Ok((parts.into_iter().filter(|_| is_named).map(|(name, _)| name).collect(), values))
 }
 
+/// Whether a real has all digits of the JSON number from which it was parsed. Encoders write either
+/// the shortest digits or a fixed number of them, as in 0.10000000000000001.
+fn keeps_digits(real: f64, json: &str) -> bool {
+    let significant = |number: &str| {
+        let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
+        mantissa.replace(['-', '.'], "").trim_matches('0').to_string()
+    };
+    let digits = significant(json);
+    // A longer precision makes the formatter panic.
+    let precision = digits.len().saturating_sub(1).min(usize::from(u8::MAX));
+    digits == significant(&format!("{real:e}"))
+        || digits == significant(&format!("{real:.precision$e}"))
+}
+
 fn sql_value(json: &str) -> Result<Value, Error> {
     let finite = |text: &str| text.parse().ok().filter(|real: &f64| real.is_finite());
     let value = match json {
@@ -219,7 +233,16 @@ fn sql_value(json: &str) -> Result<Value, Error> {
                 _ => None,
             }
         }
-        _ if json.contains(['.', 'e', 'E']) => finite(json).map(Value::Float64),
+        _ if json.contains(['.', 'e', 'E']) => {
+            let real = finite(json);
+            if real.is_some_and(|real| !keeps_digits(real, json)) {
+                return Err(Error::invalid(
+                    "a number in params has more digits than a SQL real. Round it, or pass it as \
+                     a string",
+                ));
+            }
+            real.map(Value::Float64)
+        }
         // JavaScript may already have rounded a larger one.
         _ => json
             .parse()

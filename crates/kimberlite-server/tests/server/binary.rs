@@ -598,7 +598,8 @@ fn tokens_are_created_added_and_reloaded() {
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
-    adding.stdin.take().unwrap().write_all(b"bobs own token\n").unwrap();
+    // Clients strip the mark and the space that Windows programs write.
+    adding.stdin.take().unwrap().write_all("\u{feff}bobs own token \r\n".as_bytes()).unwrap();
     let mut said = String::new();
     adding.stdout.take().unwrap().read_to_string(&mut said).unwrap();
     assert!(adding.wait().unwrap().success() && !said.contains("bobs own token"), "{said}");

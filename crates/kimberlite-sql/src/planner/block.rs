@@ -87,6 +87,8 @@ pub(crate) struct Context<'a> {
     pub(crate) block: usize,
     /// Whether it is ordered by several terms, which a lookup cannot do for it.
     pub(crate) has_tie_breaker: bool,
+    /// Whether it is a subquery in FROM, to which SQLite may add conditions.
+    pub(crate) has_outer_conditions: bool,
     /// See [`Catalog::is_crowded`](crate::Catalog::is_crowded).
     pub(crate) is_crowded: &'a dyn Fn(JoinKey) -> bool,
     /// The expression of a result column's alias, which conditions may use.

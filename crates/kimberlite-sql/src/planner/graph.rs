@@ -1,6 +1,7 @@
 //! Finds which tables each condition reads, and the keys by which each table can be probed.
 
 use super::block::{Block, Context, Estimate, HINT, Join, Source};
+use super::guards::tried;
 use crate::interface::Comparison::{Equal, Is, Less, LessOrEqual};
 use crate::interface::{Index, JoinKey, SortType};
 use crate::tree::{Compared, Evaluation, Shape, Sortable, Sql, Trait, call, sql};
@@ -23,6 +24,8 @@ pub(super) struct Term {
     pub(super) owner: Option<usize>,
     /// The node that can apply it before any join.
     pub(super) filters: Option<usize>,
+    /// The node that can only [try](super::guards::tried) it before any join.
+    pub(super) prefilters: Option<usize>,
 }
 
 /// A comparison between an expression of one node and a `probe` from other tables.
@@ -316,18 +319,18 @@ impl<'a> Graph<'a> {
         let (reads, is_costly) = self.reads(&sql);
         self.is_repeated |= reads & OUTER != 0;
         let keeps_all_rows = owner.is_some_and(|at| self.block.sources[at].join > Join::Left);
+        let own = self.node_of(reads, owner).filter(|_| !is_costly && !keeps_all_rows);
         // A lookup would check rows that the join never reaches.
-        let must_wait = is_costly || keeps_all_rows || sql.has(Trait::Check);
-        let filters = self.node_of(reads, owner).filter(|_| !must_wait);
+        let (filters, prefilters) = if sql.has(Trait::Check) { (None, own) } else { (own, None) };
         let is_hint = sql.function() == Some(HINT);
         let mut index = if is_hint { Index::Selective } else { Index::None };
         for column in sql.mentions().iter().filter_map(|mention| mention.sql.as_column()) {
             let Some(node) = self.node_of(self.table_named(&column.table), owner) else { continue };
             let found = column.info.facts.index;
-            self.nodes[node].may_use_index |= filters.is_none() && found != Index::None;
+            self.nodes[node].may_use_index |= own.is_none() && found != Index::None;
             index = index.max(found);
         }
-        if let Some(node) = filters {
+        if let Some(node) = own {
             let share = match (is_equality || is_hint, index) {
                 (true, Index::Selective | Index::Unique) => 0.001,
                 (true, _) => 0.1,
@@ -339,7 +342,17 @@ impl<'a> Graph<'a> {
                 estimate.read = (estimate.read * share).max(1.0);
             }
         }
-        self.terms.push(Term { sql, owner, filters });
+        self.terms.push(Term { sql, owner, filters, prefilters });
+    }
+
+    /// The conditions that restrict a node's rows before any join.
+    pub(super) fn own_conditions(&self, node: usize) -> Vec<Sql> {
+        let own = self.terms.iter().filter_map(|term| match term {
+            Term { filters, sql, .. } if *filters == Some(node) => Some(sql.clone()),
+            Term { prefilters, sql, .. } if *prefilters == Some(node) => tried(sql),
+            _ => None,
+        });
+        own.collect()
     }
 
     /// Tables see a comparison only if it `is_term` by itself.
@@ -381,8 +394,7 @@ impl<'a> Graph<'a> {
                 node.keys.push(link);
             } else if !comparison.is_equality() {
                 let is_computed = sortable.is_none();
-                let order =
-                    order.filter(|_| is_term && !reads.1 && !is_costly && !own.has(Trait::Check));
+                let order = order.filter(|_| is_term && !reads.1 && !is_costly);
                 let sort_type = sortable.map(|it| it.sort_type).or(order);
                 let sort_type = sort_type.filter(|_| node.bounds.len() < MAX_LINKS);
                 node.unsorted_ranges |= if is_computed || sort_type.is_none() { needs } else { 0 };

@@ -5,7 +5,7 @@
 //! other table's own conditions leave. A join therefore stays linear, whatever order SQLite
 //! chooses.
 
-use super::block::{Block, Context, HINT, Join};
+use super::block::{Block, Context, HINT, Join, Source};
 use super::graph::Graph;
 use crate::tree::{IndexedField, Seek, Sought, Sql, call, sql};
 
@@ -121,8 +121,9 @@ impl Graph<'_> {
                 Some(Sql::column(&alias, &column.name, column.info))
             })
         };
-        let own = self.terms.iter().filter(|term| term.filters == Some(node)).map(|term| &term.sql);
-        let terms = Vec::from_iter(own.chain(hint).map(rename));
+        let filter = self.own_conditions(node).iter().chain(hint).map(rename).collect();
+        let renamed = Source { alias: alias.clone(), ..Source::default() };
+        let terms = Block { sources: vec![renamed], filter }.guarded(false).filter;
         let mut from = sql!("{} AS {}", &source.sql, &alias);
         if !terms.is_empty() {
             from.append(sql!(" WHERE {}", Sql::balanced(&terms, "AND")));

@@ -3,6 +3,7 @@
 //! SQLite only runs nested loops, and cannot index an expression of a virtual table. A table that
 //! it would scan for every outer row is therefore replaced by a [`Lookup`](crate::Lookup).
 //! `graph` finds the keys, `order` chooses the loops, and `render` writes the new clauses.
+//! `guards` orders the conditions that can fail.
 //!
 //! Invariant: SQLite still evaluates every condition, except for one equality that is exactly a
 //! lookup's own comparison. Other keys are hashes, which only narrow the candidates.
@@ -10,6 +11,7 @@
 mod alternatives;
 mod block;
 mod graph;
+mod guards;
 mod index_hints;
 mod order;
 mod render;

@@ -88,7 +88,7 @@ pub(crate) fn render(
     for (at, position) in positions.into_iter().enumerate().filter(|(at, _)| steps[*at].is_lookup) {
         block.sources[position].sql = renderer.lookup(at, lookups);
     }
-    Rendered { sql: block.sql(), outer_probes }
+    Rendered { sql: block.guarded(graph.context.has_outer_conditions).sql(), outer_probes }
 }
 
 /// A step's tables, without their conditions.
@@ -252,10 +252,8 @@ impl Renderer<'_> {
     /// Declares a step's lookup, and returns the table function that builds it.
     fn lookup(&self, at: usize, lookups: &mut Vec<Lookup>) -> Sql {
         let (graph, step, number) = (self.graph, &self.steps[at], lookups.len());
-        let mut input = Block { sources: sources_of(graph, step), filter: Vec::new() };
-        for term in graph.terms.iter().filter(|term| term.filters == Some(step.node)) {
-            input.filter.push(term.sql.clone());
-        }
+        let filter = graph.own_conditions(step.node);
+        let mut input = Block { sources: sources_of(graph, step), filter }.guarded(false);
         let mut key = key(step, |key| &key.own);
         if let Some(Alternatives { keys, .. }) = step.alternatives {
             let cases = keys.iter().enumerate().map(|(copy, [own, _])| {

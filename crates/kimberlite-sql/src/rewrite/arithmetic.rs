@@ -33,17 +33,12 @@ fn check_dates(call: &mut Call<'_>) -> Result<()> {
     if misuses(left, right) || misuses(right, left) {
         return Err(right.only_the_year());
     }
-    let is_untyped = |value: &Operand| value.value_type.is_open() && !value.is_text();
     let may_be_days = |date: &Operand, other: &Operand| date.is_date() && !other.is_constant;
     let (a, b) = (left.sql.clone(), right.sql.clone());
     if may_be_days(left, right) {
         left.sql = unless_date(left, b);
-    } else if is_untyped(left) && (is_days(right) || is_time(right)) {
-        left.sql = unless_date(left, "0");
     }
-    let subtracts_date =
-        call.name == "-" && is_untyped(right) && (is_time(left) || is_untyped(left));
-    if may_be_days(right, left) || subtracts_date && !is_days(right) && !is_time(right) {
+    if may_be_days(right, left) {
         right.sql = unless_date(right, a);
     }
     Ok(())
@@ -57,6 +52,9 @@ pub(super) fn numbers(call: &mut Call<'_>) -> Result<Operand> {
     }
     let mut result = Operand::new(call.sql(), Type::Number).scaled_like(&call.arguments);
     let (left, right) = (&call.arguments[0], &call.arguments[1]);
+    if call.name == "%" {
+        result.sql = remainder_of(call);
+    }
     let factor = if left.is_constant && call.name == "*" { left } else { right };
     let factor = factor.sql.as_literal().and_then(|text| text.parse().ok()).unwrap_or(f64::NAN);
     match (call.name, &mut result.scale) {
@@ -68,10 +66,26 @@ pub(super) fn numbers(call: &mut Call<'_>) -> Result<Operand> {
     Ok(result)
 }
 
-/// `%` with a real. SQLite's operator would first truncate both operands to integers.
+/// SQLite's `%` would first truncate both operands to integers.
+fn remainder_of(call: &Call<'_>) -> Sql {
+    let is_whole = |value: &Operand| {
+        let own = value.value_type;
+        own.is_whole() || own.formatter().is_some() || value.declared_type == "INTEGER"
+    };
+    if call.arguments.iter().all(is_whole) {
+        return call.sql();
+    }
+    // A calendar value counts as its year or hour.
+    let number = |value: &Operand| match value.value_type.formatter() {
+        Some(_) => value.sql.cast("INTEGER"),
+        None => value.sql.clone(),
+    };
+    Sql::call("kimberlite_remainder", call.arguments.iter().map(number).collect())
+}
+
+/// `time % n`, which has the unit of the time.
 pub(super) fn remainder(call: &mut Call<'_>) -> Result<Operand> {
-    let reals = call.arguments.iter().map(|value| value.sql.cast("REAL"));
-    Ok(Operand::new(Sql::call("mod", reals.collect()), Type::Real))
+    Ok(Operand::new(remainder_of(call), Type::Number).scaled_like(&call.arguments))
 }
 
 fn constant_of(value: &Operand) -> Constant {

@@ -139,9 +139,9 @@ impl Target {
                 Some(self.relabeled(branch.clone()))
             }
             Type::Text => (is_ranked && is_untyped(branch)).then(|| self.converted(branch)),
-            // As in a comparison, a string is a number if it spells one, and otherwise greater.
-            Type::Number if is_untyped(branch) || branch.is_text() => {
-                Some(Operand::new(call!("kimberlite_number", &branch.sql, "1"), Type::Untyped))
+            Type::Number if branch.string.is_some() => self.number(branch, is_ranked),
+            Type::Number if branch.may_be_no_number() && branch.value_type != Type::Blob => {
+                Some(Operand::new(call!("kimberlite_number", branch.unquoted()), Type::Untyped))
             }
             Type::Number => self.number(branch, is_ranked).or_else(|| Some(branch.clone())),
             _ => self.number(branch, is_ranked),

@@ -1,7 +1,8 @@
 //! Compares bytes with JSON values.
 //!
 //! JSON has no bytes, so codecs store them as Base64, and serde as an array of numbers. Bytes that
-//! a statement supplies therefore equal those encodings, in addition to their own text.
+//! a statement supplies therefore equal those encodings, and not their own text, which encodes
+//! other bytes.
 
 use super::operand::{Operand, Sources};
 use super::types::Type;
@@ -9,8 +10,8 @@ use crate::errors::Result;
 use crate::tree::call;
 
 /// If one operand is supplied bytes and the other a JSON value, returns the pairs of which one must
-/// be equal for the operands to be equal. The first is the operands themselves.
-pub(super) fn alternatives(left: &Operand, right: &Operand) -> Result<Option<[[Operand; 2]; 4]>> {
+/// be equal for the operands to be equal.
+pub(super) fn alternatives(left: &Operand, right: &Operand) -> Result<Option<Vec<[Operand; 2]>>> {
     let meets = |json: &Operand, bytes: &Operand| {
         let own = json.value_type;
         json.sources.has_json
@@ -30,14 +31,23 @@ pub(super) fn alternatives(left: &Operand, right: &Operand) -> Result<Option<[[O
     let encoded = |encoding: &'static str| {
         let sql = call!(encoding, &bytes.sql);
         let string = match json.value_type {
-            Type::Json => Operand::new(json.sql.infix("->>", "'$'"), Type::Untyped),
+            Type::Json => Operand::new(json.unquoted(), Type::Untyped),
             _ => plain(json),
         };
         [string, Operand { is_constant: bytes.is_constant, ..Operand::new(sql, Type::Blob) }]
     };
-    let [standard, url_safe, array] =
-        ["kimberlite_base64", "kimberlite_base64_url", "kimberlite_byte_array"].map(encoded);
-    let mut pairs = [[plain(json), plain(bytes)], standard, url_safe, array];
+    let encodings = ["kimberlite_base64", "kimberlite_base64_url", "kimberlite_byte_array"];
+    let mut pairs = Vec::from(encodings.map(encoded));
+    // In some rows, an operand such as `coalesce(data ->> 'x', x'00')` holds bytes itself.
+    if json.sources.has_bytes {
+        let blob = call!("iif", call!("typeof", &json.sql).infix("=", "'blob'"), &json.sql, "0");
+        let blob = call!("iif", json.sql.infix("IS", "NULL"), "NULL", blob);
+        let [own, other] = [blob, bytes.sql.clone()].map(|sql| Operand::new(sql, Type::Number));
+        pairs.push([own, other]);
+    } else if json.value_type == Type::Blob {
+        // A view's blob column returns its string's own bytes, which must find their row again.
+        pairs.push([plain(json), plain(bytes)]);
+    }
     pairs.iter_mut().filter(|_| is_swapped).for_each(|pair| pair.reverse());
     Ok(Some(pairs))
 }

@@ -90,8 +90,7 @@ pub(super) fn textual(call: &mut Call<'_>) -> Result<Operand> {
     let text = |it: &Operand| it.digits.written.as_ref().map_or(it.sql.clone(), |w| w.cast("TEXT"));
     let write = || call.sql_with(call.name, call.arguments.iter().map(text).collect());
     let digits = Digits::from(call.arguments.iter().map(|it| &it.digits), write);
-    let has_text = call.arguments.iter().any(|it| it.has_text || it.is_from_text());
-    Ok(Operand { digits, has_text, ..scaled(call)? })
+    Ok(Operand { digits, ..scaled(call)? })
 }
 
 /// `left || right` is text if a part is, unless it may build a time, as `day || ' ' || clock` does.
@@ -121,6 +120,17 @@ pub(super) fn json(call: &mut Call<'_>) -> Result<Operand> {
     }
     let name = if is_aggregate { call.name.replace("jsonb", "json") } else { call.name.into() };
     Ok(Operand::new(call.sql_with(&name, trees(&call.arguments)), Type::Untyped))
+}
+
+/// `a AND b` tests an operand that can fail last, so that the other one can exclude the row.
+pub(super) fn conjunction(call: &mut Call<'_>) -> Result<Operand> {
+    let sql = call.sql();
+    if !sql.has(Trait::Fallible) {
+        return Ok(Operand::new(sql, Type::Whole));
+    }
+    let mut terms = Vec::from_iter(sql.conjuncts().into_iter().cloned());
+    terms.sort_by_key(|term| term.has(Trait::Fallible));
+    Ok(Operand::new(Sql::balanced(&terms, "AND"), Type::Whole))
 }
 
 /// `+x` removes a column's affinity, and so keeps SQLite from using its index.

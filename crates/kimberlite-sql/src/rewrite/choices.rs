@@ -8,6 +8,7 @@ use super::call::Call;
 use super::decimals;
 use super::labels;
 use super::operand::{Operand, trees};
+use super::strict;
 use crate::errors::Result;
 use crate::tree::{Sql, call};
 
@@ -57,12 +58,17 @@ pub(super) fn unless(call: &mut Call<'_>) -> Result<Operand> {
     } else if let [value, marker] = &call.arguments[..]
         && let Some(pairs) = bytes::alternatives(value, marker)?
     {
-        let tests = pairs.map(|[a, b]| a.sql.cast("BLOB").infix("=", b.sql.cast("BLOB")));
+        let test = |[a, b]: &[Operand; 2]| a.sql.cast("BLOB").infix("=", b.sql.cast("BLOB"));
+        let tests = Vec::from_iter(pairs.iter().map(test));
         list[0] = call!("iif", Sql::balanced(&tests, "OR"), "NULL", &value.sql);
     } else if let [value, marker] = &call.arguments[..]
         && is_numeric_marker(value, marker)
     {
         list[0] = call!("kimberlite_unless", &value.sql, &marker.sql);
+    } else if let [value, marker] = &call.arguments[..]
+        && let Some(tested) = strict::with_boolean_words(value, marker)
+    {
+        list[0] = call!("iif", tested.sql.infix("=", &marker.sql), "NULL", &value.sql);
     }
     let sql = call.sql_with(call.name, list);
     let write = || match &call.arguments[0] {
@@ -99,5 +105,6 @@ pub(super) fn extreme(call: &mut Call<'_>) -> Result<Operand> {
             *written = call!("iif", is_real, &*written, &result.sql);
         }
     }
+    strict::check_extreme(call, &mut result);
     Ok(result)
 }

@@ -11,6 +11,7 @@ use kimberlite_value::{
 use super::arithmetic::unless_date;
 use super::decimals;
 use super::operand::Operand;
+use super::strict::{is_boolean_word, with_boolean_words};
 use super::types::{Role, Type, Unit};
 use crate::errors::Result;
 use crate::interface::Comparison;
@@ -55,9 +56,15 @@ fn precedence(operand: &Operand) -> u8 {
 }
 
 pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
+    let with_words =
+        |value, word| with_boolean_words(value, word).filter(|_| comparison.is_equality());
+    let [left_words, right_words] = [with_words(left, right), with_words(right, left)];
+    let left = left_words.as_ref().unwrap_or(left);
+    let right = right_words.as_ref().unwrap_or(right);
     let types = [left.value_type, right.value_type];
     if left.decimal_type().or(right.decimal_type()).is_some() && !types.contains(&Type::Null) {
-        return decimals::comparable(left, right).map(|[left, right]| direct(left, right));
+        let [left, right] = decimals::comparable(left, comparison.is_equality(), right)?;
+        return Ok(direct(left, right));
     } else if left.unit().zip(right.unit()).is_some_and(|(a, b)| a != b)
         && types.iter().any(|own| own.instant().is_none())
     {
@@ -99,6 +106,9 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
     let is_date = other.time().is_some() || its.formatter().is_some();
     let has_dash = string.is_some_and(|text| text.contains('-'));
     let is_text_column = typed.column_type() == Some(ColumnType::Text);
+    let is_ordering = !comparison.is_equality();
+    let is_spelled = other.may_be_no_number() && !other.sources.has_bytes;
+    let as_number = |it: &Operand| it.checked().cast("NUMERIC");
     let unchanged = || direct(&typed.sql, &other.sql);
     let by_value = |right: Sql| Pair { method: Method::ByValue, ..direct(&typed.sql, right) };
     if let Some(unit) = own.instant() {
@@ -117,13 +127,23 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
                 || other.rejected("is not a boolean, unlike", &typed.label, "write true or false");
             direct(&typed.sql, u8::from(flag.ok_or_else(rejected)?))
         }
+        (Type::StoredInteger, _) if !is_date && is_ordering && is_spelled => {
+            direct(&typed.sql, as_number(other))
+        }
         (Type::StoredInteger, _) if !is_date => unchanged(),
+        (Type::Blob, _) if is_ordering && its.is_numeric() => direct(as_number(typed), &other.sql),
         (Type::Blob, _) if !typed.is_constant => direct(cast(typed, "BLOB"), cast(other, "BLOB")),
         (_, Type::Blob) if own.is_numeric() || typed.is_constant => unchanged(),
         (_, Type::Blob) => direct(&typed.sql, cast(other, "TEXT")),
         (Type::Label, _) if its == Type::Label || string.is_some() => unchanged(),
         // A CAST to a number makes SQLite convert the attribute instead.
-        (Type::Label, _) if its.is_plain_number() && !other.declared_type.is_empty() => unchanged(),
+        (Type::Label, _) if its.is_plain_number() && !other.declared_type.is_empty() => {
+            if is_ordering {
+                direct(typed.checked(), &other.sql)
+            } else {
+                unchanged()
+            }
+        }
         (Type::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
         (Type::Text, _) if string.is_some() => unchanged(),
         (Type::Text, _) if its.is_open() => direct(&typed.sql, cast(other, "TEXT")),
@@ -155,9 +175,13 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
             let problem = "is not JSON, so it never equals";
             return Err(other.rejected(problem, "the result of ->", advice));
         }
-        (Type::Json, _) if its.is_plain_number() => {
-            Pair { left: typed.sql.infix("->>", "'$'"), ..by_value(other.sql.clone()) }
+        (Type::Json, _) if is_ordering && string.is_some_and(|text| text.starts_with('"')) => {
+            Pair { left: typed.unquoted(), ..by_value(other.sql.infix("->>", "'$'")) }
         }
+        (Type::Json, _) if is_ordering || its.is_plain_number() => {
+            Pair { left: typed.unquoted(), ..by_value(other.unquoted()) }
+        }
+        (_, Type::Json) if is_ordering => by_value(other.unquoted()),
         _ if (own.is_open() || own.formatter().is_some())
             && its.time_form() == TimeForm::DateDigits
             && !comparison.is_equality() =>
@@ -177,8 +201,8 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
         },
         _ if own.is_numeric() && its.is_numeric() => unchanged(),
         _ if typed.declared_type == "TEXT" && other.declared_type == "TEXT" => unchanged(),
-        // This string is neither a number nor a time, so no rule applies to it.
-        _ if string.is_some_and(is_plain) => unchanged(),
+        // This string is neither a number nor a time, so it equals only itself.
+        _ if string.is_some_and(is_plain) && (!is_ordering || typed.is_text()) => unchanged(),
         _ => by_value(unrounded(other)),
     })
 }
@@ -227,6 +251,8 @@ pub(super) fn is_date_prefix(constant: &Operand) -> bool {
 pub enum StringForm {
     /// It is neither a number nor a time.
     Plain,
+    /// It is `true` or `false`, in any case.
+    Boolean,
     /// It is a time with a dash.
     Date,
     /// It is a time with an offset other than 0, and needs a plan of its own.
@@ -242,6 +268,7 @@ impl StringForm {
         match is_plain(text) {
             _ if time.is_some_and(|time| time.local_text().is_some()) => Self::LocalTime,
             _ if text.contains('-') && time.is_some() => Self::Date,
+            _ if is_boolean_word(text) => Self::Boolean,
             true => Self::Plain,
             false => Self::Other,
         }
@@ -293,7 +320,11 @@ fn to_time(time: &Operand, unit: Unit, comparison: Comparison, other: &Operand) 
         _ if its.is_numeric() => return Ok(direct(&time.sql, &other.sql)),
         _ if number.is_some() => return Ok(direct(&time.sql, cast(other, "NUMERIC"))),
         _ if other.is_constant => ("is not a time and cannot be compared with", USE_TIME),
-        _ => return Ok(direct(&time.sql, call!("kimberlite_time", &other.sql, unit.nanos()))),
+        _ => {
+            let mut arguments = vec![other.unquoted(), unit.nanos().into()];
+            arguments.extend(comparison.is_equality().then(|| "1".into()));
+            return Ok(direct(&time.sql, Sql::call("kimberlite_time", arguments)));
+        }
     };
     Err(other.rejected(problem, &time.label, advice))
 }

@@ -14,6 +14,7 @@ use super::field_indexes::keeps_key;
 use super::labels;
 use super::operand::{Operand, labeled_in, trees};
 use super::state::{Column, Relation, Rewriter, Usage};
+use super::strict;
 use super::types::Type;
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison::{self, *};
@@ -88,12 +89,13 @@ impl<'a> Rewriter<'a> {
             return Ok(range);
         }
         let is_direct = pair.method == Method::Direct;
-        let is_ranked =
-            !(comparison.is_equality() || is_date_prefix(left) || is_date_prefix(right));
         let mut sql = match pair.method {
             Method::Range(_) => return Ok(condition(&pair, comparison)),
-            Method::ByValue if is_ranked => {
-                call!("kimberlite_rank", &pair.left, &pair.right).infix(comparison.symbol(), "0")
+            Method::ByValue if !comparison.is_equality() => {
+                let has_date_prefix = is_date_prefix(left) || is_date_prefix(right);
+                let checks = strict::rank_checks(left, right, has_date_prefix).bits();
+                let order = call!("kimberlite_rank", &pair.left, &pair.right, checks);
+                order.infix(comparison.symbol(), "0")
             }
             _ => condition(&pair, comparison),
         };
@@ -255,7 +257,9 @@ impl<'a> Rewriter<'a> {
                 return self.compare(&left, Equal, &item);
             }
             match bytes::alternatives(&left, &item)? {
-                Some(all) => tests.extend(all.map(|[value, item]| (Cow::Owned(value), item))),
+                Some(all) => {
+                    tests.extend(all.into_iter().map(|[value, item]| (Cow::Owned(value), item)))
+                }
                 None => tests.push((Cow::Borrowed(&left), item)),
             }
         }

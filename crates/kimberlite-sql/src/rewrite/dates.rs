@@ -34,14 +34,9 @@ fn modified(call: &Call<'_>, index: usize, value_type: Type) -> Result<Operand> 
     Ok(Operand::new(sql, value_type))
 }
 
-/// The string that a JSON string holds, or any other value as it is.
-fn unquoted(time: &Operand) -> Sql {
-    if time.value_type == Type::Json { time.sql.infix("->>", "'$'") } else { time.sql.clone() }
-}
-
 /// A time on the clock of a zone.
 fn local(time: &Operand, zone: &Operand) -> Operand {
-    let sql = call!("kimberlite_local", unquoted(time), &zone.sql, time.unit_ns().unwrap_or(0));
+    let sql = call!("kimberlite_local", &time.sql, &zone.sql, time.unit_ns().unwrap_or(0));
     Operand::new(sql, Type::Untyped)
 }
 
@@ -50,7 +45,7 @@ fn arguments(name: &str, time: &Operand, modifiers: &[Operand]) -> Result<Vec<Sq
     let unit = time.value_type.instant();
     let mut list = match unit {
         Some(Unit::Seconds) => vec![time.sql.clone(), "'unixepoch'".into()],
-        None if has_word(modifiers, "unixepoch auto julianday") => vec![unquoted(time)],
+        None if has_word(modifiers, "unixepoch auto julianday") => vec![time.sql.clone()],
         _ => vec![moment(time)],
     };
     // A timestamp has a known unit, and is in UTC already.
@@ -76,7 +71,7 @@ fn arguments(name: &str, time: &Operand, modifiers: &[Operand]) -> Result<Vec<Sq
 
 /// States a time's unit, which its size does not reveal near 1970.
 fn moment(time: &Operand) -> Sql {
-    let Some(scale) = time.time_scale() else { return unquoted(time) };
+    let Some(scale) = time.time_scale() else { return time.sql.clone() };
     let per_second = if scale.0.is_finite() { scale.0 } else { 0.0 };
     call!("kimberlite_moment", &time.sql, format!("{per_second:e}"))
 }
@@ -157,6 +152,6 @@ pub(super) fn truncated(call: &mut Call<'_>) -> Result<Operand> {
     }
     check_zone(zone, call.name)?;
     let unit_ns = time.unit_ns().unwrap_or(0).into();
-    let list = vec![period.sql.clone(), unquoted(time), zone.sql.clone(), unit_ns];
+    let list = vec![period.sql.clone(), time.sql.clone(), zone.sql.clone(), unit_ns];
     Ok(Operand::new(call.sql_with(call.name, list), Type::TIMESTAMP))
 }

@@ -135,10 +135,11 @@ pub(super) fn key(digits: &Sql) -> Sql {
 }
 
 /// Both operands of a comparison, in a form that SQLite's operators compare correctly.
-pub(super) fn comparable(left: &Operand, right: &Operand) -> Result<[Sql; 2]> {
+pub(super) fn comparable(left: &Operand, is_equality: bool, right: &Operand) -> Result<[Sql; 2]> {
     left.check_same_unit(right)?;
     if is_real(left) || is_real(right) {
-        return Ok([to_real(left).sql, to_real(right).sql]);
+        let reals = [left, right].map(to_real);
+        return Ok(reals.map(|it| if is_equality { it.sql } else { it.checked() }));
     }
     Ok([key(&number(left, right)?.0), key(&number(right, left)?.0)])
 }

@@ -12,9 +12,9 @@ use super::call::Call;
 use super::decimals;
 use super::digits::{self, Digits, Site};
 use super::field_indexes::path_column;
-use super::labels;
 use super::operand::{Labeled, Operand, Sources, trees};
 use super::state::{Column, Rewriter, Usage};
+use super::strict;
 use super::types::{Constant, Role, Type};
 use crate::errors::{Result, syntax_error};
 use crate::interface::Comparison;
@@ -123,7 +123,7 @@ impl<'a> Rewriter<'a> {
             Ok(if self.found_values > found_values { sql.found() } else { sql })
         });
         let mut terms = terms.collect::<Result<Vec<_>>>()?;
-        terms.sort_by_key(|term| term.has(Trait::Check));
+        terms.sort_by_key(|term| term.has(Trait::Fallible));
         Ok(Sql::balanced(&terms, "AND"))
     }
 
@@ -216,6 +216,7 @@ impl<'a> Rewriter<'a> {
             Expr::Like { lhs, not, op, rhs, escape } => {
                 let (left, pattern) = (self.expr(lhs)?, self.expr(rhs)?);
                 check_pattern(&left, &pattern)?;
+                let left = strict::with_boolean_words(&left, &pattern).unwrap_or(left);
                 let escape = escape.map(|escape| self.expr(escape)).transpose()?;
                 let escape = escape.map_or_else(Sql::default, |it| sql!(" ESCAPE {}", it.sql));
                 (sql!("({} {} {}{})", left.sql, keywords(op), pattern.sql, escape), *not)
@@ -303,14 +304,11 @@ impl<'a> Rewriter<'a> {
         // The type may depend on the values of parameters, as in `time / ? * ?`.
         let is_described = self.statement.is_describe && !self.params.is_empty();
         self.plan.interpreted_strings += usize::from(is_described && is_one_of(&name, "+ - * / %"));
-        let mut arguments = vec![left, right];
-        if is_one_of(&name, "& | + - * / %") {
-            labels::require_numbers(&mut arguments);
-        }
-        let mut call = Call { name: &name, arguments, syntax: None };
+        let mut call = Call { name: &name, arguments: vec![left, right], syntax: None };
         let mut result = self.apply(&mut call)?;
         if let (Operator::ArrowRightShift, [json, path]) = (operator, &call.arguments[..]) {
             result.field = self.indexed_field(json, path);
+            result.json = Some(json.sql.infix("->", &path.sql));
             result.sql = self.table_path(json, path, false).unwrap_or(result.sql);
             result.digits = self.field_digits(json, path, keeps_digits);
         }
@@ -372,12 +370,12 @@ impl<'a> Rewriter<'a> {
             (.., Type::Decimal(_)) if has("INT") => {
                 inner.sql = call!("kimberlite_decimal_integer", inner.sql);
             }
-            _ if has("BOOL") && !inner.value_type.is_numeric() => {
-                self.charge(inner.sql.size())?;
-                let is_true = sql!("lower({}) IN ('true', 't', 'yes', 'y')", &inner.sql);
-                inner.sql = call!("iif", is_true, "1", inner.sql);
+            _ if has("BOOL") && inner.may_be_no_number() => {
+                inner.sql = call!("kimberlite_boolean", inner.unquoted());
             }
-            _ => {}
+            _ if has("INT") => inner.sql = inner.checked_integer(),
+            _ if has("CHAR CLOB TEXT BLOB") => {}
+            _ => inner.sql = inner.checked(),
         }
         let declared_type = match () {
             () if has("INT") => "INTEGER",
@@ -391,8 +389,11 @@ impl<'a> Rewriter<'a> {
         let digits = Digits::from(inputs, || inner.written().cast("TEXT"));
         let cast = Operand::new(inner.sql.cast(declared_type), value_type).scaled_like([&inner]);
         let field = inner.field.filter(|_| declared_type == "TEXT" && !name.contains("BOOL"));
+        // The bytes of a string are no longer a JSON value, which a codec may have encoded.
+        inner.sources.has_json &= declared_type != "BLOB";
         Ok(Operand {
             declared_type,
+            json: inner.json.filter(|_| declared_type == "TEXT"),
             column_collation: inner.column_collation,
             field,
             digits,
@@ -405,12 +406,11 @@ impl<'a> Rewriter<'a> {
     fn subquery(&mut self, select: &'a Select<'a>) -> Result<Operand> {
         let query = self.select(select, Usage::Value)?;
         let value = |sql: Sql, Column { value, .. }: &Column| {
-            let Operand { declared_type, is_declared, has_text, sources, .. } = *value;
+            let Operand { declared_type, is_declared, sources, .. } = *value;
             let result = Operand::new(sql, value.value_type).scaled_like([value]);
             let mut result = Operand {
                 declared_type,
                 is_declared,
-                has_text,
                 sources,
                 digits: value.digits.clone(),
                 labeled: value.labeled.clone(),

@@ -21,6 +21,7 @@ impl<'a> Rewriter<'a> {
         let before: usize = call.arguments.iter().map(|value| value.sql.size()).sum();
         let mut sources = Sources::of(&call.arguments);
         sources.has_json |= is_one_of(call.name, "-> ->> json_extract jsonb_extract");
+        sources.has_json &= !is_one_of(call.name, "unbase64 unhex");
         let result = Operand { sources, ..signatures::resolve(call)? };
         // Some implementations repeat an argument.
         self.charge(result.sql.size().saturating_sub(before))?;
@@ -70,6 +71,7 @@ impl<'a> Rewriter<'a> {
             && path.string.iter().any(|path| path.starts_with('$'))
         {
             result.field = self.indexed_field(json, path);
+            result.json = Some(json.sql.infix("->", &path.sql));
             result.digits = self.field_digits(json, path, keeps_digits);
         }
         Ok(Operand { has_constant_arguments, label: format!("{name}(…)"), ..result })
@@ -90,6 +92,9 @@ impl<'a> Rewriter<'a> {
                     "a RANGE frame",
                     advice,
                 ));
+            }
+            if is_ranged && value.may_be_no_number() {
+                return Ok(sql!("{}{}", value.checked().cast("NUMERIC"), direction(term)));
             }
             Ok(sql!("{}{}", sort_key(&value).unwrap_or(value.sql), direction(term)))
         });

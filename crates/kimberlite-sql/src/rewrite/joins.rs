@@ -250,7 +250,7 @@ impl<'a> Rewriter<'a> {
         let scope = self.scopes.pop().unwrap_or_default();
         let mut columns = scope.columns.clone();
         columns.iter_mut().for_each(|column| column.alias = self.unique_name(""));
-        let from = self.plan_scope(&scope, &mut columns, &mut [])?;
+        let from = self.plan_scope(&scope, &mut columns, &mut [], true)?;
         let mut lists = [Vec::new()];
         let mut numbered = columns.clone();
         number_duplicates(&mut numbered);

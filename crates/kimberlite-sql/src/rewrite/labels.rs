@@ -50,16 +50,6 @@ pub(super) fn resolved(operand: &Operand, comparison: Comparison, all: &[Labeled
     Operand { label: operand.label.clone(), at: operand.at, ..Operand::new(sql, Type::Untyped) }
 }
 
-/// Makes arithmetic with a labeled parameter, as in `flags & ?`, fail on a name, which would count
-/// as 0.
-pub(super) fn require_numbers(operands: &mut [Operand]) {
-    if operands.iter().any(|operand| !operand.labeled.is_empty()) {
-        for operand in operands.iter_mut().filter(|it| it.value_type == Type::Untyped) {
-            operand.sql = call!("kimberlite_ordinal", &operand.sql);
-        }
-    }
-}
-
 impl Rewriter<'_> {
     /// A test for equality of which one side is a labeled parameter itself.
     pub(super) fn equals_labeled(

@@ -5,7 +5,7 @@
 //! `branches` unifies the types of alternatives. `comparisons` reduces BETWEEN, IN, CASE and row
 //! values to pairs of operands, and `coercion` decides how each pair is compared. `digits` keeps a
 //! JSON number as it was written, and `planning` passes each SELECT to the join planner.
-//! `selecting` predicts the scans for the audit trail.
+//! `strict` converts untyped operands, and `selecting` predicts the scans for the audit trail.
 
 mod arithmetic;
 mod branches;
@@ -36,6 +36,7 @@ mod selecting;
 mod selections;
 mod signatures;
 mod state;
+mod strict;
 mod tables;
 mod types;
 mod views;

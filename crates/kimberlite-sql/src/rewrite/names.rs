@@ -13,6 +13,7 @@ use super::operand::Operand;
 use super::state::{Column, Rank, Reference, Rewriter, Scope};
 use super::types::Type;
 use crate::errors::{Result, syntax_error};
+use crate::interface::ATTRIBUTE_PREFIX;
 use crate::syntax::quote;
 use crate::tree::{Shape, Sql, call, sql};
 
@@ -49,11 +50,38 @@ impl Column {
         Ok(self.value.clone())
     }
 
+    /// Whether it is an attribute of events, whose value may differ from that of an alias.
+    fn is_attribute_other_than(&self, alias: &Operand) -> bool {
+        let path = alias.json.as_ref().and_then(|json| json.children().last()?.as_literal());
+        let field = path.map(|path| path.trim_matches('\'').trim_start_matches("$."));
+        match &*self.stream {
+            "_streams" | "_access" => false,
+            // These columns repeat the records' JSON fields.
+            "_audit" if field == Some(&self.name) => false,
+            _ => self.stored.starts_with(ATTRIBUTE_PREFIX),
+        }
+    }
+
     /// SQL that is NULL, but fails as ambiguous if this attribute passes `test` in any event.
     pub(super) fn guard(&self, test: Sql, advice: &str) -> Sql {
         let (stream, Column { name, stored, .. }) = (quote(&self.stream), self);
         let error = call!("kimberlite_fail", format!("'ambiguous column name: {name}; {advice}'"));
         sql!("SELECT {} FROM main.{} WHERE {} {}", error, stream, *stored, test).subquery()
+    }
+}
+
+impl Scope {
+    /// Makes the query fail if any event has one of these attributes, which an alias hides from a
+    /// condition. Other databases would test the attribute there.
+    fn guard_hidden_attributes(&mut self, columns: &[usize], alias: &Operand) {
+        let hidden = columns.iter().map(|index| &self.columns[*index]);
+        for column in hidden.filter(|column| column.is_attribute_other_than(alias)) {
+            let advice = "rename the alias, or qualify the attribute with its table";
+            let guard = sql!("({} ISNULL)", column.guard("NOTNULL".into(), advice));
+            if !self.block.filter.contains(&guard) {
+                self.block.filter.push(guard);
+            }
+        }
     }
 }
 
@@ -105,7 +133,11 @@ impl<'a> Rewriter<'a> {
             if column.is_none()
                 || (is_attribute && !scope.selected_attributes.contains(name) && !is_label)
             {
-                return Ok(Some((alias.value.clone(), alias.name.clone())));
+                let resolved = (alias.value.clone(), alias.name.clone());
+                if scope.is_filtering {
+                    self.scopes[level].guard_hidden_attributes(&found, &resolved.0);
+                }
+                return Ok(Some(resolved));
             }
         }
         let Some(column) = column else { return self.find(level, table, name, at) };

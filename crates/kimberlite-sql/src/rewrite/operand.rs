@@ -9,7 +9,7 @@ use kimberlite_wire::{Error, ErrorCode};
 use super::digits::{self, Digits};
 use super::types::{Type, Unit};
 use crate::interface::SortType;
-use crate::tree::{IndexedField, Shape, Sql, Trait, call};
+use crate::tree::{IndexedField, Shape, Sql, Trait};
 
 /// Units that differ by this many digits are seconds and nanoseconds, even if one has been scaled.
 const OTHER_UNIT_DIGITS: f64 = 7.0;
@@ -24,8 +24,6 @@ pub(super) struct Operand {
     pub(super) value_type: Type,
     /// Whether it is an unchanged value of a view's typed column.
     pub(super) is_declared: bool,
-    /// Whether it is untyped, but text in some rows, as `coalesce(code, 0)` is.
-    pub(super) has_text: bool,
     /// The affinity that SQLite gives a table's column or a CAST.
     pub(super) declared_type: &'static str,
     pub(super) is_constant: bool,
@@ -49,6 +47,8 @@ pub(super) struct Operand {
     pub(super) paths_of: Option<Sql>,
     /// For the `data` of tables, also through subqueries, their names in lower case.
     pub(super) data_of: Option<Rc<[String]>>,
+    /// For `x ->> path`, the same field as JSON text, in which booleans differ from numbers.
+    pub(super) json: Option<Sql>,
     /// Set if it has the key of an indexed JSON field.
     pub(super) field: Option<IndexedField>,
     /// The column `X_ns`, if this operand is the time column `X` or `date(X)`. Comparisons use it
@@ -129,10 +129,9 @@ impl Operand {
                 || values.clone().all(has_type));
         let inputs = all.clone().filter(|_| value_type.is_open()).map(|choice| &choice.digits);
         let digits = Digits::from(inputs, write);
-        let has_text = all.clone().any(|choice| choice.has_text || choice.is_text());
         let (labeled, sources) = (labeled_in(all.clone()), Sources::of(all.clone()));
         let chosen = Operand::new(sql, value_type).scaled_like(all);
-        Operand { is_declared, has_text, digits, labeled, sources, ..chosen }
+        Operand { is_declared, digits, labeled, sources, ..chosen }
     }
 
     /// Its written form if it has one, and otherwise its value; see [`digits`].
@@ -185,17 +184,6 @@ impl Operand {
     pub(super) fn is_date(&self) -> bool {
         matches!(self.value_type, Type::Date | Type::DateTime)
             || self.string.iter().any(|text| text.contains('-')) && self.time().is_some()
-    }
-
-    /// Its SQL as a number or a condition. SQLite would take a string such as `$103` for 0.
-    pub(super) fn checked(&self) -> Sql {
-        match self.value_type {
-            Type::Json => call!("kimberlite_numeric", call!("kimberlite_digits", &self.sql, "0")),
-            _ if self.is_text() || self.has_text || self.declared_type == "BLOB" => {
-                call!("kimberlite_numeric", &self.sql)
-            }
-            _ => self.sql.clone(),
-        }
     }
 
     /// The type by which a lookup can sort it.

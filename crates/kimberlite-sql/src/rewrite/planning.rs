@@ -33,8 +33,25 @@ impl Scope {
         let most = if self.block.sources.len() == 1 { Index::Unique } else { Index::Selective };
         let is_shared = sql.has(Trait::Query) || sql.has(Trait::ConstantPart);
         let evaluation = evaluation.filter(|_| !is_shared).unwrap_or_default();
-        ColumnFacts { index: index.min(most), evaluation }
+        ColumnFacts { index: index.min(most), evaluation, may_fail: sql.has(Trait::Fallible) }
     }
+}
+
+/// The clauses of a block that keeps its order. An alias must not hide that a condition can fail.
+fn guarded(block: &Block, results: &[Column], has_outer_conditions: bool) -> Sql {
+    let result = |name: &str| {
+        let column = results.iter().find(|column| column.alias == name)?;
+        Some(column.value.sql.clone())
+    };
+    let mut block = block.clone();
+    let clauses = block.sources.iter_mut().map(|source| &mut source.on).chain([&mut block.filter]);
+    for condition in clauses.flatten().filter(|condition| condition.has(Trait::Name)) {
+        let inlined = condition.inline(&result);
+        if inlined.has(Trait::Fallible) {
+            *condition = inlined;
+        }
+    }
+    block.guarded(has_outer_conditions).sql()
 }
 
 impl Rewriter<'_> {
@@ -45,10 +62,15 @@ impl Rewriter<'_> {
         scope: &Scope,
         results: &mut [Column],
         clauses: &mut [Sql],
+        has_outer_conditions: bool,
     ) -> Result<Relation> {
         let (sql, tables) = (scope.block.sql(), scope.block.sources.len());
         if tables == 0 || tables == 1 && self.queries == 1 && !self.has_seeks {
             let selections = self.select_in(scope, results, &[]);
+            let widest = results.iter().map(|column| column.value.sql.size()).max().unwrap_or(0);
+            let aliases = sql.mentions().into_iter().filter(|it| it.sql.as_column().is_none());
+            self.charge(aliases.count().saturating_mul(widest + results.len()))?;
+            let sql = guarded(&scope.block, results, has_outer_conditions);
             return Ok(Relation { sql, selections, ..Relation::default() });
         }
         let mut uses = clauses.to_vec();
@@ -77,6 +99,7 @@ impl Rewriter<'_> {
             block: self.blocks,
             // The last clause is not a term of ORDER BY.
             has_tie_breaker: clauses.len() > 2,
+            has_outer_conditions,
             is_crowded: &|key| self.catalog.is_crowded(key),
             result: &|name| result(name).cloned(),
             is_outer: &|name| self.scopes.iter().any(|outer| outer.defines(name)),
@@ -85,12 +108,15 @@ impl Rewriter<'_> {
         let hinted = (self.has_seeks)
             .then(|| with_index_hints(&scope.block, &context, &mut self.hint_count))
             .flatten();
-        let sql = hinted.as_ref().map_or(sql, Block::sql);
-        let graph = Graph::new(hinted.as_ref().unwrap_or(&scope.block), &context);
+        let block = hinted.as_ref().unwrap_or(&scope.block);
+        let graph = Graph::new(block, &context);
         let (mut estimate, order) = (graph.estimate(), choose_order(&graph));
         estimate.is_ordered |= !order.steps.is_empty();
         let Rendered { sql, outer_probes } = match &order.steps[..] {
-            [] => Rendered { sql, ..Rendered::default() },
+            [] => Rendered {
+                sql: guarded(block, results, has_outer_conditions),
+                ..Rendered::default()
+            },
             steps => render(&graph, steps, &mut uses, &mut self.plan.lookups),
         };
         let lookups = order.lookups(&graph);

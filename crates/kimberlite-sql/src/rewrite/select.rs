@@ -284,11 +284,12 @@ impl<'a> Rewriter<'a> {
         let has_groups =
             !arm.tail.is_empty() || arm.is_distinct || self.statement.words.contains_key("over");
         order.push(std::mem::take(&mut arm.tail));
-        let mut planned = self.plan_scope(&arm.scope, &mut arm.columns, order)?;
+        let is_table = matches!(usage, Usage::Table(_));
+        let mut planned = self.plan_scope(&arm.scope, &mut arm.columns, order, is_table)?;
         arm.tail = sql!("{}{}", std::mem::take(&mut planned.sql), order.pop().unwrap_or_default());
         planned.selections.iter_mut().for_each(|selection| selection.stops_at_data |= has_groups);
         arm.hidden = arm.columns.split_off(width);
-        if is_grouped || !matches!(usage, Usage::Table(_)) {
+        if is_grouped || !is_table {
             arm.columns.iter_mut().chain(&mut arm.hidden).for_each(|it| it.value.forget_index());
         }
         let estimate = &mut planned.estimate;
@@ -331,7 +332,8 @@ impl<'a> Rewriter<'a> {
                 self.charge(selections.len())?;
                 selections.iter_mut().for_each(|it| it.rename(&other.alias, &first.alias));
                 let index = facts.index.min(other.facts.index).min(Index::Selective);
-                facts = ColumnFacts { index, evaluation: Evaluation::Shared };
+                let may_fail = facts.may_fail || other.facts.may_fail;
+                facts = ColumnFacts { index, evaluation: Evaluation::Shared, may_fail };
             }
             let value = parts.map_or_else(Operand::default, |parts| {
                 let mut exported = vec![Vec::new(); arms.len()];

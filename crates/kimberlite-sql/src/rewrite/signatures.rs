@@ -5,7 +5,7 @@
 use super::call::{self, Call, FunctionSyntax, Implementation, direct, json, scaled, textual};
 use super::operand::Operand;
 use super::types::{Role, Type};
-use super::{arithmetic, choices, dates, decimals};
+use super::{arithmetic, choices, dates, decimals, strict};
 use crate::errors::Result;
 use crate::tree::{Trait, call};
 
@@ -13,10 +13,12 @@ use crate::tree::{Trait, call};
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Takes {
     Any,
-    /// Any number, a time, an untyped value, or a string that must spell a number in each row.
+    /// Any number or time, or another value that must spell a number in each row.
     Number,
     /// The same, or a calendar value, which is true unless it is NULL.
     Condition,
+    /// Any value, which must be a time in each row.
+    Moment,
     Integer,
     /// An integer that may have overflowed.
     Whole,
@@ -94,11 +96,9 @@ const OPERATORS: &[Row] = &[
     row("*", &[Periods, Constant], Derived("timestamp or number"), arithmetic::from_periods),
     row("*", &[Constant, Periods], Derived("timestamp or number"), arithmetic::from_periods),
     row("* /", &[Duration, Constant], First, arithmetic::numbers),
-    row("+ - * /", &[Real, Number], REAL, arithmetic::numbers),
-    row("+ - * /", &[Number, Real], REAL, arithmetic::numbers),
-    row("%", &[Real, Number], REAL, arithmetic::remainder),
-    row("%", &[Number, Real], REAL, arithmetic::remainder),
-    row("%", &[Timestamp, Number], InUnit(Role::Duration), scaled),
+    row("+ - * / %", &[Real, Number], REAL, arithmetic::numbers),
+    row("+ - * / %", &[Number, Real], REAL, arithmetic::numbers),
+    row("%", &[Timestamp, Number], InUnit(Role::Duration), arithmetic::remainder),
     row("+ - * / %", &[Whole, Whole], WHOLE, arithmetic::numbers),
     row("+ - * / %", &[Number, Number], NUMBER, arithmetic::numbers),
     row("-x", &[Decimal], DECIMAL, decimals::negated),
@@ -109,7 +109,8 @@ const OPERATORS: &[Row] = &[
     row("-x", &[Number], NUMBER, direct),
     row("+x", &[Any], Derived("its operand's type"), call::positive),
     row("~x & | << >>", &[Number], WHOLE, direct),
-    row("NOT AND OR", &[Condition], WHOLE, direct),
+    row("AND", &[Condition], WHOLE, call::conjunction),
+    row("NOT OR", &[Condition], WHOLE, direct),
     row("||", &[Any], Derived("text if an operand is"), call::concatenation),
     row("->", &[Any], Is(Type::Json), direct),
     row("->>", &[Any], UNTYPED, direct),
@@ -117,6 +118,7 @@ const OPERATORS: &[Row] = &[
 
 const SCALARS: &[Row] = &[
     row("decimal", &[Any], DECIMAL, decimals::conversion),
+    row("parse_duration try_number", &[Any], NUMBER, strict::parsed),
     row("abs ceil ceiling floor round trunc", &[Decimal, Number], DECIMAL, decimals::rounded),
     row("mod", &[Decimal, Number], EXACT, decimals::arithmetic),
     row("mod", &[Number, Decimal], EXACT, decimals::arithmetic),
@@ -148,15 +150,20 @@ const SCALARS: &[Row] = &[
     row("char", &[Number], UNTYPED, direct),
     row("unbase64 unhex", &[Any], Is(Type::Blob), direct),
     row("zeroblob", &[Number], Is(Type::Blob), direct),
-    row("date current_date", &[Any], Is(Type::Date), dates::date),
-    row("datetime current_timestamp", &[Any], Derived("datetime"), dates::datetime),
-    row("time current_time", &[Any], Derived("time"), dates::time),
-    row("unixepoch", &[Any], Derived("timestamp"), dates::unixepoch),
-    row("julianday", &[Any], Is(Type::JulianDay), dates::date),
-    row("strftime", &[Any], Derived("untyped; Unix time as text for `%s`"), dates::strftime),
-    row("date_trunc", &[Any], Is(Type::TIMESTAMP), dates::truncated),
-    row("timediff", &[Any], UNTYPED, dates::difference),
-    row("kimberlite_moment parse_time", &[Any], UNTYPED, scaled),
+    row("date current_date", &[Moment, Any], Is(Type::Date), dates::date),
+    row("datetime current_timestamp", &[Moment, Any], Derived("datetime"), dates::datetime),
+    row("time current_time", &[Moment, Any], Derived("time"), dates::time),
+    row("unixepoch", &[Moment, Any], Derived("timestamp"), dates::unixepoch),
+    row("julianday", &[Moment, Any], Is(Type::JulianDay), dates::date),
+    row(
+        "strftime",
+        &[Any, Moment, Any],
+        Derived("untyped; Unix time as text for `%s`"),
+        dates::strftime,
+    ),
+    row("date_trunc", &[Any, Moment, Any], Is(Type::TIMESTAMP), dates::truncated),
+    row("timediff", &[Moment], UNTYPED, dates::difference),
+    row("kimberlite_moment parse_time", &[Any], UNTYPED, strict::parsed),
     row("json_array_length", &[Any], INTEGER, json),
     row("json_valid", &[Any], NUMBER, json),
     row("json json_array json_array_insert json_error_position", &[Any], UNTYPED, json),
@@ -183,7 +190,8 @@ const AGGREGATES: &[Row] = &[
     row("avg median", &[Periods], First, scaled),
     row("avg median stddev stddev_pop stddev_samp sum total", &[Time], SAME_UNIT, scaled),
     row("percentile percentile_cont percentile_disc", &[Time, Number], SAME_UNIT, scaled),
-    row("avg median stddev stddev_pop stddev_samp sum total", &[Number], NUMBER, scaled),
+    row("avg sum total", &[Number], NUMBER, strict::summed),
+    row("median stddev stddev_pop stddev_samp", &[Number], NUMBER, scaled),
     row("percentile percentile_cont percentile_disc", &[Number], NUMBER, scaled),
     row("var_pop var_samp variance", &[Number], NUMBER, direct),
     row("group_concat string_agg", &[Any], UNTYPED, textual),
@@ -216,7 +224,7 @@ impl Takes {
     fn accepts(self, value: &Operand) -> bool {
         let own = value.value_type;
         match self {
-            Any | Condition => true,
+            Any | Condition | Moment => true,
             Number => own.formatter().is_none(),
             // The sum of a table's own column has always been described as a number.
             Integer if own == Type::StoredInteger => value.is_declared || value.is_exported,
@@ -262,6 +270,10 @@ impl Row {
                 };
             }
         }
+        for index in (0..call.arguments.len()).filter(|index| self.takes(*index) == Moment) {
+            call.arguments[index] =
+                strict::time(&call.arguments[index], &call.arguments[index + 1..]);
+        }
         let first = call.arguments.first().map(|first| first.value_type).unwrap_or_default();
         let result = (self.run)(call)?;
         let value_type = match (self.gives, first) {
@@ -282,7 +294,7 @@ pub(super) fn resolve(call: &mut Call<'_>) -> Result<Operand> {
             last = row.rejects(&call.arguments);
             // A row for a specific type does not apply to a call without arguments.
             if last.is_none()
-                && (matches!(row.takes(0), Any | Number) || !call.arguments.is_empty())
+                && (matches!(row.takes(0), Any | Number | Moment) || !call.arguments.is_empty())
             {
                 call.syntax.iter_mut().for_each(|syntax| syntax.class = class);
                 return row.apply(call);

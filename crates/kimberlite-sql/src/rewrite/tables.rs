@@ -118,6 +118,7 @@ impl<'a> Rewriter<'a> {
             let facts = ColumnFacts {
                 index: self.catalog.index(&stream, &name),
                 evaluation: Evaluation::Stored,
+                may_fail: false,
             };
             Some(Column {
                 name,

@@ -6,7 +6,7 @@ mod render;
 
 pub(crate) use node::{
     ColumnFacts, ColumnInfo, Compared, Evaluation, IndexedField, Membership, Seek, Shape, Sortable,
-    Sought, Sql, Trait,
+    Sought, Sql, TRIED, Trait,
 };
 pub(crate) use render::render;
 

@@ -5,6 +5,32 @@ use std::rc::Rc;
 
 use crate::interface::{Comparison, Index, SortType};
 
+/// The function that ends the trial of a condition, and absorbs its errors.
+pub(crate) const TRIED: &str = "kimberlite_tried";
+
+/// The functions that fail for some values.
+const FALLIBLE: [&str; 17] = [
+    "kimberlite_boolean",
+    "kimberlite_certain",
+    "kimberlite_convert",
+    "kimberlite_dated",
+    "kimberlite_decimal",
+    "kimberlite_decimal_key",
+    "kimberlite_extreme",
+    "kimberlite_not_boolean",
+    "kimberlite_not_date",
+    "kimberlite_number",
+    "kimberlite_ordinal",
+    "kimberlite_rank",
+    "kimberlite_time",
+    "kimberlite_to_decimal",
+    "parse_duration",
+    "parse_time",
+    "unbase64",
+];
+/// Further such functions, whose calls have [`Trait::Check`].
+const CHECKS: [&str; 2] = ["kimberlite_modifier", "kimberlite_numeric"];
+
 /// An expression, a clause or a query. The default is empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sql(Option<Rc<Node>>);
@@ -65,8 +91,10 @@ pub(crate) enum Trait {
     ConstantPart = 128,
     /// Stored data, or a value that the caller has found in it.
     Found = 256,
-    /// A check that fails on text which other conditions may be meant to exclude.
+    /// A check that fails on text which a join may be meant to exclude.
     Check = 512,
+    /// A call or a computed column that can fail in some rows.
+    Fallible = 1024,
 }
 
 /// A column of a table in a FROM clause.
@@ -90,7 +118,7 @@ impl ColumnInfo {
     pub(crate) const PLAIN: ColumnInfo = ColumnInfo {
         declared_type: "",
         collation: "BINARY",
-        facts: ColumnFacts { index: Index::None, evaluation: Evaluation::Stored },
+        facts: ColumnFacts { index: Index::None, evaluation: Evaluation::Stored, may_fail: false },
     };
 }
 
@@ -98,6 +126,8 @@ impl ColumnInfo {
 pub(crate) struct ColumnFacts {
     pub(crate) index: Index,
     pub(crate) evaluation: Evaluation,
+    /// Whether its expression has [`Trait::Fallible`].
+    pub(crate) may_fail: bool,
 }
 
 /// What reading a column involves.
@@ -195,11 +225,6 @@ impl Sql {
             Shape::Word(text) | Shape::Literal(text) => (text.len(), None),
             Shape::Name(name) => (name.len(), Some(Trait::Name)),
             Shape::Column(it) => (it.table.len() + it.name.len(), Some(Trait::Column)),
-            Shape::Call(name)
-                if matches!(&**name, "kimberlite_numeric" | "kimberlite_modifier") =>
-            {
-                (name.len(), Some(Trait::Check))
-            }
             Shape::Call(name) => (name.len(), origin.and_then(|(_, class)| class)),
             Shape::Infix(operator) => (operator.len(), (operator == "IN").then_some(Trait::In)),
             Shape::Collate(name) => (name.len(), Some(Trait::Collation)),
@@ -209,6 +234,7 @@ impl Sql {
             Shape::Parameter(_) | Shape::Bare | Shape::Row | Shape::List(_) => (1, None),
         };
         traits |= own.map_or(0, |own| own as u16);
+        traits = with_failures(&shape, traits);
         if matches!(shape, Shape::Call(_) | Shape::Infix(_) | Shape::Cast(_) | Shape::Syntax(_))
             && traits & Trait::Column as u16 == 0
         {
@@ -337,6 +363,10 @@ impl Sql {
         if let Shape::Call(name) = self.shape() { Some(name) } else { None }
     }
 
+    pub(crate) fn is_fallible_call(&self) -> bool {
+        self.function().is_some_and(|name| FALLIBLE.contains(&name) || CHECKS.contains(&name))
+    }
+
     pub(crate) fn is_string(&self) -> bool {
         self.as_literal().is_some_and(|text| text.starts_with('\''))
     }
@@ -460,6 +490,21 @@ impl Sql {
             Shape::Name(alias) => expression_of(alias),
             _ => None,
         })
+    }
+}
+
+/// Adds to a node's traits whether it can fail in some rows but not in others.
+fn with_failures(shape: &Shape, traits: u16) -> u16 {
+    const BOTH: u16 = Trait::Check as u16 | Trait::Fallible as u16;
+    let varies = traits & (Trait::Column as u16 | Trait::Name as u16) != 0;
+    match shape {
+        Shape::Call(name) if name == TRIED => traits & !BOTH,
+        Shape::Call(name) if varies && CHECKS.contains(&&**name) => traits | BOTH,
+        Shape::Call(name) if varies && FALLIBLE.contains(&&**name) => {
+            traits | Trait::Fallible as u16
+        }
+        Shape::Column(column) if column.info.facts.may_fail => traits | Trait::Fallible as u16,
+        _ => traits,
     }
 }
 

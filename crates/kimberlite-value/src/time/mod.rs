@@ -11,7 +11,9 @@ mod zone;
 
 pub use form::{TimeForm, TimeScale};
 pub use modifier::Modifier;
-pub use notations::{duration_notations, parse_duration, time_of_day_notations};
+pub use notations::{
+    duration_notations, parse_duration, parse_stored_duration, time_of_day_notations,
+};
 pub use numbers::ImpliedUnits;
 pub(crate) use numbers::{date_digits, is_certain_day, unit_near_1970};
 pub use parsed::{NANOS_PER_DAY, ParsedTime, TimeError, TimeHints, TimePrecision};

@@ -23,6 +23,30 @@ pub fn parse_duration(text: &str) -> Option<i128> {
     Some(sign * total)
 }
 
+/// The nanoseconds of a duration in any of the [`duration_notations`].
+pub fn parse_stored_duration(text: &str) -> Option<i128> {
+    let (sign, unsigned) = signed(text);
+    let Some(iso) = unsigned.strip_prefix('P') else { return Some(sign * dotnet_nanos(unsigned)?) };
+    let Some((years, rest)) = iso.split_once('Y') else { return parse_duration(text) };
+    let rest = if rest.is_empty() { 0 } else { parse_duration(&format!("P{rest}"))? };
+    // Pydantic writes 365 days as a year.
+    Some(sign * (billionths(years)? * 365 * 86_400 + rest))
+}
+
+/// Reads .NET's `[days.]HH:MM:SS[.fraction]`.
+fn dotnet_nanos(text: &str) -> Option<i128> {
+    let (start, rest) = text.split_once(':')?;
+    let (days, hours) = start.split_once('.').unwrap_or(("0", start));
+    let (minutes, seconds) = rest.split_once(':')?;
+    let mut total = billionths(days)? * 86_400;
+    for (field, limit, unit) in [(hours, 24, 3_600), (minutes, 60, 60), (seconds, 60, 1)] {
+        let has_two_digits = field.find('.').filter(|_| unit == 1).unwrap_or(field.len()) == 2;
+        let count = billionths(field).filter(|count| *count < limit * NANOS_PER_SECOND);
+        total += count.filter(|_| has_two_digits)? * unit;
+    }
+    Some(total)
+}
+
 /// The distinct notations of a duration in nanoseconds.
 pub fn duration_notations(nanos: i128) -> Vec<String> {
     let sign = if nanos < 0 { "-" } else { "" };
@@ -104,9 +128,19 @@ mod tests {
             for text in row.split(' ').filter(|text| !text.contains([':', 'Y'])) {
                 assert_eq!(duration_notations(parse_duration(text).unwrap()).join(" "), row);
             }
+            for text in row.split(' ') {
+                assert_eq!(duration_notations(parse_stored_duration(text).unwrap()).join(" "), row);
+            }
         }
         for text in ["", "P", "PT", "P1M", "P1Y", "PT1S1H", "PT0.0000000001S", "PT+1S", "PTé1S"] {
             assert_eq!(parse_duration(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn other_strings_are_not_stored_durations() {
+        for text in ["", "5", "P1M", "PY", "P1Y2M", "24:00:00", "1:00:00", "10:00", "10:00:60"] {
+            assert_eq!(parse_stored_duration(text), None, "{text}");
         }
     }
 

@@ -158,7 +158,13 @@ impl<'a> AttributeSection<'a> {
 
     /// Whether the block has a salt.
     pub fn has_salt(&self) -> bool {
-        self.fields().any(|(number, _)| number == SALT_FIELD)
+        self.salt().is_some()
+    }
+
+    /// The block's salt.
+    #[doc(hidden)]
+    pub fn salt(&self) -> Option<&'a [u8]> {
+        self.fields().find(|(number, _)| *number == SALT_FIELD).map(|(_, salt)| salt)
     }
 
     /// Who wrote the events, if the block says so.

@@ -179,9 +179,23 @@ const fn settles_earlier_copies(request: &Request, error: &Error) -> bool {
         Request::Append(append) => {
             matches!(error.code, ErrorCode::OffsetMismatch) && error.value > append.expected_offset
         }
-        Request::Transact(_) | Request::AppendIf(_) => TransactRequest::is_refused_for_good(error),
+        Request::Transact(_) | Request::AppendIf(_) | Request::CommitCommand(_) => {
+            TransactRequest::is_refused_for_good(error)
+        }
         _ => false,
     }
+}
+
+/// A server of 0.1.1 reports an operation that it lacks as a violation of the protocol.
+fn explain_unsupported(request: &Request, error: Error) -> Error {
+    let is_command = matches!(request, Request::LoadHistories(_) | Request::CommitCommand(_));
+    if is_command && error.code == ErrorCode::Protocol && error.detail.contains("does not support")
+    {
+        let detail =
+            "the server does not support aggregates of this release; upgrade the server first";
+        return Error::new(ErrorCode::VersionMismatch, detail);
+    }
+    error
 }
 
 /// Whether the session itself sends the request again after this error. A server returns CLOSED
@@ -421,6 +435,7 @@ impl Session {
         let Some(call) = self.calls.get_mut(&id.0) else {
             return;
         };
+        let error = explain_unsupported(&call.request, error);
         if let (Some(stream), ErrorCode::StreamNotFound) = (&call.stream, error.code) {
             stream.all().for_each(|name| self.names.remove(name));
             if call.may_change_stream() {

@@ -35,6 +35,13 @@ pub(super) fn check(request: &Request, response: &Response, is_repeat: bool) -> 
             let is_repeat = is_repeat || request.idempotent;
             check_offsets("append_if", &request.appends, &body.first_offsets, is_repeat)
         }
+        (Request::LoadHistories(request), Response::LoadHistories(body)) => {
+            check_part_count("load_histories", request.parts.len(), body.parts.len())
+        }
+        (Request::CommitCommand(request), Response::CommitCommand(body)) => {
+            let expected = if body.repeated { 0 } else { request.parts.len() };
+            check_part_count("commit_command", expected, body.versions.len())
+        }
         (Request::ReadFiltered(request), Response::ReadFiltered(body)) => {
             check_end("read_filtered", request.from_offset, body.next_offset)
         }
@@ -100,6 +107,13 @@ fn check_offsets(
                 && *first < ANY_OFFSET - u64::from(append.count)
         });
     if fits { Ok(()) } else { Err(invalid(operation, "first_offsets do not match the appends")) }
+}
+
+fn check_part_count(operation: &str, expected: usize, found: usize) -> Result<(), Error> {
+    if found == expected {
+        return Ok(());
+    }
+    Err(invalid(operation, format!("it has {found} parts instead of {expected}")))
 }
 
 /// A response must not end before its request begins.

@@ -349,3 +349,22 @@ fn lone_appends_share_the_connection_of_reads() {
         [true, false, true]
     );
 }
+
+/// A command sends its names without a lookup. A server of 0.1.1 rejects it with a clear error.
+#[test]
+fn commands_need_a_new_server() {
+    let parts = vec![CommandPart { stream: "accounts".into(), ..Default::default() }];
+    let load = LoadHistoriesRequest { parts: parts.clone(), ..Default::default() };
+    let commit = CommitCommandRequest { parts, producer_id: 1, sequence: 1, ..Default::default() };
+    for request in [Request::LoadHistories(load), Request::CommitCommand(commit)] {
+        let mut script = Script::new(1);
+        let number = request.operation().number();
+        script.call(None, request);
+        assert_eq!(Vec::from_iter(script.requests.iter().map(|it| it.1.operation)), [number]);
+        let rejection = Error::protocol(format!("this server does not support operation {number}"));
+        script.send_frame(0, flag::ERROR, |out| rejection.encode(out));
+        let [error] = &script.errors[..] else { panic!("not exactly one error") };
+        assert_eq!(error.code, ErrorCode::VersionMismatch);
+        assert!(error.detail.contains("upgrade the server first"), "{error}");
+    }
+}

@@ -1,14 +1,19 @@
 //! Loads a state, decides and appends, with optimistic concurrency control.
 
-use kimberlite_client::aggregate::step;
-use kimberlite_client::constant::AGGREGATE_MAX_ATTEMPTS;
-use kimberlite_client::{DataClass, Error, EventBatch, Stop, block_on};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use kimberlite_client::aggregate::Command;
+use kimberlite_client::constant::{
+    AGGREGATE_MAX_ATTEMPTS, COMMAND_AS_OF_POSITION, COMMAND_AS_OF_TIME, COMMAND_LOAD_ONLY,
+};
+use kimberlite_client::{DataClass, Error, block_on};
 use serde_core::Serialize;
 use serde_core::de::DeserializeOwned;
 
 use super::codec::EventCodec;
+use super::command::{execute, run};
 use super::options::CommandOptions;
-use super::part::{AggregatePart, AnyPart, Definition, load};
+use super::part::{AggregatePart, AppendOnlyPart, Definition};
 use super::snapshot::{Snapshot, StateSource};
 use crate::blocking;
 use crate::client::Client;
@@ -41,7 +46,7 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
             skip_removed: false,
             create_stream: None,
             copy: None,
-            summary_type: None,
+            summary_types: Vec::new(),
         })
     }
 
@@ -63,8 +68,8 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         Aggregate(Definition { create_stream: Some(class), ..self.0 })
     }
 
-    /// Loads from the newest event of this type. Applying such an event to the initial state must
-    /// give the whole state.
+    /// Loads from the newest event of this type, or of a type that is upcast to it. Applying such
+    /// an event to the initial state must give the whole state.
     pub fn summary_type(self, event_type: &str) -> Result<Self, Error> {
         // A load would start at a summary that the codec skips, and so lose the earlier events.
         if !self.0.codec.is_registered(event_type) {
@@ -72,11 +77,13 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
                 "the summary type {event_type:?} is not registered"
             )));
         }
-        Ok(Aggregate(Definition { summary_type: Some(event_type.into()), ..self.0 }))
+        let mut summary_types = vec![event_type.to_owned()];
+        self.0.codec.add_old_types(&mut summary_types);
+        Ok(Aggregate(Definition { summary_types, ..self.0 }))
     }
 
     /// Copies the state before a command applies its events, such as with `Clone::clone`. After a
-    /// conflict, the command then reads only the new events instead of loading again.
+    /// conflict or with a stale snapshot, it then reads only the new events instead of all.
     pub fn copy(self, copy: fn(&S) -> S) -> Self {
         Aggregate(Definition { copy: Some(copy), ..self.0 })
     }
@@ -86,19 +93,32 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         AggregatePart::new(&self.0, source.into())
     }
 
-    /// Returns the state without the events after a position.
+    /// Selects a stream or subject that [`execute_all`](super::execute_all) appends to without
+    /// loading it, such as a fee account. It never conflicts, and cannot get a summary.
+    pub fn append_only(&self, source: impl Into<StateSource<S>>) -> AppendOnlyPart<'_, S, E> {
+        AppendOnlyPart::new(self.part(source))
+    }
+
+    /// Returns the state without the events after a position. For 0, that is the initial state.
     pub async fn load_as_of(
         &self,
         client: &Client,
         source: impl Into<StateSource<S>>,
         position: u64,
     ) -> Result<Snapshot<S>, Error> {
-        if position == 0 {
-            return Err(Error::invalid("the position is 0, but positions start at 1"));
-        }
-        let mut part = self.part(source);
-        load(&mut part, client, position).await?;
-        Ok(part.into_snapshot())
+        self.load_with(client, source.into(), COMMAND_AS_OF_POSITION, position).await
+    }
+
+    /// Returns the state without the events that were committed after a time.
+    pub async fn load_as_of_time(
+        &self,
+        client: &Client,
+        source: impl Into<StateSource<S>>,
+        time: SystemTime,
+    ) -> Result<Snapshot<S>, Error> {
+        let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let time_ns = u64::try_from(since_epoch.as_nanos()).unwrap_or(u64::MAX);
+        self.load_with(client, source.into(), COMMAND_AS_OF_TIME, time_ns).await
     }
 
     /// Returns the current state. An event that cannot be decoded is INVALID_ARGUMENT.
@@ -107,14 +127,28 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         client: &Client,
         source: impl Into<StateSource<S>>,
     ) -> Result<Snapshot<S>, Error> {
-        self.execute(client, source, |_| Ok(Vec::new())).await
+        self.load_with(client, source.into(), 0, 0).await
+    }
+
+    async fn load_with(
+        &self,
+        client: &Client,
+        source: StateSource<S>,
+        as_of_flag: u32,
+        as_of: u64,
+    ) -> Result<Snapshot<S>, Error> {
+        let mut part = self.part(source);
+        let command =
+            Command { flags: COMMAND_LOAD_ONLY | as_of_flag, as_of, ..Command::default() };
+        run(client, &mut part, command, None, |_| Ok::<_, Error>(())).await?;
+        Ok(part.into_snapshot())
     }
 
     /// Appends the events that `decide` returns for the current state, and returns the new state.
     ///
     /// `evolve` gets the events first, so one that it panics on is not stored.
-    /// After a conflict, `decide` runs again, so it should have no side effects. No other error is
-    /// retried; if it has `outcome_unknown`, the events may have committed.
+    /// If its state was stale, `decide` runs again, even after an error, so it should have no side
+    /// effects. If the database's error has `outcome_unknown`, the events may have committed.
     pub async fn execute<X: From<Error>>(
         &self,
         client: &Client,
@@ -132,28 +166,17 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         options: &CommandOptions,
         mut decide: impl FnMut(&S) -> Result<Vec<E>, X>,
     ) -> Result<Executed<S>, X> {
-        let (mut part, stop) = (self.part(source), Stop::default());
-        part.start(options);
-        loop {
-            load(&mut part, client, 0).await?;
-            if part.is_repeated() {
-                break;
-            }
-            decide(part.state())?.into_iter().for_each(|event| part.emit(event));
-            let events = part.apply_decision(options)?;
-            if events.is_empty() {
-                break;
-            }
-            let (events, (scope, progress)) = (EventBatch::from_events(events)?, part.target());
-            let appended =
-                step(client.as_core(), &stop, scope, progress, Some(events), &client.options);
-            let (_, progress) = appended.await?;
-            if part.settle(progress) {
-                break;
-            }
+        let mut part = self.part(source);
+        if let Some(version) = options.expected_version {
+            part = part.expected_version(version);
         }
-        let (position, repeated) = (part.target().1.commit_position, part.is_repeated());
-        Ok(Executed { snapshot: part.into_snapshot(), position, repeated })
+        let decide_part = |part: &mut AggregatePart<'_, S, E>| {
+            decide(part.state())?.into_iter().for_each(|event| part.emit(event));
+            Ok::<_, X>(())
+        };
+        let outcome = execute(client, &mut part, options, decide_part).await?;
+        let snapshot = part.into_snapshot();
+        Ok(Executed { snapshot, position: outcome.position, repeated: outcome.repeated })
     }
 
     /// [`Aggregate::load_as_of`] with a blocking client.
@@ -164,6 +187,16 @@ impl<S, E: Serialize + DeserializeOwned> Aggregate<S, E> {
         position: u64,
     ) -> Result<Snapshot<S>, Error> {
         block_on(self.load_as_of(&client.to_async(), source, position))
+    }
+
+    /// [`Aggregate::load_as_of_time`] with a blocking client.
+    pub fn load_as_of_time_blocking(
+        &self,
+        client: &blocking::Client,
+        source: impl Into<StateSource<S>>,
+        time: SystemTime,
+    ) -> Result<Snapshot<S>, Error> {
+        block_on(self.load_as_of_time(&client.to_async(), source, time))
     }
 
     /// [`Aggregate::load`] with a blocking client.

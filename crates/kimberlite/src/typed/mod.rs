@@ -2,6 +2,7 @@
 
 mod aggregate;
 mod codec;
+mod command;
 mod formats;
 mod names;
 mod options;
@@ -18,6 +19,6 @@ pub use aggregate::{Aggregate, Executed};
 pub use codec::{EventCodec, EventDecodeError};
 pub use kimberlite_client::StreamRef;
 pub use options::CommandOptions;
-pub use part::AggregatePart;
+pub use part::{AggregatePart, AggregateParts, AppendOnlyPart};
 pub use snapshot::{Snapshot, StateSource};
-pub use transaction::{AggregateParts, ExecutedAll, execute_all, execute_all_blocking};
+pub use transaction::{ExecutedAll, execute_all, execute_all_blocking};

@@ -1,20 +1,25 @@
 //! One aggregate's state during a command.
 
+use std::cell::Cell;
 use std::fmt;
+use std::ops::Range;
 
-use kimberlite_client::aggregate::{Progress, Scope, step};
+use kimberlite_client::aggregate::{Part, Progress};
 use kimberlite_client::constant::{
-    AGGREGATE_COMMITTED, AGGREGATE_DECIDE, AGGREGATE_MODIFIED, AGGREGATE_REPEATED, AGGREGATE_RESET,
-    AGGREGATE_SKIP_REMOVED,
+    PART_APPEND_ONLY, PART_MODIFIED, PART_RESET, PART_SKIP_REMOVED, PART_WHOLE,
 };
-use kimberlite_client::{AppendOptions, DataClass, Error, NewEvent, Page, Stop, StreamRef};
+use kimberlite_client::{DataClass, Error, NewEvent, Page};
 use serde_core::Serialize;
 use serde_core::de::DeserializeOwned;
 
 use super::codec::EventCodec;
-use super::options::CommandOptions;
 use super::snapshot::{Snapshot, StateSource};
-use crate::client::Client;
+
+thread_local! {
+    /// Whether the running decision has emitted to a part outside of any command. Such a part knows
+    /// no command to which it could report that.
+    pub(super) static HAS_STRAY_EVENT: Cell<bool> = const { Cell::new(false) };
+}
 
 /// The functions and settings of an aggregate.
 #[derive(Clone, Debug)]
@@ -26,17 +31,16 @@ pub(super) struct Definition<S, E> {
     pub(super) max_attempts: u32,
     pub(super) skip_removed: bool,
     pub(super) create_stream: Option<DataClass>,
-    pub(super) summary_type: Option<String>,
+    pub(super) summary_types: Vec<String>,
 }
 
 /// One of the aggregates of [`execute_all`](super::execute_all), from
 /// [`Aggregate::part`](super::Aggregate::part).
 pub struct AggregatePart<'a, S, E> {
     aggregate: &'a Definition<S, E>,
-    stream: StreamRef,
-    subject: Option<String>,
-    options: AppendOptions,
-    progress: Progress,
+    core: Part,
+    /// Its place in the running command.
+    index: Option<usize>,
     state: S,
     /// The state without the events that are being appended.
     before: Option<S>,
@@ -46,37 +50,44 @@ pub struct AggregatePart<'a, S, E> {
 /// Omits the state and the subject, because the output may end up in a log.
 impl<S, E> fmt::Debug for AggregatePart<'_, S, E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "AggregatePart(stream {})", self.stream)
+        write!(f, "AggregatePart(stream {})", self.core.stream)
     }
 }
 
 impl<'a, S, E: Serialize + DeserializeOwned> AggregatePart<'a, S, E> {
     pub(super) fn new(aggregate: &'a Definition<S, E>, source: StateSource<S>) -> Self {
-        let (stream, subject, state, progress) = match source {
+        let (state, mut core) = match source {
             StateSource::Events(stream, subject) => {
-                (stream, subject, (aggregate.initial)(), Progress::default())
+                ((aggregate.initial)(), Part::new(stream, subject))
             }
             StateSource::Snapshot(saved) => {
-                let Snapshot { resume_offset, position, event_count, .. } = saved;
-                let Snapshot { last_offset, last_timestamp_ns, .. } = saved;
-                let progress = Progress { resume_offset, position, ..Progress::default() };
-                let progress = Progress { event_count, last_offset, last_timestamp_ns, ..progress };
-                (saved.stream, saved.subject, saved.state, progress)
+                let mut core = Part::new(saved.stream, saved.subject);
+                core.flags = if saved.whole { PART_WHOLE } else { 0 };
+                core.progress = Progress {
+                    resume_offset: saved.resume_offset,
+                    position: saved.position,
+                    event_count: saved.event_count,
+                    last_offset: saved.last_offset,
+                    last_timestamp_ns: saved.last_timestamp_ns,
+                    version: saved.version,
+                };
+                (saved.state, core)
             }
         };
-        let (options, before, decision) = (AppendOptions::default(), None, Vec::new());
-        let mut part = AggregatePart {
-            aggregate,
-            stream,
-            subject,
-            options,
-            progress,
-            state,
-            before,
-            decision,
-        };
-        part.start(&CommandOptions::default());
-        part
+        if aggregate.skip_removed {
+            core.flags |= PART_SKIP_REMOVED;
+        }
+        core.summary_types.clone_from(&aggregate.summary_types);
+        core.create_stream = aggregate.create_stream;
+        core.max_attempts = aggregate.max_attempts.into();
+        AggregatePart { aggregate, core, index: None, state, before: None, decision: Vec::new() }
+    }
+
+    /// Fails the command with OFFSET_MISMATCH unless this part still has the
+    /// [version](Snapshot::version).
+    pub fn expected_version(mut self, version: u64) -> Self {
+        self.core.expected_version = Some(version);
+        self
     }
 
     /// The state to decide on, and after the command, the new state.
@@ -84,125 +95,176 @@ impl<'a, S, E: Serialize + DeserializeOwned> AggregatePart<'a, S, E> {
         &self.state
     }
 
-    /// Adds an event to the decision. The state includes it only after the decision.
+    /// Adds an event to the decision. The state includes it only after the decision. A command
+    /// that does not have this part fails with INVALID_ARGUMENT.
     pub fn emit(&mut self, event: E) {
+        if self.index.is_none() {
+            HAS_STRAY_EVENT.set(true);
+        }
         self.decision.push(event);
     }
 
     /// Returns the state after the command.
     pub fn into_snapshot(self) -> Snapshot<S> {
-        let AggregatePart { state, stream, subject, progress, .. } = self;
-        let Progress { resume_offset, position, event_count, last_offset, .. } = progress;
-        let last_timestamp_ns = progress.last_timestamp_ns;
+        let Part { stream, subject, progress, flags, .. } = self.core;
         Snapshot {
-            state,
+            state: self.state,
             stream,
             subject,
-            resume_offset,
-            position,
-            event_count,
-            last_offset,
-            last_timestamp_ns,
+            resume_offset: progress.resume_offset,
+            position: progress.position,
+            event_count: progress.event_count,
+            last_offset: progress.last_offset,
+            last_timestamp_ns: progress.last_timestamp_ns,
+            version: progress.version,
+            whole: flags & PART_WHOLE != 0,
         }
+    }
+}
+
+/// A part of [`execute_all`](super::execute_all) that has no state, from
+/// [`Aggregate::append_only`](super::Aggregate::append_only).
+pub struct AppendOnlyPart<'a, S, E>(AggregatePart<'a, S, E>);
+
+impl<S, E> fmt::Debug for AppendOnlyPart<'_, S, E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "AppendOnlyPart(stream {})", self.0.core.stream)
+    }
+}
+
+impl<'a, S, E: Serialize + DeserializeOwned> AppendOnlyPart<'a, S, E> {
+    pub(super) fn new(mut part: AggregatePart<'a, S, E>) -> Self {
+        part.core.flags |= PART_APPEND_ONLY;
+        AppendOnlyPart(part)
+    }
+
+    /// Adds an event to the decision, as [`AggregatePart::emit`] does.
+    pub fn emit(&mut self, event: E) {
+        self.0.emit(event);
     }
 }
 
 /// What a command does with a part, whatever its types are.
 pub trait AnyPart {
-    /// Begins a command, from the state so far.
-    fn start(&mut self, options: &CommandOptions);
-    /// Makes the next steps load as of a position, or with 0, the newest events.
-    fn set_position(&mut self, position: u64);
-    fn target(&self) -> (Scope<'_>, Progress);
-    /// Applies the result of a step that has read.
-    fn apply_page(&mut self, page: &Page, progress: Progress) -> Result<(), Error>;
+    /// Takes a place in a command, and returns the part as the core knows it.
+    fn join(&mut self, index: usize) -> Result<Part, Error>;
+    fn index(&self) -> Option<usize>;
+    /// Applies the result of a step. `events` are this part's indexes in the page.
+    fn apply_step(
+        &mut self,
+        core: &Part,
+        is_committed: bool,
+        page: &Page,
+        events: Range<usize>,
+    ) -> Result<(), Error>;
     /// Applies the emitted events to the state, and returns them for the append.
-    fn apply_decision(&mut self, options: &CommandOptions) -> Result<Vec<NewEvent>, Error>;
-    /// Takes the result of a write, and returns whether it has committed.
-    fn settle(&mut self, progress: Progress) -> bool;
-
-    fn is_repeated(&self) -> bool {
-        self.target().1.flags & AGGREGATE_REPEATED != 0
-    }
+    fn apply_decision(&mut self, core: &mut Part) -> Result<Vec<NewEvent>, Error>;
+    /// Takes the part back from a command that has ended.
+    fn leave(&mut self, core: &Part);
 }
 
 impl<S, E: Serialize + DeserializeOwned> AnyPart for AggregatePart<'_, S, E> {
-    fn start(&mut self, options: &CommandOptions) {
-        let Definition { skip_removed, max_attempts, create_stream, summary_type, .. } =
-            self.aggregate;
-        let flags = if *skip_removed { AGGREGATE_SKIP_REMOVED } else { 0 };
-        let max_attempts = u64::from(*max_attempts);
-        self.progress = Progress { flags, max_attempts, conflicts: 0, ..self.progress };
-        self.options.create_stream = *create_stream;
-        self.options.summary_type.clone_from(summary_type);
-        self.options.request_id.clone_from(&options.request_id);
-        self.options.expected_offset = options.expected_version;
+    fn join(&mut self, index: usize) -> Result<Part, Error> {
+        if !self.decision.is_empty() {
+            return Err(Error::invalid(format!(
+                "events were emitted to part {index} before the command; emit them in its decision"
+            )));
+        }
+        self.index = Some(index);
+        Ok(self.core.clone())
     }
 
-    fn set_position(&mut self, position: u64) {
-        self.options.read_position = position;
+    fn index(&self) -> Option<usize> {
+        self.index
     }
 
-    fn target(&self) -> (Scope<'_>, Progress) {
-        let subject = self.subject.as_deref();
-        (Scope { stream: &self.stream, subject, append: &self.options }, self.progress)
-    }
-
-    fn apply_page(&mut self, page: &Page, progress: Progress) -> Result<(), Error> {
+    fn apply_step(
+        &mut self,
+        core: &Part,
+        is_committed: bool,
+        page: &Page,
+        events: Range<usize>,
+    ) -> Result<(), Error> {
         let Definition { codec, initial, evolve, .. } = self.aggregate;
-        self.progress = progress;
+        // A decision that has failed may have left events.
         self.decision.clear();
-        if progress.flags & AGGREGATE_RESET != 0 {
+        if let Some(before) = self.before.take().filter(|_| !is_committed) {
+            self.state = before;
+        }
+        if core.flags & PART_RESET != 0 {
             self.state = initial();
         }
-        for (event, attributes) in page.events_with_attributes() {
-            let decoded = codec.decode(event, attributes.event_type).map_err(|error| {
-                let error = Error::from(error);
-                error.with_context(format_args!("stream {}", self.stream))
+        for (index, event) in page.events().enumerate().take(events.end).skip(events.start) {
+            let event_type = page.attributes(index).and_then(|attributes| attributes.event_type);
+            let decoded = codec.decode(event, event_type).map_err(|error| {
+                Error::from(error).with_context(format_args!("stream {}", core.stream))
             })?;
             decoded.into_iter().for_each(|value| evolve(&mut self.state, value));
         }
         Ok(())
     }
 
-    fn apply_decision(&mut self, options: &CommandOptions) -> Result<Vec<NewEvent>, Error> {
+    fn apply_decision(&mut self, core: &mut Part) -> Result<Vec<NewEvent>, Error> {
         let Definition { codec, evolve, copy, .. } = self.aggregate;
         let encoded = self.decision.drain(..).map(|value| codec.round_trip(&value));
-        let (mut events, values): (Vec<_>, Vec<_>) = encoded.collect::<Result<_, Error>>()?;
-        if !events.is_empty() {
-            self.before = copy.map(|copy| copy(&self.state));
-            self.progress.flags |= if copy.is_none() { AGGREGATE_MODIFIED } else { 0 };
+        let (events, values): (Vec<_>, Vec<_>) = encoded.collect::<Result<_, Error>>()?;
+        if events.is_empty() || core.flags & PART_APPEND_ONLY != 0 {
+            return Ok(events);
+        }
+        match copy {
+            Some(copy) => self.before = Some(copy(&self.state)),
+            None => core.flags |= PART_MODIFIED,
         }
         values.into_iter().for_each(|value| evolve(&mut self.state, value));
-        events.iter_mut().for_each(|event| event.metadata.clone_from(&options.metadata));
         Ok(events)
     }
 
-    fn settle(&mut self, progress: Progress) -> bool {
-        let is_committed = progress.flags & AGGREGATE_COMMITTED != 0;
-        self.progress = progress;
-        if let Some(before) = self.before.take().filter(|_| !is_committed) {
-            self.state = before;
-        }
-        is_committed
+    fn leave(&mut self, core: &Part) {
+        self.index = None;
+        self.core.expected_version = None;
+        self.core.progress = core.progress;
+        self.core.flags = core.flags & !PART_RESET;
     }
 }
 
-/// Reads until the part is ready for a decision, as of a position unless that is 0.
-pub(super) async fn load<P: AnyPart + ?Sized>(
-    part: &mut P,
-    client: &Client,
-    position: u64,
-) -> Result<(), Error> {
-    part.set_position(position);
-    let stop = Stop::default();
-    loop {
-        let (scope, progress) = part.target();
-        let read = step(client.as_core(), &stop, scope, progress, None, &client.options);
-        let (page, progress) = read.await?;
-        part.apply_page(&page, progress)?;
-        if progress.flags & AGGREGATE_DECIDE != 0 {
-            return Ok(());
-        }
+type Visitor<'a> = dyn FnMut(&mut dyn AnyPart) -> Result<(), Error> + 'a;
+
+/// The aggregates of a command: an [`AggregatePart`], an [`AppendOnlyPart`], or a pair, triple or
+/// `Vec` of `AggregateParts`.
+pub trait AggregateParts {
+    #[doc(hidden)]
+    fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error>;
+}
+
+impl<S, E: Serialize + DeserializeOwned> AggregateParts for AggregatePart<'_, S, E> {
+    fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error> {
+        visitor(self)
+    }
+}
+
+impl<S, E: Serialize + DeserializeOwned> AggregateParts for AppendOnlyPart<'_, S, E> {
+    fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error> {
+        visitor(&mut self.0)
+    }
+}
+
+impl<A: AggregateParts, B: AggregateParts> AggregateParts for (A, B) {
+    fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error> {
+        self.0.visit(visitor)?;
+        self.1.visit(visitor)
+    }
+}
+
+impl<A: AggregateParts, B: AggregateParts, C: AggregateParts> AggregateParts for (A, B, C) {
+    fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error> {
+        self.0.visit(visitor)?;
+        self.1.visit(visitor)?;
+        self.2.visit(visitor)
+    }
+}
+
+impl<A: AggregateParts> AggregateParts for Vec<A> {
+    fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error> {
+        self.iter_mut().try_for_each(|parts| parts.visit(visitor))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use kimberlite_client::aggregate::Progress;
 use kimberlite_client::{StreamId, StreamRef};
 
 /// The state of a stream or subject, from which a later call can continue.
@@ -18,20 +17,23 @@ pub struct Snapshot<S> {
     pub resume_offset: u64,
     /// The position up to which the state reflects removals.
     pub position: u64,
-    /// The number of events, including ignored ones.
+    /// The number of events, including ignored ones; 0 if expiry has made it unknown.
     pub event_count: u64,
     /// The offset of the last of them, or 0.
     pub last_offset: u64,
     /// Its commit time, which identifies it after a restore.
     pub last_timestamp_ns: u64,
+    /// Identifies the state, and is 0 without any events. A snapshot with 0 is loaded again.
+    pub version: u64,
+    /// Whether no removed event was skipped. Otherwise only an aggregate that skips them uses it.
+    pub whole: bool,
 }
 
 impl<S> Snapshot<S> {
     /// Identifies the state for [`CommandOptions::expected_version`](super::CommandOptions). It is
     /// 0 without any events.
     pub fn version(&self) -> u64 {
-        let Snapshot { event_count, last_offset, last_timestamp_ns, .. } = *self;
-        Progress { event_count, last_offset, last_timestamp_ns, ..Progress::default() }.version()
+        self.version
     }
 }
 

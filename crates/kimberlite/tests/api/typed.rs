@@ -1,5 +1,6 @@
 //! Typed events and aggregates.
 
+mod commands;
 mod fields;
 mod shared_values;
 

@@ -346,7 +346,8 @@ inline constexpr std::uint64_t metadata_bytes = 16384;
 inline constexpr std::uint64_t transaction_streams = 256;
 /// Subject conditions in one append or transaction.
 inline constexpr std::uint64_t subject_conditions = 256;
-/// The number of a stream's newest events whose ids an idempotent append is compared with.
+/// An idempotent append detects the id of an erased event while that is among this many of the
+/// stream's newest events. The ids of retained events are always detected.
 inline constexpr std::uint64_t idempotency_window_events = 100000;
 /// Event types in one filter; also applies to subjects.
 inline constexpr std::uint64_t filter_values = 256;

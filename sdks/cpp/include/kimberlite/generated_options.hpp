@@ -40,9 +40,14 @@ KmbReadOptions pack_read(const Options &options) noexcept {
   raw.before_offset = options.before_offset.value_or(0);
   raw.flags |= options.skip_expired ? KMB_READ_SKIP_EXPIRED : 0U;
   raw.last_timestamp_ns = static_cast<std::uint64_t>(options.last_timestamp.time_since_epoch().count());
-  raw.as_of = options.as_of;
+  if (options.as_of) {
+    raw.as_of = *options.as_of > 0 ? *options.as_of : 1U;
+  }
   raw.flags |= options.whole_history ? KMB_READ_WHOLE_HISTORY : 0U;
   raw.history_position = options.history_position;
+  if (options.as_of_time) {
+    raw.as_of_time_ns = options.as_of_time->time_since_epoch().count() > 0 ? static_cast<std::uint64_t>(options.as_of_time->time_since_epoch().count()) : 1U;
+  }
   return raw;
 }
 

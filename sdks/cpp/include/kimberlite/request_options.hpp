@@ -104,7 +104,7 @@ struct PageOptions {
   /// has that event. The zero value means unset.
   Timestamp last_timestamp{};
   /// Omits the events after this position. Removed events stay removed.
-  std::uint64_t as_of = 0;
+  std::optional<std::uint64_t> as_of = std::nullopt;
   /// Fails with `REMOVED` if an erasure took some events of the subjects and left others; a forward
   /// read checks only those from its start on. Without subjects, a forward read fails if earlier
   /// events were erased after its first one was appended, and a backward read if any event before
@@ -114,6 +114,8 @@ struct PageOptions {
   /// position. With subjects, only their erasures count, and the read must start directly after the
   /// last event that was read.
   std::uint64_t history_position = 0;
+  /// Omits the events that were committed after this time. It cannot be combined with `as_of`.
+  std::optional<Timestamp> as_of_time = std::nullopt;
   // /generated
 };
 

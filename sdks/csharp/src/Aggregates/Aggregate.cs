@@ -49,6 +49,10 @@ namespace Kimberlite.Client
         /// state must give the whole state.</summary>
         public string? SummaryType { get; set; }
 
+        /// <summary>The types that the codec's upcasters convert to <see cref="SummaryType"/>. A
+        /// load then also starts at them.</summary>
+        public IReadOnlyList<string> OldSummaryTypes { get; set; } = Array.Empty<string>();
+
         internal EventCodec<TEvent> Codec { get; }
 
         internal Func<TState> Initial { get; }
@@ -69,10 +73,17 @@ namespace Kimberlite.Client
         public AggregatePart<TState, TEvent> Part(AggregateId id, Snapshot<TState>? saved = null) =>
             new(this, id, saved);
 
+        /// <summary>Selects a stream or subject that <see cref="AggregatePart.ExecuteAllAsync"/>
+        /// appends to without loading it, such as a fee account. It never conflicts, and cannot get
+        /// a summary. It also gets the events if it was closed or erased.</summary>
+        /// <param name="id">The stream or subject.</param>
+        /// <returns>A part for one command.</returns>
+        public AppendOnlyPart<TEvent> AppendOnly(AggregateId id) => new(Codec, id, Settings());
+
         /// <summary>Loads the state without the events after a position.</summary>
         /// <param name="client">The client.</param>
         /// <param name="id">The stream or subject.</param>
-        /// <param name="position">At least 1.</param>
+        /// <param name="position">The position; 0 gives the initial state.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
         /// <returns>The state.</returns>
         public async Task<Snapshot<TState>> LoadAsOfAsync(
@@ -81,15 +92,26 @@ namespace Kimberlite.Client
             long position,
             CancellationToken cancellationToken = default)
         {
-            if (position < 1)
-            {
-                throw new InvalidArgumentException("position must be at least 1");
-            }
-            AggregatePart<TState, TEvent> part = Part(id);
-            part.Start(client, null);
-            await part.LoadAsync(position, cancellationToken).ConfigureAwait(false);
-            return part.Result().Snapshot;
+            ulong asOf = Times.Count(position, nameof(position));
+            return await LoadWithAsync(
+                client, id, null, Abi.CommandAsOfPosition, asOf, cancellationToken)
+                .ConfigureAwait(false);
         }
+
+        /// <summary>Loads the state without the events that were committed after a time.</summary>
+        /// <param name="client">The client.</param>
+        /// <param name="id">The stream or subject.</param>
+        /// <param name="time">The time; one before the first event gives the initial state.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The state.</returns>
+        public Task<Snapshot<TState>> LoadAsOfTimeAsync(
+            KimberliteClient client,
+            AggregateId id,
+            DateTimeOffset time,
+            CancellationToken cancellationToken = default) =>
+            LoadWithAsync(
+                client, id, null, Abi.CommandAsOfTime, (ulong)Times.LastNs(time),
+                cancellationToken);
 
         /// <summary>Loads the current state.</summary>
         /// <param name="client">The client.</param>
@@ -103,10 +125,10 @@ namespace Kimberlite.Client
             AggregateId id,
             Snapshot<TState>? saved = null,
             CancellationToken cancellationToken = default) =>
-            ExecuteAsync(client, id, _ => Array.Empty<TEvent>(), saved, cancellationToken);
+            LoadWithAsync(client, id, saved, 0, 0, cancellationToken);
 
-        /// <summary>Loads the state, and appends the events that a function returns for it. After a
-        /// conflict, it reads the new events and decides again.</summary>
+        /// <summary>Appends the events that a function returns for the current state. If the state
+        /// was stale, it decides again, even after an exception.</summary>
         /// <remarks>No other error is retried. After a timeout or cancellation, the events may have
         /// committed.</remarks>
         /// <param name="client">The client.</param>
@@ -145,20 +167,55 @@ namespace Kimberlite.Client
             CancellationToken cancellationToken = default)
         {
             AggregatePart<TState, TEvent> part = Part(id, saved);
-            part.Start(client, options);
-            do
+            if (options?.ExpectedVersion is long version)
             {
-                await part.LoadAsync(0, cancellationToken).ConfigureAwait(false);
-                if (part.Has(Abi.AggregateRepeated))
-                {
-                    break;
-                }
-                part.EmitAll(decide?.Invoke(part.State)
-                    ?? throw new InvalidArgumentException("decide is null, or returned null"));
+                _ = part.ExpectedVersion(version);
             }
-            while (part.ApplyDecision()
-                && !await part.AppendAsync(cancellationToken).ConfigureAwait(false));
-            return part.Result();
+            void Emit() => part.EmitAll(decide?.Invoke(part.State)
+                ?? throw new InvalidArgumentException("decide is null, or returned null"));
+            ExecutedAll done = await new Command(client, new AggregatePart[] { part }, options)
+                .RunAsync(Emit, cancellationToken).ConfigureAwait(false);
+            return new Executed<TState>
+            {
+                Snapshot = part.GetSnapshot(),
+                CommitPosition = done.CommitPosition,
+                Repeated = done.Repeated,
+            };
+        }
+
+        /// <summary>Validates the settings, and returns them as a part passes them on.</summary>
+        internal PartSettings Settings()
+        {
+            // A load would start at a summary that the codec skips, and so lose the earlier events.
+            if (SummaryType != null && !Codec.IsRegistered(SummaryType))
+            {
+                throw new InvalidArgumentException($"SummaryType {SummaryType} is not registered");
+            }
+            string summaryTypes = SummaryType == null ? "" : SummaryType + "\0";
+            foreach (string old in OldSummaryTypes ?? Array.Empty<string>())
+            {
+                if (SummaryType == null || !Codec.HasUpcaster(old))
+                {
+                    throw new InvalidArgumentException(
+                        $"the old summary type {old} requires an upcaster and a SummaryType");
+                }
+                summaryTypes += old + "\0";
+            }
+            return new PartSettings(summaryTypes, CreateStream, MaxAttempts, SkipRemoved);
+        }
+
+        private async Task<Snapshot<TState>> LoadWithAsync(
+            KimberliteClient client,
+            AggregateId id,
+            Snapshot<TState>? saved,
+            uint asOfFlag,
+            ulong asOf,
+            CancellationToken cancellationToken)
+        {
+            AggregatePart<TState, TEvent> part = Part(id, saved);
+            await new Command(client, new AggregatePart[] { part }, null)
+                .LoadAsync(asOfFlag, asOf, cancellationToken).ConfigureAwait(false);
+            return part.GetSnapshot();
         }
     }
 }

@@ -1,4 +1,3 @@
-using System;
 using System.Collections.Generic;
 
 namespace Kimberlite.Client
@@ -13,133 +12,145 @@ namespace Kimberlite.Client
         private readonly Aggregate<TState, TEvent> aggregate;
         private readonly List<TEvent> decision = new();
 
-        // The state without the events that are being appended, if it can be copied.
-        private TState before = default!;
+        // A state that reflects only stored events, and that evolve never gets. It is valid if the
+        // caller's snapshot or a copy has provided it.
+        private TState stored = default!;
+        private bool hasStored;
+
+        // Whether the state reflects events that have not committed.
+        private bool hasNewEvents;
 
         internal AggregatePart(
             Aggregate<TState, TEvent> aggregate, AggregateId id, Snapshot<TState>? saved)
-            : base(id, FirstProgress(aggregate, id, saved), new AppendOptions
-            {
-                CreateStream = aggregate.CreateStream,
-                SummaryType = aggregate.SummaryType,
-            })
+            : base(id, aggregate.Settings())
         {
             this.aggregate = aggregate;
-            State = saved == null ? default! : aggregate.Copy!(saved.State);
+            State = saved == null ? aggregate.Initial() : Resume(saved);
         }
 
         /// <summary>The state to decide on. The decision must not modify it.</summary>
         public TState State { get; private set; }
 
+        /// <summary>Makes the command throw <see cref="OffsetMismatchException"/> if this part has
+        /// changed.</summary>
+        /// <param name="version">The <see cref="Snapshot{TState}.GetVersion"/> that its state must
+        /// still have.</param>
+        /// <returns>This part.</returns>
+        public AggregatePart<TState, TEvent> ExpectedVersion(long version)
+        {
+            Numbers.Flags |= Abi.PartExpectVersion;
+            Numbers.ExpectedVersion = Times.Count(version, nameof(version));
+            return this;
+        }
+
         /// <summary>Adds an event to the decision. The state includes it only after the
         /// decision.</summary>
         /// <param name="value">The event.</param>
-        public void Emit(TEvent value) => decision.Add(value);
+        /// <exception cref="InvalidArgumentException">The part is not in the list of the deciding
+        /// command.</exception>
+        public void Emit(TEvent value)
+        {
+            CheckDeciding();
+            decision.Add(value);
+        }
 
-        /// <summary>Adds events to the decision.</summary>
+        /// <summary>Adds events to the decision, as <see cref="Emit"/> does.</summary>
         /// <param name="values">The events.</param>
-        public void EmitAll(IEnumerable<TEvent> values) =>
+        public void EmitAll(IEnumerable<TEvent> values)
+        {
+            CheckDeciding();
             decision.AddRange(values ?? throw new InvalidArgumentException("values is null"));
+        }
 
         /// <summary>Returns the state after the command.</summary>
         /// <returns>The snapshot.</returns>
         /// <exception cref="InvalidArgumentException">The command has not succeeded.</exception>
-        public Snapshot<TState> GetSnapshot() => IsComplete
-            ? Result().Snapshot
-            : throw new InvalidArgumentException("the part's command has not succeeded");
-
-        internal Executed<TState> Result() => new()
-        {
-            Snapshot = new Snapshot<TState>
+        public Snapshot<TState> GetSnapshot() => Stage != PartStage.Complete
+            ? throw new InvalidArgumentException("the part's command has not succeeded")
+            : new Snapshot<TState>
             {
                 State = State,
                 Stream = Id.Stream,
                 StreamName = Id.StreamName,
                 Subject = Id.Subject,
-                ResumeOffset = (long)Progress.ResumeOffset,
-                Position = (long)Progress.Position,
-                EventCount = (long)Progress.EventCount,
-                LastOffset = (long)Progress.LastOffset,
-                LastTimestampNs = (long)Progress.LastTimestampNs,
-            },
-            CommitPosition = (long)Progress.CommitPosition,
-            Repeated = Has(Abi.AggregateRepeated),
-        };
+                ResumeOffset = (long)Numbers.ResumeOffset,
+                Position = (long)Numbers.Position,
+                EventCount = (long)Numbers.EventCount,
+                LastOffset = (long)Numbers.LastOffset,
+                LastTimestampNs = (long)Numbers.LastTimestampNs,
+                HistoryVersion = (long)Numbers.Version,
+                Whole = Has(Abi.PartWhole),
+            };
 
-        internal override bool ApplyDecision()
+        internal override void ApplyStep(Page? page, int first, bool isCommitted)
         {
-            if (decision.Count == 0)
+            if (hasNewEvents && !isCommitted && hasStored)
             {
-                return false;
+                State = aggregate.Copy!(stored);
             }
-            List<(NewEvent Event, TEvent Decoded)> encoded =
-                decision.ConvertAll(value => aggregate.Codec.RoundTrip(value, null));
-            Events = encoded
-                .ConvertAll(one => Metadata == null ? one.Event : one.Event.WithMetadata(Metadata))
-                .ToArray();
-            if (aggregate.Copy != null)
-            {
-                before = aggregate.Copy(State);
-            }
-            else
-            {
-                KmbAggregate modified = Progress;
-                modified.Flags |= Abi.AggregateModified;
-                Progress = modified;
-            }
-            encoded.ForEach(one => State = aggregate.Evolve(State, one.Decoded));
-            return true;
-        }
-
-        private protected override void ApplyPage(Page page)
-        {
+            hasNewEvents = false;
             decision.Clear();
-            State = Has(Abi.AggregateReset) ? aggregate.Initial() : State;
-            foreach (Event stored in page)
+            int count = (int)Numbers.PageEvents;
+            if (Has(Abi.PartReset) || count > 0)
             {
-                if (aggregate.Codec.Decode(stored, Id.Stream) is TEvent value)
+                hasStored = false;
+            }
+            if (Has(Abi.PartReset))
+            {
+                State = aggregate.Initial();
+            }
+            for (int index = first; index < first + count; index++)
+            {
+                if (aggregate.Codec.Decode(page![index], Id.Stream) is TEvent value)
                 {
                     State = aggregate.Evolve(State, value);
                 }
             }
         }
 
-        private protected override void Settle()
+        internal override List<NewEvent> ApplyDecision()
         {
-            if (Events.Length > 0 && aggregate.Copy != null && !Has(Abi.AggregateCommitted))
+            List<(NewEvent Event, TEvent Decoded)> encoded =
+                decision.ConvertAll(value => aggregate.Codec.RoundTrip(value, null));
+            if (encoded.Count > 0)
             {
-                State = before;
+                if (aggregate.Copy == null)
+                {
+                    Numbers.Flags |= Abi.PartModified;
+                }
+                else if (!hasStored)
+                {
+                    stored = aggregate.Copy(State);
+                    hasStored = true;
+                }
+                hasNewEvents = true;
+                encoded.ForEach(one => State = aggregate.Evolve(State, one.Decoded));
             }
-            (before, Events) = (default!, Array.Empty<NewEvent>());
+            return encoded.ConvertAll(one => one.Event);
         }
 
-        private static KmbAggregate FirstProgress(
-            Aggregate<TState, TEvent> aggregate, AggregateId id, Snapshot<TState>? saved)
+        /// <summary>Takes the numbers of a snapshot, and returns a copy of its state.</summary>
+        private TState Resume(Snapshot<TState> saved)
         {
-            // A load would start at a summary that the codec skips, and so lose the earlier events.
-            if (aggregate.SummaryType is { } type && !aggregate.Codec.IsRegistered(type))
-            {
-                throw new InvalidArgumentException($"SummaryType {type} is not registered");
-            }
-            if (saved != null && aggregate.Copy == null)
+            if (aggregate.Copy == null)
             {
                 throw new InvalidArgumentException("starting from a snapshot requires copy");
             }
-            if (saved != null && (saved.Stream != id.Stream || saved.StreamName != id.StreamName
-                || saved.Subject != id.Subject))
+            if (saved.Stream != Id.Stream || saved.StreamName != Id.StreamName
+                || saved.Subject != Id.Subject)
             {
                 throw new InvalidArgumentException("saved belongs to another stream or subject");
             }
-            return new KmbAggregate
-            {
-                Flags = aggregate.SkipRemoved ? Abi.AggregateSkipRemoved : 0,
-                MaxAttempts = (ulong)aggregate.MaxAttempts,
-                ResumeOffset = (ulong)(saved?.ResumeOffset ?? 0),
-                Position = (ulong)(saved?.Position ?? 0),
-                EventCount = (ulong)(saved?.EventCount ?? 0),
-                LastOffset = (ulong)(saved?.LastOffset ?? 0),
-                LastTimestampNs = (ulong)(saved?.LastTimestampNs ?? 0),
-            };
+            Numbers.Flags = saved.Whole ? Abi.PartWhole : 0;
+            Numbers.ResumeOffset = (ulong)saved.ResumeOffset;
+            Numbers.Position = (ulong)saved.Position;
+            Numbers.EventCount = (ulong)saved.EventCount;
+            Numbers.LastOffset = (ulong)saved.LastOffset;
+            Numbers.LastTimestampNs = (ulong)saved.LastTimestampNs;
+            Numbers.Version = (ulong)saved.HistoryVersion;
+            stored = saved.State;
+            hasStored = true;
+            return aggregate.Copy(stored);
         }
     }
 }

@@ -135,6 +135,8 @@ namespace Kimberlite.Client
         /// invalid.</exception>
         public TEvent? Decode(Event stored) => Decode(stored, stored.StreamId);
 
+        internal bool HasUpcaster(string name) => oldTypes.Contains(name);
+
         internal bool IsRegistered(string name) => names.ContainsValue(name);
 
         internal TEvent? Decode(Event stored, StreamId? stream)

@@ -32,9 +32,17 @@ namespace Kimberlite.Client
         /// <summary>The commit time of the last event; 0 if there is none.</summary>
         public long LastTimestampNs { get; set; }
 
-        /// <summary>Identifies the state for <see cref="CommandOptions.ExpectedVersion"/>. It is a
-        /// method, so that it is not saved with the snapshot.</summary>
+        /// <summary>The result of <see cref="GetVersion"/>. A snapshot with 0 is loaded
+        /// again.</summary>
+        public long HistoryVersion { get; set; }
+
+        /// <summary>False if removed events were skipped. Such a snapshot requires an aggregate
+        /// that skips them.</summary>
+        public bool Whole { get; set; }
+
+        /// <summary>Identifies the state for <see cref="CommandOptions.ExpectedVersion"/>. It
+        /// changes with every event and every removal.</summary>
         /// <returns>An opaque number; 0 without any events.</returns>
-        public long GetVersion() => EventCount == 0 ? 0 : LastOffset + 1 + (LastTimestampNs / 1000);
+        public long GetVersion() => HistoryVersion;
     }
 }

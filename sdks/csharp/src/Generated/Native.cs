@@ -24,6 +24,10 @@ namespace Kimberlite.Client
         /// subscription.</summary>
         internal const ulong Forever = ulong.MaxValue;
 
+        /// <summary>The lowest position that a result has. A read as of it returns no
+        /// events.</summary>
+        internal const ulong FirstPosition = 1;
+
         /// <summary>The starting position that selects only new events.</summary>
         internal const ulong FromNow = ulong.MaxValue;
 
@@ -163,12 +167,11 @@ namespace Kimberlite.Client
         /// the state, so a conflict loads it again.</summary>
         internal const uint AggregateModified = 64;
 
-        /// <summary>KmbAggregate flag: a later page may have hidden an erasure of earlier events.
-        /// Only a step sets it.</summary>
+        /// <summary>KmbAggregate flag: no step sets it, and steps ignore it.</summary>
         internal const uint AggregateUnchecked = 128;
 
-        /// <summary>KmbAggregate flag: a load at a position has skipped removed events of its
-        /// subject. Only a step sets it.</summary>
+        /// <summary>KmbAggregate flag: the state has skipped removed events. Only a step sets
+        /// it.</summary>
         internal const uint AggregateSkipped = 256;
 
         /// <summary>The batch_size that the SDKs' batch handlers use by default.</summary>
@@ -181,13 +184,87 @@ namespace Kimberlite.Client
         /// covers.</summary>
         internal const uint AggregateCheckedBytes = 256;
 
-        /// <summary>The number under which kmb_invoke_offline takes an aggregate's step for an SDK
-        /// that makes the calls itself. Its records are internal.</summary>
-        internal const uint AggregateRelayCall = 1000;
+        /// <summary>KmbCommand flag: the states are only loaded, from a current read. The last step
+        /// sets DONE instead of DECIDE.</summary>
+        internal const uint CommandLoadOnly = 1;
 
-        /// <summary>The number under which kmb_invoke starts or commits a command on several
-        /// aggregates. Its records are internal.</summary>
-        internal const uint AggregateTransactCall = 1001;
+        /// <summary>KmbCommand flag: as_of is a position, after which events are omitted. Requires
+        /// LOAD_ONLY.</summary>
+        internal const uint CommandAsOfPosition = 2;
+
+        /// <summary>KmbCommand flag: as_of is a time, after which events are omitted. Requires
+        /// LOAD_ONLY.</summary>
+        internal const uint CommandAsOfTime = 4;
+
+        /// <summary>KmbCommand flag: a request id was given, even if its length is 0, which is an
+        /// error.</summary>
+        internal const uint CommandHasRequestId = 8;
+
+        /// <summary>KmbCommand flag: a fingerprint was given, even if its length is 0.</summary>
+        internal const uint CommandHasFingerprint = 16;
+
+        /// <summary>KmbCommand flag: after the page, the states are complete, and the next step
+        /// takes the decision.</summary>
+        internal const uint CommandDecide = 32;
+
+        /// <summary>KmbCommand flag: after the page, the command has ended.</summary>
+        internal const uint CommandDone = 64;
+
+        /// <summary>KmbCommand flag: with DONE, the step has committed its events, and the parts
+        /// include them.</summary>
+        internal const uint CommandCommitted = 128;
+
+        /// <summary>KmbCommand flag: with DONE, an earlier command had the request id, and nothing
+        /// was appended.</summary>
+        internal const uint CommandRepeated = 256;
+
+        /// <summary>KmbCommand flag: with DONE, the last decision had no events, and its states
+        /// were current.</summary>
+        internal const uint CommandDeclined = 512;
+
+        /// <summary>KmbCommand flag: the states come from a current read, so a decision without
+        /// events needs no further step.</summary>
+        internal const uint CommandCurrent = 1024;
+
+        /// <summary>KmbCommand flag: the library has validated the snapshots. Only a step sets
+        /// it.</summary>
+        internal const uint CommandStarted = 2048;
+
+        /// <summary>KmbCommand flag: every decision waits for a current read. A step sets it after
+        /// the first attempt.</summary>
+        internal const uint CommandConfirm = 4096;
+
+        /// <summary>KmbCommandPart flag: erased and expired events are skipped instead of causing
+        /// REMOVED.</summary>
+        internal const uint PartSkipRemoved = 1;
+
+        /// <summary>KmbCommandPart flag: the part is not loaded, never conflicts, and cannot get a
+        /// summary.</summary>
+        internal const uint PartAppendOnly = 2;
+
+        /// <summary>KmbCommandPart flag: a subject was given, even if its length is 0, which is an
+        /// error.</summary>
+        internal const uint PartHasSubject = 4;
+
+        /// <summary>KmbCommandPart flag: a missing stream name loads as empty, and the commit
+        /// creates the stream.</summary>
+        internal const uint PartCreateStream = 8;
+
+        /// <summary>KmbCommandPart flag: the command fails with OFFSET_MISMATCH unless the part has
+        /// expected_version.</summary>
+        internal const uint PartExpectVersion = 16;
+
+        /// <summary>KmbCommandPart flag: the state has skipped no removed events. Store it with a
+        /// snapshot.</summary>
+        internal const uint PartWhole = 32;
+
+        /// <summary>KmbCommandPart flag: the caller has applied the new events to its only copy of
+        /// the state, so the part is loaded again unless they commit.</summary>
+        internal const uint PartModified = 64;
+
+        /// <summary>KmbCommandPart flag: replace the state with the initial one before applying the
+        /// page.</summary>
+        internal const uint PartReset = 128;
 
         /// <summary>The default number of events per read in the SDKs.</summary>
         internal const ulong ReadEvents = 1000;
@@ -466,8 +543,8 @@ namespace Kimberlite.Client
         /// timestamp_ns.</summary>
         internal const uint CompletionAppend = 3;
 
-        /// <summary>kmb_submit_stream_read and kmb_submit_aggregate_step; result:
-        /// KmbPage.</summary>
+        /// <summary>kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step;
+        /// result: KmbPage.</summary>
         internal const uint CompletionReadPage = 4;
 
         /// <summary>kmb_submit_subscription_open; result: KmbSubscription.</summary>
@@ -537,8 +614,8 @@ namespace Kimberlite.Client
     }
 
     /// <summary>The progress of an aggregate's command. For the first step, zero the struct and set
-    /// size. To continue from a saved state, also set the five fields from resume_offset on to
-    /// those of that state.</summary>
+    /// size. To continue from a saved state, also set the five fields from resume_offset on to its
+    /// own.</summary>
     [StructLayout(LayoutKind.Sequential)]
     internal unsafe struct KmbAggregate
     {
@@ -675,6 +752,54 @@ namespace Kimberlite.Client
         internal ulong* Values;
         internal byte* Heap;
         internal UIntPtr HeapLen;
+    }
+
+    /// <summary>A command on one or more aggregates. For the first step, zero the struct, and set
+    /// size and the inputs. Later steps take it as the last one returned it.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbCommand
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 72;
+
+        internal uint Size;
+        internal uint Flags;
+        internal ulong AsOf;
+        internal ulong Attributes;
+        internal ulong RequestIdLen;
+        internal ulong FingerprintLen;
+        internal ulong TraceparentLen;
+        internal ulong Conflicts;
+        internal ulong CommitPosition;
+        internal ulong Reserved;
+    }
+
+    /// <summary>One aggregate of a command. To continue from a snapshot, also set the six fields
+    /// from resume_offset on, and KMB_PART_WHOLE, as they were at the end of the earlier
+    /// command.</summary>
+    [StructLayout(LayoutKind.Sequential)]
+    internal unsafe struct KmbCommandPart
+    {
+        /// <summary>Its bytes on a machine of 64 bits.</summary>
+        internal const int LayoutBytes = 128;
+
+        internal uint Size;
+        internal uint Flags;
+        internal ulong StreamId;
+        internal ulong StreamNameLen;
+        internal ulong SubjectLen;
+        internal ulong SummaryTypesLen;
+        internal ulong CreateStream;
+        internal ulong MaxAttempts;
+        internal ulong ExpectedVersion;
+        internal ulong NewEvents;
+        internal ulong PageEvents;
+        internal ulong ResumeOffset;
+        internal ulong Position;
+        internal ulong EventCount;
+        internal ulong LastOffset;
+        internal ulong LastTimestampNs;
+        internal ulong Version;
     }
 
     /// <summary>The outcome of a submitted operation.</summary>
@@ -892,7 +1017,7 @@ namespace Kimberlite.Client
     internal unsafe struct KmbReadOptions
     {
         /// <summary>Its bytes on a machine of 64 bits.</summary>
-        internal const int LayoutBytes = 88;
+        internal const int LayoutBytes = 96;
 
         internal uint Size;
         internal uint Flags;
@@ -906,6 +1031,7 @@ namespace Kimberlite.Client
         internal ulong LastTimestampNs;
         internal ulong AsOf;
         internal ulong HistoryPosition;
+        internal ulong AsOfTimeNs;
     }
 
     /// <summary>The events that kmb_client_read returned.</summary>
@@ -1619,6 +1745,27 @@ namespace Kimberlite.Client
             IntPtr @client,
             IntPtr @queue,
             ulong @timeoutMs,
+            ulong @tag,
+            ulong* @operationOut,
+            KmbDetail** @detailOut);
+
+        /// <summary>Submits kmb_command_step, which changes neither command nor parts. The
+        /// completion's result: the KmbPage. Its values: the address of the new KmbCommand, and the
+        /// number of the new parts, which follow it directly. They are valid as long as the
+        /// page.</summary>
+        [DllImport(Library, CallingConvention = CallingConvention.Cdecl, ExactSpelling = true)]
+        internal static extern uint kmb_submit_command_step(
+            IntPtr @client,
+            IntPtr @queue,
+            KmbCommand* @command,
+            KmbCommandPart* @parts,
+            UIntPtr @partCount,
+            byte* @text,
+            UIntPtr @textLen,
+            byte* @data,
+            UIntPtr @dataLen,
+            uint* @lens,
+            KmbCallOptions* @call,
             ulong @tag,
             ulong* @operationOut,
             KmbDetail** @detailOut);

@@ -96,7 +96,7 @@ namespace Kimberlite.Client
         public long LastTimestampNs { get; set; }
 
         /// <summary>Omits the events after this position. Removed events stay removed.</summary>
-        public long AsOf { get; set; }
+        public long? AsOf { get; set; }
 
         /// <summary>Fails with <c>RemovedException</c> if an erasure took some events of the
         /// subjects and left others; a forward read checks only those from its start on. Without
@@ -109,6 +109,10 @@ namespace Kimberlite.Client
         /// must start directly after the last event that was read.</summary>
         public long HistoryPosition { get; set; }
 
+        /// <summary>Omits the events that were committed after this time. It cannot be combined
+        /// with <c>AsOf</c>. In nanoseconds since the Unix epoch.</summary>
+        public long? AsOfTimeNs { get; set; }
+
         private void Pack(ref KmbReadOptions options)
         {
             options.Flags |= Backwards ? Abi.ReadBackwards : 0;
@@ -116,9 +120,10 @@ namespace Kimberlite.Client
             options.BeforeOffset = Times.Count(BeforeOffset ?? 0, "beforeOffset");
             options.Flags |= SkipExpired ? Abi.ReadSkipExpired : 0;
             options.LastTimestampNs = Times.Count(LastTimestampNs, "lastTimestampNs");
-            options.AsOf = Times.Count(AsOf, "asOf");
+            options.AsOf = Times.Past(AsOf, "asOf");
             options.Flags |= WholeHistory ? Abi.ReadWholeHistory : 0;
             options.HistoryPosition = Times.Count(HistoryPosition, "historyPosition");
+            options.AsOfTimeNs = Times.Past(AsOfTimeNs, "asOfTimeNs");
         }
     }
 

@@ -154,8 +154,9 @@ namespace Kimberlite.Client
         /// <summary>Subject conditions in one append or transaction.</summary>
         public const int SubjectConditions = 256;
 
-        /// <summary>The number of a stream's newest events whose ids an idempotent append is
-        /// compared with.</summary>
+        /// <summary>An idempotent append detects the id of an erased event while that is among this
+        /// many of the stream's newest events. The ids of retained events are always
+        /// detected.</summary>
         public const int IdempotencyWindowEvents = 100000;
 
         /// <summary>Event types in one filter; also applies to subjects.</summary>

@@ -25,6 +25,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             if (a.Has("as_of")) options.AsOf = a.Number("as_of");
             if (a.Has("whole_history")) options.WholeHistory = a.Flag("whole_history");
             if (a.Has("history_position")) options.HistoryPosition = a.Number("history_position");
+            if (a.Has("as_of_time_ns")) options.AsOfTimeNs = a.Number("as_of_time_ns");
             return options;
         }
 

@@ -6,7 +6,9 @@ import (
 	"bytes"
 	"encoding"
 	"encoding/json"
+	"fmt"
 	"reflect"
+	"strconv"
 )
 
 // Writes reports whether a type chooses its own JSON.
@@ -57,6 +59,26 @@ func Parse(to reflect.Type, scalar any) (value reflect.Value, ok bool) {
 	data, err := json.Marshal(scalar)
 	ok = err == nil && json.Unmarshal(data, pointer.Interface()) == nil
 	return pointer.Elem(), ok && !holdsJSON(pointer.Elem(), data)
+}
+
+// Rescales reports whether a numeric type writes other numbers than it holds, as cents do that
+// become 19.90. Only its unmarshaler can then convert a stored number.
+func Rescales(numeric reflect.Type) bool {
+	one := reflect.ValueOf(1)
+	if kind := numeric.Kind(); kind < reflect.Int || kind > reflect.Float64 || !Reads(numeric) {
+		return false
+	}
+	written, err := strconv.ParseFloat(fmt.Sprint(Scalar(one.Convert(numeric))), 64)
+	return err == nil && written != 1
+}
+
+// ParseNumber is like [Parse], and also offers a number as its string.
+func ParseNumber(to reflect.Type, scalar any) (value reflect.Value, ok bool) {
+	if value, ok = Parse(to, scalar); ok {
+		return value, true
+	}
+	data, _ := json.Marshal(scalar)
+	return Parse(to, string(data))
 }
 
 // holdsJSON recognizes types such as [json.RawMessage], which only contain the JSON text.

@@ -19,6 +19,8 @@ const (
 	NoOffset = 0xffffffffffffffff
 	// A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription.
 	Forever = 0xffffffffffffffff
+	// The lowest position that a result has. A read as of it returns no events.
+	FirstPosition = 0x1
 	// The starting position that selects only new events.
 	FromNow = 0xffffffffffffffff
 	// How long a named reader's owner may be unresponsive before another can take over.
@@ -93,9 +95,9 @@ const (
 	AggregateRepeated = 0x20
 	// KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a conflict loads it again.
 	AggregateModified = 0x40
-	// KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets it.
+	// KmbAggregate flag: no step sets it, and steps ignore it.
 	AggregateUnchecked = 0x80
-	// KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step sets it.
+	// KmbAggregate flag: the state has skipped removed events. Only a step sets it.
 	AggregateSkipped = 0x100
 	// The batch_size that the SDKs' batch handlers use by default.
 	DefaultBatchSize = 0x64
@@ -103,10 +105,48 @@ const (
 	AggregateMaxAttempts = 0x64
 	// How many bytes of an event's data the metadata field subjectcheck covers.
 	AggregateCheckedBytes = 0x100
-	// The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal.
-	AggregateRelayCall = 0x3e8
-	// The number under which kmb_invoke starts or commits a command on several aggregates. Its records are internal.
-	AggregateTransactCall = 0x3e9
+	// KmbCommand flag: the states are only loaded, from a current read. The last step sets DONE instead of DECIDE.
+	CommandLoadOnly = 0x1
+	// KmbCommand flag: as_of is a position, after which events are omitted. Requires LOAD_ONLY.
+	CommandAsOfPosition = 0x2
+	// KmbCommand flag: as_of is a time, after which events are omitted. Requires LOAD_ONLY.
+	CommandAsOfTime = 0x4
+	// KmbCommand flag: a request id was given, even if its length is 0, which is an error.
+	CommandHasRequestID = 0x8
+	// KmbCommand flag: a fingerprint was given, even if its length is 0.
+	CommandHasFingerprint = 0x10
+	// KmbCommand flag: after the page, the states are complete, and the next step takes the decision.
+	CommandDecide = 0x20
+	// KmbCommand flag: after the page, the command has ended.
+	CommandDone = 0x40
+	// KmbCommand flag: with DONE, the step has committed its events, and the parts include them.
+	CommandCommitted = 0x80
+	// KmbCommand flag: with DONE, an earlier command had the request id, and nothing was appended.
+	CommandRepeated = 0x100
+	// KmbCommand flag: with DONE, the last decision had no events, and its states were current.
+	CommandDeclined = 0x200
+	// KmbCommand flag: the states come from a current read, so a decision without events needs no further step.
+	CommandCurrent = 0x400
+	// KmbCommand flag: the library has validated the snapshots. Only a step sets it.
+	CommandStarted = 0x800
+	// KmbCommand flag: every decision waits for a current read. A step sets it after the first attempt.
+	CommandConfirm = 0x1000
+	// KmbCommandPart flag: erased and expired events are skipped instead of causing REMOVED.
+	PartSkipRemoved = 0x1
+	// KmbCommandPart flag: the part is not loaded, never conflicts, and cannot get a summary.
+	PartAppendOnly = 0x2
+	// KmbCommandPart flag: a subject was given, even if its length is 0, which is an error.
+	PartHasSubject = 0x4
+	// KmbCommandPart flag: a missing stream name loads as empty, and the commit creates the stream.
+	PartCreateStream = 0x8
+	// KmbCommandPart flag: the command fails with OFFSET_MISMATCH unless the part has expected_version.
+	PartExpectVersion = 0x10
+	// KmbCommandPart flag: the state has skipped no removed events. Store it with a snapshot.
+	PartWhole = 0x20
+	// KmbCommandPart flag: the caller has applied the new events to its only copy of the state, so the part is loaded again unless they commit.
+	PartModified = 0x40
+	// KmbCommandPart flag: replace the state with the initial one before applying the page.
+	PartReset = 0x80
 	// The default number of events per read in the SDKs.
 	ReadEvents = 0x3e8
 	// The default number of events per page in SDK iterators.
@@ -295,7 +335,7 @@ const (
 	CompletionCreateStream = 2
 	// kmb_submit_stream_append; values: first offset, position, timestamp_ns.
 	CompletionAppend = 3
-	// kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
+	// kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step; result: KmbPage.
 	CompletionReadPage = 4
 	// kmb_submit_subscription_open; result: KmbSubscription.
 	CompletionSubscribe = 5
@@ -341,7 +381,7 @@ const (
 	CompletionInvoke = 71
 )
 
-// Aggregate is KmbAggregate: The progress of an aggregate's command. For the first step, zero the struct and set size. To continue from a saved state, also set the five fields from resume_offset on to those of that state.
+// Aggregate is KmbAggregate: The progress of an aggregate's command. For the first step, zero the struct and set size. To continue from a saved state, also set the five fields from resume_offset on to its own.
 type Aggregate struct {
 	Size            uint32
 	Flags           uint32
@@ -421,6 +461,41 @@ type Cells struct {
 	Values      uintptr
 	Heap        uintptr
 	HeapLen     uintptr
+}
+
+// Command is KmbCommand: A command on one or more aggregates. For the first step, zero the struct, and set size and the inputs. Later steps take it as the last one returned it.
+type Command struct {
+	Size           uint32
+	Flags          uint32
+	AsOf           uint64
+	Attributes     uint64
+	RequestIDLen   uint64
+	FingerprintLen uint64
+	TraceparentLen uint64
+	Conflicts      uint64
+	CommitPosition uint64
+	Reserved       uint64
+}
+
+// CommandPart is KmbCommandPart: One aggregate of a command. To continue from a snapshot, also set the six fields from resume_offset on, and KMB_PART_WHOLE, as they were at the end of the earlier command.
+type CommandPart struct {
+	Size            uint32
+	Flags           uint32
+	StreamID        uint64
+	StreamNameLen   uint64
+	SubjectLen      uint64
+	SummaryTypesLen uint64
+	CreateStream    uint64
+	MaxAttempts     uint64
+	ExpectedVersion uint64
+	NewEvents       uint64
+	PageEvents      uint64
+	ResumeOffset    uint64
+	Position        uint64
+	EventCount      uint64
+	LastOffset      uint64
+	LastTimestampNS uint64
+	Version         uint64
 }
 
 // Completion is KmbCompletion: The outcome of a submitted operation.
@@ -531,6 +606,7 @@ type ReadOptions struct {
 	LastTimestampNS uint64
 	AsOf            uint64
 	HistoryPosition uint64
+	AsOfTimeNS      uint64
 }
 
 // ReaderInfo is KmbReaderInfo: A named reader's description.
@@ -704,6 +780,7 @@ const (
 	inSubmitAggregateStep
 	inSubmitCallback
 	inSubmitClose
+	inSubmitCommandStep
 	inSubmitConnect
 	inSubmitCreateTenant
 	inSubmitCursorNext
@@ -809,6 +886,7 @@ var symbols = [...]string{
 	"kmb_submit_aggregate_step",
 	"kmb_submit_callback",
 	"kmb_submit_close",
+	"kmb_submit_command_step",
 	"kmb_submit_connect",
 	"kmb_submit_create_tenant",
 	"kmb_submit_cursor_next",
@@ -1208,6 +1286,12 @@ func SubmitCallback(queue uintptr, callback uintptr, userData uintptr, detailOut
 // SubmitClose is kmb_submit_close: Submits kmb_client_close. The handle becomes invalid immediately. Pending operations complete with their result or CLOSED, possibly after this one.
 func SubmitClose(client uintptr, queue uintptr, timeoutMS uint64, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
 	r, _, _ := purego.SyscallN(addresses[inSubmitClose], client, queue, uintptr(timeoutMS), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
+	return uint32(r)
+}
+
+// SubmitCommandStep is kmb_submit_command_step: Submits kmb_command_step, which changes neither command nor parts. The completion's result: the KmbPage. Its values: the address of the new KmbCommand, and the number of the new parts, which follow it directly. They are valid as long as the page.
+func SubmitCommandStep(client uintptr, queue uintptr, command uintptr, parts uintptr, partCount uintptr, text *byte, textLen uintptr, data *byte, dataLen uintptr, lens *uint32, call *CallOptions, tag uint64, operationOut *uint64, detailOut *uintptr) uint32 {
+	r, _, _ := purego.SyscallN(addresses[inSubmitCommandStep], client, queue, command, parts, partCount, uintptr(unsafe.Pointer(text)), textLen, uintptr(unsafe.Pointer(data)), dataLen, uintptr(unsafe.Pointer(lens)), uintptr(unsafe.Pointer(call)), uintptr(tag), uintptr(unsafe.Pointer(operationOut)), uintptr(unsafe.Pointer(detailOut)))
 	return uint32(r)
 }
 

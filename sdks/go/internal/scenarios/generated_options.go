@@ -48,6 +48,9 @@ func (a arguments) addReadOptions(params *kimberlite.ReadParams) {
 	if a.has("history_position") {
 		params.HistoryPosition = a.number("history_position")
 	}
+	if a.has("as_of_time_ns") {
+		params.AsOfTime = a.time("as_of_time_ns")
+	}
 }
 
 func (a arguments) addSubscribeOptions(params *kimberlite.SubscribeParams) {

@@ -11,7 +11,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // Shape describes the JSON of a Go type.
@@ -37,15 +36,6 @@ func ShapeOf(goType reflect.Type) (*Shape, error) {
 	return shapes{}.of(goType)
 }
 
-// selfDecoding has the types in any shape of this process that decode themselves.
-var selfDecoding sync.Map
-
-// IsStoredInOwnForm reports whether an event has a field of a type that decodes itself.
-func IsStoredInOwnForm(goType reflect.Type) bool {
-	_, isKnown := selfDecoding.Load(goType)
-	return isKnown
-}
-
 // shapes holds the types seen so far, because a type can refer to itself.
 type shapes map[reflect.Type]*Shape
 
@@ -58,7 +48,6 @@ func (known shapes) of(goType reflect.Type) (shape *Shape, err error) {
 	pointer := reflect.PointerTo(goType)
 	if pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
 		pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
-		selfDecoding.Store(goType, nil)
 		return shape, nil
 	}
 	switch shape.kind = goType.Kind(); shape.kind {

@@ -187,7 +187,7 @@ pub extern "system" fn Java_com_kimberlite_Native_appendHere(
 }
 
 #[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_aggregateStep(
+pub extern "system" fn Java_com_kimberlite_Native_commandStep(
     env: *mut JNIEnv,
     _: jclass,
     client: jlong,
@@ -196,56 +196,73 @@ pub extern "system" fn Java_com_kimberlite_Native_aggregateStep(
     timeout_ms: jlong,
     min_position: jlong,
     flags: jint,
-    stream: jlong,
-    name: jbyteArray,
-    subject: jbyteArray,
+    numbers: jlongArray,
+    text: jbyteArray,
     data: jbyteArray,
     lens: jintArray,
-    attributes: jint,
-    packed: jlongArray,
-    strings: jbyteArray,
-    progress: jlongArray,
 ) -> jlong {
     call_library(|operation, detail| {
-        let events = Events::new(env, data, lens, attributes);
-        let (append, env) = (AppendOptions::new(env, packed, strings), Env::new(env));
-        let (name, subject) = (OptionalText::new(env, name), OptionalText::new(env, subject));
-        let ((stream_name, stream_name_len), (text, size)) = (name.raw(), subject.raw());
-        let with = &KmbAppendOptions { stream_name, stream_name_len, ..append.borrowed(&events) };
-        let numbers: [u64; 9] = env.all_longs(progress).try_into().unwrap_or_default();
-        let (mut next, call) = (numbers.into(), &options(timeout_ms, min_position, flags));
-        let (data, len, lens) = (events.data.as_ptr(), events.data.len(), events.lens.as_ptr());
-        let (client, id, count) = (client as *mut KmbClient, stream as u64, events.count());
-        let (queue, tag, mut page) = (queue as *mut KmbQueue, tag as u64, std::ptr::null_mut());
-        // SAFETY: client and queue are handles, and the texts and events have their lengths.
+        // The command has the set of attributes.
+        let Events { data, lens, .. } = Events::new(env, data, lens, 0);
+        let env = Env::new(env);
+        let text = env.all_bytes(text);
+        let (mut command, mut parts) = command_structs(&env.all_longs(numbers));
+        let call = &options(timeout_ms, min_position, flags);
+        let client = client as *mut KmbClient;
+        // SAFETY: client and queue are handles, and the text and events have their lengths.
         unsafe {
-            if !queue.is_null() {
-                return kmb_submit_aggregate_step(
-                    client, queue, id, text, size, data, len, lens, count, with, &next, call, tag,
-                    operation, detail,
+            if queue != 0 {
+                return kmb_submit_command_step(
+                    client,
+                    queue as *mut KmbQueue,
+                    &command,
+                    parts.as_ptr(),
+                    parts.len(),
+                    text.as_ptr(),
+                    text.len(),
+                    data.as_ptr(),
+                    data.len(),
+                    lens.as_ptr(),
+                    call,
+                    tag as u64,
+                    operation,
+                    detail,
                 );
             }
-            let code = kmb_aggregate_step(
-                client, id, text, size, data, len, lens, count, with, &mut next, call, &mut page,
+            let mut page = std::ptr::null_mut();
+            let code = kmb_command_step(
+                client,
+                &mut command,
+                parts.as_mut_ptr(),
+                parts.len(),
+                text.as_ptr(),
+                text.len(),
+                data.as_ptr(),
+                data.len(),
+                lens.as_ptr(),
+                call,
+                &mut page,
                 detail,
             );
             kmb_page_free(page);
-            env.put_longs(progress, &<[u64; 9]>::from(next));
+            env.put_longs(numbers, &command_numbers(&command, &parts));
             code
         }
     })
 }
 
+/// `numbers` is the array that the step was given, so its length tells the number of parts.
 #[unsafe(no_mangle)]
-pub extern "system" fn Java_com_kimberlite_Native_aggregateProgress(
+pub extern "system" fn Java_com_kimberlite_Native_commandNumbers(
     env: *mut JNIEnv,
     _: jclass,
-    aggregate: jlong,
-    progress: jlongArray,
+    address: jlong,
+    numbers: jlongArray,
 ) {
+    let env = Env::new(env);
+    let (_, parts) = command_structs(&env.all_longs(numbers));
     // SAFETY: Java passes the first value of a step's completion, which is not freed yet.
-    let aggregate = unsafe { *(aggregate as *const KmbAggregate) };
-    Env::new(env).put_longs(progress, &<[u64; 9]>::from(aggregate));
+    env.put_longs(numbers, &unsafe { stepped_numbers(address as u64, parts.len()) });
 }
 
 /// `parts` has a stream, an offset and a count for each append, then for each condition.

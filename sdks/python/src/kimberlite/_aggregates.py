@@ -2,30 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Iterable, Mapping
-from copy import deepcopy
+from collections.abc import Awaitable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from types import CoroutineType
+from datetime import datetime
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Callable, Generic, Optional, TypeVar, Union
 
-from kimberlite._aggregate_relay import RelayedStep, Target
-from kimberlite._appends import AggregateStep, StepSettings
-from kimberlite._attributes import NewEvent
+from kimberlite._commands import Command, Request, Snapshot
 from kimberlite._event_codec import EventCodec
-from kimberlite._events import Event, StreamId
+from kimberlite._events import StreamId
 from kimberlite._generated import DataClass, InvalidArgumentError
-from kimberlite._generated_abi import (
-    AGGREGATE,
-    AGGREGATE_COMMITTED,
-    AGGREGATE_DECIDE,
-    AGGREGATE_MAX_ATTEMPTS,
-    AGGREGATE_MODIFIED,
-    AGGREGATE_REPEATED,
-    AGGREGATE_RESET,
-    AGGREGATE_SKIP_REMOVED,
-)
-from kimberlite._handles import is_plain
-from kimberlite._native import u64, utf8
+from kimberlite._generated_abi import AGGREGATE_MAX_ATTEMPTS
+from kimberlite._native import utf8
+from kimberlite._states import copy_state
 
 if TYPE_CHECKING:
     from kimberlite.aio import AsyncClient
@@ -37,43 +26,13 @@ E = TypeVar("E")
 MAX_ATTEMPTS = AGGREGATE_MAX_ATTEMPTS
 
 
-@dataclass
-class Snapshot(Generic[S]):
-    """The state of a stream or subject, from which a later call can continue."""
-
-    state: S = field(repr=False)
-    """The result of applying the events."""
-    stream: Union[StreamId, str]
-    """The stream of the events."""
-    subject: Optional[str] = field(repr=False)
-    """Their subject, or None for the whole stream."""
-    resume_offset: int
-    """The offset at which the next read continues."""
-    position: int
-    """The position up to which the state reflects removals."""
-    event_count: int
-    """The number of events, including ignored ones."""
-    last_offset: int
-    """The offset of the last of them, or 0."""
-    last_timestamp_ns: int
-    """Its commit time, which identifies it after a restore."""
-    commit_position: int = 0
-    """The position of the command's events, or of its read without any, for ``wait_for_reader``."""
-    repeated: bool = False
-    """Whether an earlier command had the same ``request_id``."""
-
-    @property
-    def version(self) -> int:
-        """Identifies the state for ``expected_version``. It is 0 without any events."""
-        return self.last_offset + 1 + self.last_timestamp_ns // 1000 if self.event_count else 0
-
-
 @dataclass(frozen=True)
 class Aggregate(Generic[S, E]):
     """Derives a state from events, and runs commands on it.
 
-    It holds no state itself, so one aggregate serves all streams, threads and tasks. A subclass or
-    a wrapper of a client sees its calls as ``read``, ``query``, ``append_result`` and ``transact``.
+    It holds no state itself, so one aggregate serves all streams, threads and tasks. Its events
+    pass through the client's ``before_write``. It does not call ``read``, ``append``,
+    ``append_result`` or ``transact``, so it raises TypeError for a client that overrides them.
     """
 
     codec: EventCodec[E]
@@ -85,8 +44,8 @@ class Aggregate(Generic[S, E]):
 
     If it raises for a new event, the command appends nothing.
     """
-    copy: Callable[[S], S] = deepcopy
-    """Copies the state of a snapshot, and a state to return to if an append conflicts."""
+    copy: Callable[[S], S] = copy_state
+    """Copies the state of a snapshot, which a call never modifies. The default is a deep copy."""
     max_attempts: int = MAX_ATTEMPTS
     """How often a command may decide before it raises OffsetMismatchError."""
     skip_removed: bool = False
@@ -94,7 +53,10 @@ class Aggregate(Generic[S, E]):
     create_stream: Optional[DataClass] = None
     """Lets a missing stream name load as the initial state; the first append creates the stream."""
     summary_type: Optional[str] = None
-    """Loads from the newest event of this type, which must contain the whole state."""
+    """Loads from the newest event of this type, or of an old type that is upcast to it.
+
+    Such an event must contain the whole state.
+    """
 
     def __post_init__(self) -> None:
         if self.max_attempts < 1:
@@ -103,15 +65,36 @@ class Aggregate(Generic[S, E]):
         if self.summary_type is not None and not self.codec._is_registered(self.summary_type):  # pyright: ignore[reportPrivateUsage]
             raise InvalidArgumentError(f"summary_type {self.summary_type!r} is not registered")
 
+    @cached_property
+    def _summary_types(self) -> bytes:
+        """The stored types of summaries, as the library takes them."""
+        current = [] if self.summary_type is None else [self.summary_type]
+        types = self.codec._with_old_types(current)  # pyright: ignore[reportPrivateUsage]
+        return b"".join(utf8(name, "summary_type") + b"\0" for name in types)
+
     def part(
         self,
         stream: StreamId | str,
         *,
         subject: str | None = None,
         snapshot: Snapshot[S] | None = None,
+        expected_version: int | None = None,
     ) -> AggregatePart[S, E]:
-        """Selects a stream, or one subject in it, for ``execute_all``."""
-        return AggregatePart(self, stream, subject, snapshot)
+        """Selects a stream, or one subject in it, for ``execute_all``.
+
+        ``snapshot`` and ``expected_version`` are as in ``execute``.
+        """
+        return AggregatePart(self, stream, subject, snapshot, expected_version)
+
+    def append_only(
+        self, stream: StreamId | str, *, subject: str | None = None
+    ) -> AggregatePart[S, E]:
+        """Selects a part of ``execute_all`` that is not loaded, such as a fee account.
+
+        It never conflicts, and its state is None, in ``decide`` and in the result. It gets its
+        events even if it was closed or erased. They must not include a summary.
+        """
+        return AggregatePart(self, stream, subject, None, is_append_only=True)
 
     def load(
         self,
@@ -120,22 +103,17 @@ class Aggregate(Generic[S, E]):
         *,
         subject: str | None = None,
         snapshot: Snapshot[S] | None = None,
-        as_of: int | None = None,
+        as_of: int | datetime | None = None,
         timeout_ms: int | None = None,
     ) -> Snapshot[S]:
         """Returns the current state of a stream, or of one subject in it.
 
         With a ``snapshot``, it reads only later events, unless a removal or a restore may have
-        affected it. ``as_of`` omits the events after that position. ``timeout_ms`` applies to each
-        call to the database.
+        affected it. ``as_of`` omits the events after a position, or after a time with a time zone.
+        ``timeout_ms`` applies to each call to the database.
         """
-        if as_of is None:
-            return self.execute(
-                client, stream, _nothing, subject=subject, snapshot=snapshot, timeout_ms=timeout_ms
-            )
-        command = Command(AggregatePart(self, stream, subject, snapshot), client, None, timeout_ms)
-        command.load(as_of)
-        return command.snapshot()
+        part = AggregatePart(self, stream, subject, snapshot)
+        return Command(client, [part], None, timeout_ms, as_of).run(_nothing)[0]
 
     def execute(
         self,
@@ -146,28 +124,26 @@ class Aggregate(Generic[S, E]):
         subject: str | None = None,
         snapshot: Snapshot[S] | None = None,
         request_id: str | None = None,
+        fingerprint: bytes | str | None = None,
         metadata: Mapping[str, Any] | str | None = None,
         expected_version: int | None = None,
         timeout_ms: int | None = None,
     ) -> Snapshot[S]:
         """Loads the state, appends the events that ``decide`` returns, and returns the new state.
 
-        After a conflict, ``decide`` runs again, so it must not modify the state or have other side
-        effects. No other error is retried; after a timeout, the events may have committed.
+        With a ``snapshot``, it decides first, and loads only if the append conflicts or there is
+        nothing to append. ``decide`` may run again on a newer state, so it must not modify the
+        state or have other side effects. After a timeout, the events may have committed.
 
         A ``request_id`` makes the command safe to repeat: if the stream or subject has the events
-        of a command with that id, ``decide`` is not called, and the result's ``repeated`` is true.
-        Each event gets the ``metadata``. With ``expected_version``, it raises OffsetMismatchError
-        unless the state still has that ``version``.
+        of a command with that id, nothing is appended, and the result's ``repeated`` is true. If
+        that command had another ``fingerprint``, such as the body of an HTTP request, the call
+        raises EventIdConflictError. Each event gets the ``metadata``. With ``expected_version``, it
+        raises OffsetMismatchError unless the state still has that ``version``.
         """
-        part = AggregatePart(self, stream, subject, snapshot)
-        command = Command(part, client, request_id, timeout_ms, expected_version)
-        while not command.flags & AGGREGATE_COMMITTED:
-            command.load()
-            if command.is_repeated or not command.decide(decide(command.state), metadata):
-                break
-            command.settle(command.step(RelayedStep.run)[0])
-        return command.snapshot()
+        part = AggregatePart(self, stream, subject, snapshot, expected_version)
+        request = Request(request_id, fingerprint, metadata)
+        return Command(client, [part], request, timeout_ms).run(decide)[0]
 
     async def load_async(
         self,
@@ -176,17 +152,12 @@ class Aggregate(Generic[S, E]):
         *,
         subject: str | None = None,
         snapshot: Snapshot[S] | None = None,
-        as_of: int | None = None,
+        as_of: int | datetime | None = None,
         timeout_ms: int | None = None,
     ) -> Snapshot[S]:
         """``load`` for asyncio."""
-        if as_of is None:
-            return await self.execute_async(
-                client, stream, _nothing, subject=subject, snapshot=snapshot, timeout_ms=timeout_ms
-            )
-        command = Command(AggregatePart(self, stream, subject, snapshot), client, None, timeout_ms)
-        await command.load_async(as_of)
-        return command.snapshot()
+        part = AggregatePart(self, stream, subject, snapshot)
+        return (await Command(client, [part], None, timeout_ms, as_of).run_async(_nothing))[0]
 
     async def execute_async(
         self,
@@ -197,23 +168,15 @@ class Aggregate(Generic[S, E]):
         subject: str | None = None,
         snapshot: Snapshot[S] | None = None,
         request_id: str | None = None,
+        fingerprint: bytes | str | None = None,
         metadata: Mapping[str, Any] | str | None = None,
         expected_version: int | None = None,
         timeout_ms: int | None = None,
     ) -> Snapshot[S]:
         """``execute`` for asyncio; ``decide`` may be a coroutine function."""
-        part = AggregatePart(self, stream, subject, snapshot)
-        command = Command(part, client, request_id, timeout_ms, expected_version)
-        while not command.flags & AGGREGATE_COMMITTED:
-            await command.load_async()
-            if command.is_repeated:
-                break
-            decision: Any = decide(command.state)
-            decision = await decision if hasattr(decision, "__await__") else decision
-            if not command.decide(decision, metadata):
-                break
-            command.settle((await command.step(RelayedStep.run_async))[0])
-        return command.snapshot()
+        part = AggregatePart(self, stream, subject, snapshot, expected_version)
+        request = Request(request_id, fingerprint, metadata)
+        return (await Command(client, [part], request, timeout_ms).run_async(decide))[0]
 
 
 def _nothing(_state: object) -> tuple[()]:
@@ -222,7 +185,7 @@ def _nothing(_state: object) -> tuple[()]:
 
 @dataclass(frozen=True)
 class AggregatePart(Generic[S, E]):
-    """One of the aggregates of ``execute_all``, from ``Aggregate.part``."""
+    """One of the aggregates of ``execute_all``, from ``part`` or ``append_only``."""
 
     aggregate: Aggregate[S, E]
     """Derives its state."""
@@ -232,134 +195,56 @@ class AggregatePart(Generic[S, E]):
     """Their subject, or None for the whole stream."""
     snapshot: Optional[Snapshot[S]]
     """An earlier result to continue from."""
+    expected_version: Optional[int] = None
+    """The version that its state must have."""
+    is_append_only: bool = False
+    """Whether it gets events without being loaded."""
 
 
-class Command(Generic[S, E]):
-    """One aggregate's state during a command. The library decides which step comes next."""
+def execute_all(
+    client: Client,
+    parts: Sequence[AggregatePart[Any, Any]],
+    decide: Callable[..., Sequence[Iterable[Any]]],
+    *,
+    request_id: str | None = None,
+    fingerprint: bytes | str | None = None,
+    metadata: Mapping[str, Any] | str | None = None,
+    timeout_ms: int | None = None,
+) -> list[Snapshot[Any]]:
+    """Runs one command on several aggregates, and returns the new state of each.
 
-    state: S
-
-    def __init__(
-        self,
-        part: AggregatePart[S, E],
-        client: Client | AsyncClient,
-        request_id: str | None,
-        timeout_ms: int | None,
-        expected_version: int | None = None,
-    ) -> None:
-        aggregate, stream, subject, saved = part.aggregate, part.stream, part.subject, part.snapshot
-        if request_id == "":
-            # The library would take it for none, and store a repeat again.
-            raise InvalidArgumentError("request_id is empty")
-        if subject is not None and not isinstance(subject, str):
-            raise InvalidArgumentError("subject must be a non-empty string, or None for the stream")
-        if expected_version is not None:
-            u64(expected_version, "expected_version")
-        fields = [0, 0, 0, 0, 0]
-        if saved is not None:
-            if (saved.stream, saved.subject) != (stream, subject):
-                raise InvalidArgumentError("snapshot belongs to another stream or subject")
-            self.state = aggregate.copy(saved.state)
-            last = saved.event_count, saved.last_offset, saved.last_timestamp_ns
-            fields = [u64(n, "snapshot") for n in (saved.resume_offset, saved.position, *last)]
-        self.flags = AGGREGATE_SKIP_REMOVED if aggregate.skip_removed else 0
-        max_attempts = u64(aggregate.max_attempts, "max_attempts")
-        self._progress = AGGREGATE.pack(AGGREGATE.size, self.flags, max_attempts, 0, *fields, 0)
-        self._client: Any = client
-        self._aggregate, self._stream, self._subject = aggregate, stream, subject
-        create, summary_type = aggregate.create_stream, aggregate.summary_type
-        self._settings = StepSettings(
-            create, request_id, summary_type, expected_version, 0, timeout_ms
-        )
-        self._events: list[NewEvent] = []
-        # The state without the events that are being appended, if it could be copied.
-        self._before: list[S] = []
-
-    @property
-    def is_repeated(self) -> bool:
-        return bool(self.flags & AGGREGATE_REPEATED)
-
-    def target(self) -> Target:
-        return Target(self._stream, self._subject, self._progress, self._events, self._settings)
-
-    def step(self, relay: Callable[[RelayedStep], Any]) -> Any:
-        """Returns the new progress and the events read; with an asyncio client, as an awaitable."""
-        client = self._client
-        if not (plain := is_plain(client)) or hasattr(client._queue, "untraced"):
-            return relay(RelayedStep(client, self.target(), is_verbatim=plain))
-        subject = None if self._subject is None else utf8(self._subject, "subject")
-        target = self._stream, subject, self._progress
-        return client._queue.run(
-            AggregateStep(client._handle, target, self._events, self._settings)
-        )
-
-    def load(self, as_of: int | None = None) -> None:
-        """Reads until the state is ready for a decision."""
-        self._set_position(as_of)
-        while not self._apply(*self.step(RelayedStep.run)):
-            pass
-
-    async def load_async(self, as_of: int | None = None) -> None:
-        self._set_position(as_of)
-        while not self._apply(*await self.step(RelayedStep.run_async)):
-            pass
-
-    def _set_position(self, as_of: int | None) -> None:
-        if as_of is not None:
-            if u64(as_of, "as_of") == 0:
-                raise InvalidArgumentError("as_of is 0, but positions start at 1")
-            self._settings = self._settings._replace(as_of=as_of)
-
-    def _apply(self, progress: bytes, events: Iterable[Event]) -> bool:
-        """Applies a page, and returns whether it was the last."""
-        self._progress, self.flags = progress, AGGREGATE.unpack(progress)[1]
-        codec, evolve, stream = self._aggregate.codec, self._aggregate.evolve, self._stream
-        state = self._aggregate.initial() if self.flags & AGGREGATE_RESET else self.state
-        for event in events:
-            if (value := codec.decode(event, stream)) is not None:
-                state = evolve(state, value)
-        self.state = state
-        return bool(self.flags & AGGREGATE_DECIDE)
-
-    def decide(self, decision: Iterable[E], metadata: Mapping[str, Any] | str | None) -> bool:
-        """Applies a decision and prepares its append. Returns whether it has events."""
-        _check_decision(decision)
-        values: list[E] = []
-        for value in decision:
-            name, data, decoded = self._aggregate.codec._round_trip(value)  # pyright: ignore[reportPrivateUsage]
-            self._events.append(NewEvent(data, type=name, metadata=metadata))
-            values.append(decoded)
-        if not values:
-            return False
-        try:
-            self._before = [self._aggregate.copy(self.state)]
-        except Exception:
-            # A state that has a lock, for example, is loaded again after a conflict.
-            size, flags, *rest = AGGREGATE.unpack(self._progress)
-            self._progress = AGGREGATE.pack(size, flags | AGGREGATE_MODIFIED, *rest)
-        for value in values:
-            self.state = self._aggregate.evolve(self.state, value)
-        return True
-
-    def settle(self, progress: bytes) -> None:
-        """Takes the result of a write."""
-        self._progress, self.flags = progress, AGGREGATE.unpack(progress)[1]
-        if self._before and not self.flags & AGGREGATE_COMMITTED:
-            self.state = self._before[0]
-        self._events, self._before = [], []
-
-    def snapshot(self) -> Snapshot[S]:
-        numbers = AGGREGATE.unpack(self._progress)
-        result = Snapshot(self.state, self._stream, self._subject, *numbers[4:10])
-        result.repeated = self.is_repeated
-        return result
+    It loads the parts at one position, and passes their states to ``decide`` as arguments. That
+    returns a list of events for each part, which commit in one transaction unless a loaded part has
+    changed. Conflicts and the options are as in ``Aggregate.execute``. A ``request_id`` that a
+    command on other parts has used raises EventIdConflictError.
+    """
+    request = Request(request_id, fingerprint, metadata)
+    return Command(client, _checked(parts), request, timeout_ms).run(decide, takes_lists=True)
 
 
-def _check_decision(decision: object) -> None:
-    if isinstance(decision, CoroutineType):
-        decision.close()
-        raise TypeError("decide returned a coroutine; use execute_async, and await every call")
-    # A Pydantic model iterates over its fields.
-    if not hasattr(decision, "__iter__") or hasattr(decision, "model_dump"):
-        kind = type(decision).__name__
-        raise TypeError(f"decide must return a list of events, or [] for none, not {kind}")
+async def execute_all_async(
+    client: AsyncClient,
+    parts: Sequence[AggregatePart[Any, Any]],
+    decide: Callable[..., Sequence[Iterable[Any]] | Awaitable[Sequence[Iterable[Any]]]],
+    *,
+    request_id: str | None = None,
+    fingerprint: bytes | str | None = None,
+    metadata: Mapping[str, Any] | str | None = None,
+    timeout_ms: int | None = None,
+) -> list[Snapshot[Any]]:
+    """``execute_all`` for asyncio; ``decide`` may be a coroutine function."""
+    command = Command(
+        client, _checked(parts), Request(request_id, fingerprint, metadata), timeout_ms
+    )
+    return await command.run_async(decide, takes_lists=True)
+
+
+def _checked(parts: Iterable[AggregatePart[Any, Any]]) -> list[AggregatePart[Any, Any]]:
+    listed = list(parts)
+    if not all(isinstance(part, AggregatePart) for part in listed):
+        raise TypeError("parts must be a list of results of Aggregate.part or append_only")
+    return listed
+
+
+# Pickled snapshots name this module, so it must keep exporting their class.
+__all__ = ["Aggregate", "AggregatePart", "Snapshot", "execute_all", "execute_all_async"]

@@ -8,13 +8,12 @@ from typing import Any, Callable, Final, NamedTuple, Optional, TypeVar, Union
 from kimberlite._accelerator import accelerated
 from kimberlite._attributes import Appendable
 from kimberlite._batches import Packed, batch_of, listed, packed, to_packed
+from kimberlite._before_write import BeforeWrite, hooked
 from kimberlite._completions import Completion
 from kimberlite._error_base import AppendKey
 from kimberlite._events import StreamId
-from kimberlite._generated import DataClass, InvalidArgumentError
+from kimberlite._generated import InvalidArgumentError
 from kimberlite._generated_abi import (
-    AGGREGATE,
-    AGGREGATE_COMMITTED,
     ANY_OFFSET,
     APPEND_EXPECT_OFFSET,
     APPEND_OPTIONS,
@@ -24,16 +23,15 @@ from kimberlite._generated_abi import (
     SUBJECT_CONDITION,
     TRANSACTED,
 )
-from kimberlite._generated_options import APPEND_DEFAULTS, Options, pack_append
+from kimberlite._generated_options import Options, pack_append
 from kimberlite._native import quick, string_at, u64, utf8, waiting
 from kimberlite._operations import address_of, call_options, stream_fields, stream_number
-from kimberlite._pages import decode_page
 from kimberlite._retries import Fields, Write
 
 T = TypeVar("T")
 
 # Above this size, other threads may run while the library copies or hashes a batch.
-_LARGE_BYTES: Final = 65536
+LARGE_BYTES: Final = 65536
 
 # The index of ``stream_names`` among the generated options.
 _STREAM_NAMES: Final = 7
@@ -145,14 +143,14 @@ def _packed_options(
     return APPEND_OPTIONS.pack(*fields, *name, *numbers)
 
 
-@accelerated(SubjectCondition, _LARGE_BYTES)
+@accelerated(SubjectCondition, LARGE_BYTES)
 def stream_append(client: int, queue: int, stream: Union[int, str], /, *arguments: Any) -> int:
     """Calls kmb_submit_stream_append, with a stream's id or name and with ``_Options``."""
     batch, options, *rest = arguments
     data, lens, count, attributes = to_packed(batch)
     keep: list[bytes] = []
     stream_id, *name = stream_fields(stream, keep)
-    return (waiting if len(data) > _LARGE_BYTES else quick).kmb_submit_stream_append(
+    return (waiting if len(data) > LARGE_BYTES else quick).kmb_submit_stream_append(
         client, queue, stream_id, data, len(data), lens, count,
         _packed_options(attributes, options, keep, name), *rest,
     )  # fmt: skip
@@ -162,69 +160,10 @@ def transact_with(client: int, queue: int, /, *arguments: Any) -> int:
     """Calls kmb_submit_transact_with, with ``_Options``."""
     parts, appends, unchanged, (data, lens, _, attributes), options, *rest = arguments
     keep: list[bytes] = []
-    return (waiting if len(data) > _LARGE_BYTES else quick).kmb_submit_transact_with(
+    return (waiting if len(data) > LARGE_BYTES else quick).kmb_submit_transact_with(
         client, queue, parts, appends, unchanged, data, len(data), lens,
         _packed_options(attributes, options, keep), *rest,
     )  # fmt: skip
-
-
-@accelerated(SubjectCondition, _LARGE_BYTES)
-def aggregate_step(client: int, queue: int, stream: Union[int, str], /, *arguments: Any) -> int:
-    """Calls kmb_submit_aggregate_step, with a stream's id or name and with ``_Options``."""
-    subject, progress, (data, lens, count, attributes), options, *rest = arguments
-    keep: list[bytes] = []
-    stream_id, *name = stream_fields(stream, keep)
-    return (waiting if len(data) > _LARGE_BYTES else quick).kmb_submit_aggregate_step(
-        client, queue, stream_id, subject, len(subject or b""), data, len(data), lens, count,
-        _packed_options(attributes, options, keep, name), progress, *rest,
-    )  # fmt: skip
-
-
-class StepSettings(NamedTuple):
-    """The options of a command's steps."""
-
-    create_stream: Optional[DataClass]
-    request_id: Optional[str]
-    summary_type: Optional[str]
-    expected_version: Optional[int]
-    as_of: int
-    timeout_ms: Optional[int]
-
-
-class AggregateStep(Write[Fields]):
-    """A read or an append of a command. Its value is the new KmbAggregate, and the events read."""
-
-    __slots__ = ()
-
-    def __init__(
-        self,
-        client: int,
-        target: tuple[Union[int, str], Optional[bytes], bytes],
-        events: Iterable[Appendable],
-        settings: StepSettings,
-    ) -> None:
-        """``target`` has the stream, the subject and the last KmbAggregate."""
-        create_stream, request_id, summary_type, expected_version, as_of, timeout_ms = settings
-        batch = packed(events)
-        generated = False, create_stream, None, as_of, request_id, 0, summary_type
-        options = expected_version, None, (), (*generated, *APPEND_DEFAULTS[len(generated) :])
-        self.function, self.target, self._convert = aggregate_step, client, tuple
-        self.arguments, self.count = (*target, batch, options, call_options(timeout_ms)), batch[2]
-        self.known = self.key = self._result = None
-
-    def _fields(self, completion: Completion) -> Fields:
-        sourced = self.arguments[1] is not None
-        page = () if self.count else decode_page(completion.result, sourced, None)
-        return string_at(completion.value0, AGGREGATE.size), page
-
-    def _content(self) -> tuple[object, ...]:
-        return self.arguments[:3]
-
-    def annotate(self, error: BaseException) -> None:
-        # A read and a conflict also succeed, but append nothing.
-        if self._result and not AGGREGATE.unpack(self._result[0])[1] & AGGREGATE_COMMITTED:
-            self._result = None
-        super().annotate(error)
 
 
 class StreamAppend(Write[T]):
@@ -235,12 +174,15 @@ class StreamAppend(Write[T]):
     def __init__(
         self,
         client: int,
-        stream: Union[int, str],
+        before_write: Optional[BeforeWrite],
+        stream: Union[StreamId, str],
         events: Iterable[Appendable],
         options: _Options,
         timeout_ms: Optional[int],
         convert: Callable[[Fields], T],
     ) -> None:
+        if before_write is not None:
+            events = hooked(before_write, events, stream)
         batch, self.count = batch_of(events)
         self.function, self.target, self._convert = stream_append, client, convert
         self.arguments = stream, batch, options, call_options(timeout_ms)
@@ -266,6 +208,7 @@ class Transaction(Write[T]):
     def __init__(
         self,
         client: int,
+        before_write: Optional[BeforeWrite],
         appends: Appends,
         unchanged: Unchanged,
         options: _Options,
@@ -274,7 +217,7 @@ class Transaction(Write[T]):
     ) -> None:
         self.function, self.target, self._convert = transact_with, client, convert
         lines: list[str] = []
-        *parts, batch = _packed_parts(appends, unchanged, lines)
+        *parts, batch = _packed_parts(before_write, appends, unchanged, lines)
         options = *options[:3], _with_names(options[3], "".join(lines))
         _, _, self.count, _ = batch
         self.arguments = *parts, batch, options, call_options(timeout_ms)
@@ -300,14 +243,17 @@ class Transaction(Write[T]):
 
 
 def _packed_parts(
-    appends: Appends, unchanged: Unchanged, lines: list[str]
+    before_write: Optional[BeforeWrite], appends: Appends, unchanged: Unchanged, lines: list[str]
 ) -> tuple[bytes, int, int, Packed]:
     """Returns the KmbStreamPart array, the number of parts of each kind, and all events."""
     parts: list[bytes] = []
     batches: list[tuple[Appendable, ...]] = []
     for name, fields in _tuples(appends, "appends", (2, 3), "Append(stream_id, events)"):
         stream_id, events, expected_offset = Append(*fields)
-        batches.append(tuple(listed(events, f"{name}.events")))
+        batch = listed(events, f"{name}.events")
+        batches.append(
+            tuple(batch if before_write is None else hooked(before_write, batch, stream_id))
+        )
         expected = _expected(expected_offset, f"{name}.expected_offset")
         stream = _stream_id(stream_id, f"{name}.stream_id", lines)
         parts.append(STREAM_PART.pack(stream, expected, len(batches[-1])))

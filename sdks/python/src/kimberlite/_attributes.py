@@ -127,6 +127,8 @@ class NewEvent(HasAttributes):
     text is the same as None. The append checks the limits::
 
         client.append(visits, [NewEvent(b'{"room": 7}', type="visit.created", subject="patient/7")])
+
+    ``copy.replace(event, data=b"{}")`` returns a changed copy.
     """
 
     __slots__ = ("_data", "_extras", "_subject", "_type")
@@ -171,6 +173,18 @@ class NewEvent(HasAttributes):
     def data(self) -> bytes:
         """Its bytes."""
         return self._data
+
+    def __replace__(self, /, **changes: Any) -> NewEvent:
+        """Serves ``copy.replace``, which takes the arguments of the constructor."""
+        kept: dict[str, Any] = {
+            "data": self._data,
+            "type": self.type,
+            "subject": self.subject,
+            "event_id": self.event_id,
+            "time_ns": None if "time" in changes else self.time_ns,
+            "metadata": self.metadata_json,
+        }
+        return NewEvent(**{**kept, **changes})
 
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, NewEvent):

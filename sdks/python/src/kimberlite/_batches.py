@@ -52,7 +52,7 @@ def packed(events: Iterable[Appendable], /) -> Packed:
         return packed(listed(events, "events"))
     # This is a copy, so that the columns have one length even if another thread changes the list.
     batch = list(events)
-    values = [_data(event, index) for index, event in enumerate(batch)]
+    values = [data_of(event, index) for index, event in enumerate(batch)]
     attributes = 0
     for bit, column in zip(BITS, zip(*map(values_of, batch))):
         if any(column):
@@ -65,7 +65,8 @@ def packed(events: Iterable[Appendable], /) -> Packed:
     return b"".join(values), lens, len(batch), attributes
 
 
-def _data(event: Any, index: int) -> memoryview:
+def data_of(event: Any, index: int) -> memoryview:
+    """Returns the data of an event to append; an error names its index."""
     try:
         view = memoryview(event._data if isinstance(event, NewEvent) else event)  # pyright: ignore[reportPrivateUsage]
     except TypeError:

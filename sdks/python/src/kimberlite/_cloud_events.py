@@ -23,7 +23,7 @@ def from_cloud_events(json: str | bytes) -> list[NewEvent]:
     if not isinstance(json, (str, bytes)):
         raise TypeError(f"json must be a str or bytes, not {type(json).__name__}")
     text = utf8(json, "json") if isinstance(json, str) else json
-    page = _page_from(waiting.kmb_from_cloud_events, text, len(text))
+    page = page_from(waiting.kmb_from_cloud_events, text, len(text))
     return [event.to_new_event() for event in page]
 
 
@@ -40,10 +40,10 @@ def to_cloud_event(event: Event, source: str) -> str:
     data, lens, count, attributes = packed([event.to_new_event()])
     uri = utf8(source, "source")
     arguments = data, len(data), lens, count, attributes, offset, time, uri, len(uri)
-    return str(_page_from(quick.kmb_to_cloud_events_at, *arguments).data, "utf-8")
+    return str(page_from(quick.kmb_to_cloud_events_at, *arguments).data, "utf-8")
 
 
-def _page_from(function: Callable[..., int], *arguments: object) -> Page:
+def page_from(function: Callable[..., int], *arguments: object) -> Page:
     """Calls a function of the library that gives a page."""
     page, detail = OwnedPage(), ctypes.c_void_p()
     check(function(*arguments, ctypes.byref(page), ctypes.byref(detail)), detail)

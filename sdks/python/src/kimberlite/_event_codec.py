@@ -13,12 +13,14 @@ from kimberlite._events import Event
 from kimberlite._generated import InvalidArgumentError, SystemEventType
 from kimberlite._generated_reasons import ErrorReason
 from kimberlite._json_values import Converter, Converters, dump, parse
-from kimberlite._models import shape_of
-from kimberlite._round_trips import SCALARS, compare
+from kimberlite._models import is_verbatim, shape_of
+from kimberlite._round_trips import compare
 
 E = TypeVar("E")
 
 ERASED_TYPES: Final = frozenset({SystemEventType.ERASED, SystemEventType.PLACEHOLDER})
+
+_UNKNOWN_TYPE: Final = "the type is unknown. Register or ignore it."
 
 
 class EventDecodeError(InvalidArgumentError):
@@ -80,9 +82,13 @@ class EventCodec(Generic[E]):
         if len(self._names) < len(types):
             raise InvalidArgumentError("a class has two types; give the old one an upcaster")
         self._decoders: dict[str | None, Callable[[bytes], E]] = {}
+        # These decode only what this codec has just written.
+        self._own_decoders: dict[str, Callable[[bytes], E]] = {}
         self._converters = Converters()
         for name, cls in types.items():
-            self._decoders[name] = _decoder_of(cls, self._converters)
+            self._decoders[name] = self._own_decoders[name] = _decoder_of(cls, self._converters)
+            if hasattr(cls, "model_validate_json"):
+                self._own_decoders[name] = partial(_decode_own_model, cls)
         while ready := [old for old, (new, _) in pending.items() if new in self._decoders]:
             for old in ready:
                 new, upcast = pending.pop(old)
@@ -113,8 +119,13 @@ class EventCodec(Generic[E]):
         if (name := self._names.get(type(value))) is None:
             raise InvalidArgumentError(f"the class {type(value).__name__} is not registered")
         try:
-            if flat := self._flat_round_trip(name, value):
-                return flat
+            data = self._converters.quick_dump(value).encode()
+            compare(value, decoded := self._own_decoders[name](data))
+            return name, data, decoded
+        except Exception:  # noqa: S110
+            # The conversion below handles unusual values, and names the field of an invalid one.
+            pass
+        try:
             data = dump(self._converters.to_json(value)).encode()
             compare(value, decoded := self._decoders[name](data))
             return name, data, decoded
@@ -122,19 +133,22 @@ class EventCodec(Generic[E]):
             problem = _problem(error)
         raise InvalidArgumentError(f"cannot encode an event of type {name!r}: {problem}")
 
-    def _flat_round_trip(self, name: str, value: Any) -> tuple[str, bytes, E] | None:
-        """Handles a dataclass of scalars without visiting its fields; otherwise returns None."""
-        state = getattr(value, "__dict__", {})
-        if tuple(state) != self._converters.fields.get(value.__class__):
+    def _read_back(self, event: NewEvent) -> E | None:
+        """Returns the value that readers will get for an event from ``before_write``."""
+        decoder = self._decoders.get(event.type)
+        if decoder is not None:
+            try:
+                return decoder(event.data)
+            except Exception as cause:
+                problem = _problem(cause)
+        elif self._ignore_unknown or event.type in self._ignored:
             return None
-        if not SCALARS.issuperset(map(type, state.values())):
-            return None
-        try:
-            data = dump(state).encode()
-        except ValueError:
-            return None
-        decoded = self._decoders[name](data)
-        return (name, data, decoded) if getattr(decoded, "__dict__", None) == state else None
+        else:
+            problem = _UNKNOWN_TYPE
+        raise InvalidArgumentError(
+            f"before_write returned an event of type {event.type!r} that no load could decode:"
+            f" {problem}"
+        )
 
     def decode(self, event: Event, stream: int | str | None = None) -> E | None:
         """Returns an event's value, or None if it is erased or ignored.
@@ -151,7 +165,7 @@ class EventCodec(Generic[E]):
         elif self._ignore_unknown or event.type in self._ignored:
             return None
         else:
-            problem = "the type is unknown. Register or ignore it."
+            problem = _UNKNOWN_TYPE
         stream = event.stream if stream is None else stream
         where = f"offset {event.offset}" + ("" if stream is None else f" of stream {stream!r}")
         error = EventDecodeError(
@@ -187,6 +201,10 @@ def _decode_model(cls: Any, data: bytes) -> Any:
         return cls.model_validate_json(data if adapted is parsed else json.dumps(adapted))
 
     return shape_of(cls).read(parsed, validate)
+
+
+def _decode_own_model(cls: Any, data: bytes) -> Any:
+    return cls.model_validate_json(data) if is_verbatim(cls) else _decode_model(cls, data)
 
 
 def _upcasting(upcast: Converter, decode: Converter, converters: Converters) -> Converter:

@@ -198,7 +198,7 @@ class CompletionKind:
     """kmb_submit_stream_append; values: first offset, position, timestamp_ns."""
 
     READ_PAGE = 4
-    """kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage."""
+    """kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step; result: KmbPage."""
 
     SUBSCRIBE = 5
     """kmb_submit_subscription_open; result: KmbSubscription."""
@@ -774,7 +774,7 @@ class Limit:
     """Subject conditions in one append or transaction."""
 
     IDEMPOTENCY_WINDOW_EVENTS: Final = 100000
-    """The number of a stream's newest events whose ids an idempotent append is compared with."""
+    """An idempotent append detects the id of an erased event while that is among this many of the stream's newest events. The ids of retained events are always detected."""
 
     FILTER_VALUES: Final = 256
     """Event types in one filter; also applies to subjects."""

@@ -16,6 +16,8 @@ NO_OFFSET: Final = 18446744073709551615
 """No offset: the first_bad_offset of a successful verification."""
 FOREVER: Final = 18446744073709551615
 """A timeout_ms that never expires, for kmb_queue_poll and the next page of a subscription."""
+FIRST_POSITION: Final = 1
+"""The lowest position that a result has. A read as of it returns no events."""
 FROM_NOW: Final = 18446744073709551615
 """The starting position that selects only new events."""
 READER_LEASE_MS: Final = 4000
@@ -91,19 +93,57 @@ AGGREGATE_REPEATED: Final = 32
 AGGREGATE_MODIFIED: Final = 64
 """KmbAggregate flag: the caller has applied the new events to its only copy of the state, so a conflict loads it again."""
 AGGREGATE_UNCHECKED: Final = 128
-"""KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step sets it."""
+"""KmbAggregate flag: no step sets it, and steps ignore it."""
 AGGREGATE_SKIPPED: Final = 256
-"""KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a step sets it."""
+"""KmbAggregate flag: the state has skipped removed events. Only a step sets it."""
 DEFAULT_BATCH_SIZE: Final = 100
 """The batch_size that the SDKs' batch handlers use by default."""
 AGGREGATE_MAX_ATTEMPTS: Final = 100
 """How often an aggregate's command may decide by default."""
 AGGREGATE_CHECKED_BYTES: Final = 256
 """How many bytes of an event's data the metadata field subjectcheck covers."""
-AGGREGATE_RELAY_CALL: Final = 1000
-"""The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the calls itself. Its records are internal."""
-AGGREGATE_TRANSACT_CALL: Final = 1001
-"""The number under which kmb_invoke starts or commits a command on several aggregates. Its records are internal."""
+COMMAND_LOAD_ONLY: Final = 1
+"""KmbCommand flag: the states are only loaded, from a current read. The last step sets DONE instead of DECIDE."""
+COMMAND_AS_OF_POSITION: Final = 2
+"""KmbCommand flag: as_of is a position, after which events are omitted. Requires LOAD_ONLY."""
+COMMAND_AS_OF_TIME: Final = 4
+"""KmbCommand flag: as_of is a time, after which events are omitted. Requires LOAD_ONLY."""
+COMMAND_HAS_REQUEST_ID: Final = 8
+"""KmbCommand flag: a request id was given, even if its length is 0, which is an error."""
+COMMAND_HAS_FINGERPRINT: Final = 16
+"""KmbCommand flag: a fingerprint was given, even if its length is 0."""
+COMMAND_DECIDE: Final = 32
+"""KmbCommand flag: after the page, the states are complete, and the next step takes the decision."""
+COMMAND_DONE: Final = 64
+"""KmbCommand flag: after the page, the command has ended."""
+COMMAND_COMMITTED: Final = 128
+"""KmbCommand flag: with DONE, the step has committed its events, and the parts include them."""
+COMMAND_REPEATED: Final = 256
+"""KmbCommand flag: with DONE, an earlier command had the request id, and nothing was appended."""
+COMMAND_DECLINED: Final = 512
+"""KmbCommand flag: with DONE, the last decision had no events, and its states were current."""
+COMMAND_CURRENT: Final = 1024
+"""KmbCommand flag: the states come from a current read, so a decision without events needs no further step."""
+COMMAND_STARTED: Final = 2048
+"""KmbCommand flag: the library has validated the snapshots. Only a step sets it."""
+COMMAND_CONFIRM: Final = 4096
+"""KmbCommand flag: every decision waits for a current read. A step sets it after the first attempt."""
+PART_SKIP_REMOVED: Final = 1
+"""KmbCommandPart flag: erased and expired events are skipped instead of causing REMOVED."""
+PART_APPEND_ONLY: Final = 2
+"""KmbCommandPart flag: the part is not loaded, never conflicts, and cannot get a summary."""
+PART_HAS_SUBJECT: Final = 4
+"""KmbCommandPart flag: a subject was given, even if its length is 0, which is an error."""
+PART_CREATE_STREAM: Final = 8
+"""KmbCommandPart flag: a missing stream name loads as empty, and the commit creates the stream."""
+PART_EXPECT_VERSION: Final = 16
+"""KmbCommandPart flag: the command fails with OFFSET_MISMATCH unless the part has expected_version."""
+PART_WHOLE: Final = 32
+"""KmbCommandPart flag: the state has skipped no removed events. Store it with a snapshot."""
+PART_MODIFIED: Final = 64
+"""KmbCommandPart flag: the caller has applied the new events to its only copy of the state, so the part is loaded again unless they commit."""
+PART_RESET: Final = 128
+"""KmbCommandPart flag: replace the state with the initial one before applying the page."""
 READ_EVENTS: Final = 1000
 """The default number of events per read in the SDKs."""
 PAGE_EVENTS: Final = 10000
@@ -154,6 +194,10 @@ CALL_OPTIONS: Final = Struct("=QQIIQ")
 """KmbCallOptions: timeout_ms, min_position, flags, reserved, reserved_2."""
 CELLS: Final = Struct("=QQQQQQ")
 """KmbCells: row_count, column_count, types, values, heap, heap_len."""
+COMMAND: Final = Struct("=IIQQQQQQQQ")
+"""KmbCommand: size, flags, as_of, attributes, request_id_len, fingerprint_len, traceparent_len, conflicts, commit_position, reserved."""
+COMMAND_PART: Final = Struct("=IIQQQQQQQQQQQQQQQ")
+"""KmbCommandPart: size, flags, stream_id, stream_name_len, subject_len, summary_types_len, create_stream, max_attempts, expected_version, new_events, page_events, resume_offset, position, event_count, last_offset, last_timestamp_ns, version."""
 COMPLETION: Final = Struct("=QQIIQQQQQ")
 """KmbCompletion: operation, tag, error, kind, result, detail, values."""
 DELIVERY: Final = Struct("=IIQQQQQ")
@@ -186,8 +230,8 @@ QUERY_RESULT: Final = Struct("=QQQ")
 """KmbQueryResult: _internal, row_count, column_count."""
 READ_INTO: Final = Struct("=QQQQQII")
 """KmbReadInto: first_offset, next_offset, end_offset, position, data_len, count, reserved."""
-READ_OPTIONS: Final = Struct("=IIQQQQQQQQQQ")
-"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len, last_timestamp_ns, as_of, history_position."""
+READ_OPTIONS: Final = Struct("=IIQQQQQQQQQQQ")
+"""KmbReadOptions: size, flags, from_offset, before_offset, max_events, max_bytes, filter, stream_name, stream_name_len, last_timestamp_ns, as_of, history_position, as_of_time_ns."""
 READ_RESULT: Final = Struct("=QQ")
 """KmbReadResult: events, event_count."""
 READER_INFO: Final = Struct("=QQQQQQQQQII")
@@ -290,6 +334,24 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
         (c_void_p, c_void_p, c_void_p, c_size_t, c_uint64, c_void_p),
     ),
     ("kmb_client_read", c_uint32, (c_void_p, c_uint64, c_uint64, c_size_t, c_void_p)),
+    (
+        "kmb_command_step",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
     ("kmb_completion_free", None, (c_void_p,)),
     ("kmb_connect", c_uint32, (c_void_p, c_void_p, c_void_p)),
     ("kmb_create_tenant", c_uint32, (c_void_p, c_uint64, c_void_p, c_void_p, c_void_p)),
@@ -473,6 +535,26 @@ PROTOTYPES: Final[tuple[tuple[str, Any, tuple[Any, ...]], ...]] = (
     ),
     ("kmb_submit_callback", c_uint32, (c_void_p, c_void_p, c_void_p, c_void_p)),
     ("kmb_submit_close", c_uint32, (c_void_p, c_void_p, c_uint64, c_uint64, c_void_p, c_void_p)),
+    (
+        "kmb_submit_command_step",
+        c_uint32,
+        (
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_size_t,
+            c_void_p,
+            c_void_p,
+            c_uint64,
+            c_void_p,
+            c_void_p,
+        ),
+    ),
     ("kmb_submit_connect", c_uint32, (c_void_p, c_void_p, c_uint64, c_void_p, c_void_p)),
     (
         "kmb_submit_create_tenant",

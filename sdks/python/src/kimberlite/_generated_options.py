@@ -29,6 +29,7 @@ READ_DEFAULTS: Final[Options] = (
     0,
     False,
     0,
+    0,
 )
 BACKWARDS_INDEX: Final = 0
 
@@ -72,12 +73,14 @@ def pack_read(options: Options) -> tuple[int, ...]:
     as_of = u64(options[4], "as_of")
     flags |= flag(options[5], "whole_history", abi.READ_WHOLE_HISTORY)
     history_position = u64(options[6], "history_position")
+    as_of_time_ns = u64(options[7], "as_of_time_ns")
     return (
         flags,
         before_offset,
         last_timestamp_ns,
         as_of,
         history_position,
+        as_of_time_ns,
     )
 
 

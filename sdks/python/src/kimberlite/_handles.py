@@ -5,8 +5,7 @@ from __future__ import annotations
 import ctypes
 import warnings
 from _weakref import ref
-from types import MethodType
-from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Callable, ClassVar, NoReturn, Self
 
 from kimberlite._arrow import schema_capsule
 from kimberlite._arrow_types import typed_schema, typed_stream
@@ -16,12 +15,12 @@ from kimberlite._events import Position
 from kimberlite._forks import this_process
 from kimberlite._generated_abi import CLOSE_TIMEOUT_MS
 from kimberlite._native import check, quick, utf8
+from kimberlite._overrides import acting_attributes
 from kimberlite._queries import RowBuffer, cursor_arrow, cursor_schema
 
 if TYPE_CHECKING:
+    from kimberlite._before_write import BeforeWrite
     from kimberlite._results import Column
-
-ClientT = TypeVar("ClientT")
 
 
 class HandleOwner:
@@ -61,29 +60,6 @@ class _Acting:
     __del__ = close
 
 
-_AGGREGATE_METHODS: dict[type[Any], dict[str, object]] = {}
-
-
-def remember_methods(cls: type[ClientT]) -> type[ClientT]:
-    """Notes the methods that aggregates call, before a program can replace them."""
-    names = "read", "query", "append_result", "transact"
-    _AGGREGATE_METHODS[cls] = {name: vars(cls)[name] for name in names}
-    return cls
-
-
-def is_plain(client: object) -> bool:
-    """Whether an aggregate's calls of this client would run no code of the application."""
-    if (methods := _AGGREGATE_METHODS.get(type(client))) is None:
-        return False
-    for name, function in methods.items():
-        bound = getattr(client, name)
-        # An instrumenting proxy can forward __func__ and __class__, but not its real type.
-        is_method = type(bound) is MethodType
-        if not is_method or bound.__func__ is not function or bound.__self__ is not client:
-            return False
-    return True
-
-
 class AnyClient(HandleOwner):
     """A client, which waits in its own way."""
 
@@ -96,9 +72,15 @@ class AnyClient(HandleOwner):
         self._process = this_process()
         self._handle = handle
         self._closed = False
+        self._before_write: BeforeWrite | None = None
         self._buffers: set[ref[Buffer[Any]]] = set()
         self.tenant_id = tenant_id
         """The tenant whose data this client accesses."""
+
+    @property
+    def before_write(self) -> BeforeWrite | None:
+        """The hook that was passed to ``connect``. It cannot be replaced."""
+        return self._before_write
 
     def acting_for(self, user: str, *, purpose: str | None = None) -> Self:
         """Returns this client on behalf of a person, such as the user of a web request.
@@ -108,7 +90,11 @@ class AnyClient(HandleOwner):
         It need not be closed; closing it ends nothing else, not even its subscriptions::
 
             doctor = client.acting_for("dr-lee", purpose="treatment")
+
+        It has this client's class and ``before_write``. Raises TypeError if a method of this
+        instance is patched.
         """
+        attributes = acting_attributes(self)
         name, why = utf8(user, "user"), b"" if purpose is None else utf8(purpose, "purpose")
         acting = _Acting(self if self._acting is None else self._acting.connected)
         detail = ctypes.c_void_p()
@@ -117,7 +103,7 @@ class AnyClient(HandleOwner):
         check(code, detail)
         client = object.__new__(type(self))
         # This is one step, so that an interrupt cannot leave two owners of this client's handle.
-        client.__dict__ = {**vars(self), "_handle": acting.handle.value, "_acting": acting}
+        client.__dict__ = {**attributes, "_handle": acting.handle.value, "_acting": acting}
         return client
 
     def _close_borrowed(self) -> bool:

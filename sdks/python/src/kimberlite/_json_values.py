@@ -26,7 +26,7 @@ from kimberlite._annotations import (
     unfrozen,
 )
 from kimberlite._iso_times import format_duration, parse_duration, parse_instant, parse_time
-from kimberlite._models import dump_model, keyword_of, shape_of
+from kimberlite._models import dump_model, dump_valid_model, keyword_of, shape_of
 
 Converter = Callable[[Any], Any]
 """Converts parsed JSON, or raises any exception if it does not match."""
@@ -38,9 +38,15 @@ def _reject(_constant: str) -> NoReturn:
 
 _scan: Final = cast("Any", json.JSONDecoder(parse_constant=_reject)).scan_once
 
-dump: Final = json.JSONEncoder(
-    ensure_ascii=False, check_circular=False, allow_nan=False, separators=(",", ":")
-).encode
+_encoder: Final = partial(
+    json.JSONEncoder,
+    ensure_ascii=False,
+    check_circular=False,
+    allow_nan=False,
+    separators=(",", ":"),
+)
+
+dump: Final = _encoder().encode
 
 
 def parse(data: bytes) -> Any:
@@ -100,6 +106,8 @@ class Converters:
         self._known: dict[Any, Converter] = dict(_FROM_JSON)
         self.fields: dict[Any, tuple[str, ...]] = {}
         """The stored fields of each dataclass."""
+        self.quick_dump = _encoder(default=self._shallow_json).encode
+        """Equals ``dump`` of ``to_json`` if it succeeds, but visits most values in native code."""
 
     def of(self, hint: Any) -> Converter:
         """Returns the converter for an annotation; an unsupported one raises TypeError."""
@@ -141,6 +149,19 @@ class Converters:
         if hasattr(cls, "model_dump"):
             return dump_model(value, self.to_json)
         return self._other_to_json(value)
+
+    def _shallow_json(self, value: Any) -> Any:
+        """Converts a value that the JSON encoder does not know, but leaves its contents to it."""
+        cls = value.__class__
+        if (names := self.fields.get(cls)) is not None:
+            return {name: getattr(value, name) for name in names}
+        if (convert := _TO_STRING.get(cls)) is not None:
+            return convert(value)
+        if cls is datetime:
+            return value.isoformat()
+        if hasattr(cls, "model_dump") and not hasattr(cls, "__dataclass_fields__"):
+            return dump_valid_model(value)
+        return self.to_json(value)
 
     def _other_to_json(self, value: Any) -> Any:
         if issubclass(value.__class__, (list, tuple, set, frozenset)):

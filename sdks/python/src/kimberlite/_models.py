@@ -20,6 +20,12 @@ _MONTHS: Final = re.compile(r"[+-]?P[^T]*M")
 _BASE64: Final = re.compile(r"[A-Za-z0-9+/]+={0,2}")
 _NUMBERS: Final = frozenset({"int", "float", "decimal", "enum", "literal"})
 _WRAPPED: Final = ("schema", "lax_schema", "json_schema", "choices")
+# The types of core schemas whose JSON is never completed or adapted, unless that of a member is.
+_VERBATIM: Final = frozenset(
+    {"none", "bool", "int", "float", "decimal", "str", "uuid", "date", "time", "datetime", "enum"}
+    | {"literal", "any", "list", "tuple", "set", "frozenset", "dict", "model-fields", "typed-dict"}
+    | {"dataclass-args"}
+)
 
 
 class _Field(NamedTuple):
@@ -51,6 +57,20 @@ def shape_of(cls: Any) -> ModelShape:
     if not cls.__pydantic_complete__:
         cls.model_rebuild()
     return ModelShape([cls.__pydantic_core_schema__], {}, {})
+
+
+@lru_cache(maxsize=1024)
+def is_verbatim(cls: Any) -> bool:
+    """Whether a model's own JSON needs no changes, for writing or for reading."""
+    return cls.model_dump.__module__ == "pydantic.main" and shape_of(cls).is_verbatim
+
+
+def dump_valid_model(model: Any) -> Any:
+    """Returns the same as ``dump_model``, but may keep values that JSON cannot hold."""
+    dumped = model.model_dump(mode="json", by_alias=True, warnings=False)
+    if is_verbatim(model.__class__):
+        return dumped
+    return shape_of(model.__class__).complete(model, dumped, None)
 
 
 def keyword_of(cls: Any, name: str) -> str:
@@ -138,6 +158,8 @@ class ModelShape:
         self._definitions, self._known = definitions, known
         # Whether the application has its own serializer here, and its own validator of raw JSON.
         self._is_custom = self._converts = False
+        # Pydantic's own serializers count too, such as that of a secret.
+        self._has_serializer = False
         self._members = [member for schema in schemas for member in self._unwrap(schema, {})]
         self._types = {schema["type"] for schema, _ in self._members}
         self._config = {key: value for _, config in self._members for key, value in config.items()}
@@ -151,6 +173,7 @@ class ModelShape:
         self._converts |= hasattr(getattr(validator, "__self__", None), "encoder")
         self._converts |= schema["type"] != "function-after" and _is_application(validator)
         self._is_custom |= _is_application(serializer.get("function"))
+        self._has_serializer |= "function" in serializer
         if serializer.get("type") == "function-plain" and _is_application(serializer["function"]):
             # The application has its own format here.
             yield {"type": "any"}, config
@@ -240,6 +263,32 @@ class ModelShape:
                 items.setdefault(kind, []).append(shape)
         return items
 
+    @cached_property
+    def is_verbatim(self) -> bool:
+        """Whether Pydantic's JSON here and below needs neither ``complete`` nor ``_adapt``."""
+        shapes = [self]
+        # The loop also visits the shapes that it adds.
+        for shape in shapes:
+            if not shape._is_verbatim_itself():
+                return False
+            children = [child for _, child in shape._by_key.values()]
+            children += [child for items in shape._items.values() for child in items]
+            shapes += [child for child in dict.fromkeys(children) if child not in shapes]
+        return True
+
+    def _is_verbatim_itself(self) -> bool:
+        allows_extras = any(
+            "allow" in (schema.get("extra_behavior"), config.get("extra_fields_behavior"))
+            for schema, config in self._members
+        )
+        return (
+            self._types <= _VERBATIM
+            and not (self._has_serializer or self._is_opaque or self._computed or allows_extras)
+            and all(
+                field.stored is None or field.stored in field.accepted for field in self._fields
+            )
+        )
+
     def _steps(self, data: Any) -> list[tuple[Any, Any, ModelShape]]:
         """Returns the key, the step in a path, and the shape of each item of a collection."""
         if not (shapes := self._items.get(data.__class__)):
@@ -248,8 +297,13 @@ class ModelShape:
             return [(key, ANY_KEY, shapes[0]) for key in data]
         return [(i, i, shapes[min(i, len(shapes) - 1)]) for i in range(len(data))]
 
-    def complete(self, value: Any, dumped: Any, to_json: Callable[[Any], Any]) -> Any:
-        """Replaces the asterisks of secrets, and years in durations, which other SDKs reject."""
+    def complete(self, value: Any, dumped: Any, to_json: Callable[[Any], Any] | None) -> Any:
+        """Replaces the asterisks of secrets, and years in durations, which other SDKs reject.
+
+        With ``to_json``, it also passes every other value to that function.
+        """
+        if to_json is None and self.is_verbatim:
+            return dumped
         kind = dumped.__class__
         if getattr(value.__class__, "__pydantic_root_model__", False):
             value = value.root
@@ -272,7 +326,7 @@ class ModelShape:
             items = values.values() if isinstance(value, Mapping) else values
             for (key, step, shape), item in zip(self._steps(dumped), items):
                 dumped[key] = under(step, shape.complete, item, dumped[key], to_json)
-        else:
+        elif to_json is not None:
             # This rejects NaN and surrogates while the field's path is known.
             return to_json(dumped)
         return dumped
@@ -325,6 +379,8 @@ class ModelShape:
             if _MONTHS.match(data):
                 raise MismatchError("is a duration in months, whose length varies")
             return format_duration(parse_duration(data)) if TIME_SPAN.fullmatch(data) else data
+        if kind is list and self._holds_flat_objects(data):
+            return data
         if kind is dict and self._fields:
             adapted = data if data.keys() <= self._by_key.keys() else self._renamed(data)
             if adapted is not data and not data.keys() - adapted.keys() <= self._own_keys:
@@ -337,6 +393,13 @@ class ModelShape:
                 adapted = data.copy() if adapted is data else adapted
                 adapted[key] = item
         return adapted
+
+    def _holds_flat_objects(self, data: list[Any]) -> bool:
+        """Whether a list's items need no visit, because they have known keys and no nested ones."""
+        shapes = self._items.get(list, ())
+        if len(shapes) != 1 or not shapes[0]._fields or shapes[0]._nested:
+            return False
+        return {*map(type, data)} == {dict} and shapes[0]._by_key.keys() >= set[str]().union(*data)
 
     def _check_scalar(self, data: Any, context: _Context) -> None:
         """Rejects the forms of other SDKs that a model would read as another value."""

@@ -7,6 +7,7 @@ import enum
 import math
 import numbers
 import os
+import sys
 import uuid
 from decimal import Decimal
 from typing import Any, Final, Union, cast
@@ -22,8 +23,23 @@ _Plain = Union[None, bool, int, float, str, bytes, bytearray, memoryview]
 _PLAIN: Final = (int, str, float, type(None), bool, bytes, bytearray, memoryview)
 
 
-def plain(value: Any, name: str) -> _Plain:  # noqa: PLR0911 -- one line for each type.
+def plain(value: Any, name: str) -> _Plain:
     """Converts a value of any other type to one that SQL has."""
+    converted = _converted(value, name)
+    is_scalar = isinstance(value, (int, float, str, enum.Enum))
+    if is_scalar and hasattr(value, "__get_pydantic_core_schema__") and "pydantic" in sys.modules:
+        # A model stores what the type's serializer returns, and a dataclass the value itself.
+        adapter = sys.modules["pydantic"].TypeAdapter(type(value))
+        stored = adapter.dump_python(value, mode="json")
+        if stored not in (converted, str(converted)):
+            raise InvalidArgumentError(
+                f"{name} is a {type(value).__name__}, which Pydantic stores as another value;"
+                ' pass TypeAdapter(…).dump_python(…, mode="json") of it, or a plain value'
+            )
+    return converted
+
+
+def _converted(value: Any, name: str) -> _Plain:  # noqa: PLR0911 -- one line for each type.
     if isinstance(value, enum.Enum):
         return plain(value.value, name)
     if isinstance(value, _PLAIN):

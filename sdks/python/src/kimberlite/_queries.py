@@ -47,12 +47,18 @@ def as_of(
             f"timestamp must be a datetime, not {type(timestamp).__name__};"
             " timestamp_ns takes a number"
         )
-    if timestamp.tzinfo is None:
-        raise TypeError("timestamp has no time zone; use datetime.now(timezone.utc) or similar")
-    epoch = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
-    # The end of the microsecond, so that a query at an event's own time includes the event.
-    nanoseconds = (timestamp - epoch) // datetime.timedelta(microseconds=1) * 1000 + 999
+    nanoseconds = last_nanosecond(timestamp, "timestamp")
     return AtKind.TIMESTAMP, u64(nanoseconds, "timestamp in nanoseconds since the Unix epoch")
+
+
+def last_nanosecond(time: datetime.datetime, name: str) -> int:
+    """Returns the end of a time's microsecond, so that an event's own time includes the event."""
+    import datetime
+
+    if time.tzinfo is None:
+        raise TypeError(f"{name} has no time zone; use datetime.now(timezone.utc) or similar")
+    epoch = datetime.datetime(1970, 1, 1, tzinfo=datetime.timezone.utc)
+    return (time - epoch) // datetime.timedelta(microseconds=1) * 1000 + 999
 
 
 def _decode(completion: Completion, row_type: type[Any] | None = None) -> QueryResult[Any]:

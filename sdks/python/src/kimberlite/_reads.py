@@ -18,9 +18,28 @@ from kimberlite._memory import Owned, OwnedPage, memory_of
 from kimberlite._native import check, quick, string_at, u64, utf8
 from kimberlite._operations import call_options, stream_fields, stream_number
 from kimberlite._pages import Page, decode_page
+from kimberlite._queries import last_nanosecond
 
 if TYPE_CHECKING:
+    import datetime
+
     from kimberlite._results import StreamInfo
+
+
+def past(as_of: int | datetime.datetime | None, as_of_time_ns: int | None) -> tuple[int, int]:
+    """Converts the position or time at which a read ends.
+
+    The library takes 0 for unset, so a given 0 becomes 1, which is also before all events.
+    """
+    if as_of is None:
+        return 0, 0 if as_of_time_ns is None else u64(as_of_time_ns, "as_of_time_ns") or 1
+    if as_of_time_ns is not None:
+        raise InvalidArgumentError("pass only one of as_of and as_of_time_ns")
+    import datetime
+
+    if isinstance(as_of, datetime.datetime):
+        return 0, u64(max(last_nanosecond(as_of, "as_of"), 1), "as_of in nanoseconds")
+    return u64(as_of, "as_of") or 1, 0
 
 
 def _decode_stream(completion: Completion) -> StreamInfo:

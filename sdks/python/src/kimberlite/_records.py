@@ -102,10 +102,6 @@ class Invocation:
         else:
             raise TypeError(f"{name} must be an int or a str, not {type(value).__name__}")
 
-    def extend(self, values: Iterable[int | bytes]) -> None:
-        """Adds fields without names."""
-        self._record += b"".join(_field("", value) for value in values)
-
     def duration(self, name: str, value: timedelta) -> None:
         if not isinstance(value, timedelta):
             raise TypeError(f"{name} must be a timedelta, not {type(value).__name__}")

@@ -11,7 +11,11 @@ from decimal import Decimal
 from enum import Enum
 from functools import cached_property, lru_cache
 from inspect import getattr_static, isroutine
-from typing import Any, Final, Literal, get_args, get_origin
+from itertools import chain, compress
+from keyword import iskeyword
+from operator import eq, is_
+from typing import Any, Callable, Final, Literal, cast, get_args, get_origin
+from uuid import UUID
 
 from kimberlite._annotations import ANY_KEY, MismatchError, field_type, members, under
 
@@ -22,7 +26,13 @@ _COLLECTIONS: Final = (list, tuple, deque, set, frozenset)
 _NUMBERS: Final = (int, float, Decimal)
 _DECLARED_DEPTH: Final = 8
 
-SCALARS: Final = frozenset({type(None), bool, int, float, str})
+_BY_EQUALITY: Final = frozenset(
+    {type(None), bool, int, float, str, bytes, Decimal, UUID, date, timedelta}
+)
+"""The classes whose equality covers all of their data."""
+
+_flatten: Final = chain.from_iterable
+_values: Final = dict[Any, Any].values
 
 Declared = Sequence[Collection[Any]]
 """The classes that an annotation names: those of the value, of its items, and so on."""
@@ -30,9 +40,9 @@ Declared = Sequence[Collection[Any]]
 
 def compare(written: Any, read: Any, declared: Declared = ()) -> None:
     """Raises MismatchError for the first difference."""
-    kind: Any = read.__class__
-    if written is read or (written.__class__ is kind and kind in SCALARS and written == read):
+    if _is_same(written, read):
         return
+    kind: Any = read.__class__
     if written is _ABSENT or read is _ABSENT:
         raise MismatchError("is not stored, and " + _CHANGED)
     if written.__class__ is kind or _is_equal(written, read):
@@ -41,6 +51,106 @@ def compare(written: Any, read: Any, declared: Declared = ()) -> None:
         raise MismatchError(
             f"has the class {written.__class__.__name__}, but would be read as {kind.__name__}"
         )
+
+
+def _is_same(written: Any, read: Any) -> bool:
+    """Whether two values have the same classes and data throughout.
+
+    This decides the usual case quickly. If it returns False, ``compare`` looks for the difference,
+    and may find that it is harmless.
+    """
+    kind = read.__class__
+    return written is read or (written.__class__ is kind and _sameness(kind)(written, read))
+
+
+@lru_cache(maxsize=1024)
+def _sameness(cls: Any) -> Callable[[Any, Any], bool]:
+    """Returns ``_is_same`` for two values of one class."""
+    if cls in _BY_EQUALITY:
+        return eq
+    if cls in _SAMENESS:
+        return _SAMENESS[cls]
+    if _has_fields(cls) and not issubclass(cls, (*_COLLECTIONS, dict)):
+        return _compiled_sameness(cls)
+    return is_
+
+
+def _is_same_time(written: Any, read: Any) -> bool:
+    return bool(written == read and written.utcoffset() == read.utcoffset())
+
+
+def _are_same_items(written: Sequence[Any], read: Sequence[Any]) -> bool:
+    classes = [*map(type, read)]
+    if classes != [*map(type, written)]:
+        return False
+    distinct = set(classes)
+    if distinct <= _BY_EQUALITY:
+        return written == read
+    if len(distinct) == 1:
+        return _are_same_of_class(classes[0], written, read)
+    for cls in distinct:
+        selected = [one is cls for one in classes]
+        if not _are_same_of_class(cls, [*compress(written, selected)], [*compress(read, selected)]):
+            return False
+    return True
+
+
+def _are_same_of_class(cls: Any, written: Sequence[Any], read: Sequence[Any]) -> bool:
+    """Compares the contents of many collections at once, which keeps the loops in native code."""
+    if cls not in (list, tuple, dict):
+        return all(map(_sameness(cls), written, read))
+    if [*map(len, written)] != [*map(len, read)]:
+        return False
+    if not _are_same_items([*_flatten(written)], [*_flatten(read)]):
+        return False
+    return cls is not dict or _are_same_items(
+        [*_flatten(map(_values, written))], [*_flatten(map(_values, read))]
+    )
+
+
+def _are_same_members(written: set[Any], read: set[Any]) -> bool:
+    # With several classes, equal members could differ in their class, as 1 and True do.
+    classes = {*map(type, written), *map(type, read)}
+    return len(classes) <= 1 and classes <= _BY_EQUALITY and written == read
+
+
+_SAMENESS: Final[dict[Any, Callable[[Any, Any], bool]]] = {
+    datetime: _is_same_time,
+    time: _is_same_time,
+    list: _are_same_items,
+    tuple: _are_same_items,
+    dict: lambda written, read: _are_same_of_class(dict, [written], [read]),
+    set: _are_same_members,
+    frozenset: _are_same_members,
+}
+
+
+def _compiled_sameness(cls: Any) -> Callable[[Any, Any], bool]:
+    """Compiles the comparison of a class's fields, because a loop would cost more than parsing."""
+    fields, excluded, _ = _layout(cls)
+    names = [name for name in fields if name not in excluded]
+    if not all(name.isidentifier() and not iskeyword(name) for name in names):
+        return is_
+    tests = [
+        f"((kind := (new := read.{name}).__class__) is (old := written.{name}).__class__"
+        " and (old == new if kind in by_equality else old is new or sameness(kind)(old, new)))"
+        for name in names
+    ]
+    if cls.__dictoffset__:
+        # Any other attribute would be lost, or would have appeared.
+        tests.append("is_known(written.__dict__) and is_known(read.__dict__)")
+    if hasattr(cls, "model_extra"):
+        tests.append("is_same(written.__pydantic_extra__, read.__pydantic_extra__)")
+    # The source contains only the names of fields, as does that of a dataclass's own __init__.
+    source = f"""def are_same(written, read):
+        try:
+            return {" and ".join(tests) or True}
+        except Exception:
+            return False"""
+    scope: dict[str, Any] = {"by_equality": _BY_EQUALITY, "sameness": _sameness}
+    scope.update(is_same=_is_same, is_known=frozenset(excluded).union(fields).issuperset)
+    exec(source, scope)  # noqa: S102
+    return cast("Callable[[Any, Any], bool]", scope["are_same"])
 
 
 def _compare_contents(written: Any, read: Any, declared: Declared) -> None:

@@ -7,6 +7,7 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final, Union
 
+from kimberlite._command_step import CommandStep
 from kimberlite._completions import Operation
 from kimberlite._generated_abi import SUBSCRIBE_ALL_STREAMS, SUBSCRIBE_OPTIONS
 from kimberlite._native import quick
@@ -51,6 +52,10 @@ def describe(operation: Operation[Any]) -> tuple[str | None, Attributes]:
     """Returns the name of an operation's span, if it has one, and its own attributes."""
     if isinstance(operation, AdminOperation):
         return operation.name, stream_attributes(operation.stream)
+    if isinstance(operation, CommandStep):
+        return "append" if operation.count else "read", stream_attributes(
+            operation.stream_id or None
+        )
     function = operation.function.__name__.removeprefix("kmb_submit_")
     arguments: tuple[Any, ...] = operation.arguments
     if function == "subscription_open":

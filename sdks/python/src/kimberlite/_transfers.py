@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import dataclasses
 import gzip
 import io
@@ -20,6 +19,7 @@ from kimberlite import _queries as queries
 from kimberlite import _reads as reads
 from kimberlite._attributes import Appendable, NewEvent, values_of
 from kimberlite._batches import BATCH_EVENTS
+from kimberlite._before_write import BeforeWrite, hooked
 from kimberlite._error_base import KimberliteError
 from kimberlite._forks import this_process
 from kimberlite._generated import (
@@ -31,10 +31,10 @@ from kimberlite._generated import (
     RemovedError,
     SystemEventType,
 )
-from kimberlite._imports import ImportState, import_batch
+from kimberlite._import_lines import read_lines
+from kimberlite._imports import ImportState, events_of, import_batch
 from kimberlite._native import u64
 from kimberlite._ndjson import (
-    MAX_LINE_BYTES,
     commit_ns,
     first_erased,
     first_offset,
@@ -44,7 +44,7 @@ from kimberlite._ndjson import (
 )
 from kimberlite._progress import Progress, ProgressChoice, Reporter
 from kimberlite._steps import RunStep
-from kimberlite.types import Offset, Page, StreamInfo
+from kimberlite.types import Offset, Page, StreamId, StreamInfo
 
 PathOrFile = Union[str, "os.PathLike[str]", BinaryIO, BufferedIOBase]
 """A file name, or a file opened in binary mode."""
@@ -60,6 +60,8 @@ _SourceEvent = Union[bytes, NewEvent]
 # An import reads this far ahead, which is the size of the CLI's batches.
 _APPEND_BYTES: Final = 4 << 20
 _FILE_BUFFER: Final = 1 << 20
+
+_PLACEHOLDER: Final = NewEvent(b"", type=SystemEventType.PLACEHOLDER)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -82,7 +84,7 @@ class TransferStream:
 
     step: RunStep
     client: int
-    stream_id: int | str
+    stream_id: StreamId | str
     timeout_ms: int | None
 
     async def info(self) -> StreamInfo:
@@ -184,11 +186,12 @@ class _Batches:
 class _Lines(_Batches):
     """Reads the lines of an NDJSON file."""
 
-    def __init__(self, source: PathOrFile) -> None:
+    def __init__(self, source: PathOrFile, records: str | None) -> None:
         super().__init__()
+        self._records = records
         file, self.file_name, self.is_owned = _opened(source, "rb")
         self._compressed = file
-        self._file = _decoded(file, self.file_name) if self.is_owned else file
+        self._file = _decompressed(file, self.file_name) if self.is_owned else file
         if self._file is file and self.is_owned:
             self.total_bytes = os.fstat(self._file.fileno()).st_size
         # A GzipFile claims to be seekable even if it reads a pipe.
@@ -212,17 +215,7 @@ class _Lines(_Batches):
             self._compressed.close()
 
     def _lines(self) -> Iterator[_SourceEvent]:
-        number = 0
-        while line := self._file.readline(MAX_LINE_BYTES + 1):
-            number += 1
-            if not isinstance(line, bytes):
-                raise TypeError(f"{self.file_name} is open in text mode; open it in binary mode")
-            if len(line) > MAX_LINE_BYTES:
-                raise LimitExceededError(
-                    f"{self.file_name}, line {number} is longer than {MAX_LINE_BYTES} bytes, the"
-                    " limit for an event",
-                    value=MAX_LINE_BYTES,
-                )
+        for line in read_lines(self._file, self.file_name or "", self._records):
             self.bytes += len(line)
             yield line
 
@@ -272,7 +265,7 @@ class _AsyncEvents(_Batches):
         return gathered
 
 
-def _batches(source: AsyncSource, batch_events: int) -> _Batches:
+def _batches(source: AsyncSource, records: str | None, batch_events: int) -> _Batches:
     if not 1 <= u64(batch_events, "batch_events") <= Limit.BATCH_EVENTS:
         raise InvalidArgumentError(
             f"batch_events is {batch_events}; it must be from 1 to {Limit.BATCH_EVENTS}"
@@ -281,7 +274,9 @@ def _batches(source: AsyncSource, batch_events: int) -> _Batches:
     if isinstance(source, (bytes, bytearray, memoryview, NewEvent)):
         raise TypeError("source is a single event; pass a list of events, or a file name")
     if isinstance(source, (str, os.PathLike)) or hasattr(source, "readline"):
-        batches = _Lines(cast("PathOrFile", source))
+        batches = _Lines(cast("PathOrFile", source), records)
+    elif records is not None:
+        raise TypeError("records applies only to a file")
     elif isinstance(source, AsyncIterable):
         batches = _AsyncEvents(source)
     elif isinstance(source, Iterable):
@@ -312,13 +307,11 @@ def _disown(file: IO[Any]) -> None:
             os.dup2(nowhere.fileno(), file.fileno(), inheritable=False)
 
 
-def _decoded(file: BinaryIO, name: str) -> BinaryIO:
-    """Decompresses or decodes a file to UTF-8, depending on its first bytes."""
+def _decompressed(file: BinaryIO, name: str) -> BinaryIO:
+    """Decompresses a file if its first bytes are those of gzip."""
     head = cast("io.BufferedReader", file).peek(4)[:4]
     if head.startswith(b"\x1f\x8b"):
         return cast("BinaryIO", gzip.GzipFile(fileobj=file))
-    if head.startswith((b"\xff\xfe", b"\xfe\xff")):
-        return cast("BinaryIO", codecs.EncodedFile(file, "utf-8", "utf-16"))
     if head == b"\x28\xb5\x2f\xfd":
         file.close()
         raise InvalidArgumentError(f"{name} is compressed with zstd; decompress it first")
@@ -327,7 +320,9 @@ def _decoded(file: BinaryIO, name: str) -> BinaryIO:
 
 async def import_events(
     stream: TransferStream,
+    before_write: BeforeWrite | None,
     source: AsyncSource,
+    records: str | None,
     first_offset: int | None,
     skip_erased: bool,
     batch_events: int,
@@ -338,7 +333,7 @@ async def import_events(
         u64(first_offset, "first_offset")
     skips = operations.flag(skip_erased, "skip_erased", 1)
     reporter = Reporter(progress, "import")
-    batches = _batches(source, batch_events)
+    batches = _batches(source, records, batch_events)
     try:
         info = await stream.info()
         end: int = info.next_offset
@@ -348,14 +343,12 @@ async def import_events(
                 f"the stream ends at offset {end}, before first_offset, {first}", value=end
             )
         may_resume = int(first_offset is not None)
-        state = ImportState(first, end, 0, 0, 0, 0, info.stream_id, may_resume, skips, is_check=0)
+        options = may_resume, skips, 0, int(records is not None), int(records == "$")
+        state = ImportState(first, end, 0, 0, 0, 0, info.stream_id, *options)
         if batches.rewind():
-            await _check(stream, batches, state._replace(is_check=1))
+            await _check(stream, before_write, batches, state._replace(is_check=1))
         while batch := await batches.next(stream.step):
-            result = await stream.step(
-                import_batch(stream.client, state, batches.file_name, batch, stream.timeout_ms)
-            )
-            state = state.after(result)
+            state = await _advance(stream, before_write, state, batches.file_name, batch)
             done = state.offset - first
             reporter.report(
                 Progress(done, batches.total_events, batches.bytes, batches.total_bytes)
@@ -366,17 +359,41 @@ async def import_events(
         batches.close()
 
 
-async def _check(stream: TransferStream, batches: _Batches, state: ImportState) -> None:
+async def _advance(
+    stream: TransferStream,
+    before_write: BeforeWrite | None,
+    state: ImportState,
+    file_name: str | None,
+    batch: list[_SourceEvent],
+) -> ImportState:
+    """Checks or imports a batch, and returns the state after it."""
+    replacements = None
+    if before_write is not None:
+        # A placeholder has no content; it only keeps the offset of an erased event.
+        replacements = [
+            event if event == _PLACEHOLDER else hooked(before_write, [event], stream.stream_id)[0]
+            for event in events_of(state, file_name, batch)
+        ]
+    step = import_batch(stream.client, state, file_name, batch, replacements, stream.timeout_ms)
+    return state.after(await stream.step(step))
+
+
+async def _check(
+    stream: TransferStream, before_write: BeforeWrite | None, batches: _Batches, state: ImportState
+) -> None:
     """Reads a source to its end and rewinds it, so that an error in it leaves nothing behind."""
     try:
         while batch := await batches.next(stream.step):
-            step = import_batch(stream.client, state, batches.file_name, batch, stream.timeout_ms)
-            state = state.after(await stream.step(step))
+            state = await _advance(stream, before_write, state, batches.file_name, batch)
     except Exception as error:
-        # Except from a named file, the events before an invalid one are imported.
+        # Except from a named file or with a hook, the events before an invalid one are imported.
         is_invalid = isinstance(error, (InvalidArgumentError, LimitExceededError))
         is_named = isinstance(batches, _Lines) and batches.is_owned
-        if is_named or (isinstance(error, KimberliteError) and not is_invalid):
+        if (
+            is_named
+            or before_write is not None
+            or (isinstance(error, KimberliteError) and not is_invalid)
+        ):
             raise
     batches.rewind()
 

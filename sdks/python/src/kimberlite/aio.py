@@ -30,8 +30,8 @@ from kimberlite._filters import Classes, Prefix, Texts, packed_filter
 from kimberlite._generated import DataClass
 from kimberlite._generated_abi import CLOSE_TIMEOUT_MS, PAGE_EVENTS, READ_EVENTS
 from kimberlite._generated_async_admin_methods import AsyncAdminMethods
-from kimberlite._handles import remember_methods
 from kimberlite._operations import version
+from kimberlite._overrides import remember_methods
 from kimberlite._pages import Page
 from kimberlite._rows import QueryResult, Row
 
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from kimberlite._attributes import Appendable
+    from kimberlite._before_write import BeforeWrite
     from kimberlite._generated import ClientOptions
     from kimberlite._progress import ProgressChoice
     from kimberlite._results import AppendResult, StreamInfo, TransactResult
@@ -76,6 +77,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         addresses: Sequence[str],
         tenant_id: int,
         auth_token: str | None = None,
+        *,
+        before_write: BeforeWrite | None = None,
         **options: Unpack[ClientOptions],
     ) -> Self:
         """Connects to the first address that responds.
@@ -89,12 +92,20 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         The options are those of ``ClientOptions``, among them ``timeout_ms``, the deadline of calls
         that do not set their own (30 s), ``connect_timeout_ms`` (10 s), and ``tls_ca_file``.
 
+        ``before_write(event, stream)`` receives every event that this client, its acting clients
+        and aggregates are about to write, as a ``NewEvent``, with the stream's id or name as the
+        call gave it. It returns the event to write, or raises to reject the whole write. It may run
+        more than once for an event, and must then return the same result.
+
         Raises ConnectionFailedError if no server can be reached, and AuthFailedError,
         TenantNotFoundError or PermissionDeniedError if a server rejects the client.
         """
+        if not (before_write is None or callable(before_write)):
+            raise TypeError(f"before_write must be a function, not {type(before_write).__name__}")
         chosen = operations.Options(addresses, tenant_id, auth_token, dict(options))
         client = await cls._connect(chosen, tenant_id)
         client._addresses = tuple(addresses)
+        client._before_write = before_write
         return client
 
     # Streams.
@@ -191,7 +202,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         )
         # /generated
         given = expected_offset, key, conditions, options
-        write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, _first_offset)
+        write = StreamAppend(
+            self._handle, self._before_write, stream_id, events, given, timeout_ms, _first_offset
+        )
         return await self._queue.run(write)
 
     async def append_result(
@@ -230,7 +243,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         )
         # /generated
         given = expected_offset, key, conditions, options
-        write = StreamAppend(self._handle, stream_id, events, given, timeout_ms, append_result)
+        write = StreamAppend(
+            self._handle, self._before_write, stream_id, events, given, timeout_ms, append_result
+        )
         return await self._queue.run(write)
 
     async def transact(
@@ -281,7 +296,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         )
         # /generated
         given = None, key, conditions, options
-        write = Transaction(self._handle, appends, unchanged, given, timeout_ms, transact_result)
+        write = Transaction(
+            self._handle, self._before_write, appends, unchanged, given, timeout_ms, transact_result
+        )
         return await self._queue.run(write)
 
     async def import_events(
@@ -289,6 +306,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         stream_id: StreamId | str,
         source: AsyncSource,
         *,
+        records: str | None = None,
         first_offset: int | None = None,
         skip_erased: bool = False,
         batch_events: int = BATCH_EVENTS,
@@ -303,9 +321,13 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         as bytes or ``NewEvent``. Events are read and appended in batches, so little memory is
         needed. If another client appends to the stream meanwhile, the import fails with
         OffsetMismatchError. A file given by name is first read to its end, so that an error in it
-        leaves nothing behind; it may be compressed with gzip or encoded as UTF-16. With any other
-        source, the events before an error are appended. In a PHI stream, each event gets its own
-        block, so that its proof discloses no other event.
+        leaves nothing behind; it may be compressed with gzip. With any other source, the events
+        before an error are appended. In a PHI stream, each event gets its own block, so that its
+        proof discloses no other event. A file is UTF-8, or UTF-16 with a byte order mark.
+
+        A JSON document that is a list of records raises InvalidArgumentError, which names the path
+        to pass as ``records``: ``"$[*]"`` for an array, ``"$.Records[*]"`` for a CloudTrail log, or
+        ``"$.entry[*].resource"`` for a FHIR Bundle. ``"$"`` stores each document whole.
 
         An event that was exported from this database and then erased raises RemovedError, which
         names its line. Nothing is appended from a list or a seekable file, and otherwise only the
@@ -325,8 +347,9 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
 
         stream = transfers.TransferStream(self._queue.step, self._handle, stream_id, timeout_ms)
         self._check_source(source)
-        options = first_offset, skip_erased, batch_events, progress
-        return await self._queue.finish(transfers.import_events(stream, source, *options))
+        options = records, first_offset, skip_erased, batch_events, progress
+        work = transfers.import_events(stream, self._before_write, source, *options)
+        return await self._queue.finish(work)
 
     # Reading.
 
@@ -343,9 +366,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
-        as_of: int = 0,
+        as_of: int | datetime.datetime | None = None,
         whole_history: bool = False,
         history_position: int = 0,
+        as_of_time_ns: int | None = None,
         # /generated
         max_bytes: int = 0,
         min_position: int = 0,
@@ -374,7 +398,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
               has read from the stream. The read fails with ``OffsetOutOfRangeError`` if the stream
               was recreated or restored, and no longer has that event. In nanoseconds since the Unix
               epoch; 0 means unset.
-            - ``as_of``: Omits the events after this position. Removed events stay removed.
+            - ``as_of``: Omits the events after this position. Removed events stay removed. It also
+              takes an aware ``datetime``.
             - ``whole_history``: Fails with ``RemovedError`` if an erasure took some events of the
               subjects and left others; a forward read checks only those from its start on. Without
               subjects, a forward read fails if earlier events were erased after its first one was
@@ -382,6 +407,8 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             - ``history_position``: Fails a forward read with ``RemovedError`` if events before its
               start were removed after this position. With subjects, only their erasures count, and
               the read must start directly after the last event that was read.
+            - ``as_of_time_ns``: Omits the events that were committed after this time. It cannot be
+              combined with ``as_of``. In nanoseconds since the Unix epoch.
 
         A read sees every append that was acknowledged before it began. ``min_position`` waits for a
         position that another call returned; ``stale`` allows older data from a member that lags
@@ -389,6 +416,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         """
         call = operations.call_options(timeout_ms, min_position, stale)
         # generated: python_tuple(read_options)
+        as_of, as_of_time_ns = reads.past(as_of, as_of_time_ns)
         options = (
             backwards,
             before_offset,
@@ -397,6 +425,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             as_of,
             whole_history,
             history_position,
+            as_of_time_ns,
         )
         # /generated
         read = reads.Read(
@@ -417,9 +446,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
-        as_of: int = 0,
+        as_of: int | datetime.datetime | None = None,
         whole_history: bool = False,
         history_position: int = 0,
+        as_of_time_ns: int | None = None,
         # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
@@ -431,6 +461,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         or a cancellation, the iterator continues where it stopped.
         """
         # generated: python_tuple(read_options)
+        as_of, as_of_time_ns = reads.past(as_of, as_of_time_ns)
         options = (
             backwards,
             before_offset,
@@ -439,6 +470,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             as_of,
             whole_history,
             history_position,
+            as_of_time_ns,
         )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
@@ -456,9 +488,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
-        as_of: int = 0,
+        as_of: int | datetime.datetime | None = None,
         whole_history: bool = False,
         history_position: int = 0,
+        as_of_time_ns: int | None = None,
         # /generated
         page_events: int = PAGE_EVENTS,
         max_bytes: int = 0,
@@ -466,6 +499,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
     ) -> AsyncGenerator[Page, None]:
         """Iterates like ``events``, but over whole pages."""
         # generated: python_tuple(read_options)
+        as_of, as_of_time_ns = reads.past(as_of, as_of_time_ns)
         options = (
             backwards,
             before_offset,
@@ -474,6 +508,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             as_of,
             whole_history,
             history_position,
+            as_of_time_ns,
         )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)
@@ -499,9 +534,10 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
         before_offset: int | None = None,
         skip_expired: bool = False,
         last_timestamp_ns: int = 0,
-        as_of: int = 0,
+        as_of: int | datetime.datetime | None = None,
         whole_history: bool = False,
         history_position: int = 0,
+        as_of_time_ns: int | None = None,
         # /generated
         attributes: bool = False,
         page_events: int = PAGE_EVENTS,
@@ -516,6 +552,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             frame = await client.event_table(visits).to_polars()
         """
         # generated: python_tuple(read_options)
+        as_of, as_of_time_ns = reads.past(as_of, as_of_time_ns)
         options = (
             backwards,
             before_offset,
@@ -524,6 +561,7 @@ class AsyncClient(AsyncClientBase, AsyncAdminMethods, AsyncWorkerMethods):
             as_of,
             whole_history,
             history_position,
+            as_of_time_ns,
         )
         # /generated
         selection = reads.Selection(stream_id, from_offset, types, subjects, options)

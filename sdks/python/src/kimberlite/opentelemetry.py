@@ -153,7 +153,7 @@ class _TracedQueue:
                 attributes["db.operation.batch.size"] = operation.count
             with self._span(name, attributes) as span:
                 ids = span.get_span_context()
-                if propagate and ids.is_valid and ids.trace_flags.sampled:
+                if propagate and operation.count and ids.is_valid and ids.trace_flags.sampled:
                     operation.trace(
                         f"00-{ids.trace_id:032x}-{ids.span_id:016x}-{ids.trace_flags:02x}"
                     )

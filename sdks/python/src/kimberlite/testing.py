@@ -11,14 +11,17 @@ import contextlib
 from collections.abc import Generator
 
 from kimberlite._attributes import NewEvent, values_of
+from kimberlite._before_write import BeforeWrite
 from kimberlite._events import Offset, SourcedEvent, attribute_dict
 from kimberlite.client import Client
 
 
 @contextlib.contextmanager
-def database(tenant_id: int = 1) -> Generator[Client]:
+def database(tenant_id: int = 1, *, before_write: BeforeWrite | None = None) -> Generator[Client]:
     """Opens a client with its own in-memory database; both are closed at the end of the block."""
-    with Client.connect(addresses=["memory:?allow_removal=lazy"], tenant_id=tenant_id) as client:
+    with Client.connect(
+        ["memory:?allow_removal=lazy"], tenant_id, before_write=before_write
+    ) as client:
         yield client
 
 

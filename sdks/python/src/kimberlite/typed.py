@@ -1,7 +1,12 @@
 """Events as dataclasses or Pydantic models, and commands that load a state, decide and append."""
 
-from kimberlite._aggregate_transactions import execute_all, execute_all_async
-from kimberlite._aggregates import Aggregate, AggregatePart, Snapshot
+from kimberlite._aggregates import (
+    Aggregate,
+    AggregatePart,
+    Snapshot,
+    execute_all,
+    execute_all_async,
+)
 from kimberlite._event_codec import EventCodec, EventDecodeError
 
 __all__ = [

@@ -13,6 +13,7 @@ from typing import SupportsFloat, SupportsIndex, Union
 from kimberlite._appends import Append, SubjectCondition
 from kimberlite._arrow import EventTable
 from kimberlite._attributes import NewEvent
+from kimberlite._before_write import BeforeWrite
 from kimberlite._error_base import AppendKey
 from kimberlite._events import (
     Event,
@@ -65,6 +66,7 @@ __all__ = [
     "AppendKey",
     "AppendResult",
     "AtKind",
+    "BeforeWrite",
     "Column",
     "DataClass",
     "Event",

@@ -9,8 +9,8 @@ use kimberlite_ffi::{
     KMB_COMPLETION_CURSOR_NEXT, KMB_COMPLETION_INVOKE, KMB_COMPLETION_QUERY,
     KMB_COMPLETION_QUERY_CURSOR, KMB_COMPLETION_READ_PAGE, KMB_COMPLETION_READER_NEXT,
     KMB_COMPLETION_STREAM_INFO, KMB_COMPLETION_SUBSCRIBE, KMB_COMPLETION_TRANSACT,
-    KMB_ERR_LIMIT_EXCEEDED, KmbAggregate, KmbCompletion, KmbRecord, KmbStreamInfo, KmbStreamList,
-    KmbTransacted, kmb_transacted_repeat,
+    KMB_ERR_LIMIT_EXCEEDED, KmbCompletion, KmbRecord, KmbStreamInfo, KmbStreamList, KmbTransacted,
+    kmb_transacted_repeat, stepped_numbers,
 };
 use napi::bindgen_prelude::ToNapiValue;
 use napi::{Result, check_status, sys};
@@ -94,14 +94,15 @@ pub unsafe fn success(
             match kind {
                 KMB_COMPLETION_READ_PAGE | KMB_COMPLETION_READER_NEXT => {
                     completion.result = null_mut();
-                    // Only an aggregate's step has a progress, which is freed with its page.
-                    let progress = (completion.values[0] as *const KmbAggregate).as_ref().copied();
+                    // Only a command's step has parts, which are freed with its page.
+                    let [address, part_count, _] = completion.values;
+                    let stepped =
+                        (part_count > 0).then(|| stepped_numbers(address, part_count as usize));
                     let page =
                         OwnedPage::new(given.cast()).into_js(env, completion.tag, numbers)?;
-                    let Some(progress) = progress else { return Ok(Some(page)) };
-                    let progress = Vec::from(<[u64; 9]>::from(progress).map(U64));
-                    Vec::to_napi_value(env, vec![page, Vec::to_napi_value(env, progress)?])
-                        .map(Some)
+                    let Some(stepped) = stepped else { return Ok(Some(page)) };
+                    let stepped = Vec::from_iter(stepped.into_iter().map(U64));
+                    Vec::to_napi_value(env, vec![page, Vec::to_napi_value(env, stepped)?]).map(Some)
                 }
                 KMB_COMPLETION_QUERY => query_rows::rows(env, given.cast(), numbers, true),
                 KMB_COMPLETION_CURSOR_NEXT => query_rows::rows(env, given.cast(), numbers, false),

@@ -1,8 +1,8 @@
-//! Appends and transactions.
+//! Appends, transactions and the steps of commands.
 
 use kimberlite_ffi::{
     KMB_ANY_OFFSET, KMB_APPEND_EXPECT_OFFSET, KMB_APPEND_REPORT_REPEAT, KMB_APPEND_WITH_KEY,
-    KmbAggregate, KmbAppendOptions, KmbStreamPart, KmbSubjectCondition, kmb_submit_aggregate_step,
+    KmbAppendOptions, KmbStreamPart, KmbSubjectCondition, command_structs, kmb_submit_command_step,
     kmb_submit_stream_append, kmb_submit_transact_with,
 };
 use napi_derive::napi;
@@ -71,7 +71,7 @@ pub(crate) fn event_count(lengths: &[u32], attributes: u32) -> usize {
 
 #[napi]
 impl Queue {
-    /// Appends packed events. With an aggregate's subject and progress, it takes a step instead.
+    /// Appends packed events.
     #[napi]
     pub fn append(
         &self,
@@ -84,33 +84,49 @@ impl Queue {
         attributes: u32,
         timeout_ms: U64,
         tag: u32,
-        aggregate: Option<(Option<String>, Vec<U64>)>,
     ) -> Started {
         let expected = Some(expected_offset.0).filter(|offset| *offset != KMB_ANY_OFFSET);
         let (id, call, count) = (stream.id, deadline(timeout_ms), event_count(lengths, attributes));
         let (bytes, len, lens) = (data.as_ptr(), data.len(), lengths.as_ptr());
         options.unwrap_or_default().with_raw(&stream, expected, attributes, |options| {
-            let Some((subject, numbers)) = &aggregate else {
-                return start!(
-                    self,
-                    kmb_submit_stream_append(client, id, bytes, len, lens, count, options),
-                    call,
-                    tag
-                );
-            };
-            let (text, size) =
-                subject.as_ref().map_or((std::ptr::null(), 0), |s| (s.as_ptr().cast(), s.len()));
-            let number = |index: usize| numbers.get(index).map_or(0, |number| number.0);
-            let progress = &KmbAggregate::from(std::array::from_fn::<_, 9, _>(number));
             start!(
                 self,
-                kmb_submit_aggregate_step(
-                    client, id, text, size, bytes, len, lens, count, options, progress
-                ),
+                kmb_submit_stream_append(client, id, bytes, len, lens, count, options),
                 call,
                 tag
             )
         })
+    }
+
+    /// Takes a command's step. `numbers` has the fields of the command and of each part.
+    #[napi]
+    pub fn command_step(
+        &self,
+        client: U64,
+        numbers: Vec<U64>,
+        text: &[u8],
+        data: &[u8],
+        lengths: &[u32],
+        timeout_ms: U64,
+        tag: u32,
+    ) -> Started {
+        let (command, parts) = command_structs(&Vec::from_iter(numbers.iter().map(|it| it.0)));
+        start!(
+            self,
+            kmb_submit_command_step(
+                client,
+                &command,
+                parts.as_ptr(),
+                parts.len(),
+                text.as_ptr(),
+                text.len(),
+                data.as_ptr(),
+                data.len(),
+                lengths.as_ptr()
+            ),
+            deadline(timeout_ms),
+            tag
+        )
     }
 
     /// Appends to several streams. Each part is a stream, an offset and a number of events; the

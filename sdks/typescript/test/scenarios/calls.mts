@@ -19,8 +19,7 @@ import {
 } from '@kimberlite/client';
 // The browser's package has no workers, and so lacks their signals.
 import * as sdk from '@kimberlite/client';
-import { InvalidArgumentError } from '@kimberlite/client';
-import { Aggregate, EventCodec, executeAll } from '@kimberlite/client/typed';
+import { aggregate } from './aggregate.mjs';
 import { callAdmin } from './generated-admin.mjs';
 import { appendOptions, readOptions, subscribeOptions } from './generated-options.mjs';
 import { type Arguments, Float } from './values.mjs';
@@ -147,7 +146,7 @@ async function callClient(client: Client, op: string, a: Arguments): Promise<unk
     case 'query':
       return query(client, a);
     case 'aggregate':
-      return aggregate(client, a);
+      return aggregate(client, a, call);
     case 'consume':
       return consume(client, a);
     default:
@@ -254,69 +253,4 @@ async function consume(client: Client, a: Arguments): Promise<unknown> {
     : client.consume(a.text('name'), handleOne, options));
   const [events, sizes] = [batches.flat(), batches.map((batch) => batch.length)];
   return [events.map((e) => e.offset), removed, sizes, events.map((e) => e.identity)];
-}
-
-interface Added {
-  type: 'added' | 'closed';
-  data: { amount: number };
-}
-
-async function aggregate(client: Client, a: Arguments): Promise<unknown> {
-  const sum = new Aggregate({
-    codec: new EventCodec<Added>({ added: null, closed: null }),
-    initial: () => 0,
-    evolve: (total: number, { type, data }: Added) => {
-      if (type === 'added' && data.amount === 13) throw new InvalidArgumentError('rejected');
-      return (type === 'added' ? total : 0) + data.amount;
-    },
-    copy: a.flag('without_copy') ? undefined : (total: number) => total,
-    summaryType: a.flag('summaries') ? 'closed' : undefined,
-    maxAttempts: a.number('max_attempts'),
-    skipRemoved: a.flag('skip_removed'),
-  });
-  const [stream, subject] = [a.stream('stream'), a.text('subject')];
-  const [state = 0, resumeOffset = 0, position = 0, eventCount = 0, lastOffset = 0, time] = a.has(
-    'snapshot',
-  )
-    ? a.numbers('snapshot')
-    : [];
-  const saved = { state, stream, subject, resumeOffset, position, eventCount, lastOffset };
-  const snapshot = time === undefined ? undefined : { ...saved, lastTimestampNs: String(time) };
-  const decidedOn: number[] = [];
-  const steps = a.records('during_decide');
-  const added = (key: string): Added[] =>
-    (a.has(key) ? a.numbers(key) : []).map((amount) => ({ type: 'added', data: { amount } }));
-  const decide = async (total: number): Promise<Added[]> => {
-    decidedOn.push(total);
-    const nested = steps.shift();
-    if (nested) await call(nested.text('op'), nested.record('args'));
-    const closed: Added[] = a.flag('close') ? [{ type: 'closed', data: { amount: total } }] : [];
-    return [...closed, ...added('add')];
-  };
-  const optional = (key: string): number | undefined => (a.has(key) ? a.number(key) : undefined);
-  const options = { ...a.call, subject, snapshot };
-  const command = { requestId: a.text('request_id'), metadataJson: a.text('command_metadata') };
-  let s;
-  if (a.has('other_stream')) {
-    const other = sum.part(a.stream('other_stream'), { subject: a.text('other_subject') });
-    [, s] = await executeAll(
-      client,
-      [other, sum.part(stream, { subject, snapshot })],
-      async ([otherTotal, total]) => {
-        decidedOn.push(otherTotal);
-        return [added('other_add'), await decide(total)] as const;
-      },
-      { ...a.call, ...command },
-    );
-  } else if (a.has('add')) {
-    const asOf = optional('if_version_at');
-    const past = asOf === undefined ? asOf : await sum.load(client, stream, { subject, asOf });
-    const expectedVersion = past?.version;
-    s = await sum.execute(client, stream, decide, { ...options, ...command, expectedVersion });
-  } else {
-    s = await sum.load(client, stream, { ...options, asOf: optional('as_of') });
-  }
-  const last = [s.lastOffset, BigInt(s.lastTimestampNs)];
-  const outcome = a.has('add') ? [s.commitPosition, s.repeated] : [0, false];
-  return [[s.state, s.resumeOffset, s.position, s.eventCount, ...last], decidedOn, ...outcome];
 }

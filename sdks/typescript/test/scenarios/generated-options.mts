@@ -27,6 +27,7 @@ export function readOptions(a: Arguments): RangeOptions {
     ...(a.has('as_of') && { asOf: a.number('as_of') }),
     ...(a.has('whole_history') && { wholeHistory: a.flag('whole_history') }),
     ...(a.has('history_position') && { historyPosition: a.number('history_position') }),
+    ...(a.has('as_of_time_ns') && { asOfTimeNs: a.time('as_of_time_ns') }),
   };
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kimberlite_client::aggregate::{self, Scope};
+use kimberlite_client::aggregate::{self, Command};
 use kimberlite_client::{
     Client, Config, ConnectOptions, Error, ErrorCode, Place, Stop, StreamId, StreamRef,
     SubscribeOptions,
@@ -19,7 +19,8 @@ use crate::response::{CallResponse, CallResult};
 use crate::results::{of_page, of_rows, of_stream, with_columns};
 use crate::tasks;
 use crate::values::{
-    at, batch, filter, options, parameters, place, read_options, stream, transaction, write_options,
+    at, batch, columns, filter, options, parameters, place, read_options, stream, transaction,
+    write_options,
 };
 
 /// Starts an operation.
@@ -152,7 +153,7 @@ async fn subscribe(a: &mut Arguments) -> CallResult {
     Ok(CallResponse::of(&[handles::add(Handle::Subscription(subscription.into()))], Vec::new()))
 }
 
-/// Appends to one stream, or in a transaction to several, or takes an aggregate's step.
+/// Appends to one stream, or in a transaction to several, or takes a command's step.
 async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) -> CallResult {
     let client = handles::client(a.number())?;
     let options = options(&mut a);
@@ -163,21 +164,23 @@ async fn append(operation: CompletionKind, mut a: Arguments, stop: Arc<Stop>) ->
         let numbers = [done.position, done.timestamp_ns, 0, repeat(done.repeated)];
         return Ok(CallResponse::of(&numbers, write(&done.first_offsets, &[])));
     }
-    let stream = stream(&mut a)?;
-    checks.expected_offset = Some(a.number()).filter(|offset| *offset != ANY_OFFSET);
-    let events = batch(&mut a);
-    if a.flag() {
-        let events = a.flag().then_some(events).transpose()?;
-        let subject = a.flag().then_some(a.text()?);
-        let scope = Scope { stream: &stream, subject: subject.as_deref(), append: &checks };
-        let progress = [0; 9].map(|_| a.number()).into();
-        let (page, next) =
-            aggregate::step(&client, &stop, scope, progress, events, &options).await?;
+    // Only a step has the numbers of a command.
+    let mut numbers = Vec::from_iter((0..a.number()).map(|_| a.number()));
+    if !numbers.is_empty() {
+        let mut command = Command::unpack(&numbers, &a.bytes())?;
+        let has_events = command.event_count() > 0;
+        let attributes = aggregate::packed_attributes(&numbers)?;
+        let events = has_events.then(|| columns(&mut a, attributes)).transpose()?;
+        let page = aggregate::step(&client, &stop, &mut command, events, &options).await?;
+        command.update(&mut numbers);
         let mut response = of_page(&page);
-        response.more = write(&<[u64; 9]>::from(next), &[]);
+        response.more = write(&numbers, &[]);
         return Ok(response);
     }
-    let result = client.append_result(&stop, &stream, events?, &checks, &options).await?;
+    let stream = stream(&mut a)?;
+    checks.expected_offset = Some(a.number()).filter(|offset| *offset != ANY_OFFSET);
+    let events = batch(&mut a)?;
+    let result = client.append_result(&stop, &stream, events, &checks, &options).await?;
     let (done, repeat) = (result.appended, repeat(result.repeated));
     Ok(CallResponse::of(&[done.first_offset, done.position, done.timestamp_ns, repeat], Vec::new()))
 }

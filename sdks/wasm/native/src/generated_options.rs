@@ -30,6 +30,7 @@ pub fn read(a: &mut Arguments, mut options: ReadOptions) -> ReadOptions {
     options.as_of = a.number();
     options.whole_history = flags & constant::READ_WHOLE_HISTORY != 0;
     options.history_position = a.number();
+    options.as_of_time_ns = a.number();
     options
 }
 

@@ -51,6 +51,11 @@ pub fn read_options(a: &mut Arguments) -> Result<ReadOptions, Error> {
 /// Packed events: the set of their attributes, their lengths, and their data and values.
 pub fn batch(a: &mut Arguments) -> Result<EventBatch, Error> {
     let attributes = a.number() as u32;
+    columns(a, attributes)
+}
+
+/// Takes the lengths and the data of events that have these attributes.
+pub fn columns(a: &mut Arguments, attributes: u32) -> Result<EventBatch, Error> {
     let lengths: Vec<u32> = a
         .bytes()
         .chunks_exact(4)

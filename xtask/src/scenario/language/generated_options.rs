@@ -22,6 +22,7 @@ pub fn of(operation: &str) -> &'static [(&'static str, Kind)] {
             ("as_of", Number),
             ("whole_history", Bool),
             ("history_position", Number),
+            ("as_of_time_ns", Number),
         ],
         "subscribe" | "follow" | "reader" => &[
             ("skip_expired", Bool),

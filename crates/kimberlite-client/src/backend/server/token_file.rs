@@ -4,11 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use kimberlite_crypto::{read_small_file, shown_path};
+use kimberlite_wire::text::{MAX_TOKEN_FILE_BYTES, decode_token};
 use kimberlite_wire::{Error, limit};
 use tokio::sync::Mutex;
-
-/// The longest token with a byte order mark and a line ending.
-const MAX_FILE_BYTES: usize = limit::TOKEN_BYTES as usize + 5;
 
 pub(super) struct TokenFile {
     path: PathBuf,
@@ -46,14 +44,13 @@ fn read(path: &Path) -> io::Result<String> {
     if !path.metadata()?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
-    let bytes = read_small_file(path, MAX_FILE_BYTES)?;
-    let text = str::from_utf8(&bytes).map_err(|_| io::Error::other("it is not valid UTF-8"))?;
-    let token = text.trim_start_matches('\u{feff}').trim();
+    let bytes = read_small_file(path, MAX_TOKEN_FILE_BYTES)?;
+    let token = decode_token(&bytes).map_err(io::Error::other)?;
     if !(1..=limit::TOKEN_BYTES).contains(&(token.len() as u64)) {
         let bound = limit::TOKEN_BYTES;
         return Err(io::Error::other(format!("it must contain a token of 1 to {bound} bytes")));
     }
-    Ok(token.to_string())
+    Ok(token)
 }
 
 fn unusable(path: &Path, why: &io::Error) -> Error {

@@ -103,7 +103,7 @@ pub(crate) async fn read_backwards(
 }
 
 /// The position of the last entry that a read includes.
-fn last_position(tags: &Tags, position: u64) -> Result<u64, Error> {
+pub(crate) fn last_position(tags: &Tags, position: u64) -> Result<u64, Error> {
     match tags.get(tag::AS_OF) {
         Some(as_of) if as_of > position => {
             let detail = format!("as_of is {as_of}, but the newest position is {position}");

@@ -9,6 +9,7 @@ mod crashes;
 mod damage;
 mod deletion;
 mod expiry;
+mod expiry_marks;
 mod filings;
 mod findings;
 mod full_disk;

@@ -18,7 +18,7 @@ use crate::support::*;
 const CHANGES: u64 = 400;
 
 /// Removals search on the calling thread, whose reads the test can follow.
-fn site() -> Site {
+pub fn site() -> Site {
     let disk = FaultyDisk::new(1);
     let clock = Arc::new(ManualClock(AtomicU64::new(START_NS)));
     let storage = Storage::Disk(Arc::new(GatedDisk::over(disk.clone())));

@@ -26,8 +26,13 @@ fn values_keep_their_types() {
     let query =
         json!({ "sql": "SELECT ?, ?, CAST(x'ff' AS TEXT)", "params": [true, { "float64": "2" }] });
     assert_eq!(http.post("query", query).ok()["rows"], json!([[1, 2.0, { "base64": "/w==" }]]));
+    let reals = r#"{"sql":"SELECT ?, ?, ?","params":[250.10, 0.10000000000000001, -0e5]}"#;
+    assert_eq!(http.post("query", reals).ok()["rows"], json!([[250.1, 0.1, -0.0]]));
     for param in [
         "9007199254740992",
+        "9007199254740993.0",
+        "0.12345678901234567890",
+        "1e-999",
         "1e999",
         "[1]",
         "{}",

@@ -79,6 +79,7 @@ struct Slot<A> {
 ///
 /// # Safety
 /// SQLite is calling an aggregate whose state is an `A`. The result is used only during that call.
+#[inline(always)]
 unsafe fn state_of<'a, A: Aggregate>(context: *mut ffi::sqlite3_context) -> Option<&'a mut A> {
     const { assert!(align_of::<Slot<A>>() <= 8, "SQLite aligns memory to 8 bytes") };
     // SAFETY: see above; zeroed memory is a valid slot without a state.
@@ -95,13 +96,17 @@ unsafe fn state_of<'a, A: Aggregate>(context: *mut ffi::sqlite3_context) -> Opti
 
 /// # Safety
 /// SQLite is calling an aggregate whose state is an `A`.
+#[inline(always)]
 unsafe fn update<A: Aggregate>(
     call: &FunctionCall<'_>,
     change: fn(&mut A, &FunctionCall<'_>) -> Result<(), FunctionResult>,
 ) -> FunctionResult {
     // SAFETY: see above.
     match unsafe { state_of(call.context) } {
-        Some(state) => change(state, call).err().unwrap_or(FunctionResult::Set),
+        Some(state) => match change(state, call) {
+            Ok(()) => FunctionResult::Set,
+            Err(failure) => failure,
+        },
         None => FunctionResult::NoMemory,
     }
 }

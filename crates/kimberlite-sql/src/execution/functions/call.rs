@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::ptr::{self, NonNull};
 use std::slice;
 
+use kimberlite_value::Scalar;
 use kimberlite_wire::{Error, ErrorCode};
 use rusqlite::ffi;
 
@@ -60,7 +61,10 @@ pub(crate) enum FunctionResult {
     /// SQLite already has the result.
     Set,
     NoMemory,
+    /// If it is about a value, that is the first argument.
     Failed(Error),
+    /// QUERY_EXECUTION with this message. The value only serves to find its event.
+    Rejected(&'static str, Vec<u8>),
     /// The query may not continue; its state says why.
     Interrupted,
 }
@@ -69,6 +73,16 @@ impl FunctionResult {
     /// QUERY_EXECUTION, and why.
     pub(crate) fn refused(why: &str) -> FunctionResult {
         FunctionResult::Failed(Error::new(ErrorCode::QueryExecution, why))
+    }
+
+    /// QUERY_EXECUTION because of this value, which the message never shows.
+    pub(crate) fn rejected(why: &'static str, value: Scalar<'_>) -> FunctionResult {
+        let bytes = match value {
+            Scalar::Integer(number) => number.to_string().into_bytes(),
+            Scalar::Real(number) => number.to_string().into_bytes(),
+            Scalar::Text(bytes) | Scalar::Bytes(bytes) => bytes.to_vec(),
+        };
+        FunctionResult::Rejected(why, bytes)
     }
 }
 
@@ -92,7 +106,13 @@ impl<'a> FunctionCall<'a> {
                 FunctionResult::Integer(value) => ffi::sqlite3_result_int64(context, value),
                 FunctionResult::Set => {}
                 FunctionResult::NoMemory => ffi::sqlite3_result_error_nomem(context),
-                FunctionResult::Failed(error) => self.fail(error),
+                FunctionResult::Failed(error) => {
+                    let first = self.values.first().and_then(|_| self.text(0));
+                    self.fail(error, first.map(<[u8]>::to_vec));
+                }
+                FunctionResult::Rejected(why, value) => {
+                    self.fail(Error::new(ErrorCode::QueryExecution, why), Some(value));
+                }
                 FunctionResult::Interrupted => {
                     ffi::sqlite3_result_error_code(context, ffi::SQLITE_INTERRUPT);
                 }
@@ -101,8 +121,9 @@ impl<'a> FunctionCall<'a> {
     }
 
     #[cold]
-    fn fail(&self, error: Error) {
-        let deferred = self.state().defer(error).map_err(|error| self.state().fail(error));
+    fn fail(&self, error: Error, value: Option<Vec<u8>>) {
+        let state = self.state();
+        let deferred = state.defer(error).map_err(|error| state.fail_for(error, value));
         // SAFETY: the context is that of this call.
         unsafe {
             match deferred {

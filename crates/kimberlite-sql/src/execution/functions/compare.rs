@@ -10,13 +10,9 @@ use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use crate::execution::field_keys::wanted_keys;
 use crate::execution::running::extend_key;
 
-pub(super) const FUNCTIONS: [FunctionDefinition; 15] = [
+pub(super) const FUNCTIONS: [FunctionDefinition; 14] = [
     function(c"kimberlite_order", 2, |call| {
         integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| a.compare(b) as i64))
-    }),
-    function(c"kimberlite_rank", 2, |call| match scalar(call, 0).zip(scalar(call, 1)) {
-        Some((a, b)) => a.try_compare(b).map_or_else(no_time, |order| integer(Some(order as i64))),
-        None => FunctionResult::Null,
     }),
     function(c"kimberlite_ordinal", 1, |call| match scalar(call, 0) {
         Some(text @ Scalar::Text(_)) if text.number().is_none() => FunctionResult::refused(
@@ -50,7 +46,7 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 15] = [
     }),
     function(c"kimberlite_collate", 2, collate),
     function(c"kimberlite_not_date", 2, not_date),
-    function(c"kimberlite_time", 2, time),
+    function(c"kimberlite_time", -1, time),
     function(c"kimberlite_in", -1, |call| is_in_set(call, true)),
     function(c"kimberlite_has", -1, |call| is_in_set(call, false)),
 ];
@@ -74,6 +70,18 @@ pub(super) const STATEFUL_FUNCTIONS: [FunctionDefinition; 3] = [
         let detail = String::from_utf8_lossy(call.text(0).unwrap_or_default());
         FunctionResult::Failed(Error::new(ErrorCode::QuerySyntax, detail))
     }),
+];
+
+/// These let a row pass a condition that fails for it; see `planner::guards`.
+pub(super) const TRIAL_FUNCTIONS: [FunctionDefinition; 3] = [
+    function(c"kimberlite_try", -1, |call| {
+        call.state().trials.start();
+        FunctionResult::Null
+    }),
+    function(c"kimberlite_tried", 2, |call| {
+        integer(Some(call.state().trials.finish() || call.integer(1) == 1))
+    }),
+    function(c"kimberlite_has_failed", 0, |call| integer(Some(call.state().trials.has_failed()))),
 ];
 
 #[inline]
@@ -142,24 +150,28 @@ fn collate(call: &FunctionCall<'_>) -> FunctionResult {
     call.return_text(&text[..text.iter().rposition(|byte| *byte != b' ').map_or(0, |at| at + 1)])
 }
 
+const NOT_A_TIME: &str = "a string that is not a valid time is used as a time (ignore a \
+    placeholder with nullif(x, ''), or all such strings with a view's column of the type \
+    \"timestamp or null\")";
+
+#[cold]
+pub(super) fn not_a_time(value: Scalar<'_>, error: TimeError) -> FunctionResult {
+    FunctionResult::rejected(error.advice().unwrap_or(NOT_A_TIME), value)
+}
+
 /// An argument that should be a time. An event's `data` counts as a string.
 pub(super) fn time_value<'a>(call: &FunctionCall<'a>, at: usize) -> Option<Scalar<'a>> {
     scalar(call, at)
         .map(|value| if let Scalar::Bytes(text) = value { Scalar::Text(text) } else { value })
 }
 
-/// An error for an ambiguous time, and NULL for any other value.
-pub(super) fn no_time(error: TimeError) -> FunctionResult {
-    error.advice().map_or(FunctionResult::Null, FunctionResult::refused)
-}
-
 /// Returns its argument, but fails for an ambiguous time, which may equal a date. Numbers count
 /// only if they are multiples of 1,000, so that a search of all fields passes identifiers.
 fn certain(call: &FunctionCall<'_>) -> FunctionResult {
-    let value = scalar(call, 0).map(|value| value.number().unwrap_or(value));
-    match value.map(Scalar::time) {
-        Some(Err(TimeError::Unit)) if call.integer(0) % 1_000 != 0 => call.return_argument(0),
-        Some(Err(error)) if error != TimeError::NotATime => no_time(error),
+    let Some(value) = scalar(call, 0) else { return FunctionResult::Null };
+    match value.number().unwrap_or(value).time() {
+        Err(TimeError::Unit) if call.integer(0) % 1_000 != 0 => call.return_argument(0),
+        Err(error) if error != TimeError::NotATime => not_a_time(value, error),
         _ => call.return_argument(0),
     }
 }
@@ -175,28 +187,31 @@ fn midnight(call: &FunctionCall<'_>) -> FunctionResult {
     call.return_argument(0)
 }
 
-/// `kimberlite_time(value, unit_ns)` converts to Unix time in that unit, or to NULL.
+/// `kimberlite_time(value, unit_ns)` converts to Unix time in that unit. With a third argument,
+/// which a test for equality passes, a string that is no time becomes NULL.
 fn time(call: &FunctionCall<'_>) -> FunctionResult {
     let Some(value) = time_value(call, 0) else { return FunctionResult::Null };
     let unit_ns = i128::from(call.integer(1));
-    let time = match (value, value.time()) {
-        // A counter may be meant as seconds.
-        (Scalar::Integer(_) | Scalar::Real(_), Ok(time)) if time.precision < TimePrecision::Day => {
-            return no_time(TimeError::DigitsOrUnix);
-        }
-        (_, Ok(time)) => time.nanos.div_euclid(unit_ns),
-        (_, Err(error)) => return no_time(error),
-    };
+    let is_equality = call.values.len() > 2;
+    // These are within days of 1970 in any unit, so they have that of the column.
+    let is_small = value.number() == Some(value) && call.real(0).abs() < 1e6;
+    let time =
+        match (value, if is_small || is_equality { value.time() } else { value.certain_time() }) {
+            // A counter may be meant as seconds.
+            (Scalar::Integer(_) | Scalar::Real(_), Ok(time))
+                if time.precision < TimePrecision::Day =>
+            {
+                return not_a_time(value, TimeError::DigitsOrUnix);
+            }
+            (_, Ok(time)) => time.nanos.div_euclid(unit_ns),
+            (_, Err(TimeError::NotATime)) if is_equality => return FunctionResult::Null,
+            (_, Err(error)) => return not_a_time(value, error),
+        };
     match value.number() {
         Some(Scalar::Real(number)) if (number - time as f64).abs() < 1.0 => {
             call.return_real(number)
         }
-        // These are within days of 1970 in any unit, so they have that of the column.
-        Some(Scalar::Integer(small @ -1_000_000..1_000_000))
-            if matches!(value, Scalar::Integer(_)) =>
-        {
-            FunctionResult::Integer(small)
-        }
+        Some(Scalar::Integer(small)) if is_small => FunctionResult::Integer(small),
         // The nanoseconds of the year 9999 exceed an integer.
         _ => i64::try_from(time)
             .map_or_else(|_| call.return_real(time as f64), FunctionResult::Integer),

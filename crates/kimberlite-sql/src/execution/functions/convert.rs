@@ -1,25 +1,25 @@
 //! The functions that give a value its declared type, or place a time in a zone.
 
 use kimberlite_value::{
-    ColumnType, Converted, Modifier, Notation, ParsedTime, Period, Scalar, TimeError, TimeZone,
+    ColumnType, Converted, Modifier, Notation, ParsedTime, Period, Scalar, TimeZone,
 };
 use kimberlite_wire::{Error, ErrorCode};
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::compare::{no_time, scalar, time_value};
+use super::compare::{not_a_time, scalar, time_value};
+use super::strict::not_a_number;
 use super::time_format::FormattedTime;
 use crate::execution::json::scan::is_strict;
 
 pub(super) const FUNCTIONS: [FunctionDefinition; 4] = [
     function(c"kimberlite_convert", -1, convert),
-    function(c"kimberlite_number", -1, number),
+    function(c"kimberlite_number", 1, number),
     function(c"kimberlite_local", 3, |call| local(call).unwrap_or_else(|result| result)),
     function(c"date_trunc", 4, |call| truncate(call).unwrap_or_else(|result| result)),
 ];
 
 /// The checks of arguments that only rows can show to be invalid.
 pub(super) const CHECKS: &[FunctionDefinition] = &[
-    function(c"kimberlite_numeric", 1, numeric),
     function(c"kimberlite_modifier", 2, modifier),
     function(c"kimberlite_is_zone", 1, |call| {
         let name = call.text(0).and_then(|name| str::from_utf8(name).ok());
@@ -87,15 +87,15 @@ fn convert(call: &FunctionCall<'_>) -> FunctionResult {
 
 /// Whether a value is a date as a date column returns it, on a day that every month has. Most dates
 /// are, and so need not be parsed and formatted again.
-fn is_plain_date(value: Scalar<'_>) -> bool {
+pub(super) fn is_plain_date(value: Scalar<'_>) -> bool {
     let Scalar::Text(&[b'1'..=b'9', a, b, c, b'-', m, n, b'-', d, e]) = value else { return false };
     [a, b, c, n, e].iter().all(u8::is_ascii_digit)
         && (*b"01"..=*b"12").contains(&[m, n])
         && (*b"01"..=*b"28").contains(&[d, e])
 }
 
-/// Returns the number that a value spells. Any other string is an error, unless there is a second
-/// argument, because SQLite would rank it above all numbers.
+/// Returns the number that a value spells. Any other string is an error, because SQLite would rank
+/// it above all numbers.
 fn number(call: &FunctionCall<'_>) -> FunctionResult {
     let Some(value) = scalar(call, 0) else { return FunctionResult::Null };
     match (value.number(), value) {
@@ -105,23 +105,8 @@ fn number(call: &FunctionCall<'_>) -> FunctionResult {
             call.return_argument(0)
         }
         (Some(Scalar::Real(number)), _) => call.return_real(number),
-        _ if call.values.len() > 1 => call.return_argument(0),
-        _ => FunctionResult::refused(
-            "a string that is not a number is compared with a number (declare the column as \
-             \"real or null\", or compare it with a string)",
-        ),
+        _ => not_a_number(value),
     }
-}
-
-/// Returns a value that is or spells a number as it is. SQLite would take any other for its prefix.
-fn numeric(call: &FunctionCall<'_>) -> FunctionResult {
-    if time_value(call, 0).is_some_and(|value| value.number().is_none()) {
-        return FunctionResult::refused(
-            "a string that is not a number is used as a number (declare the column as \"real or \
-             null\", or first remove other characters, as in replace(x, '$', ''))",
-        );
-    }
-    call.return_argument(0)
 }
 
 /// `kimberlite_modifier(modifier, is_utc)` checks a date modifier that differs between rows. If the
@@ -153,14 +138,14 @@ fn zoned_time(
 ) -> Result<(ParsedTime, TimeZone), FunctionResult> {
     let zone = zone(call, at + 1)?.ok_or(FunctionResult::Null)?;
     let in_unit = |unit_ns| Notation { unit_ns, ..Notation::default() };
-    let time = match time_value(call, at) {
-        Some(Scalar::Text(text)) if text.eq_ignore_ascii_case(b"now") => {
+    let value = time_value(call, at).ok_or(FunctionResult::Null)?;
+    let time = match value {
+        Scalar::Text(text) if text.eq_ignore_ascii_case(b"now") => {
             in_unit(1_000_000_000).read(Scalar::Real(call.state().now_seconds()))
         }
-        Some(value) => in_unit(call.integer(at + 2)).read(value),
-        None => Err(TimeError::NotATime),
+        _ => in_unit(call.integer(at + 2)).read(value),
     };
-    Ok((time.map_err(no_time)?, zone))
+    Ok((time.map_err(|error| not_a_time(value, error))?, zone))
 }
 
 /// `kimberlite_local(time, zone, unit_ns)` returns the zone's clock time as a string.

@@ -138,6 +138,9 @@ unsafe fn finish_column(
             FunctionResult::Integer(value) => ffi::sqlite3_result_int64(context, value),
             FunctionResult::NoMemory => ffi::sqlite3_result_error_nomem(context),
             FunctionResult::Failed(error) => return Err(error),
+            FunctionResult::Rejected(why, _) => {
+                return Err(Error::new(ErrorCode::QueryExecution, why));
+            }
             FunctionResult::Interrupted => {
                 return Err(Error::new(ErrorCode::Cancelled, "the query was cancelled"));
             }

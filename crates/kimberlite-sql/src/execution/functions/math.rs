@@ -1,6 +1,6 @@
 //! SQLite's math functions, which the bundled library is compiled without.
 //!
-//! The result is NULL for an argument that is not numeric, and for one outside the function's
+//! The front end checks that their arguments are numbers. The result is NULL outside a function's
 //! domain, because SQLite stores NaN as NULL.
 
 use std::f64::consts::PI;
@@ -31,6 +31,7 @@ pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
     function(c"degrees", 1, |call| unary(call, f64::to_degrees)),
     function(c"exp", 1, |call| unary(call, f64::exp)),
     function(c"floor", 1, |call| rounded(call, f64::floor)),
+    function(c"kimberlite_remainder", 2, remainder),
     function(c"ln", 1, |call| unary(call, |x| positive(x).ln())),
     function(c"log", 1, |call| unary(call, |x| positive(x).log10())),
     function(c"log", 2, |call| binary(call, |base, x| positive(x).ln() / positive(base.ln()))),
@@ -69,6 +70,17 @@ fn binary(call: &FunctionCall<'_>, apply: fn(f64, f64) -> f64) -> FunctionResult
     match (Number::from_argument(call, 0), Number::from_argument(call, 1)) {
         (Some(x), Some(y)) => call.return_real(apply(x.to_real(), y.to_real())),
         _ => FunctionResult::Null,
+    }
+}
+
+/// `%`, which keeps fractions. Only two integers give an integer.
+fn remainder(call: &FunctionCall<'_>) -> FunctionResult {
+    match (Number::from_argument(call, 0), Number::from_argument(call, 1)) {
+        (Some(Number::Integer(_)), Some(Number::Integer(0))) => FunctionResult::Null,
+        (Some(Number::Integer(x)), Some(Number::Integer(y))) => {
+            FunctionResult::Integer(x.wrapping_rem(y))
+        }
+        _ => binary(call, |x, y| x % y),
     }
 }
 

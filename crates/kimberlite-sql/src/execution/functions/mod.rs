@@ -29,8 +29,11 @@ mod number;
 #[allow(unsafe_code)]
 mod percentile;
 mod ranked_values;
+mod ranking;
 #[allow(unsafe_code)]
 mod registry;
+mod strict;
+mod sums;
 #[allow(unsafe_code)]
 mod text;
 mod text_search;

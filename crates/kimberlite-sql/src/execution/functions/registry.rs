@@ -8,8 +8,8 @@ use rusqlite::ffi;
 
 use super::call::FunctionDefinition;
 use super::{
-    compare, convert, decimals, encodings, json, json_patch, lookups, math, percentile, text,
-    times, variance, written,
+    compare, convert, decimals, encodings, json, json_patch, lookups, math, percentile, ranking,
+    strict, sums, text, times, variance, written,
 };
 use crate::execution::running::QueryState;
 
@@ -56,8 +56,14 @@ pub(crate) unsafe fn register_called(
     called: &BTreeSet<String>,
 ) -> c_int {
     let is_called = |name: &CStr| name.to_str().is_ok_and(|name| called.contains(name));
-    let aggregates = percentile::FUNCTIONS.iter().chain(variance::FUNCTIONS);
-    for function in aggregates.chain(decimals::AGGREGATES).filter(|it| is_called(it.name)) {
+    let aggregates = [
+        percentile::FUNCTIONS,
+        variance::FUNCTIONS,
+        decimals::AGGREGATES,
+        ranking::AGGREGATES,
+        sums::AGGREGATES,
+    ];
+    for function in aggregates.into_iter().flatten().filter(|it| is_called(it.name)) {
         // SAFETY: see above; the name is a C string, and the callbacks take what SQLite passes.
         let code = unsafe {
             ffi::sqlite3_create_window_function(
@@ -83,9 +89,13 @@ pub(crate) unsafe fn register_called(
         .chain(written::FUNCTIONS)
         .chain(&encodings::FUNCTIONS)
         .chain(convert::CHECKS)
-        .filter(|it| is_called(it.name));
+        .chain(ranking::FUNCTIONS)
+        .chain(strict::FUNCTIONS)
+        .map(|function| (function, PLAIN))
+        .chain(compare::TRIAL_FUNCTIONS.iter().map(|function| (function, ffi::SQLITE_UTF8)))
+        .filter(|(function, _)| is_called(function.name));
     // SAFETY: see above.
-    unsafe { register_scalars(db, state, scalars.map(|function| (function, PLAIN))) }
+    unsafe { register_scalars(db, state, scalars) }
 }
 
 /// # Safety

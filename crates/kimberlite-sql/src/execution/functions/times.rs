@@ -3,12 +3,14 @@
 //! They read their argument as comparisons do. SQLite keeps Julian days, numbers whose unit a
 //! modifier states, times of day, and the modifiers themselves.
 
-use kimberlite_value::{ParsedTime, Scalar, TimeError, TimeHints, TimeScale};
+use kimberlite_value::{
+    ParsedTime, Scalar, TimeError, TimeHints, TimeScale, parse_offset, time_of_day,
+};
 use rusqlite::ffi;
 
 use super::builtins::{BuiltinArgument, call_builtin};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::compare::{no_time, time_value};
+use super::compare::{not_a_time, time_value};
 use super::time_format::{FormattedTime, format_date};
 
 /// Numbers from here on are not Julian days.
@@ -54,15 +56,23 @@ enum TimeArgument {
 impl TimeArgument {
     /// `has_unit` says whether a modifier states what a number is.
     #[inline]
-    fn new(call: &FunctionCall<'_>, at: usize, has_unit: bool) -> Result<TimeArgument, TimeError> {
+    fn new(call: &FunctionCall<'_>, at: usize, has_unit: bool) -> Result<Self, FunctionResult> {
         let value =
             if at < call.values.len() { time_value(call, at) } else { Some(Scalar::Text(b"now")) };
         let Some(value) = value else { return Ok(TimeArgument::Unchanged) };
+        Self::of(call, value, has_unit).map_err(|error| not_a_time(value, error))
+    }
+
+    #[inline]
+    fn of(call: &FunctionCall<'_>, value: Scalar<'_>, has_unit: bool) -> Result<Self, TimeError> {
         let (number, is_real) = match (value.number(), value) {
             (Some(Scalar::Integer(number)), _) => (number as f64, false),
             (Some(Scalar::Real(number)), _) => (number, true),
             (_, Scalar::Text(text)) if !has_unit && text.eq_ignore_ascii_case(b"now") => {
                 return Ok(TimeArgument::UnixSeconds(call.state().now_seconds()));
+            }
+            (_, Scalar::Text(text)) if is_read_by_sqlite(text) => {
+                return Ok(TimeArgument::Unchanged);
             }
             _ => return Self::calendar(value.time()),
         };
@@ -85,9 +95,6 @@ impl TimeArgument {
     }
 
     fn calendar(time: Result<ParsedTime, TimeError>) -> Result<TimeArgument, TimeError> {
-        if time == Err(TimeError::NotATime) {
-            return Ok(TimeArgument::Unchanged);
-        }
         let (time, seconds) = (time?, time?.seconds());
         // SQLite rounds the fraction of a string, but never into the next second.
         let millis = ((time.nanos - seconds * 1_000_000_000) as i64 + 500_000) / 1_000_000;
@@ -102,6 +109,25 @@ impl TimeArgument {
     }
 }
 
+/// Whether a string is a time of day, or one of SQLite's words for the present.
+#[inline]
+fn is_read_by_sqlite(text: &[u8]) -> bool {
+    if text.get(2) != Some(&b':') {
+        let words: [&[u8]; 3] = [b"now", b"subsec", b"subsecond"];
+        return words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    }
+    let end = text.iter().position(|byte| b"Zz+-".contains(byte)).unwrap_or(text.len());
+    let (clock, offset) = text.split_at(end);
+    let has_valid_offset =
+        offset.is_empty() || matches!(offset.len(), 1 | 6) && parse_offset(offset).is_some();
+    // SQLite needs two digits for each field, and a point before a fraction.
+    let is_padded = matches!(
+        clock.trim_ascii_end(),
+        [_, _, _, _, _] | [_, _, _, _, _, b':', _, _] | [_, _, _, _, _, b':', _, _, b'.', ..]
+    );
+    has_valid_offset && is_padded && str::from_utf8(clock).ok().and_then(time_of_day).is_some()
+}
+
 /// Computes common calls directly and leaves the others to SQLite. Inlining resolves `name` at
 /// compile time.
 #[inline(always)]
@@ -109,7 +135,7 @@ fn date_function(call: &FunctionCall<'_>, name: &str) -> FunctionResult {
     let at = usize::from(name == "strftime");
     let time = match TimeArgument::new(call, at, has_unit(call, at + 1)) {
         Ok(time) => time,
-        Err(error) => return no_time(error),
+        Err(failure) => return failure,
     };
     let Some(julian_ms) = unmodified_julian_ms(call, at, time) else {
         return delegate(call, name, at, time);
@@ -199,7 +225,7 @@ fn time_difference(call: &FunctionCall<'_>) -> FunctionResult {
             Ok(TimeArgument::Unchanged) => continue,
             Ok(TimeArgument::UnixSeconds(seconds)) => seconds,
             Ok(TimeArgument::Calendar { unix_ms, .. }) => unix_ms as f64 / 1e3,
-            Err(error) => return no_time(error),
+            Err(failure) => return failure,
         });
     }
     // SAFETY: SQLite has called back, and the arguments are made of its values.
@@ -284,9 +310,15 @@ fn parse_time(call: &FunctionCall<'_>) -> FunctionResult {
     let hints =
         TimeHints { day_first, first_year, digits_are_dates: matches!(notation, Some(b"ymd")) };
     let Some(value) = time_value(call, 0) else { return FunctionResult::Null };
-    let time = match value.time_in(unit_ns, hints) {
+    let is_undeclared_number =
+        value.number() == Some(value) && unit_ns.is_none() && !hints.digits_are_dates;
+    let time =
+        if is_undeclared_number { value.certain_time() } else { value.time_in(unit_ns, hints) };
+    let time = match time {
         Ok(time) => time,
-        Err(error) => return no_time(error),
+        // Views that the CLI has proposed rely on this, so that their column's type can decide.
+        Err(TimeError::NotATime) if !value.resembles_date() => return FunctionResult::Null,
+        Err(error) => return not_a_time(value, error),
     };
     let format: &[u8] = if time.is_date() { b"%F" } else { b"%F %T" };
     let unix_ms = i64::try_from(time.seconds() * 1_000).ok();

@@ -1,7 +1,9 @@
 //! The event that a query reads, for the errors that it causes.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use super::value_search::ValueSearch;
 
 /// The event that a query reads at the moment, if any.
 #[derive(Default)]
@@ -12,6 +14,8 @@ pub struct CurrentEvent {
     stream: AtomicUsize,
     id: AtomicU64,
     has_read: AtomicBool,
+    is_searching: AtomicBool,
+    search: Mutex<Option<ValueSearch>>,
 }
 
 struct NumberedStream {
@@ -26,6 +30,34 @@ impl CurrentEvent {
         self.clear();
         self.streams.lock().unwrap_or_else(PoisonError::into_inner).clear();
         self.has_read.store(false, Ordering::Relaxed);
+    }
+
+    fn search(&self) -> MutexGuard<'_, Option<ValueSearch>> {
+        self.search.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Makes errors name the event that has this value, or again the current one for `None`.
+    pub(crate) fn search_for(&self, value: Option<Vec<u8>>) {
+        self.clear();
+        self.is_searching.store(value.is_some(), Ordering::Relaxed);
+        *self.search() = value.map(ValueSearch::new);
+    }
+
+    /// Whether tables must pass their columns to [`CurrentEvent::observe`].
+    #[inline(always)]
+    pub(crate) fn is_searching(&self) -> bool {
+        self.is_searching.load(Ordering::Relaxed)
+    }
+
+    #[cold]
+    pub(crate) fn observe(&self, column: &[u8]) {
+        if let Some(search) = &mut *self.search() {
+            search.observe(column, self.place(), || self.describe());
+        }
+    }
+
+    fn place(&self) -> (usize, u64) {
+        (self.stream.load(Ordering::Relaxed), self.id.load(Ordering::Relaxed))
     }
 
     /// The number of a stream, for [`CurrentEvent::set`].
@@ -72,7 +104,9 @@ impl CurrentEvent {
 
     /// The end of an error's message: which event caused it, as far as that is known.
     pub(crate) fn advice(&self) -> String {
-        self.describe()
+        let found = self.search().as_ref().and_then(|search| search.other_than(self.place()));
+        found
+            .or_else(|| self.describe())
             .map_or_else(String::new, |event| format!(", with {event}; exclude it by id"))
     }
 

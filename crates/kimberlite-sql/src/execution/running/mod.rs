@@ -17,6 +17,8 @@ mod lookups;
 mod query_state;
 mod row_index;
 mod sorted_file;
+mod trials;
+mod value_search;
 mod value_sets;
 #[allow(unsafe_code)]
 pub(super) mod vfs;

@@ -15,6 +15,7 @@ use super::current_event::CurrentEvent;
 use super::footprint::Footprint;
 use super::join_feedback::JoinFeedback;
 use super::lookups::Lookups;
+use super::trials::Trials;
 use super::value_sets::ValueSets;
 use crate::execution::json::PathColumn;
 use crate::execution::resources::MemoryAccount;
@@ -46,6 +47,7 @@ pub struct QueryState {
     /// How many more of its checks SQLite may pass.
     pub(crate) checks_left: AtomicU64,
     current_event: CurrentEvent,
+    pub(crate) trials: Trials,
     /// The JSON paths that the compiled statement reads as columns.
     paths: OnceLock<Vec<PathColumn>>,
     /// The indexes with which it was compiled, if any could matter.
@@ -68,6 +70,8 @@ struct CurrentQuery {
     deadline: Option<Instant>,
     timeout_ms: u64,
     failure: Option<Error>,
+    /// The value that has caused the failure, if a function has rejected one.
+    rejected_value: Option<Vec<u8>>,
     now_seconds: Option<f64>,
     /// The units of the numbers read so far, for each time column of a view that declares none.
     units: BTreeMap<Box<[u8]>, ImpliedUnits>,
@@ -91,6 +95,7 @@ impl QueryState {
             short: AtomicBool::new(false),
             checks_left: AtomicU64::new(u64::MAX),
             current_event: CurrentEvent::default(),
+            trials: Trials::default(),
             paths: OnceLock::new(),
             indexes: OnceLock::new(),
             may_group: AtomicBool::new(false),
@@ -131,6 +136,7 @@ impl QueryState {
     pub(crate) fn restart(&self) {
         self.account.release(std::mem::take(&mut *self.sets()).charged_bytes());
         self.lookups().clear(&self.account);
+        self.trials.reset();
     }
 
     /// What the statement's runs have learned about its joins.
@@ -166,9 +172,13 @@ impl QueryState {
         self.lookup_rows.store(self.lookup_rows() + 1, Ordering::Relaxed);
     }
 
-    /// Stores an error about a value in the lookup field that is being computed, or returns it.
+    /// Leaves an error about a value to the condition that is being tried, or stores it in the
+    /// lookup field that is being computed. Otherwise returns it.
     #[cold]
     pub(crate) fn defer(&self, error: Error) -> Result<(), Error> {
+        if error.code == ErrorCode::QueryExecution && self.trials.absorb() {
+            return Ok(());
+        }
         let mut lookups = self.lookups();
         let position = lookups.deferring.filter(|_| error.code == ErrorCode::QueryExecution);
         let Some(position) = position else { return Err(error) };
@@ -216,6 +226,19 @@ impl QueryState {
     /// the callback returns it.
     pub(crate) fn fail(&self, error: Error) {
         self.query().failure.get_or_insert(error);
+    }
+
+    /// Like [`QueryState::fail`], for an error about this value.
+    pub(crate) fn fail_for(&self, error: Error, value: Option<Vec<u8>>) {
+        let mut query = self.query();
+        if query.failure.is_none() {
+            query.rejected_value = value.filter(|_| error.code == ErrorCode::QueryExecution);
+            query.failure = Some(error);
+        }
+    }
+
+    pub(crate) fn take_rejected_value(&self) -> Option<Vec<u8>> {
+        self.query().rejected_value.take()
     }
 
     /// Takes the error that a callback noted.

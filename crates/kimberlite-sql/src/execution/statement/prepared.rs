@@ -1,5 +1,6 @@
 //! Runs a statement once.
 
+use std::iter;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -149,7 +150,7 @@ impl PreparedStatement {
             if !self.compiled.compile_without_groups(&self.params)
                 && !self.compiled.plan_again(&self.params)?
             {
-                return Err(error);
+                return Err(self.locate(cancelled).unwrap_or(error));
             }
         }
         state.feedback().may_restart = false;
@@ -178,6 +179,26 @@ impl PreparedStatement {
         // With a longer result, the statement is cached as one that is not short.
         self.return_to_cache(if is_complete { started.elapsed() } else { Duration::MAX });
         is_complete.then_some(batches)
+    }
+
+    /// After a run that a value has failed: repeats it without returning rows, to find the value's
+    /// event. Returns the error that names it.
+    fn locate(&self, cancelled: &AtomicBool) -> Option<Error> {
+        let CompiledStatement { statement, connection, state, .. } = &self.compiled;
+        let value = state.take_rejected_value().filter(|_| state.has_read_events())?;
+        let _scope = QueryScope::enter(state);
+        statement.rewind();
+        state.restart();
+        state.take_failure();
+        state.feedback().may_restart = false;
+        state.current_event().search_for(Some(value));
+        let error = connection.watched(cancelled, RUN_STEPS, || {
+            let code = iter::repeat_with(|| statement.step()).find(|it| *it != ffi::SQLITE_ROW)?;
+            state.take_rejected_value()?;
+            Some(errors::run(state, code, "", VALUE_BYTES))
+        });
+        state.current_event().search_for(None);
+        error
     }
 
     fn return_to_cache(self, elapsed: Duration) {

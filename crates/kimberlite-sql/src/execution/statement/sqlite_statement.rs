@@ -119,6 +119,12 @@ impl SqliteStatement {
         }
     }
 
+    /// Resets the statement to its start, and keeps its parameters.
+    pub(super) fn rewind(&self) {
+        // SAFETY: the statement is valid. The result is the code of the last step.
+        unsafe { ffi::sqlite3_reset(self.0) };
+    }
+
     /// Goes to the next row: SQLITE_ROW, SQLITE_DONE or an error.
     pub(super) fn step(&self) -> c_int {
         // SAFETY: the statement is valid.

@@ -43,6 +43,9 @@ impl<'a> Cell<'a> {
     #[inline(always)]
     pub fn output(self, state: &QueryState, output: ColumnOutput<'_>) -> Result<(), Error> {
         let path = |number: u8| &state.paths()[usize::from(number)];
+        if state.current_event().is_searching() {
+            self.show_to_search(state);
+        }
         match self {
             Cell::Null => output.null(),
             Cell::Integer(value) => output.integer(value),
@@ -54,6 +57,17 @@ impl<'a> Cell<'a> {
             Cell::PathEvent(number, event) => output.path(path(number), event, None)?,
         }
         Ok(())
+    }
+
+    #[cold]
+    fn show_to_search(self, state: &QueryState) {
+        if let Cell::Text(bytes)
+        | Cell::Blob(bytes)
+        | Cell::PathValue(_, bytes)
+        | Cell::PathEvent(_, bytes) = self
+        {
+            state.current_event().observe(bytes);
+        }
     }
 
     pub(super) fn encode(self, out: &mut Vec<u8>) {

@@ -148,6 +148,7 @@ fn append_options(t: &mut Table) {
     let (read, back) = (kimberlite::ReadOptions::default, kimberlite::ReadOptions::backwards);
     for (name, options, code, word) in [
         ("as_of", read().as_of(1 << 40), ErrorCode::OffsetOutOfRange, "as_of"),
+        ("as_of_time_ns", read().as_of_time_ns(u64::MAX), INVALID, "clock"),
         ("whole_history", back().whole_history(true).max_events(0), INVALID, "max_events"),
         ("history_position", back().history_position(1), INVALID, "forward"),
     ] {

@@ -1,8 +1,8 @@
 //! kimberlite-client: the rules that the importers share.
 
 use kimberlite::core::import::{
-    ImportEvent, Importer, JsonLines, append_settled, check_attributes, check_json, identify,
-    identity,
+    ImportEvent, Importer, JsonLines, JsonScanner, LineError, RecordPath, RecordReader,
+    append_settled, check_attributes, check_json, find_record_list, identify, identity,
 };
 use kimberlite::core::{AppendOptions, Client, EventBatch, NewEvent, StreamId, block_on};
 use kimberlite::{CallOptions, ErrorCode, limit};
@@ -23,8 +23,21 @@ pub fn of_client(t: &mut Table, client: &Client) {
         || check_attributes(&mut NewEvent::default().metadata("[]"), "its"),
     );
     t.refused("import::check_json", "half an object", NO_CODE, &["JSON"], || check_json(b"{"));
-    t.refused("import::JsonLines::event", "no Base64", NO_CODE, &["data_base64"], || {
-        JsonLines::default().event(br#"{"data_base64":"?"}"#.to_vec())
+    t.holds("import::JsonLines::event", "no Base64", || {
+        let event = JsonLines::default().event(br#"{"data_base64":"?"}"#.to_vec(), &[]);
+        matches!(event, Err(LineError::Invalid(what)) if what.contains("data_base64"))
+    });
+    t.holds("import::JsonScanner::end_in", "half an object", || {
+        JsonScanner::default().end_in(b"{\"\\").is_none()
+    });
+    t.holds("import::find_record_list", "no JSON", || find_record_list(b"{\xff:", true).is_none());
+    t.refused("import::RecordPath::parse", "no list", NO_CODE, &["[*]"], || {
+        RecordPath::parse("$.a")
+    });
+    let reader = || RecordPath::parse("$[*]").map(RecordReader::new);
+    t.holds("import::RecordReader::new", "a path", || reader().is_ok());
+    t.refused("import::RecordReader::read", "an object", NO_CODE, &["an array"], || {
+        reader()?.read(&mut &b"{}"[..])
     });
     t.holds("import::identify", "times that no commit has", || {
         let line = |time| NewEvent::new(format!(r#"{{"offset":1,"timestamp":"{time}"}}"#));

@@ -1,6 +1,11 @@
 //! kimberlite: typed events and aggregates.
 
-use kimberlite::core::aggregate::{Progress, Scope, step};
+use std::time::UNIX_EPOCH;
+
+use kimberlite::core::aggregate::{Command, Part, packed_attributes, step};
+use kimberlite::core::constant::{
+    COMMAND_AS_OF_POSITION, COMMAND_AS_OF_TIME, COMMAND_DECIDE, COMMAND_DONE,
+};
 use kimberlite::core::{self, block_on};
 use kimberlite::typed::{
     Aggregate, AggregatePart, CommandOptions, EventCodec, execute_all, execute_all_blocking,
@@ -16,22 +21,55 @@ enum Reading {
 }
 
 pub fn of_client(table: &mut Table, client: &core::Client, stream: core::StreamId) {
-    let (plain, ready) = (core::AppendOptions::default, core::constant::AGGREGATE_DECIDE);
-    let (stream, stop, call) = (&stream.into(), core::Stop::default(), Default::default());
-    for (word, subject, append, flags) in [
-        ("non-empty", "", plain(), ready),
-        ("options", "a", plain().idempotent(), ready),
-        ("AGGREGATE_DECIDE", "a", plain(), 0),
-        ("sets the subject", "a", plain(), ready),
-        ("request_id", "a", plain().request_id(""), ready),
+    let invalid = ErrorCode::InvalidArgument;
+    let deciding = |subject: &str, flags: u32| {
+        let part = Part { new_events: 1, ..Part::new(stream.into(), Some(subject.into())) };
+        Command { flags, parts: vec![part], ..Command::default() }
+    };
+    let valid = || deciding("a", COMMAND_DECIDE);
+    for (function, word, mut command) in [
+        ("Part::new", "non-empty", deciding("", COMMAND_DECIDE)),
+        ("step", "COMMAND_DECIDE", deciding("a", 0)),
+        ("step", "is done", deciding("a", COMMAND_DONE)),
+        ("step", "cannot append", deciding("a", COMMAND_DECIDE | COMMAND_AS_OF_TIME)),
+        ("step", "as_of", deciding("a", COMMAND_DECIDE | COMMAND_AS_OF_POSITION)),
+        ("step", "as_of", Command { as_of: 1, ..valid() }),
+        ("step", "subject", valid()),
+        ("step", "request_id", Command { request_id: Some(String::new()), ..valid() }),
+        ("step", "new_events", Command { parts: Vec::new(), ..valid() }),
     ] {
-        let scope = Scope { stream, subject: Some(subject), append: &append };
-        let progress = Progress { flags, ..Progress::default() };
         let events = core::EventBatch::from_events([core::NewEvent::new("").subject("b")]).ok();
-        table.refused("aggregate::step", word, ErrorCode::InvalidArgument, &[word], || {
-            block_on(step(client, &stop, scope, progress, events, &call))
+        table.refused(&format!("aggregate::{function}"), word, invalid, &[word], || {
+            let stop = core::Stop::default();
+            block_on(step(client, &stop, &mut command, events, &Default::default()))
         });
     }
+    for (word, at, number, text) in [
+        ("flags", 0, 1 << 40, ""),
+        ("request_id_len", 3, u64::MAX, ""),
+        ("longer", 3, 1, "ab"),
+        ("reserved", 8, 1, ""),
+        ("subject_len", 12, 3, "ab"),
+        ("expected_version", 16, 1, ""),
+    ] {
+        let mut numbers = [0; 25];
+        numbers[at] = number;
+        table.refused("aggregate::Command::unpack", word, invalid, &[word], || {
+            Command::unpack(&numbers, text.as_bytes())
+        });
+    }
+    table.refused("aggregate::Command::unpack", "half a part", invalid, &["fields"], || {
+        Command::unpack(&[0; 17], b"")
+    });
+    table.refused("aggregate::packed_attributes", "64 bits", invalid, &["attributes"], || {
+        packed_attributes(&[u64::MAX; 9])
+    });
+    table.holds("aggregate::Command::update", "too few numbers", || {
+        let mut numbers = [7; 8];
+        valid().update(&mut numbers);
+        numbers == [7; 8]
+    });
+    table.holds("aggregate::Command::has", "unknown flags", || !valid().has(1 << 31));
 }
 
 pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
@@ -76,10 +114,17 @@ pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
     });
     let executed = count().execute_with_blocking(blocking, source, &list, valid);
     row("CommandOptions::metadata", "metadata", executed.map(drop));
-    let past = block_on(count().load_as_of(&client, source, 0));
-    row("Aggregate::load_as_of", "position", past.map(drop));
-    let past = count().load_as_of_blocking(blocking, source, 0);
-    row("Aggregate::load_as_of_blocking", "position", past.map(drop));
+    let anonymous = CommandOptions::default().fingerprint("body");
+    let executed = count().execute_with_blocking(blocking, source, &anonymous, valid);
+    row("CommandOptions::fingerprint", "request_id", executed.map(drop));
+    let past = block_on(count().load_as_of(&client, empty, 1));
+    row("Aggregate::load_as_of", "subject", past.map(drop));
+    let past = count().load_as_of_blocking(blocking, empty, 1);
+    row("Aggregate::load_as_of_blocking", "subject", past.map(drop));
+    let past = block_on(count().load_as_of_time(&client, empty, UNIX_EPOCH));
+    row("Aggregate::load_as_of_time", "subject", past.map(drop));
+    let past = count().load_as_of_time_blocking(blocking, empty, UNIX_EPOCH);
+    row("Aggregate::load_as_of_time_blocking", "subject", past.map(drop));
     row("Aggregate::summary_type", "not registered", count().summary_type("measured").map(drop));
     let executed = count().copy(Clone::clone).execute_blocking(blocking, source, decide);
     row("Aggregate::copy", "Measured", executed.map(drop));
@@ -97,9 +142,39 @@ pub fn of_friendly(table: &mut Table, blocking: &blocking::Client) {
         Ok(())
     });
     row("AggregatePart::emit", "Measured", executed.map(drop));
+    let mut stray = count.part(("events", "sensor/2"));
+    let executed = execute_all_blocking(blocking, count.part(source), &plain, |part| {
+        part.emit(Reading::Measured { value: 1.0 });
+        stray.emit(Reading::Measured { value: 1.0 });
+        Ok(())
+    });
+    row("AggregatePart::emit", "not one of the command's parts", executed.map(drop));
+    let executed = execute_all_blocking(blocking, stray, &plain, |_| Ok(()));
+    row("AggregatePart::emit", "before the command", executed.map(drop));
+    let executed = execute_all_blocking(blocking, vec![count.part(source)], &plain, |parts| {
+        parts.clear();
+        Ok(())
+    });
+    row("execute_all_blocking", "added or removed", executed.map(drop));
+    let both = (count.part(source), count.append_only(source));
+    let executed = execute_all_blocking(blocking, both, &plain, |_| Ok(()));
+    row("Aggregate::append_only", "share events", executed.map(drop));
+    let summarized = Aggregate::new(codec(), || 0, |_: &mut u32, _| {});
+    let summarized = summarized.summary_type("Measured").expect("a variant");
+    let executed = execute_all_blocking(blocking, summarized.append_only(source), &plain, |part| {
+        part.emit(Reading::Measured { value: 1.0 });
+        Ok(())
+    });
+    row("AppendOnlyPart::emit", "summary", executed.map(drop));
     let versioned = plain.expected_version(0);
     let executed = execute_all_blocking(blocking, count.part(source), &versioned, |_| Ok(()));
     row("CommandOptions::expected_version", "one aggregate", executed.map(drop));
+
+    let function = "typed::AggregatePart::expected_version";
+    table.refused(function, "another", ErrorCode::OffsetMismatch, &["version is 7"], || {
+        let part = count.part(source).expected_version(7);
+        execute_all_blocking(blocking, part, &CommandOptions::default(), |_| Ok::<_, Error>(()))
+    });
 
     let plain = Consumer::new(SubscribeOptions::group(""));
     let typed = Consumer::typed(SubscribeOptions::all_streams(0), codec());

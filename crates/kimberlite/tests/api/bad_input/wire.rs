@@ -35,6 +35,13 @@ fn wire() {
     producers(&mut table);
     rows(&mut table);
     sessions(&mut table);
+    table.refused(
+        "CommandPart::check_all",
+        "no parts",
+        ErrorCode::InvalidArgument,
+        &["part"],
+        || CommandPart::check_all(&[]),
+    );
     super::attributes::of_wire(&mut table);
     let judged = "takes every value; an append judges it";
     super::following::of_wire(&mut table);
@@ -187,6 +194,13 @@ fn messages(table: &mut Table) {
         AppendIfRequest: [1], "appends";
         AppendIfResponse: [1], "first_offsets";
         SubjectCondition: [1], "stream_id";
+        HistoryVersion: [1], "version";
+        CommandPart: [1], "stream_id";
+        LoadedHistory: [1], "stream_id";
+        LoadHistoriesRequest: [1], "parts";
+        LoadHistoriesResponse: [1], "parts";
+        CommitCommandRequest: [1], "parts";
+        CommitCommandResponse: [1], "versions";
         TransactRequest: [1; 7], "appends";
         TransactResponse: [1; 7], "first_offsets";
         AppendRequest: [1; 9], "expected_offset";

@@ -31,6 +31,11 @@ final class Abi {
     static final long FOREVER = -1L;
 
     /**
+     * The lowest position that a result has. A read as of it returns no events.
+     */
+    static final long FIRST_POSITION = 1L;
+
+    /**
      * The starting position that selects only new events.
      */
     static final long FROM_NOW = -1L;
@@ -233,14 +238,12 @@ final class Abi {
     static final int AGGREGATE_MODIFIED = 64;
 
     /**
-     * KmbAggregate flag: a later page may have hidden an erasure of earlier events. Only a step
-     * sets it.
+     * KmbAggregate flag: no step sets it, and steps ignore it.
      */
     static final int AGGREGATE_UNCHECKED = 128;
 
     /**
-     * KmbAggregate flag: a load at a position has skipped removed events of its subject. Only a
-     * step sets it.
+     * KmbAggregate flag: the state has skipped removed events. Only a step sets it.
      */
     static final int AGGREGATE_SKIPPED = 256;
 
@@ -260,16 +263,115 @@ final class Abi {
     static final int AGGREGATE_CHECKED_BYTES = 256;
 
     /**
-     * The number under which kmb_invoke_offline takes an aggregate's step for an SDK that makes the
-     * calls itself. Its records are internal.
+     * KmbCommand flag: the states are only loaded, from a current read. The last step sets DONE
+     * instead of DECIDE.
      */
-    static final int AGGREGATE_RELAY_CALL = 1000;
+    static final int COMMAND_LOAD_ONLY = 1;
 
     /**
-     * The number under which kmb_invoke starts or commits a command on several aggregates. Its
-     * records are internal.
+     * KmbCommand flag: as_of is a position, after which events are omitted. Requires LOAD_ONLY.
      */
-    static final int AGGREGATE_TRANSACT_CALL = 1001;
+    static final int COMMAND_AS_OF_POSITION = 2;
+
+    /**
+     * KmbCommand flag: as_of is a time, after which events are omitted. Requires LOAD_ONLY.
+     */
+    static final int COMMAND_AS_OF_TIME = 4;
+
+    /**
+     * KmbCommand flag: a request id was given, even if its length is 0, which is an error.
+     */
+    static final int COMMAND_HAS_REQUEST_ID = 8;
+
+    /**
+     * KmbCommand flag: a fingerprint was given, even if its length is 0.
+     */
+    static final int COMMAND_HAS_FINGERPRINT = 16;
+
+    /**
+     * KmbCommand flag: after the page, the states are complete, and the next step takes the
+     * decision.
+     */
+    static final int COMMAND_DECIDE = 32;
+
+    /**
+     * KmbCommand flag: after the page, the command has ended.
+     */
+    static final int COMMAND_DONE = 64;
+
+    /**
+     * KmbCommand flag: with DONE, the step has committed its events, and the parts include them.
+     */
+    static final int COMMAND_COMMITTED = 128;
+
+    /**
+     * KmbCommand flag: with DONE, an earlier command had the request id, and nothing was appended.
+     */
+    static final int COMMAND_REPEATED = 256;
+
+    /**
+     * KmbCommand flag: with DONE, the last decision had no events, and its states were current.
+     */
+    static final int COMMAND_DECLINED = 512;
+
+    /**
+     * KmbCommand flag: the states come from a current read, so a decision without events needs no
+     * further step.
+     */
+    static final int COMMAND_CURRENT = 1024;
+
+    /**
+     * KmbCommand flag: the library has validated the snapshots. Only a step sets it.
+     */
+    static final int COMMAND_STARTED = 2048;
+
+    /**
+     * KmbCommand flag: every decision waits for a current read. A step sets it after the first
+     * attempt.
+     */
+    static final int COMMAND_CONFIRM = 4096;
+
+    /**
+     * KmbCommandPart flag: erased and expired events are skipped instead of causing REMOVED.
+     */
+    static final int PART_SKIP_REMOVED = 1;
+
+    /**
+     * KmbCommandPart flag: the part is not loaded, never conflicts, and cannot get a summary.
+     */
+    static final int PART_APPEND_ONLY = 2;
+
+    /**
+     * KmbCommandPart flag: a subject was given, even if its length is 0, which is an error.
+     */
+    static final int PART_HAS_SUBJECT = 4;
+
+    /**
+     * KmbCommandPart flag: a missing stream name loads as empty, and the commit creates the stream.
+     */
+    static final int PART_CREATE_STREAM = 8;
+
+    /**
+     * KmbCommandPart flag: the command fails with OFFSET_MISMATCH unless the part has
+     * expected_version.
+     */
+    static final int PART_EXPECT_VERSION = 16;
+
+    /**
+     * KmbCommandPart flag: the state has skipped no removed events. Store it with a snapshot.
+     */
+    static final int PART_WHOLE = 32;
+
+    /**
+     * KmbCommandPart flag: the caller has applied the new events to its only copy of the state, so
+     * the part is loaded again unless they commit.
+     */
+    static final int PART_MODIFIED = 64;
+
+    /**
+     * KmbCommandPart flag: replace the state with the initial one before applying the page.
+     */
+    static final int PART_RESET = 128;
 
     /**
      * The default number of events per read in the SDKs.
@@ -686,7 +788,8 @@ final class Abi {
     static final int COMPLETION_APPEND = 3;
 
     /**
-     * kmb_submit_stream_read and kmb_submit_aggregate_step; result: KmbPage.
+     * kmb_submit_stream_read, kmb_submit_command_step and kmb_submit_aggregate_step; result:
+     * KmbPage.
      */
     static final int COMPLETION_READ_PAGE = 4;
 

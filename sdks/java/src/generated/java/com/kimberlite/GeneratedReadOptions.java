@@ -6,7 +6,7 @@ import java.util.Arrays;
 
 /** The generated part of {@link ReadOptions}. */
 abstract class GeneratedReadOptions {
-    static final long[] UNSET = new long[5];
+    static final long[] UNSET = new long[6];
 
     /** The flags, then the numbers. Copies share the array, so it is never changed. */
     final long[] packed;
@@ -90,7 +90,7 @@ abstract class GeneratedReadOptions {
         if (asOf < 0) {
             throw new InvalidArgumentException("asOf is " + asOf + "; it must be 0 or more");
         }
-        changed[3] = asOf;
+        changed[3] = Math.max(asOf, 1);
         return withPacked(changed);
     }
 
@@ -123,6 +123,22 @@ abstract class GeneratedReadOptions {
             throw new InvalidArgumentException("historyPosition is " + historyPosition + "; it must be 0 or more");
         }
         changed[4] = historyPosition;
+        return withPacked(changed);
+    }
+
+    /**
+     * Omits the events that were committed after this time. It cannot be combined with {@code
+     * withAsOf}. In nanoseconds since the Unix epoch.
+     *
+     * @param asOfTimeNs 0 or more
+     * @return a copy with this option
+     */
+    public ReadOptions withAsOfTimeNs(long asOfTimeNs) {
+        long[] changed = packed.clone();
+        if (asOfTimeNs < 0) {
+            throw new InvalidArgumentException("asOfTimeNs is " + asOfTimeNs + "; it must be 0 or more");
+        }
+        changed[5] = Math.max(asOfTimeNs, 1);
         return withPacked(changed);
     }
 }

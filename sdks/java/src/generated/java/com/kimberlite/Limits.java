@@ -43,7 +43,8 @@ public final class Limits {
     public static final int SUBJECT_CONDITIONS = 256;
 
     /**
-     * The number of a stream's newest events whose ids an idempotent append is compared with.
+     * An idempotent append detects the id of an erased event while that is among this many of the
+     * stream's newest events. The ids of retained events are always detected.
      */
     public static final int IDEMPOTENCY_WINDOW_EVENTS = 100000;
 

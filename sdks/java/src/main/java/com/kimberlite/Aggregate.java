@@ -1,5 +1,7 @@
 package com.kimberlite;
 
+import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Objects;
 import java.util.function.BiFunction;
@@ -22,7 +24,9 @@ public final class Aggregate<S, E> {
     final int maxAttempts;
     final boolean skipRemoved;
     final DataClass createStream;
-    final String summaryType;
+
+    /** The summary type, followed by the old ones; empty without summaries. */
+    final List<String> summaryTypes;
 
     /**
      * Creates an aggregate.
@@ -33,7 +37,7 @@ public final class Aggregate<S, E> {
      *     new event, the command appends nothing.
      */
     public Aggregate(EventCodec<E> codec, Supplier<S> initial, BiFunction<S, E, S> evolve) {
-        this(codec, initial, evolve, null, Abi.AGGREGATE_MAX_ATTEMPTS, false, null, "");
+        this(codec, initial, evolve, null, Abi.AGGREGATE_MAX_ATTEMPTS, false, null, List.of());
     }
 
     private Aggregate(
@@ -44,7 +48,7 @@ public final class Aggregate<S, E> {
             int maxAttempts,
             boolean skipRemoved,
             DataClass createStream,
-            String summaryType) {
+            List<String> summaryTypes) {
         this.codec = Objects.requireNonNull(codec, "codec");
         this.initial = Objects.requireNonNull(initial, "initial");
         this.evolve = Objects.requireNonNull(evolve, "evolve");
@@ -52,7 +56,7 @@ public final class Aggregate<S, E> {
         this.maxAttempts = maxAttempts;
         this.skipRemoved = skipRemoved;
         this.createStream = createStream;
-        this.summaryType = Objects.requireNonNull(summaryType, "summaryType");
+        this.summaryTypes = summaryTypes;
     }
 
     /**
@@ -64,7 +68,7 @@ public final class Aggregate<S, E> {
      */
     public Aggregate<S, E> withCopy(UnaryOperator<S> copy) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryTypes);
     }
 
     /**
@@ -78,7 +82,7 @@ public final class Aggregate<S, E> {
             throw new InvalidArgumentException("maxAttempts must be at least 1");
         }
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryTypes);
     }
 
     /**
@@ -89,7 +93,7 @@ public final class Aggregate<S, E> {
      */
     public Aggregate<S, E> withSkipRemoved(boolean skipRemoved) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryTypes);
     }
 
     /**
@@ -100,7 +104,7 @@ public final class Aggregate<S, E> {
      */
     public Aggregate<S, E> withCreateStream(DataClass createStream) {
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryTypes);
     }
 
     /**
@@ -110,12 +114,31 @@ public final class Aggregate<S, E> {
      * @return a copy with this option
      */
     public Aggregate<S, E> withSummaryType(String summaryType) {
+        return withSummaryType(summaryType, List.of());
+    }
+
+    /**
+     * Like {@link #withSummaryType(String)}, for a type that has replaced others. A load also
+     * starts at those.
+     *
+     * @param summaryType the event type of summaries
+     * @param oldTypes the types that the codec's upcasters convert to it
+     * @return a copy with this option
+     */
+    public Aggregate<S, E> withSummaryType(String summaryType, List<String> oldTypes) {
         // A load would start at a summary that the codec skips, and so lose the earlier events.
         if (!codec.isRegistered(summaryType)) {
             throw new InvalidArgumentException("summaryType " + summaryType + " is not registered");
         }
+        List<String> types = new ArrayList<>(List.of(summaryType));
+        for (String old : oldTypes) {
+            if (!codec.hasUpcaster(old)) {
+                throw new InvalidArgumentException("the old type " + old + " has no upcaster");
+            }
+            types.add(old);
+        }
         return new Aggregate<>(
-                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, summaryType);
+                codec, initial, evolve, copy, maxAttempts, skipRemoved, createStream, types);
     }
 
     /**
@@ -140,21 +163,43 @@ public final class Aggregate<S, E> {
     }
 
     /**
+     * Selects a stream or subject that {@link AggregatePart#executeAll} appends to without loading
+     * it, such as a fee account. It never conflicts, and cannot get a summary. It also gets the
+     * events if it was closed or erased.
+     *
+     * @param id the stream or subject
+     * @return a part for one command
+     */
+    public AppendOnlyPart<E> appendOnly(AggregateId id) {
+        return new AppendOnlyPart<>(part(id));
+    }
+
+    /**
      * Loads the state without the events after a position.
      *
      * @param client the client
      * @param id the stream or subject
-     * @param position at least 1
+     * @param position the position; 0 gives the initial state
      * @return the state
      */
     public Snapshot<S> loadAsOf(KimberliteClient client, AggregateId id, long position) {
-        if (position < 1) {
-            throw new InvalidArgumentException("position must be at least 1");
+        if (position < 0) {
+            throw new InvalidArgumentException(
+                    "position is " + position + "; it must be 0 or more");
         }
-        AggregatePart<S, E> part = part(id);
-        part.start(CommandOptions.DEFAULT);
-        part.load(client, position);
-        return part.result().snapshot();
+        return Command.load(client, part(id), Abi.COMMAND_AS_OF_POSITION, position);
+    }
+
+    /**
+     * Loads the state without the events that were committed after a time.
+     *
+     * @param client the client
+     * @param id the stream or subject
+     * @param time the time; one before the first event gives the initial state
+     * @return the state
+     */
+    public Snapshot<S> loadAsOf(KimberliteClient client, AggregateId id, Instant time) {
+        return Command.load(client, part(id), Abi.COMMAND_AS_OF_TIME, Times.ns(time));
     }
 
     /**
@@ -178,12 +223,12 @@ public final class Aggregate<S, E> {
      * @return the state
      */
     public Snapshot<S> load(KimberliteClient client, AggregateId id, Snapshot<S> saved) {
-        return execute(client, id, saved, state -> List.of());
+        return Command.load(client, part(id, saved), 0, 0);
     }
 
     /**
-     * Loads the state, and appends the events that a function returns for it. After a conflict, it
-     * reads the new events and decides again. No other error is retried; if the exception has an
+     * Appends the events that a function returns for the current state. If the state was stale, it
+     * decides again, even after an exception. No other error is retried; if the exception has an
      * {@link KimberliteException#appendKey() appendKey}, the events may have committed.
      *
      * @param client the client
@@ -221,7 +266,7 @@ public final class Aggregate<S, E> {
      * @param client the client
      * @param id the stream or subject
      * @param command the options
-     * @param decide returns the events; it is not called for a repeated request id
+     * @param decide returns the events
      * @return the state after those events, and their position
      */
     public Executed<S> executeWith(
@@ -250,15 +295,15 @@ public final class Aggregate<S, E> {
             CommandOptions command,
             Function<S, List<? extends E>> decide) {
         AggregatePart<S, E> part = part(id, saved);
-        part.start(command);
-        do {
-            part.load(client, 0);
-            if (part.has(Abi.AGGREGATE_REPEATED)) {
-                break;
-            }
-            List<? extends E> values = decide.apply(part.state());
-            part.emitAll(Objects.requireNonNull(values, "decide must return a list of events"));
-        } while (part.applyDecision() && !part.append(client));
-        return part.result();
+        if (command.expectedVersion != null) {
+            part.expectedVersion(command.expectedVersion);
+        }
+        Runnable emit =
+                () -> {
+                    List<? extends E> values = decide.apply(part.state());
+                    part.emitAll(Objects.requireNonNull(values, "decide must return a list"));
+                };
+        ExecutedAll done = new Command(List.of(part), command).run(client, emit);
+        return new Executed<>(part.snapshot(), done.commitPosition(), done.repeated());
     }
 }

@@ -15,36 +15,55 @@ import java.util.Optional;
  * @param <S> the state's type
  * @param <E> the events' common type
  */
-public final class AggregatePart<S, E> {
+public final class AggregatePart<S, E> extends AnyPart {
+    enum Stage {
+        UNUSED,
+        RUNNING,
+        DECIDING,
+        COMPLETE
+    }
+
+    // The indexes of the fields of a KmbCommandPart.
+    private static final int FLAGS = 0;
+    static final int STREAM_ID = 1;
+    private static final int STREAM_NAME_LEN = 2;
+    private static final int SUBJECT_LEN = 3;
+    private static final int SUMMARY_TYPES_LEN = 4;
+    private static final int CREATE_STREAM = 5;
+    private static final int MAX_ATTEMPTS = 6;
+    private static final int EXPECTED_VERSION = 7;
+    static final int NEW_EVENTS = 8;
+    static final int PAGE_EVENTS = 9;
+    private static final int RESUME_OFFSET = 10;
+    private static final int POSITION = 11;
+    private static final int EVENT_COUNT = 12;
+    private static final int LAST_OFFSET = 13;
+    private static final int LAST_TIMESTAMP_NS = 14;
+    private static final int VERSION = 15;
+    static final int NUMBERS = 16;
+
+    final long[] numbers = new long[NUMBERS];
+    Stage stage = Stage.UNUSED;
+
     private final Aggregate<S, E> aggregate;
     private final AggregateId id;
-    private final StreamArgument stream;
-    private final byte[] subject;
-    private final long[] progress;
     private final List<E> decision = new ArrayList<>();
-    private List<NewEvent> events = List.of();
     private S state;
 
-    /** The state without the events that are being appended, if it can be copied. */
-    private S before;
+    /** A state that reflects only stored events, and that evolve never gets. */
+    private S stored;
 
-    /** Null until a command starts. */
-    private CommandOptions command;
+    /** Whether the caller's snapshot or a copy has provided that state, which may be null. */
+    private boolean hasStored;
 
-    private AppendOptions options;
-    private boolean isComplete;
+    /** Whether the state reflects events that have not committed. */
+    private boolean hasNewEvents;
 
     AggregatePart(Aggregate<S, E> aggregate, AggregateId id, Snapshot<S> saved) {
         this.aggregate = aggregate;
-        this.id = id;
-        stream =
-                id.stream == null
-                        ? new StreamArgument(id.streamName)
-                        : new StreamArgument(id.stream);
-        subject = id.subject == null ? null : Text.utf8(id.subject, "subject");
-        long flags = aggregate.skipRemoved ? Abi.AGGREGATE_SKIP_REMOVED : 0;
+        this.id = Objects.requireNonNull(id, "id");
         if (saved == null) {
-            progress = new long[] {flags, aggregate.maxAttempts, 0, 0, 0, 0, 0, 0, 0};
+            state = aggregate.initial.get();
             return;
         }
         if (aggregate.copy == null) {
@@ -53,100 +72,55 @@ public final class AggregatePart<S, E> {
         if (!id.equals(new AggregateId(saved.stream(), saved.streamName(), saved.subject()))) {
             throw new InvalidArgumentException("the snapshot belongs to another stream or subject");
         }
-        progress = saved.progress(flags, aggregate.maxAttempts);
-        state = aggregate.copy.apply(saved.state());
+        stored = saved.state();
+        hasStored = true;
+        state = aggregate.copy.apply(stored);
+        numbers[FLAGS] = saved.whole() ? Abi.PART_WHOLE : 0;
+        numbers[RESUME_OFFSET] = saved.resumeOffset();
+        numbers[POSITION] = saved.position();
+        numbers[EVENT_COUNT] = saved.eventCount();
+        numbers[LAST_OFFSET] = saved.lastOffset();
+        numbers[LAST_TIMESTAMP_NS] = saved.lastTimestampNs();
+        numbers[VERSION] = saved.version();
     }
 
     /**
      * Runs one command on several aggregates. It loads the parts at one position, and decides. The
-     * events commit in one transaction unless any part has changed. Conflicts are as in {@link
+     * events commit in one transaction unless a loaded part has changed. Conflicts are as in {@link
      * Aggregate#execute(KimberliteClient, AggregateId, java.util.function.Function)}.
      *
      * @param client the client
      * @param parts the aggregates
-     * @param command the request id and metadata
+     * @param command the request id, fingerprint and metadata
      * @param decide reads each {@link #state}, and calls {@link #emit}; it has no other effects
      * @return the commit position; each part has its own {@link #snapshot}
      */
     public static ExecutedAll executeAll(
             KimberliteClient client,
-            List<? extends AggregatePart<?, ?>> parts,
+            List<? extends AnyPart> parts,
             CommandOptions command,
             Runnable decide) {
-        if (command.hasExpectedVersion) {
-            throw new InvalidArgumentException("expectedVersion is only for one aggregate");
+        if (command.expectedVersion != null) {
+            throw new InvalidArgumentException(
+                    "withExpectedVersion is only for one aggregate; set the version on each part");
         }
-        List<AggregatePart<?, ?>> all = List.copyOf(parts);
-        all.forEach(part -> part.start(command));
-        Executed<?> outcome = run(client, all, decide).result();
-        all.forEach(part -> part.isComplete = true);
-        return new ExecutedAll(outcome.commitPosition(), outcome.repeated());
+        List<AggregatePart<?, ?>> all = new ArrayList<>();
+        for (AnyPart part : parts) {
+            all.add(part.inner());
+        }
+        return new Command(all, command).run(client, Objects.requireNonNull(decide, "decide"));
     }
 
-    /** Returns a part that knows the command's outcome. */
-    private static AggregatePart<?, ?> run(
-            KimberliteClient client, List<AggregatePart<?, ?>> parts, Runnable decide) {
-        while (true) {
-            long position = transact(client, parts);
-            if (parts.get(0).has(Abi.AGGREGATE_COMMITTED)) {
-                return parts.get(0);
-            }
-            parts.forEach(part -> part.load(client, position));
-            for (AggregatePart<?, ?> part : parts) {
-                if (part.has(Abi.AGGREGATE_REPEATED)) {
-                    return part;
-                }
-            }
-            decide.run();
-            boolean hasEvents = false;
-            for (AggregatePart<?, ?> part : parts) {
-                hasEvents |= part.applyDecision();
-            }
-            if (!hasEvents) {
-                return parts.get(0);
-            }
-        }
-    }
-
-    /** Commits the events. Without any, or after a conflict, it returns the position to load at. */
-    private static long transact(KimberliteClient client, List<AggregatePart<?, ?>> parts) {
-        Invocation call = new Invocation(Abi.AGGREGATE_TRANSACT_CALL);
-        call.add("", parts.size());
-        parts.forEach(part -> part.addTo(call));
-        Invocation.Reader result =
-                Waiting.run(call.operation("transact", 0, client.operations(), reader -> reader));
-        result.data();
-        long position = result.number();
-        for (AggregatePart<?, ?> part : parts) {
-            for (int index = 0; index < part.progress.length; index++) {
-                part.progress[index] = result.number();
-            }
-            part.settle();
-        }
-        return position;
-    }
-
-    /** Encodes the part as aggregate/records.rs in the client crate describes. */
-    private void addTo(Invocation call) {
-        for (long number : progress) {
-            call.add("", number);
-        }
-        call.add("", stream.name != null);
-        if (stream.name != null) {
-            call.putBytes("", stream.name);
-        } else {
-            call.add("", stream.id);
-        }
-        call.add("", aggregate.createStream == null ? 0 : aggregate.createStream.number() + 1L);
-        call.add("", subject != null);
-        call.putBytes("", subject == null ? new byte[0] : subject);
-        call.add("", command.requestId);
-        call.add("", events.size());
-        for (NewEvent event : events) {
-            call.add("", event.type().orElse(""));
-            call.add("", event.metadata().orElse(""));
-            call.putBytes("", event.data());
-        }
+    /**
+     * Makes the command fail with {@link OffsetMismatchException} if this part has changed.
+     *
+     * @param version the {@link Snapshot#version} that its state must still have
+     * @return this part
+     */
+    public AggregatePart<S, E> expectedVersion(long version) {
+        numbers[FLAGS] |= Abi.PART_EXPECT_VERSION;
+        numbers[EXPECTED_VERSION] = version;
+        return this;
     }
 
     /**
@@ -162,17 +136,20 @@ public final class AggregatePart<S, E> {
      * Adds an event to the decision. The state includes it only after the decision.
      *
      * @param event the event
+     * @throws InvalidArgumentException unless the part is in the list of the deciding command
      */
     public void emit(E event) {
+        checkDeciding();
         decision.add(event);
     }
 
     /**
-     * Adds events to the decision.
+     * Adds events to the decision, as {@link #emit} does.
      *
      * @param values the events
      */
     public void emitAll(Collection<? extends E> values) {
+        checkDeciding();
         decision.addAll(Objects.requireNonNull(values, "values"));
     }
 
@@ -183,90 +160,108 @@ public final class AggregatePart<S, E> {
      * @throws InvalidArgumentException unless the command has succeeded
      */
     public Snapshot<S> snapshot() {
-        if (!isComplete) {
+        if (stage != Stage.COMPLETE) {
             throw new InvalidArgumentException("the part's command has not succeeded");
         }
-        return result().snapshot();
+        return new Snapshot<>(
+                state,
+                id.stream,
+                id.streamName,
+                id.subject,
+                numbers[RESUME_OFFSET],
+                numbers[POSITION],
+                numbers[EVENT_COUNT],
+                numbers[LAST_OFFSET],
+                numbers[LAST_TIMESTAMP_NS],
+                numbers[VERSION],
+                has(Abi.PART_WHOLE));
     }
 
-    Executed<S> result() {
-        return Executed.of(state, id, progress);
+    @Override
+    AggregatePart<?, ?> inner() {
+        return this;
     }
 
-    boolean has(long flag) {
-        return (progress[0] & flag) != 0;
+    void makeAppendOnly() {
+        numbers[FLAGS] |= Abi.PART_APPEND_ONLY;
     }
 
-    void start(CommandOptions given) {
-        if (command != null) {
+    /** Joins a command, and adds the part's strings to its text. */
+    void start(Command command) {
+        if (stage != Stage.UNUSED) {
             throw new InvalidArgumentException(
                     "the part has been used; call part for each command");
         }
-        command = given;
-        options = given.append;
-        if (!aggregate.summaryType.isEmpty()) {
-            options = options.withSummaryType(aggregate.summaryType);
+        stage = Stage.RUNNING;
+        if (id.stream == null) {
+            numbers[STREAM_NAME_LEN] = command.addText(Text.utf8(id.streamName, "stream"));
+        } else {
+            numbers[STREAM_ID] = id.stream.value();
+        }
+        if (id.subject != null) {
+            numbers[SUBJECT_LEN] = command.addText(Text.utf8(id.subject, "subject"));
+        }
+        for (String type : aggregate.summaryTypes) {
+            numbers[SUMMARY_TYPES_LEN] += command.addText(Text.utf8(type + "\0", "summaryType"));
+        }
+        numbers[MAX_ATTEMPTS] = aggregate.maxAttempts;
+        if (aggregate.skipRemoved) {
+            numbers[FLAGS] |= Abi.PART_SKIP_REMOVED;
         }
         if (aggregate.createStream != null) {
-            options = options.withCreateStream(aggregate.createStream);
+            numbers[FLAGS] |= Abi.PART_CREATE_STREAM;
+            numbers[CREATE_STREAM] = aggregate.createStream.number();
         }
     }
 
-    /** Reads until the state is ready for a decision, as of a position unless that is 0. */
-    void load(KimberliteClient client, long position) {
-        AppendOptions read = position == 0 ? options : options.withReadPosition(position);
+    /** Applies the part's share of a step's page. */
+    void applyStep(List<Event> events, boolean isCommitted) {
+        if (hasNewEvents && !isCommitted && hasStored) {
+            state = aggregate.copy.apply(stored);
+        }
+        hasNewEvents = false;
         decision.clear();
-        while (true) {
-            Batch none = Batch.ofEvents(List.of());
-            List<Event> page =
-                    client.operations().aggregateStep(stream, subject, none, read, progress);
-            state = has(Abi.AGGREGATE_RESET) ? aggregate.initial.get() : state;
-            for (Event event : page) {
-                Optional<E> value = aggregate.codec.decode(event, stream.id);
-                state = value.isPresent() ? aggregate.evolve.apply(state, value.get()) : state;
+        if (has(Abi.PART_RESET) || !events.isEmpty()) {
+            hasStored = false;
+        }
+        if (has(Abi.PART_RESET)) {
+            state = aggregate.initial.get();
+        }
+        for (Event event : events) {
+            Optional<E> value = aggregate.codec.decode(event, numbers[STREAM_ID]);
+            if (value.isPresent()) {
+                state = aggregate.evolve.apply(state, value.get());
             }
-            if (has(Abi.AGGREGATE_DECIDE)) {
-                return;
-            }
-            // An embedded database responds too quickly for a call to notice an interrupt.
-            Waiting.checkInterrupt();
         }
     }
 
-    /** Applies the emitted events to the state, and returns whether there are any. */
-    boolean applyDecision() {
-        if (decision.isEmpty()) {
-            return false;
-        }
+    /** Applies the emitted events to the state, and returns them for the append. */
+    List<NewEvent> applyDecision() {
         List<Encoded<E>> encoded = decision.stream().map(aggregate.codec::roundTrip).toList();
-        events = encoded.stream().map(one -> command.applyTo(one.event())).toList();
-        if (aggregate.copy != null) {
-            before = aggregate.copy.apply(state);
-        } else {
-            progress[0] |= Abi.AGGREGATE_MODIFIED;
+        if (!encoded.isEmpty() && !has(Abi.PART_APPEND_ONLY)) {
+            if (aggregate.copy == null) {
+                numbers[FLAGS] |= Abi.PART_MODIFIED;
+            } else if (!hasStored) {
+                stored = aggregate.copy.apply(state);
+                hasStored = true;
+            }
+            hasNewEvents = true;
+            for (Encoded<E> one : encoded) {
+                state = aggregate.evolve.apply(state, one.decoded());
+            }
         }
-        for (Encoded<E> one : encoded) {
-            state = aggregate.evolve.apply(state, one.decoded());
-        }
-        return true;
+        return encoded.stream().map(Encoded::event).toList();
     }
 
-    /** Appends the events of this part alone, and returns whether they have committed. */
-    boolean append(KimberliteClient client) {
-        client.operations()
-                .aggregateStep(stream, subject, Batch.ofEvents(events), options, progress);
-        settle();
-        if (!has(Abi.AGGREGATE_COMMITTED)) {
-            Waiting.checkInterrupt();
-        }
-        return has(Abi.AGGREGATE_COMMITTED);
+    private boolean has(long flag) {
+        return (numbers[FLAGS] & flag) != 0;
     }
 
-    private void settle() {
-        if (!events.isEmpty() && aggregate.copy != null && !has(Abi.AGGREGATE_COMMITTED)) {
-            state = before;
+    private void checkDeciding() {
+        if (stage != Stage.DECIDING) {
+            throw new InvalidArgumentException(
+                    "emit was called on a part that is not in the command's list, or outside its"
+                            + " decision");
         }
-        before = null;
-        events = List.of();
     }
 }

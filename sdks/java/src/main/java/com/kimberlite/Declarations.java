@@ -56,7 +56,7 @@ final class Declarations {
         return type.isPrimitive() ? zero(type).getClass() : type;
     }
 
-    private static Stream<Field> fields(Class<?> type) {
+    static Stream<Field> fields(Class<?> type) {
         return Stream.<Class<?>>iterate(type, Objects::nonNull, Class::getSuperclass)
                 .flatMap(owner -> Stream.of(owner.getDeclaredFields()))
                 .filter(field -> !Modifier.isStatic(field.getModifiers()));
@@ -119,7 +119,7 @@ final class Declarations {
                 && Objects.deepEquals(read(field, object), value);
     }
 
-    private static Object read(Field field, Object object) {
+    static Object read(Field field, Object object) {
         try {
             return field.get(object);
         } catch (IllegalAccessException e) {

@@ -84,6 +84,7 @@ public final class EventCodec<E> {
         EventCodec<E> copy =
                 with(name, data -> Optional.of(upcaster.apply(type.cast(format.read(data, type)))));
         copy.oldTypes.add(name);
+        EnumValues.note(format, type);
         return copy;
     }
 
@@ -105,6 +106,10 @@ public final class EventCodec<E> {
      */
     public EventCodec<E> withIgnoreUnknown(boolean ignoreUnknown) {
         return new EventCodec<>(this, ignoreUnknown);
+    }
+
+    boolean hasUpcaster(String name) {
+        return oldTypes.contains(name);
     }
 
     boolean isRegistered(String name) {

@@ -9,10 +9,4 @@ package com.kimberlite;
  *     KimberliteClient#waitForReader}; without events, the position of its read
  * @param repeated whether an earlier command had the request id, so that nothing was appended
  */
-public record Executed<S>(Snapshot<S> snapshot, long commitPosition, boolean repeated) {
-    /** Takes the numbers of {@link Native#aggregateProgress}. */
-    static <S> Executed<S> of(S state, AggregateId id, long[] progress) {
-        boolean repeated = (progress[0] & Abi.AGGREGATE_REPEATED) != 0;
-        return new Executed<>(Snapshot.of(state, id, progress), progress[8], repeated);
-    }
-}
+public record Executed<S>(Snapshot<S> snapshot, long commitPosition, boolean repeated) {}

@@ -22,7 +22,7 @@ public final class ExecutedAll {
     /**
      * Returns whether an earlier command had the request id.
      *
-     * @return true if nothing was decided or appended for that reason
+     * @return true if nothing was appended for that reason
      */
     public boolean repeated() {
         return repeated;

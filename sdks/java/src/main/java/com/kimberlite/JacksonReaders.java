@@ -201,7 +201,7 @@ final class JacksonReaders extends BeanDeserializerModifier {
             Object outer = context.getAttribute(ObjectKeys.class);
             context.setAttribute(ObjectKeys.class, JacksonRules.depthWithin(outer));
             try {
-                return match.check(read(members, context, into));
+                return keys.checkElements(match.check(read(members, context, into)));
             } catch (ValueInstantiationException e) {
                 match.explainFailedCreation(e.getPath());
                 throw e;

@@ -14,6 +14,22 @@ import java.util.stream.Stream;
 final class KotlinDeclarations {
     private static final String MAPPING = "kotlin.reflect.jvm.ReflectJvmMapping";
 
+    /**
+     * A Kotlin type.
+     *
+     * @param name the qualified name of its class, or the name of a type parameter
+     * @param parameters the names of the class's type parameters, one for each argument
+     */
+    record Type(
+            String name,
+            boolean isParameter,
+            boolean isNullable,
+            List<String> parameters,
+            List<Type> arguments) {
+        /** A star projection, or a type that only the caller of a generic class knows. */
+        static final Type UNKNOWN = new Type("", false, true, List.of(), List.of());
+    }
+
     private final ClassLoader loader;
 
     private KotlinDeclarations(ClassLoader loader) {
@@ -66,6 +82,42 @@ final class KotlinDeclarations {
         return property != null && !(Boolean) get(property, "KProperty", "isLateinit");
     }
 
+    /** Returns the type of the property that a field backs, or null if there is none. */
+    Type typeOf(Field field) {
+        if (!isKotlin(field.getDeclaringClass()) || field.getName().endsWith("$delegate")) {
+            return null;
+        }
+        Object property = convert("getKotlinProperty", Field.class, field);
+        return property == null ? null : describe(get(property, "KCallable", "getReturnType"));
+    }
+
+    private Type describe(Object type) {
+        Object classifier = type == null ? null : get(type, "KType", "getClassifier");
+        if (classifier == null) {
+            return Type.UNKNOWN;
+        }
+        // A type that is inferred from Java, such as String!, may be null too.
+        boolean isNullable =
+                (Boolean) get(type, "KType", "isMarkedNullable") || type.toString().endsWith("!");
+        if (load("KTypeParameter").isInstance(classifier)) {
+            return new Type(parameterName(classifier), true, isNullable, List.of(), List.of());
+        }
+        List<?> parameters = (List<?>) get(classifier, "KClass", "getTypeParameters");
+        List<?> arguments = (List<?>) get(type, "KType", "getArguments");
+        return new Type(
+                String.valueOf(get(classifier, "KClass", "getQualifiedName")),
+                false,
+                isNullable,
+                parameters.stream().map(this::parameterName).toList(),
+                arguments.stream()
+                        .map(argument -> describe(get(argument, "KTypeProjection", "getType")))
+                        .toList());
+    }
+
+    private String parameterName(Object parameter) {
+        return (String) get(parameter, "KTypeParameter", "getName");
+    }
+
     /** Kotlin knows a constructor with a value class by a twin that has one more parameter. */
     private Object withValueClasses(Executable creator) {
         List<Class<?>> types = List.of(creator.getParameterTypes());
@@ -89,8 +141,16 @@ final class KotlinDeclarations {
 
     private Object get(Object object, String owner, String method) {
         try {
-            return loader.loadClass("kotlin.reflect." + owner).getMethod(method).invoke(object);
+            return load(owner).getMethod(method).invoke(object);
         } catch (ReflectiveOperationException e) {
+            throw new Mismatch("kotlin-reflect cannot describe the class");
+        }
+    }
+
+    private Class<?> load(String name) {
+        try {
+            return loader.loadClass("kotlin.reflect." + name);
+        } catch (ClassNotFoundException e) {
             throw new Mismatch("kotlin-reflect cannot describe the class");
         }
     }

@@ -102,26 +102,24 @@ final class Native {
             int flags,
             byte[] name);
 
-    /** With the queue 0, it waits, discards the page and updates {@code progress}. */
-    static native long aggregateStep(
+    /**
+     * {@code numbers} has the fields of a KmbCommand and of each KmbCommandPart, without their
+     * sizes. With the queue 0, the call waits, discards the page and updates them.
+     */
+    static native long commandStep(
             long client,
             long queue,
             long tag,
             long timeoutMs,
             long minPosition,
             int flags,
-            long stream,
-            byte[] streamName,
-            byte[] subject,
+            long[] numbers,
+            byte[] text,
             byte[] data,
-            int[] lengths,
-            int attributes,
-            long[] options,
-            byte[] strings,
-            long[] progress);
+            int[] lengths);
 
-    /** Copies the fields of a KmbAggregate after its size. */
-    static native void aggregateProgress(long aggregate, long[] progress);
+    /** Copies the command and parts of a completed step into the array that the step was given. */
+    static native void commandNumbers(long address, long[] numbers);
 
     static native long append(
             long client,

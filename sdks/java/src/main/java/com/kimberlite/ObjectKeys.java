@@ -99,6 +99,9 @@ final class ObjectKeys {
     /** The key of each element if the class is stored as an array, and otherwise null. */
     final List<String> positions;
 
+    /** Null unless Jackson's Kotlin module creates the objects. */
+    private final KotlinElements elements;
+
     private final FieldNames names;
     private final Map<String, String> aliases = new HashMap<>();
     private final Map<String, Object> defaults = new LinkedHashMap<>();
@@ -109,6 +112,8 @@ final class ObjectKeys {
 
     ObjectKeys(Shape shape, JacksonRules rules, EventFormat.JsonParser parser) {
         positions = shape.positions;
+        KotlinDeclarations kotlin = KotlinDeclarations.of(shape.instantiator);
+        elements = kotlin == null ? null : new KotlinElements(kotlin);
         Set<String> reserved = new HashSet<>(shape.ignored);
         Set<String> stored = new HashSet<>();
         for (Property property : shape.properties) {
@@ -237,6 +242,14 @@ final class ObjectKeys {
                 without(defaults, present),
                 without(assigned, present),
                 without(optionals, present));
+    }
+
+    /** Returns an object, unless one of its collections has a null that its Kotlin type forbids. */
+    Object checkElements(Object object) {
+        if (elements != null && object != null) {
+            elements.check(object);
+        }
+        return object;
     }
 
     private static <V> Map<String, V> without(Map<String, V> all, Set<String> keys) {

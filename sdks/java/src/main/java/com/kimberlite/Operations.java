@@ -195,42 +195,34 @@ final class Operations {
         };
     }
 
-    /** Reads a page for an aggregate or, with events, appends them. It updates the progress. */
-    List<Event> aggregateStep(
-            StreamArgument stream,
-            byte[] subject,
-            Batch batch,
-            AppendOptions options,
-            long[] progress) {
+    /** Loads a page for a command or, with events, appends them. It updates the numbers. */
+    List<Event> commandStep(Command command, Batch batch) {
         boolean reads = batch.count() == 0;
+        String name = reads ? "read" : "append";
         Operation<List<Event>> step =
-                new Request<>(connection, reads ? "read" : "append", stream.id, batch, options) {
+                new Request<>(connection, name, command.stream(), batch, AppendOptions.DEFAULT) {
                     @Override
                     public long start(long queue, long tag) {
+                        byte[] text = command.prepareStep(batch.attributes, traceparent);
                         long submitted =
-                                Native.aggregateStep(
+                                Native.commandStep(
                                         client,
                                         queue,
                                         tag,
                                         timeout,
                                         position,
                                         flags,
-                                        stream.id,
-                                        stream.name,
-                                        subject,
+                                        command.numbers,
+                                        text,
                                         batch.data,
-                                        batch.lengths,
-                                        batch.attributes,
-                                        sent.numbers(),
-                                        sent.subjects(),
-                                        progress);
+                                        batch.lengths);
                         batch.release();
                         return submitted;
                     }
 
                     @Override
                     public List<Event> decode(Completion completion) {
-                        Native.aggregateProgress(completion.first(), progress);
+                        Native.commandNumbers(completion.first(), command.numbers);
                         return reads ? Page.copy(completion.result()) : List.of();
                     }
                 };

@@ -68,18 +68,14 @@ final class Params {
         return packed;
     }
 
-    /** Adds a value, and a label if the formats store it in two ways. */
+    /** Adds a value, and labels if the formats store it in several ways. */
     private static void addWithLabels(List<Object> entries, Object param) {
         if (param instanceof Optional<?> value) {
             addWithLabels(entries, value.orElse(null));
         } else if (param instanceof Enum<?> choice) {
-            EnumValues values = EnumValues.of(choice.getDeclaringClass());
-            Object stored = values.stored(choice);
-            entries.add(stored);
-            // The name may be the stored value of another constant.
-            if (!stored.equals(choice.name()) && choice.equals(values.constant(choice.name()))) {
-                entries.add(new Label(choice.name()));
-            }
+            List<Object> stored = EnumValues.of(choice.getDeclaringClass()).stored(choice);
+            entries.add(stored.get(0));
+            stored.stream().skip(1).forEach(name -> entries.add(new Label((String) name)));
         } else {
             entries.add(param);
         }

@@ -1,5 +1,7 @@
 package com.kimberlite;
 
+import java.time.Instant;
+
 /**
  * The immutable options of a read.
  *
@@ -41,6 +43,18 @@ public final class ReadOptions extends GeneratedReadOptions {
      */
     public ReadOptions withFromOffset(long fromOffset) {
         return new ReadOptions(fromOffset, packed, maxEvents, maxBytes, filter, zeroCopy);
+    }
+
+    /**
+     * Omits the events that were committed after a time. Removed events stay removed.
+     *
+     * @param time the time, instead of a position
+     * @return a copy with this option
+     */
+    public ReadOptions withAsOf(Instant time) {
+        long ns = Times.ns(time);
+        // The number is unsigned, so it looks negative for a time in the far future.
+        return withAsOfTimeNs(ns < 0 ? Long.MAX_VALUE : ns);
     }
 
     @Override

@@ -14,6 +14,9 @@ abstract class Request<T> implements Operation<T> {
     /** The options that a write sends, which include its span's context. */
     AppendOptions sent;
 
+    /** That context; null if there is none. */
+    String traceparent;
+
     /** Ends the span. It is volatile because another thread may receive the completion. */
     private volatile Consumer<KimberliteException> end;
 
@@ -50,8 +53,9 @@ abstract class Request<T> implements Operation<T> {
         }
         Tracing.Started span = tracing.start(operation, stream, sql, events);
         end = span.end();
-        if (span.traceparent() != null && !sent.hasTraceparent()) {
-            sent = sent.withTraceparent(span.traceparent());
+        traceparent = span.traceparent();
+        if (traceparent != null && !sent.hasTraceparent()) {
+            sent = sent.withTraceparent(traceparent);
         }
         try {
             return Operation.super.submit(queue, tag);

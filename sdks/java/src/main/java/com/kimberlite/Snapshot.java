@@ -14,6 +14,9 @@ package com.kimberlite;
  * @param eventCount the number of events so far, including ignored ones
  * @param lastOffset the offset of the last event; 0 if there is none
  * @param lastTimestampNs the commit time of the last event; 0 if there is none
+ * @param historyVersion the result of {@link #version}; a snapshot with 0 is loaded again
+ * @param whole false if removed events were skipped; such a snapshot requires {@link
+ *     Aggregate#withSkipRemoved}
  */
 public record Snapshot<S>(
         S state,
@@ -24,35 +27,75 @@ public record Snapshot<S>(
         long position,
         long eventCount,
         long lastOffset,
-        long lastTimestampNs) {
-    /** Takes the numbers of {@link Native#aggregateProgress}. */
-    static <S> Snapshot<S> of(S state, AggregateId id, long[] n) {
-        return new Snapshot<>(
-                state, id.stream, id.streamName, id.subject, n[3], n[4], n[5], n[6], n[7]);
-    }
-
-    /** Returns those numbers for a command that starts from this snapshot. */
-    long[] progress(long flags, long maxAttempts) {
-        return new long[] {
-            flags,
-            maxAttempts,
-            0,
-            resumeOffset,
-            position,
-            eventCount,
-            lastOffset,
-            lastTimestampNs,
-            0
-        };
+        long lastTimestampNs,
+        Long historyVersion,
+        Boolean whole) {
+    /**
+     * Takes null for 0 and false. The JSON of release 0.1.1 lacks the last two components, and some
+     * mappers reject a missing primitive.
+     *
+     * @param state see the record
+     * @param stream see the record
+     * @param streamName see the record
+     * @param subject see the record
+     * @param resumeOffset see the record
+     * @param position see the record
+     * @param eventCount see the record
+     * @param lastOffset see the record
+     * @param lastTimestampNs see the record
+     * @param historyVersion see the record
+     * @param whole see the record
+     */
+    public Snapshot {
+        historyVersion = historyVersion == null ? 0 : historyVersion;
+        whole = whole != null && whole;
     }
 
     /**
-     * Identifies the state for {@link CommandOptions#withExpectedVersion}.
+     * Creates a snapshot without a version, which is loaded again.
+     *
+     * @param state see the record
+     * @param stream see the record
+     * @param streamName see the record
+     * @param subject see the record
+     * @param resumeOffset see the record
+     * @param position see the record
+     * @param eventCount see the record
+     * @param lastOffset see the record
+     * @param lastTimestampNs see the record
+     */
+    public Snapshot(
+            S state,
+            StreamId stream,
+            String streamName,
+            String subject,
+            long resumeOffset,
+            long position,
+            long eventCount,
+            long lastOffset,
+            long lastTimestampNs) {
+        this(
+                state,
+                stream,
+                streamName,
+                subject,
+                resumeOffset,
+                position,
+                eventCount,
+                lastOffset,
+                lastTimestampNs,
+                0L,
+                false);
+    }
+
+    /**
+     * Identifies the state for {@link CommandOptions#withExpectedVersion}. It changes with every
+     * event and every removal.
      *
      * @return an opaque number; 0 without any events
      */
     public long version() {
-        return eventCount == 0 ? 0 : lastOffset + 1 + lastTimestampNs / 1000;
+        return historyVersion;
     }
 
     /** Omits the state and the subject, because the text may end up in a log. */

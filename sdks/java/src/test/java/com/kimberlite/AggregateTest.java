@@ -6,9 +6,9 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assertions.fail;
 
 import com.fasterxml.jackson.core.type.TypeReference;
+import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.kimberlite.EventCodecTest.Deposited;
 
 import org.junit.jupiter.api.AfterEach;
@@ -75,7 +75,7 @@ class AggregateTest {
         expectBalance(null, 2102, 2101);
     }
 
-    /** A repeated request decides nothing and reports the first commit. Events have metadata. */
+    /** A repeated request succeeds and reports the first commit. Events have metadata. */
     @Test
     void repeatsARequest() throws Exception {
         var command = CommandOptions.DEFAULT.withRequestId("r").withMetadata("{\"by\": 7}");
@@ -90,11 +90,36 @@ class AggregateTest {
             assertEquals(7, JSON.readTree(event.metadata().orElseThrow()).get("by").asInt());
         }
         for (Snapshot<long[]> saved : Arrays.asList(null, deposit(1))) {
-            var again = account.executeWith(client, id, saved, command, state -> fail("decided"));
+            var again = account.executeWith(client, id, saved, command, AggregateTest::reject);
             assertTrue(again.repeated());
             assertEquals(first.commitPosition(), again.commitPosition());
             assertEquals(3, again.snapshot().state()[0]);
         }
+    }
+
+    private static List<Deposited> reject(long[] balance) {
+        throw new IllegalStateException("a repeat must not fail");
+    }
+
+    /** A decision on a stale snapshot leaves no trace, in the result or in that snapshot. */
+    @Test
+    void keepsAStaleSnapshotIntact() {
+        Snapshot<long[]> saved = deposit(5);
+        deposit(1);
+        evolved.set(0);
+        var done = account.execute(client, id, saved, state -> List.of(new Deposited(2)));
+        assertEquals(5, saved.state()[0]);
+        assertEquals(8, done.state()[0]);
+        // Both decisions are applied, and between them only the event that the snapshot lacks.
+        assertEquals(3, evolved.get());
+    }
+
+    /** A snapshot that release 0.1.1 saved has no version, and is loaded again. */
+    @Test
+    void reloadsASnapshotWithoutVersion() throws Exception {
+        ObjectNode json = JSON.valueToTree(deposit(3));
+        json.remove(List.of("historyVersion", "whole"));
+        expectBalance(JSON.readValue(json.toString(), new TypeReference<>() {}), 3, 3);
     }
 
     private static List<Deposited> withdraw(long balance, Phaser loaded) {
@@ -119,7 +144,8 @@ class AggregateTest {
 
     private void interfere(AggregateId target, Runnable during) {
         attempts.set(0);
-        account.execute(
+        var bounded = account.withMaxAttempts(5);
+        bounded.execute(
                 client,
                 target,
                 state -> {
@@ -133,7 +159,7 @@ class AggregateTest {
     @Test
     void boundsItsRetries() {
         assertThrows(OffsetMismatchException.class, () -> interfere(id, () -> deposit(1)));
-        assertEquals(100, attempts.get());
+        assertEquals(5, attempts.get());
         interfere(other, () -> deposit(1));
         assertEquals(1, attempts.get());
         assertThrows(ClosedException.class, () -> interfere(id, client::close));

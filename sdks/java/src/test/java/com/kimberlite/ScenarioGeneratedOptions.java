@@ -52,6 +52,9 @@ final class ScenarioGeneratedOptions {
         if (given.has("history_position")) {
             options = options.withHistoryPosition(given.number("history_position"));
         }
+        if (given.has("as_of_time_ns")) {
+            options = options.withAsOfTimeNs(given.number("as_of_time_ns"));
+        }
         return options;
     }
 

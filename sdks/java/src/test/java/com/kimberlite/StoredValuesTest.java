@@ -11,8 +11,12 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonProperty;
 import com.fasterxml.jackson.annotation.JsonValue;
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.SerializationFeature;
 import com.google.gson.JsonObject;
 import com.kimberlite.EventCodecTest.Tier;
 
@@ -180,6 +184,41 @@ class StoredValuesTest {
             assertTrue(client.query(named, params).get(0).getBoolean(0));
             String order = "SELECT data ->> 'a' < ? FROM (SELECT '{\"a\":\"PT10H\"}' AS data)";
             assertThrows(KimberliteException.class, () -> ids(client, order, Duration.ofHours(9)));
+        }
+    }
+
+    enum Unit {
+        MILLIGRAM,
+        GRAM;
+
+        @Override
+        public String toString() {
+            return this == GRAM ? "g" : "mg";
+        }
+    }
+
+    record Dosed(Unit unit) {}
+
+    @JsonFormat(shape = JsonFormat.Shape.NUMBER)
+    enum Stage {
+        OPEN,
+        CLOSED
+    }
+
+    record Staged(Stage stage) {}
+
+    /** A codec tells queries how its mapper writes an enum. Without one, nothing is guessed. */
+    @Test
+    void findsWhatTheMapperWrites() throws Exception {
+        var mapper = new ObjectMapper().enable(SerializationFeature.WRITE_ENUMS_USING_TO_STRING);
+        mapper.enable(DeserializationFeature.READ_ENUMS_USING_TO_STRING);
+        var doses = List.of(new Dosed(Unit.MILLIGRAM), new Dosed(Unit.GRAM));
+        check(JacksonFormat.of(mapper), doses, Dosed.class);
+        try (KimberliteClient client = KimberliteClient.connect("memory:")) {
+            assertThrows(InvalidArgumentException.class, () -> ids(client, "SELECT ?", Stage.OPEN));
+        }
+        for (EventFormat format : List.of(MAPPER, MAPPER3)) {
+            check(format, List.of(new Staged(Stage.OPEN), new Staged(Stage.CLOSED)), Staged.class);
         }
     }
 

@@ -85,6 +85,43 @@ class KotlinHostTest {
         fails<Tuple>("debt", """["SECRET"]""")
     }
 
+    data class Box<T>(val item: T, val spare: T? = null, val all: List<T> = listOf())
+
+    data class Tagged(
+        val tags: List<String> = listOf(),
+        val codes: Set<Int> = setOf(),
+        val rooms: Map<String, List<String>?> = mapOf(),
+        val payers: Array<Payer>? = null,
+        val pair: Pair<String, Int?>? = null,
+        val box: Box<String>? = null,
+        val inner: List<Tagged> = listOf(),
+    ) {
+        var late: MutableList<String> = mutableListOf()
+    }
+
+    /** A type argument without a question mark forbids null, at any depth. */
+    @Test
+    fun rejectsNullElements() {
+        fails<Tagged>("tags[1]", """{"tags":["SECRET",null]}""")
+        fails<Tagged>("codes[0]", """{"codes":[null]}""")
+        fails<Tagged>("rooms[*][0]", """{"rooms":{"SECRET":[null]}}""")
+        fails<Tagged>("payers[0]", """{"payers":[null]}""")
+        fails<Tagged>("pair.first", """{"pair":{"first":null,"second":1}}""")
+        fails<Tagged>("box.item", """{"box":{"item":null}}""")
+        fails<Tagged>("box.all[0]", """{"box":{"item":"SECRET","all":[null]}}""")
+        fails<Tagged>("inner[0].tags[0]", """{"inner":[{"tags":[null]}]}""")
+        fails<Tagged>("late[0]", """{"late":[null]}""")
+    }
+
+    data class Sparse(val tags: List<String?>, val rooms: Map<String, *>, val box: Box<String?>)
+
+    @Test
+    fun acceptsNullableElements() {
+        val box = """{"item":null,"spare":null,"all":[null]}"""
+        val json = """{"tags":[null],"rooms":{"a":null},"box":$box}"""
+        reads<Sparse>(json, json)
+    }
+
     /** Has the signature of MockK's matcher. */
     private inline fun <reified T : Any> any(): T = StreamId(0) as T
 

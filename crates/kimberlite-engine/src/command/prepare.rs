@@ -1,0 +1,320 @@
+//! Turns a command into a conditional append, with everything that needs the log or the index.
+
+use std::sync::Arc;
+
+use kimberlite_wire::constant::ANY_OFFSET;
+use kimberlite_wire::{
+    CommandPart, CommitCommandRequest, Error, EventBatch, HistoryVersion, StreamAppend,
+    StreamOffset, SubjectCondition, Tags, TransactRequest,
+};
+
+use super::access::PartAccess;
+use super::digest::{CommandDigest, PartKey, Salt};
+use super::events::{self, PartEvents};
+use super::parts::CommandRef;
+use super::request_id::event_id_prefix;
+use super::scan::{Budget, History};
+use super::version::{Expiry, erasure_term, removal_terms};
+use crate::caller::Caller;
+use crate::commit::{checks, new_salt};
+use crate::conditional::id_guard;
+use crate::queue::{CommandGuard, IdGuard, Transaction, VersionGuard, WriteGuards};
+use crate::read::ReadPath;
+use crate::state::Stream;
+
+/// An offset at which no event exists yet.
+const FUTURE_OFFSET: u64 = u64::MAX - 1;
+
+/// A validated `commit_command` request.
+pub(super) struct Command {
+    pub(super) reads: Arc<ReadPath>,
+    pub(super) caller: Arc<Caller>,
+    pub(super) request: CommitCommandRequest,
+    pub(super) events: EventBatch,
+    /// Empty unless the digest may need it, for a part without new events.
+    pub(super) tenant_key: String,
+}
+
+/// A command that the committer can decide on.
+pub(super) struct Prepared {
+    pub(super) write: Transaction,
+    pub(super) guards: Box<WriteGuards>,
+    pub(super) plain: TransactRequest,
+    /// For each part, the removal terms of its version after the commit.
+    pub(super) next_terms: Vec<u64>,
+    pub(super) is_outdated: bool,
+}
+
+impl Command {
+    pub(super) fn described(&self) -> CommandRef<'_> {
+        let CommitCommandRequest { parts, request_id, fingerprint, .. } = &self.request;
+        CommandRef { parts, request_id, fingerprint }
+    }
+
+    /// Whether only append-only parts can show that the command has run.
+    pub(super) fn append_only_counts(&self) -> bool {
+        self.request.parts.iter().all(|part| part.is_append_only || part.count == 0)
+    }
+
+    /// `guards_append_only` says whether the request id must be absent from append-only parts.
+    pub(super) fn prepare(
+        &self,
+        streams: &[Arc<Stream>],
+        guards_append_only: bool,
+    ) -> Result<Prepared, Error> {
+        let budget = Budget::inline();
+        let parts = &self.request.parts;
+        let histories = Vec::from_iter(parts.iter().zip(streams).map(|(part, stream)| History {
+            reads: &self.reads,
+            stream,
+            subject: &part.subject,
+            budget: &budget,
+        }));
+        let mut guard = CommandGuard::default();
+        let mut conditions = Vec::new();
+        let mut next_terms = vec![0; parts.len()];
+        for (index, part) in parts.iter().enumerate().filter(|(_, part)| !part.is_append_only) {
+            let (mut version, terms) = check_version(histories[index], part, index)?;
+            next_terms[index] = terms;
+            if !part.subject.is_empty() {
+                version.condition = Some(conditions.len());
+                conditions.push(subject_condition(part, &streams[index]));
+            }
+            // No read has recorded that the caller uses this state.
+            if let Some(last) =
+                part.known.last().filter(|_| part.is_snapshot && !version.is_outdated)
+                && let Some(access) = PartAccess::new(&streams[index], part, last..last + 1, 1)
+            {
+                guard.access_records.push(access.encode(&self.caller)?);
+            }
+            guard.versions.push(version);
+        }
+        let is_outdated = guard.versions.iter().any(|version| version.is_outdated);
+        let (plain, write) = self.transaction(&histories, is_outdated)?;
+        let (ids, searched): (Vec<_>, Vec<_>) =
+            self.id_guards(streams, guards_append_only)?.into_iter().unzip();
+        let mut guards = WriteGuards::pin(&self.reads.applied, ids, conditions, &Tags::default());
+        for (id_guard, searched_end) in guards.ids.iter_mut().zip(searched) {
+            id_guard.unsearched.start = id_guard.unsearched.start.max(searched_end);
+        }
+        guards.command = Some(guard);
+        Ok(Prepared { write, guards: Box::new(guards), plain, next_terms, is_outdated })
+    }
+
+    /// One append for each stream with events, in which its parts follow each other.
+    fn transaction(
+        &self,
+        histories: &[History<'_>],
+        is_outdated: bool,
+    ) -> Result<(TransactRequest, Transaction), Error> {
+        let CommitCommandRequest { parts, producer_id, sequence, acked_below, count, .. } =
+            &self.request;
+        let mut plain = TransactRequest {
+            producer_id: *producer_id,
+            sequence: *sequence,
+            acked_below: *acked_below,
+            count: *count,
+            ..TransactRequest::default()
+        };
+        let mut digest = self.request.payload_crc;
+        let mut ordered = Vec::new();
+        for (events, history) in
+            self.part_events(histories, is_outdated)?.into_iter().zip(histories)
+        {
+            let part = events.part;
+            digest = crc32c::crc32c_append(digest, part.subject.as_bytes());
+            digest = crc32c::crc32c_append(digest, &part.count.to_le_bytes());
+            let stream_id = history.stream.identity.stream_id;
+            let has_offset = part.subject.is_empty() && !part.is_append_only;
+            let offset = if has_offset { part.known.resume_offset } else { ANY_OFFSET };
+            if part.count == 0 {
+                plain.unchanged.extend(has_offset.then_some(StreamOffset { stream_id, offset }));
+                continue;
+            }
+            let known = plain.appends.iter().position(|append| append.stream_id == stream_id);
+            let at = known.unwrap_or(plain.appends.len());
+            if known.is_none() {
+                plain.appends.push(StreamAppend { stream_id, expected_offset: offset, count: 0 });
+            }
+            plain.appends[at].count += part.count;
+            ordered.push((at, events));
+        }
+        ordered.sort_by_key(|(at, _)| *at);
+        let ordered = Vec::from_iter(ordered.into_iter().map(|(_, events)| events));
+        let batch = events::complete(&self.events, &ordered)?;
+        plain.payload_crc = batch.crc();
+        let payload = batch.payload().clone();
+        let (mut write, _) =
+            checks::transaction(&self.reads.applied, &self.caller, &plain, payload)?;
+        // The salts differ each time, so a resent request is recognized by what it has sent.
+        write.request.digest = digest;
+        // Several parts need a position of their own, by which a retry finds their keys.
+        if parts.len() == 1 {
+            write.request.stream_id = plain.appends[0].stream_id;
+        }
+        Ok((plain, write))
+    }
+
+    fn part_events<'a>(
+        &'a self,
+        histories: &[History<'a>],
+        is_outdated: bool,
+    ) -> Result<Vec<PartEvents<'a>>, Error> {
+        let command = self.described();
+        // The event ids alone identify a command that has one part and no fingerprint.
+        let needs_digest = !command.request_id.is_empty()
+            && (command.parts.len() > 1 || !command.fingerprint.is_empty());
+        let mut keys = Vec::new();
+        for (part, history) in command.parts.iter().zip(histories).filter(|_| needs_digest) {
+            let key = match part.count {
+                1.. => PartKey::Emitted(new_salt()),
+                0 if part.is_append_only || is_outdated => PartKey::Missing,
+                0 => history.unchanged_key(part.known.last())?,
+            };
+            keys.push((&history.stream.identity.name[..], key));
+        }
+        let digest = needs_digest.then(|| CommandDigest::new(command, &keys, &self.tenant_key));
+        let append_only_counts = self.append_only_counts();
+        let mut all = Vec::with_capacity(histories.len());
+        let mut end = 0;
+        for (index, (part, history)) in command.parts.iter().zip(histories).enumerate() {
+            let salt = match keys.get(index) {
+                Some((_, PartKey::Emitted(salt))) => Some(salt),
+                _ => None,
+            };
+            let id_prefix = match salt.filter(|_| part.is_append_only && !append_only_counts) {
+                Some(salt) => Some(unique_prefix(command.request_id, salt)),
+                None => event_id_prefix(command.request_id, &part.subject),
+            };
+            let start = end;
+            end += part.count as usize;
+            all.push(PartEvents {
+                part,
+                stream_name: &history.stream.identity.name,
+                indexes: start..end,
+                id_prefix,
+                digest: digest.zip(salt).map(|(digest, salt)| digest.member(salt)),
+            });
+        }
+        Ok(all)
+    }
+
+    /// The ids that must be new, each with the offset up to which the command's load has searched.
+    fn id_guards(
+        &self,
+        streams: &[Arc<Stream>],
+        guards_append_only: bool,
+    ) -> Result<Vec<(IdGuard, u64)>, Error> {
+        let mut guards = Vec::new();
+        for (part, stream) in self.request.parts.iter().zip(streams) {
+            let prefix = event_id_prefix(&self.request.request_id, &part.subject);
+            let Some(prefix) = prefix.filter(|_| guards_append_only || !part.is_append_only) else {
+                continue;
+            };
+            // A part without new events may have had some in the first call.
+            let ids =
+                Vec::from_iter((0..part.count.max(1)).map(|index| format!("{prefix}/{index}")));
+            let ids = Vec::from_iter(ids.iter().map(String::as_bytes));
+            let batch =
+                EventBatch::from_slices(&vec![&[][..]; ids.len()], [&[], &[], &ids, &[], &[]])?;
+            let searched_end = searched_end(part, stream).unwrap_or(0);
+            guards.push((id_guard(&(stream.identity.stream_id, batch))?, searched_end));
+        }
+        Ok(guards)
+    }
+}
+
+/// Many commands with one request id may credit an append-only part, and their events' ids differ.
+fn unique_prefix(request_id: &str, salt: &Salt) -> String {
+    let hash = kimberlite_wire::block::content_hash(salt);
+    format!("{request_id}/{:016x}", u64::from_be_bytes(hash.as_chunks().0[0]))
+}
+
+/// The offset up to which the command's own load has searched this stream, if it has.
+fn searched_end(part: &CommandPart, stream: &Stream) -> Option<u64> {
+    let is_loaded = !part.is_append_only && !part.is_snapshot;
+    // A later stream may have replaced the one that was loaded.
+    (is_loaded && stream.identity.created_at <= part.known.position)
+        .then_some(part.known.resume_offset)
+}
+
+/// A snapshot may come from a history that a restore has replaced, so its search must find its last
+/// event again.
+fn subject_condition(part: &CommandPart, stream: &Stream) -> SubjectCondition {
+    let since_offset = searched_end(part, stream).or(part.known.last()).unwrap_or(0);
+    SubjectCondition::new(part.subject.clone(), since_offset).in_stream(stream.identity.stream_id)
+}
+
+/// Compares a part's version with that of its history, except for newer events, which the committer
+/// finds. Also returns the removal terms of the version after the commit.
+fn check_version(
+    history: History<'_>,
+    part: &CommandPart,
+    index: usize,
+) -> Result<(VersionGuard, u64), Error> {
+    let stream = history.stream;
+    let known = &part.known;
+    // These two come first, so that the committer notices any removal during the lookups.
+    let first_offset = stream.first_offset();
+    let erasure_stamp = history.erasure_stamp(known.last_offset);
+    let mut guard = VersionGuard {
+        part: index,
+        stream_id: stream.identity.stream_id,
+        condition: None,
+        last: known.last(),
+        must_find_last: searched_end(part, stream).is_none(),
+        erasure_stamp,
+        retained_from: first_offset,
+        is_outdated: true,
+    };
+    // If the request was committed before, these terms make its new version invalid too.
+    let invalid_terms = 1;
+    if !(known.is_whole || part.skips_removed) || !is_possible(history, known)? {
+        return Ok((guard, invalid_terms));
+    }
+    let next_erasure_term = erasure_term(history.erasure_stamp(FUTURE_OFFSET));
+    let Some(last) = known.last() else {
+        guard.is_outdated = known.version != 0;
+        let was_empty = history.is_whole_stream() && known.resume_offset == 0;
+        return Ok((guard, if was_empty { 0 } else { next_erasure_term }));
+    };
+    // The command's own load needs no second lookup. Its member may also have other stamps for
+    // removals from before an upgrade, and the command would then conflict forever.
+    let is_just_computed =
+        !part.is_snapshot && (1..=known.position).contains(&stream.removal_stamp());
+    let expiry = if is_just_computed {
+        Expiry {
+            term: removal_terms(known).wrapping_sub(erasure_term(erasure_stamp)),
+            oldest: None,
+        }
+    } else {
+        history.expiry(None)?
+    };
+    guard.retained_from = expiry.oldest.unwrap_or(first_offset);
+    guard.is_outdated = history.version(last, known.last_timestamp_ns, expiry) != known.version;
+    let terms = next_erasure_term.wrapping_add(expiry.term);
+    let terms = if guard.is_outdated { invalid_terms } else { terms };
+    Ok((guard, terms))
+}
+
+/// Whether the stream has the state's last event.
+fn is_possible(history: History<'_>, known: &HistoryVersion) -> Result<bool, Error> {
+    let stream = history.stream;
+    let next_offset = stream.head().0;
+    if known.resume_offset > next_offset {
+        return Ok(false);
+    }
+    let mut end = stream.first_offset();
+    if let Some(last) = known.last() {
+        if last >= next_offset
+            || stream.has_removed(last..last + 1)
+            || history.reads.loader.block_at(stream, last)?.timestamp_ns != known.last_timestamp_ns
+        {
+            return Ok(false);
+        }
+        end = last + 1;
+    }
+    // The committer compares a whole stream's end with the offset that the state has reached.
+    let later = end..known.resume_offset;
+    Ok(!history.is_whole_stream() || later.is_empty() || stream.was_erased(later))
+}

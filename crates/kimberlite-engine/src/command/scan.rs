@@ -1,0 +1,255 @@
+//! Visits the retained events of one history, through the index and its copies.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::ops::{ControlFlow, Range};
+
+use kimberlite_log::{AttributeFilter, BlockLocation};
+use kimberlite_wire::block::BlockView;
+use kimberlite_wire::{Attribute, Error, ErrorCode};
+
+use crate::blocks::{BlockBatch, Excerpts};
+use crate::pool::Pipe;
+use crate::read::ReadPath;
+use crate::state::Stream;
+
+/// How many bytes of blocks are read at a time.
+const STEP_BYTES: usize = 192 << 10;
+/// How much a request may read on its connection's thread.
+const INLINE_BYTES: usize = 2 << 20;
+/// A lookup in the index takes about as long as reading this much.
+const LOOKUP_BYTES: usize = 4 << 10;
+
+/// Bounds the work of a request.
+pub(super) enum Budget<'a> {
+    /// The bytes that it may still read before it must move to another thread.
+    Inline(Cell<usize>),
+    /// It has its own thread until it is cancelled.
+    Pooled(&'a Pipe),
+}
+
+impl Budget<'_> {
+    pub(super) fn inline() -> Budget<'static> {
+        Budget::Inline(Cell::new(INLINE_BYTES))
+    }
+
+    pub(super) fn is_spent(&self) -> bool {
+        match self {
+            Budget::Inline(left) => left.get() == 0,
+            Budget::Pooled(pipe) => pipe.is_cancelled(),
+        }
+    }
+
+    fn spend(&self, bytes: usize) -> Result<(), Error> {
+        if let Budget::Inline(left) = self {
+            left.set(left.get().saturating_sub(bytes));
+        }
+        if self.is_spent() {
+            return Err(Error::new(ErrorCode::Timeout, "reading a history was interrupted"));
+        }
+        Ok(())
+    }
+}
+
+/// The events of one subject, or of a whole stream.
+#[derive(Clone, Copy)]
+pub(super) struct History<'a> {
+    pub(super) reads: &'a ReadPath,
+    pub(super) stream: &'a Stream,
+    /// Empty for the whole stream.
+    pub(super) subject: &'a String,
+    pub(super) budget: &'a Budget<'a>,
+}
+
+/// A history's events in one block.
+pub(super) struct Matches<'a> {
+    /// It may describe an excerpt instead of the stored block.
+    pub(super) block: &'a BlockLocation,
+    pub(super) view: BlockView<'a>,
+    /// Ascending, and never empty.
+    pub(super) indexes: &'a [u32],
+}
+
+impl<'a> Matches<'a> {
+    pub(super) fn offset(&self, index: u32) -> u64 {
+        self.block.first_offset + u64::from(index)
+    }
+
+    pub(super) fn last_offset(&self) -> u64 {
+        self.offset(self.indexes[self.indexes.len() - 1])
+    }
+
+    /// Each event's index, and its value of an attribute, which is empty if it has none.
+    pub(super) fn values(&self, attribute: Attribute) -> impl Iterator<Item = (u32, &'a [u8])> {
+        let mut column = self.view.attributes().column(attribute);
+        let mut next = 0;
+        self.indexes.iter().map(move |&index| {
+            let passed = index - std::mem::replace(&mut next, index + 1);
+            (index, column.as_mut().and_then(|it| it.nth(passed as usize)).unwrap_or_default())
+        })
+    }
+}
+
+/// Which events a scan visits, and in which order.
+#[derive(Clone, Copy)]
+pub(super) enum Order<'a> {
+    OldestFirst,
+    /// With any types, it visits only the events that have one of them.
+    NewestFirst {
+        types: &'a [String],
+    },
+}
+
+impl<'a> History<'a> {
+    pub(super) fn is_whole_stream(&self) -> bool {
+        self.subject.is_empty()
+    }
+
+    /// The subjects of a filter for these events.
+    pub(super) fn subjects(&self) -> &'a [String] {
+        if self.is_whole_stream() { &[] } else { std::slice::from_ref(self.subject) }
+    }
+
+    /// The stream's next offset at a position.
+    pub(super) fn end_at(&self, position: u64) -> Result<u64, Error> {
+        self.stream.end_at(self.reads.loader.index(), position)
+    }
+
+    /// Visits the blocks that have events among these offsets, until the visitor returns a value.
+    /// It skips erased and expired events.
+    pub(super) fn scan<T>(
+        &self,
+        offsets: Range<u64>,
+        order: Order<'_>,
+        mut visit: impl FnMut(&Matches<'_>) -> Result<ControlFlow<T>, Error>,
+    ) -> Result<Option<T>, Error> {
+        let offsets = offsets.start.max(self.stream.first_offset())..offsets.end;
+        // A backward scan usually ends at its first block, so its steps start small.
+        let (backwards, types, mut max_blocks) = match order {
+            Order::OldestFirst => (false, &[][..], usize::MAX),
+            Order::NewestFirst { types } => (true, types, 1),
+        };
+        let filter = AttributeFilter::new(types, self.subjects());
+        let loader = &self.reads.cached_loader;
+        let sources = (loader.index(), loader.cache.as_deref());
+        let mut rest = offsets.clone();
+        let mut found = VecDeque::new();
+        loop {
+            let mut step = Vec::new();
+            let mut bytes = 0;
+            while step.len() < max_blocks && bytes < STEP_BYTES {
+                if let Some(block) = found.pop_front() {
+                    bytes += BlockLocation::len(&block);
+                    step.push(block);
+                } else if rest.is_empty() {
+                    break;
+                } else {
+                    self.budget.spend(LOOKUP_BYTES)?;
+                    let next = self.stream.candidates(sources, &filter, rest, backwards)?;
+                    found = VecDeque::from(next.blocks);
+                    rest = next.rest;
+                }
+            }
+            if step.is_empty() {
+                return Ok(None);
+            }
+            if backwards {
+                step.reverse();
+            }
+            if let Some(value) = self.visit_step(&step, (&offsets, types), backwards, &mut visit)? {
+                return Ok(Some(value));
+            }
+            max_blocks = max_blocks.saturating_mul(4);
+        }
+    }
+
+    /// Loads ascending blocks, or excerpts in their place, and visits those with matching events.
+    fn visit_step<T>(
+        &self,
+        blocks: &[BlockLocation],
+        (offsets, types): (&Range<u64>, &[String]),
+        backwards: bool,
+        visit: &mut impl FnMut(&Matches<'_>) -> Result<ControlFlow<T>, Error>,
+    ) -> Result<Option<T>, Error> {
+        let History { reads, stream, .. } = *self;
+        let loader = &reads.cached_loader;
+        let mut excerpts = Excerpts::new(loader, stream, self.subjects());
+        let mut copies = loader.copies(stream, self.subjects(), blocks).into_iter();
+        // Each block, whether it is among the excerpts, and its place in its batch.
+        let mut places = Vec::with_capacity(blocks.len());
+        let mut stored = Vec::new();
+        let mut stored_bytes = 0;
+        for block in blocks {
+            let copy = copies.next().unwrap_or_default();
+            if let Some(parts) = excerpts.as_mut().and_then(|it| it.add(block, &copy)) {
+                places.extend(parts.into_iter().map(|(part, at)| (part, true, at)));
+            } else {
+                places.push((*block, false, stored_bytes));
+                stored.push(*block);
+                stored_bytes += block.len();
+            }
+        }
+        let excerpts = excerpts.and_then(Excerpts::into_batch);
+        self.budget.spend(stored_bytes + excerpts.as_ref().map_or(0, BlockBatch::len))?;
+        let stored = BlockBatch::read_from(loader, &stored, Some(stream))?;
+        if backwards {
+            places.reverse();
+        }
+        let mut tombstone = Vec::new();
+        let mut indexes = Vec::new();
+        for (block, is_excerpt, at) in &places {
+            let batch = excerpts.as_ref().filter(|_| *is_excerpt).unwrap_or(&stored);
+            let view = batch.visible(&reads.loader, stream, (*at, block), &mut tombstone)?;
+            self.pick(block, &view, (offsets, types), &mut indexes)?;
+            if !indexes.is_empty()
+                && let ControlFlow::Break(value) =
+                    visit(&Matches { block, view, indexes: &indexes })?
+            {
+                return Ok(Some(value));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Sets `indexes` to those of a block's matching events.
+    fn pick(
+        &self,
+        block: &BlockLocation,
+        view: &BlockView<'_>,
+        (offsets, types): (&Range<u64>, &[String]),
+        indexes: &mut Vec<u32>,
+    ) -> Result<(), Error> {
+        let index_of = |offset: u64| {
+            (offset.clamp(block.first_offset, block.end_offset()) - block.first_offset) as u32
+        };
+        indexes.clear();
+        indexes.extend(index_of(offsets.start)..index_of(offsets.end));
+        if let Some(erased) = view.erased() {
+            let erased = Vec::from_iter(erased.offsets().map(index_of));
+            indexes.retain(|index| erased.binary_search(index).is_err());
+        }
+        for (attribute, wanted) in [(Attribute::Subject, self.subjects()), (Attribute::Type, types)]
+        {
+            if wanted.is_empty() {
+                continue;
+            }
+            let Some(mut column) = view.attributes().column(attribute) else {
+                indexes.clear();
+                break;
+            };
+            let mut next = 0;
+            indexes.retain(|&index| {
+                let passed = index - std::mem::replace(&mut next, index + 1);
+                let value = column.nth(passed as usize).unwrap_or_default();
+                wanted.iter().any(|wanted| wanted.as_bytes() == value)
+            });
+            column.by_ref().for_each(drop);
+            if !column.is_complete() {
+                let stream_id = self.stream.identity.stream_id;
+                let damage = self.reads.loader.damage();
+                return Err(damage.note(block, stream_id, "a column is malformed"));
+            }
+        }
+        Ok(())
+    }
+}
