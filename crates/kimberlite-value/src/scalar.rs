@@ -113,6 +113,17 @@ impl<'a> Scalar<'a> {
         }
     }
 
+    /// Like [`Scalar::compare`] for equality, but the integers 1 and 0, which stand for JSON's
+    /// booleans, also equal the strings `true` and `false`.
+    #[inline]
+    pub fn equals_with_booleans(self, other: Scalar<'_>) -> bool {
+        match (self, other) {
+            (Integer(1), Text(b"true")) | (Text(b"true"), Integer(1)) => true,
+            (Integer(0), Text(b"false")) | (Text(b"false"), Integer(0)) => true,
+            _ => self.compare(other).is_eq(),
+        }
+    }
+
     /// The order for `<` and `>`, if the values compare as times. Fails if a date meets an
     /// ambiguous time.
     #[inline]
@@ -213,7 +224,7 @@ impl<'a> Scalar<'a> {
         }
     }
 
-    /// A hash for joins and sets. Values that are equal, under any collation, have the same one.
+    /// A hash for indexes. Values that are equal, under any collation, have the same one.
     #[inline]
     pub fn key(self) -> i64 {
         match self {
@@ -222,14 +233,32 @@ impl<'a> Scalar<'a> {
         }
     }
 
+    /// A hash for joins and sets, which also agrees with [`Scalar::equals_with_booleans`].
+    #[inline]
+    pub fn join_key(self) -> i64 {
+        match self.key() {
+            TRUE_KEY => 1,
+            FALSE_KEY => 0,
+            key => key,
+        }
+    }
+
+    /// The other [`Scalar::key`] that has the same [`Scalar::join_key`], if there is one.
+    pub fn boolean_key(self) -> Option<i64> {
+        match self.key() {
+            TRUE_KEY => Some(1),
+            FALSE_KEY => Some(0),
+            1 => Some(TRUE_KEY),
+            0 => Some(FALSE_KEY),
+            _ => None,
+        }
+    }
+
     #[inline]
     fn general_key(self) -> i64 {
         // With whole seconds in the low bits, consecutive integers have consecutive keys.
         let of_time = |ParsedTime { nanos, .. }| {
             (nanos as i64 / 1_000_000_000) ^ (nanos as i64 % 1_000_000_000) << 33
-        };
-        let fnv = |hash: i64, byte: &u8| {
-            (hash ^ i64::from(byte.to_ascii_lowercase())).wrapping_mul(0x100_0000_01b3)
         };
         let value = match self.number().unwrap_or(self) {
             Real(whole) if whole as i64 as f64 == whole => Integer(whole as i64),
@@ -240,9 +269,23 @@ impl<'a> Scalar<'a> {
             (Ok(time), _) => of_time(time),
             (_, Integer(number)) => date_digits(number).map_or(number, of_time),
             (_, Real(number)) => number.to_bits().cast_signed(),
-            (_, Text(bytes) | Bytes(bytes)) => bytes.trim_ascii_end().iter().fold(1, fnv),
+            (_, Text(bytes) | Bytes(bytes)) => text_key(bytes.trim_ascii_end()),
         }
     }
+}
+
+const TRUE_KEY: i64 = text_key(b"true");
+const FALSE_KEY: i64 = text_key(b"false");
+
+/// The FNV hash of a string in lower case.
+#[inline]
+const fn text_key(mut text: &[u8]) -> i64 {
+    let mut hash: i64 = 1;
+    while let [byte, rest @ ..] = text {
+        hash = (hash ^ byte.to_ascii_lowercase() as i64).wrapping_mul(0x100_0000_01b3);
+        text = rest;
+    }
+    hash
 }
 
 /// A date has no zone, so it takes that of the other time.
@@ -279,7 +322,7 @@ mod tests {
         let texts = "2026|2026-01|2026-01-01|20260101|020260101|2026-01-01T00:00Z|1.1.2026|\
             2026-01-01T00:00+01:00|2025-12-31 23:00|202601010000|20260101000000.0|1767225600|\
             1767225600000|2026010100|-31536000000|1969-01-01|2461041.5|2461041|7|0|-0.0|1970-01-01|x|\
-            1/1/2026|";
+            1/1/2026|1|true|false|";
         let mut values: Vec<_> = texts.split('|').map(|text| Text(text.as_bytes())).collect();
         values.extend(texts.split('|').filter_map(|text| text.parse().ok().map(Integer)));
         values.extend(texts.split('|').filter_map(|text| text.parse().ok().map(Real)));
@@ -288,6 +331,7 @@ mod tests {
             let reversed = b.compare_times(a).map(|order| order.map(Ordering::reverse));
             assert_eq!(a.compare_times(b), reversed, "{a:?} {b:?}");
             assert!(a.compare(b).is_ne() || a.key() == b.key(), "{a:?} {b:?}");
+            assert!(!a.equals_with_booleans(b) || a.join_key() == b.join_key(), "{a:?} {b:?}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! An untyped string becomes a number or a time only if all of it spells one.
 
 use kimberlite_wire::ErrorCode::{QueryExecution, QuerySyntax};
-use kimberlite_wire::{EventBatch, NewEvent, Value};
+use kimberlite_wire::{EventBatch, NewEvent, QueryRequest, Value};
 use rusqlite::Connection;
 
 use crate::audit_subjects::run;
@@ -228,6 +228,143 @@ fn booleans_equal_their_words() {
         }
         fails(&admin, "SELECT id FROM v WHERE x = 'true'", "without quotes", 1);
         fails(&admin, "SELECT id FROM t WHERE lower(@) <> 'false'", "without quotes", 0);
+    }
+}
+
+/// Strings that are known only at run time equal booleans too, in scans, indexes and lookups.
+#[test]
+fn booleans_equal_computed_words() {
+    let admin = with_values(&["false", "true", r#""true""#, "7", r#""no""#, r#""TRUE""#]);
+    for is_indexed in [false, true] {
+        if is_indexed {
+            admin.set_index("t", "x", false).unwrap();
+            admin.wait_for_indexes();
+        }
+        for (test, expected) in [
+            (r#"@ IN (SELECT value FROM json_each('["true"]'))"#, "1,2"),
+            (r#"@ IN (SELECT value FROM json_each('["no", false, 7]'))"#, "0,3,4"),
+            ("@ IN (SELECT value FROM json_each('[true]'))", "1,2"),
+            ("@ NOT IN (SELECT 'true')", "0,3,4,5"),
+            ("@ = lower('TRUE')", "1,2"),
+            ("@ IS coalesce('false', 'x')", "0"),
+            ("@ <> lower('TRUE')", "0,3,4,5"),
+            ("@ = true", "1,2"),
+            ("@ IN (true, 7)", "1,2,3"),
+            ("lower(@) = lower('NO')", "4"),
+            ("lower(@) IN (SELECT lower('NO'))", "4"),
+            (r#"lower(@) IN (SELECT value FROM json_each('["no"]'))"#, "4"),
+            // A number is no boolean.
+            ("@ = 1", "1"),
+            ("@ IN (1, 7)", "1,3"),
+            ("@ IN (SELECT id + 0 FROM t)", "0,1"),
+        ] {
+            for sql in [
+                format!("SELECT id FROM t WHERE {test} ORDER BY id"),
+                format!("SELECT id FROM v WHERE {} ORDER BY id", test.replace('@', "x")),
+            ] {
+                assert_eq!(rows(&admin, &sql), expected, "{sql}");
+            }
+        }
+        for (on, expected) in [
+            ("a.x = b.x", "1,2"),
+            ("a.x = b.x AND a.k + b.k < 9", "1,2"),
+            ("a.x = b.x OR a.x = b.k || 'z'", "1,2"),
+            ("a.id + 0 = b.x", ""),
+        ] {
+            for tables in ["v a CROSS JOIN v b", "v b CROSS JOIN v a"] {
+                let sql = format!("SELECT a.id FROM {tables} WHERE ({on}) AND b.id = 2 ORDER BY 1");
+                assert_eq!(rows(&admin, &sql), expected, "{sql}");
+            }
+        }
+        // The plan for a number must not serve a boolean.
+        for (value, count) in [(Value::Int64(1), 1), (Value::Bool(true), 2), (Value::Int64(1), 1)] {
+            let sql = "SELECT id FROM t WHERE data ->> 'x' = ?".to_string();
+            let request = QueryRequest { sql, params: vec![value], ..Default::default() };
+            assert_eq!(admin.ask(request).unwrap().rows.len(), count);
+        }
+        for test in [
+            "concat(@) = 'true'",
+            "'' || @ = 'true'",
+            "upper(@) = upper('true')",
+            "CAST(@ AS TEXT) = lower('TRUE')",
+        ] {
+            fails(&admin, &format!("SELECT id FROM t WHERE {test}"), "without quotes", 1);
+        }
+    }
+}
+
+/// The statements that rank the field `x` of two events, apart from `<`.
+const MAXIMA: [&str; 4] = [
+    "SELECT max(@) FROM t",
+    "SELECT max(data -> 'x') ->> '$' FROM t",
+    "SELECT max(x) OVER (ORDER BY id ROWS 1 PRECEDING) FROM v ORDER BY id DESC LIMIT 1",
+    "SELECT max(a.x, b.x) FROM v a, v b WHERE a.id = 0 AND b.id = 1",
+];
+
+fn with_strings(strings: [&str; 2]) -> Client {
+    let [first, second] = strings.map(|text| format!("\"{text}\""));
+    with_values(&[&first, &second])
+}
+
+#[test]
+fn extremes_of_times_agree_with_comparisons() {
+    for (times, remedy) in [
+        (["2026-01-31T23:00:00-05:00", "2026-02-01T01:00:00Z"], "parse_time(x)"),
+        (["2026-01-31T10:00:00.5Z", "2026-01-31T10:00:00Z"], "parse_time(x)"),
+        (["15.01.2026", "31.12.2025"], "parse_time(x)"),
+        (["01/03/2026", "02/01/2026"], "'dmy'"),
+        (["01/03/2026", "12/31/2025"], "'dmy'"),
+    ] {
+        let admin = with_strings(times);
+        for sql in MAXIMA {
+            fails(&admin, sql, remedy, 1);
+        }
+        fails(&admin, "SELECT min(@) FROM t", remedy, 0);
+    }
+    for times in [["2026-01-31", "2026-02-01T01:00:00+01:00"], ["01/02/2026", "01/02/2026"]] {
+        let admin = with_strings(times);
+        for sql in MAXIMA {
+            assert_eq!(rows(&admin, sql), times[1], "{sql}");
+        }
+    }
+}
+
+#[test]
+fn formatted_amounts_are_not_ranked_as_text() {
+    let less = "SELECT a.x < b.x FROM v a, v b WHERE a.id = 0 AND b.id = 1";
+    let amounts = ["1,234.50", "$1034", "1.234,50 €", "1 234", "1'234.5", "1,23,456", "-$5", "9,5"];
+    for amount in amounts {
+        let admin = with_strings(["900.00", amount]);
+        for sql in MAXIMA.into_iter().chain([less, "SELECT id FROM t WHERE @ > '500'"]) {
+            fails(&admin, sql, "formatted numbers", 1);
+        }
+    }
+    let admin = with_strings(["$90.00", "$1,000.00"]);
+    for sql in MAXIMA.into_iter().chain([less]) {
+        fails(&admin, sql, "formatted numbers", 0);
+    }
+    for ordered in [
+        ["$1,000.00", "$2,000.00"],
+        ["250.1", "E11.9"],
+        ["1234", "12ab"],
+        ["192.168.100.200", "192.168.100.201"],
+        ["1.2.3", "2"],
+        ["100", "555-1234"],
+    ] {
+        let admin = with_strings(ordered);
+        for sql in MAXIMA {
+            assert_eq!(rows(&admin, sql), ordered[1], "{sql}");
+        }
+        assert_eq!(rows(&admin, less), "1", "{ordered:?}");
+    }
+}
+
+#[test]
+fn errors_name_the_event_of_a_cleaned_value() {
+    let admin = with_values(&["1", r#""n/a""#, "3"]);
+    for value in ["replace(@, '/', '')", "upper(@)"] {
+        let sql = format!("SELECT sum({value}) FROM t GROUP BY data ->> 'k'");
+        fails(&admin, &sql, "try_number(x)", 1);
     }
 }
 

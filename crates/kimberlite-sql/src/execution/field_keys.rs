@@ -31,6 +31,7 @@ pub(super) fn wanted_keys(
     });
     let own = value.map(|value| value.key().cast_unsigned());
     own.into_iter()
+        .chain(value.and_then(Scalar::boolean_key).map(i64::cast_unsigned))
         .chain(is_date.then_some(AMBIGUOUS_TIME))
         .chain(is_integer.then_some(NOT_AN_INTEGER))
 }

@@ -11,7 +11,7 @@ use kimberlite_value::{
 use super::arithmetic::unless_date;
 use super::decimals;
 use super::operand::Operand;
-use super::strict::{is_boolean_word, with_boolean_words};
+use super::strict::{is_boolean_word, with_boolean_words, with_computed_word};
 use super::types::{Role, Type, Unit};
 use crate::errors::Result;
 use crate::interface::Comparison;
@@ -56,8 +56,10 @@ fn precedence(operand: &Operand) -> u8 {
 }
 
 pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
-    let with_words =
-        |value, word| with_boolean_words(value, word).filter(|_| comparison.is_equality());
+    let with_words = |value, word| {
+        let prepared = with_boolean_words(value, word).or_else(|| with_computed_word(value, word));
+        prepared.filter(|_| comparison.is_equality())
+    };
     let [left_words, right_words] = [with_words(left, right), with_words(right, left)];
     let left = left_words.as_ref().unwrap_or(left);
     let right = right_words.as_ref().unwrap_or(right);
@@ -79,6 +81,14 @@ pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) ->
         }
     };
     Ok(if pair.method == Method::ByValue { collated(pair, left, right) } else { pair })
+}
+
+/// Whether the strings `true` and `false` equal 1 and 0 when these operands are compared by value.
+/// They do unless an operand is known to be a number, or is JSON text, which spells its booleans.
+pub(super) fn may_have_booleans(left: &Operand, right: &Operand) -> bool {
+    let is_boolean = |it: &Operand| it.value_type == Type::Boolean || it.is_boolean_parameter;
+    let is_untyped = |it: &Operand| !it.value_type.is_numeric() && it.value_type != Type::Json;
+    is_boolean(left) || is_boolean(right) || is_untyped(left) && is_untyped(right)
 }
 
 /// Applies the operands' collation, for a comparison that SQLite does not make itself.

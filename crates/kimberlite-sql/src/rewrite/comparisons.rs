@@ -8,7 +8,9 @@ use sqlite3_parser::ast::Expr;
 
 use super::branches::{Choice, sort_key, unify};
 use super::bytes;
-use super::coercion::{Method, Pair, coerce, collated, is_date_prefix, whole_day};
+use super::coercion::{
+    Method, Pair, coerce, collated, is_date_prefix, may_have_booleans, whole_day,
+};
 use super::expressions::unparenthesized;
 use super::field_indexes::keeps_key;
 use super::labels;
@@ -22,20 +24,31 @@ use crate::interface::SortType;
 use crate::planner::MAX_ALTERNATIVES;
 use crate::tree::{Compared, Membership, Shape, Sortable, Sought, Sql, Trait, call, sql};
 
-fn condition(Pair { left, right, method }: &Pair, comparison: Comparison) -> Sql {
+fn condition(pair: &Pair, comparison: Comparison, has_booleans: bool) -> Sql {
+    let Pair { left, right, method } = pair;
     let symbol = comparison.symbol();
+    let by_value = |name: &'static str| {
+        if has_booleans { call!(name, left, right) } else { call!(name, left, right, "0") }
+    };
     let between = |last: &i128| sql!("({} BETWEEN {} AND {})", left, right, *last);
     match (method, comparison) {
         (Method::Direct, _) => left.infix(symbol, right),
-        (Method::ByValue, Is | IsNot) => call!("kimberlite_is", left, right).infix(symbol, "1"),
-        (Method::ByValue, _) => call!("kimberlite_order", left, right).infix(symbol, "0"),
+        (Method::ByValue, Is | IsNot) => by_value("kimberlite_is").infix(symbol, "1"),
+        (Method::ByValue, _) => by_value("kimberlite_order").infix(symbol, "0"),
         (Method::Range(last), Equal) => between(last),
         (Method::Range(last), _) => between(last).infix(symbol, "1"),
     }
 }
 
-/// Adds items of IN to the list for a converted left operand, and whether SQLite compares them.
-fn add_to_list(lists: &mut Vec<((Sql, bool), Vec<Sql>)>, key: (Sql, bool), items: Vec<Sql>) {
+/// How the items of a list are compared.
+#[derive(Clone, Copy, PartialEq)]
+enum Search {
+    Direct,
+    ByValue { has_booleans: bool },
+}
+
+/// Adds items of IN to the list for a converted left operand and a kind of search.
+fn add_to_list(lists: &mut Vec<((Sql, Search), Vec<Sql>)>, key: (Sql, Search), items: Vec<Sql>) {
     // Unusual lists may convert it in many ways, and earlier ones need not be shared.
     match lists.iter_mut().rev().take(MAX_ALTERNATIVES).find(|list| list.0 == key) {
         Some((_, values)) => values.extend(items),
@@ -89,15 +102,16 @@ impl<'a> Rewriter<'a> {
             return Ok(range);
         }
         let is_direct = pair.method == Method::Direct;
+        let has_booleans = may_have_booleans(left, right);
         let mut sql = match pair.method {
-            Method::Range(_) => return Ok(condition(&pair, comparison)),
+            Method::Range(_) => return Ok(condition(&pair, comparison, false)),
             Method::ByValue if !comparison.is_equality() => {
                 let has_date_prefix = is_date_prefix(left) || is_date_prefix(right);
                 let checks = strict::rank_checks(left, right, has_date_prefix).bits();
                 let order = call!("kimberlite_rank", &pair.left, &pair.right, checks);
                 order.infix(comparison.symbol(), "0")
             }
-            _ => condition(&pair, comparison),
+            _ => condition(&pair, comparison, has_booleans),
         };
         if comparison == Equal {
             self.note_seek(&mut sql, left, &pair.left, Sought::Values(vec![pair.right.clone()]));
@@ -108,7 +122,8 @@ impl<'a> Rewriter<'a> {
             Some(Sortable { sort_type, is_converted: operand.is_converted })
         });
         let is_numeric = left.value_type.is_numeric() && right.value_type.is_numeric();
-        let is_by_value = !is_direct || is_numeric;
+        // A lookup that replaces the test lets booleans equal their words.
+        let is_by_value = !is_direct && has_booleans || is_numeric;
         let is_dated = [left, right].iter().all(|side| side.value_type == Type::Date);
         let order = is_numeric.then_some(SortType::Real).or(is_dated.then_some(SortType::Date));
         let order = order.filter(|_| is_direct);
@@ -268,7 +283,7 @@ impl<'a> Rewriter<'a> {
             if let Some((tested, forms)) = labels::forms(&left, &item) {
                 self.charge(tested.size() + forms.iter().map(Sql::size).sum::<usize>())?;
                 sought.iter_mut().for_each(|values| values.extend_from_slice(&forms));
-                add_to_list(&mut lists, (tested, true), forms);
+                add_to_list(&mut lists, (tested, Search::Direct), forms);
                 continue;
             }
             self.note_plain_string(&left, &item);
@@ -285,19 +300,24 @@ impl<'a> Rewriter<'a> {
                 && (item.is_constant
                     || pair.method == Method::Direct
                         && (!item.value_type.is_numeric() || left.value_type.is_numeric()));
+            let has_booleans = may_have_booleans(&value, &item);
             if is_plain && !matches!(pair.method, Method::Range(_)) {
-                let key = (pair.left, pair.method == Method::Direct);
-                add_to_list(&mut lists, key, vec![pair.right]);
+                let search = match pair.method {
+                    Method::Direct => Search::Direct,
+                    // Strings share the set of the numbers, because none of them is a boolean.
+                    _ => Search::ByValue { has_booleans: has_booleans && item.string.is_none() },
+                };
+                add_to_list(&mut lists, (pair.left, search), vec![pair.right]);
             } else {
-                terms.push(condition(&pair, Equal));
+                terms.push(condition(&pair, Equal, has_booleans));
             }
         }
-        for ((left, is_direct), values) in lists {
-            terms.push(match is_direct {
-                true => left.infix("IN", Sql::row(values)),
-                false => {
+        for ((left, search), values) in lists {
+            terms.push(match search {
+                Search::Direct => left.infix("IN", Sql::row(values)),
+                Search::ByValue { has_booleans } => {
                     let rows = sql!("VALUES ({})", Sql::list("), (", values));
-                    self.in_set(vec![left], vec!["column1".into()], &rows)
+                    self.in_set(vec![left], vec!["column1".into()], &rows, has_booleans)
                 }
             });
         }
@@ -353,10 +373,12 @@ impl<'a> Rewriter<'a> {
             return Ok(Sql::balanced(&terms.collect::<Result<Vec<_>>>()?, "OR"));
         }
         let mut pairs = Vec::new();
+        let mut has_booleans = false;
         for (field, column) in operands() {
             let mut pair = self.pair(field, Equal, column)?;
+            has_booleans |= pair.method == Method::ByValue && may_have_booleans(field, column);
             if let Method::Range(_) = pair.method {
-                let right = condition(&pair, Equal);
+                let right = condition(&pair, Equal, false);
                 pair = Pair { left: "1".into(), right, method: Method::Direct };
             }
             if let Some(name) = column.explicit_collation {
@@ -376,7 +398,7 @@ impl<'a> Rewriter<'a> {
             pairs.into_iter().map(|p| (p.left, p.right)).unzip();
         let first = [lefts[0].clone(), rights[0].clone()];
         let mut sql = if is_by_value {
-            self.in_set(lefts, rights, &query.sql)
+            self.in_set(lefts, rights, &query.sql, has_booleans)
         } else if rights == stored {
             Sql::row(lefts).infix("IN", query.sql.subquery())
         } else {
@@ -394,8 +416,15 @@ impl<'a> Rewriter<'a> {
     }
 
     /// IN by value. The subquery fills a numbered set, once unless it is correlated.
-    fn in_set(&mut self, mut fields: Vec<Sql>, columns: Vec<Sql>, query: &Sql) -> Sql {
-        let set = self.next_id();
+    fn in_set(
+        &mut self,
+        mut fields: Vec<Sql>,
+        columns: Vec<Sql>,
+        query: &Sql,
+        has_booleans: bool,
+    ) -> Sql {
+        let id = self.next_id() as i64;
+        let set = if has_booleans { id } else { -id };
         let add = call!("kimberlite_add", set, Sql::list(", ", columns));
         let fill = call!("kimberlite_set", set, call!("count", add));
         fields.push(sql!("SELECT {} FROM ({})", fill, query).subquery());

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use kimberlite_value::{Decimal, DecimalType, Scalar, is_one_of, time_of_day};
+use kimberlite_wire::Value;
 use sqlite3_parser::ast::fmt::ToTokens;
 use sqlite3_parser::ast::{
     self, Expr, Literal, Operator, Select, SortedColumn, TypeSize, UnaryOperator,
@@ -269,7 +270,9 @@ impl<'a> Rewriter<'a> {
             is_ordered: string.as_ref().is_some_and(is_ordered),
         }));
         let sources = Sources { has_json: false, has_bytes: value_type == Type::Blob };
-        let constant = Operand::new(sql, value_type);
+        let mut constant = Operand::new(sql, value_type);
+        constant.is_boolean_parameter =
+            matches!(token.constant().value(self.params), Value::Bool(_));
         Operand { is_constant: true, string, exact, utc_offset, labeled, sources, ..constant }
     }
 

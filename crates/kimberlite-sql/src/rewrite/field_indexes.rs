@@ -63,7 +63,19 @@ impl Rewriter<'_> {
 }
 
 /// Whether a comparison uses an operand as it is, or converts it in a way that keeps its key.
-pub(super) fn keeps_key(Operand { sql, .. }: &Operand, compared: &Sql) -> bool {
+pub(super) fn keeps_key(operand: &Operand, compared: &Sql) -> bool {
+    let sql = &operand.sql;
+    // The check for booleans is inside a CAST, and fails only for keys that a search includes.
+    let is_checked = |inner: &Sql| {
+        inner.function() == Some("kimberlite_not_boolean")
+            && sql.children() == &inner.children()[..1]
+    };
+    if *compared.shape() == Shape::Cast("TEXT")
+        && sql.shape() == compared.shape()
+        && is_checked(&compared.children()[0])
+    {
+        return true;
+    }
     let is_harmless = compared.function() == Some("kimberlite_certain")
         || *compared.shape() == Shape::Cast("TEXT");
     compared == sql || is_harmless && compared.children()[0] == *sql

@@ -27,6 +27,8 @@ pub(super) struct Operand {
     /// The affinity that SQLite gives a table's column or a CAST.
     pub(super) declared_type: &'static str,
     pub(super) is_constant: bool,
+    /// Whether it is a parameter whose value is a boolean, which has the type of 1 or 0.
+    pub(super) is_boolean_parameter: bool,
     /// Whether it is a call such as `date('now')`.
     pub(super) has_constant_arguments: bool,
     /// The value of a string constant.

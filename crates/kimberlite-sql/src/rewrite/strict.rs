@@ -167,16 +167,37 @@ pub(super) fn with_boolean_words(value: &Operand, word: &Operand) -> Option<Oper
     Some(Operand { sql, ..value.clone() })
 }
 
+/// Prepares `lower(x) = lower(?)`, where a boolean has become the string `1` or `0` before the
+/// comparison can see it.
+pub(super) fn with_computed_word(value: &Operand, word: &Operand) -> Option<Operand> {
+    let is_untyped = |it: &Operand| it.value_type == Type::Untyped;
+    let is_converted = value.sources.has_json && is_untyped(value) && converts_to_text(&value.sql);
+    // The check repeats the word next to the value, where a subquery's column is out of scope.
+    let is_constant_call = word.has_constant_arguments
+        && word.sql.function().is_some()
+        && !word.is_exported
+        && !word.is_volatile();
+    (is_converted && is_constant_call && is_untyped(word))
+        .then(|| Operand { sql: without_boolean(&value.sql, &word.sql), ..value.clone() })
+}
+
+fn converts_to_text(sql: &Sql) -> bool {
+    match sql.shape() {
+        Shape::Call(name) => is_one_of(name, "lower upper trim ltrim rtrim replace substr concat"),
+        Shape::Infix(symbol) => symbol == "||",
+        shape => *shape == Shape::Cast("TEXT"),
+    }
+}
+
 /// Adds the check inside the conversions to text, where a boolean is still an integer.
 fn without_boolean(sql: &Sql, word: &Sql) -> Sql {
-    let keeps_digit = match sql.shape() {
-        Shape::Call(name) => is_one_of(name, "lower upper trim ltrim rtrim"),
-        shape => matches!(shape, Shape::Cast("TEXT") | Shape::Collate(_) | Shape::Row),
-    };
-    match sql.children() {
-        [inner] if keeps_digit && *inner.shape() != Shape::Query => {
-            without_boolean(inner, word).within(sql.shape().clone())
-        }
-        _ => call!("kimberlite_not_boolean", sql, word),
+    let mut children = sql.children().to_vec();
+    let is_wrapper = matches!(sql.shape(), Shape::Collate(_) | Shape::Row)
+        && matches!(&children[..], [inner] if *inner.shape() != Shape::Query);
+    if children.is_empty() || !is_wrapper && !converts_to_text(sql) {
+        return call!("kimberlite_not_boolean", sql, word);
     }
+    let at = children.iter().position(Sql::has_mentions).unwrap_or(0);
+    children[at] = without_boolean(&children[at], word);
+    Sql::new(sql.shape().clone(), children)
 }

@@ -11,8 +11,9 @@ use crate::execution::field_keys::wanted_keys;
 use crate::execution::running::extend_key;
 
 pub(super) const FUNCTIONS: [FunctionDefinition; 14] = [
-    function(c"kimberlite_order", 2, |call| {
-        integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| a.compare(b) as i64))
+    // Returns 0 if the values are equal.
+    function(c"kimberlite_order", -1, |call| {
+        integer(scalar(call, 0).zip(scalar(call, 1)).map(|(a, b)| !are_equal(call, a, b)))
     }),
     function(c"kimberlite_ordinal", 1, |call| match scalar(call, 0) {
         Some(text @ Scalar::Text(_)) if text.number().is_none() => FunctionResult::refused(
@@ -23,8 +24,8 @@ pub(super) const FUNCTIONS: [FunctionDefinition; 14] = [
     }),
     function(c"kimberlite_certain", 1, certain),
     function(c"kimberlite_midnight", 2, midnight),
-    function(c"kimberlite_is", 2, |call| match (scalar(call, 0), scalar(call, 1)) {
-        (Some(a), Some(b)) => integer(Some(a.compare(b).is_eq())),
+    function(c"kimberlite_is", -1, |call| match (scalar(call, 0), scalar(call, 1)) {
+        (Some(a), Some(b)) => integer(Some(are_equal(call, a, b))),
         (a, b) => integer(Some(a == b)),
     }),
     // Returns NULL if both arguments are the same number, even if one is a string such as '-999'.
@@ -106,6 +107,12 @@ pub(crate) unsafe fn operand_scalar(
 ) -> Option<Scalar<'_>> {
     // Reading arguments does not use the context.
     scalar(&FunctionCall { context: std::ptr::null_mut(), values }, at)
+}
+
+/// Equality by value. A third argument of the call says that 1 and 0 are not booleans.
+#[inline]
+fn are_equal(call: &FunctionCall<'_>, a: Scalar<'_>, b: Scalar<'_>) -> bool {
+    if call.values.len() > 2 { a.compare(b).is_eq() } else { a.equals_with_booleans(b) }
 }
 
 fn integer(value: Option<impl Into<i64>>) -> FunctionResult {

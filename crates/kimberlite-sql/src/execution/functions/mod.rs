@@ -6,6 +6,7 @@
 
 #[allow(unsafe_code)]
 mod aggregate;
+mod amounts;
 #[allow(unsafe_code)]
 mod builtins;
 #[allow(unsafe_code)]

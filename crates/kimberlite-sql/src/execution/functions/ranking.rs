@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use kimberlite_value::{Scalar, TimeError, TimePrecision};
 
 use super::aggregate::{Aggregate, AggregateDefinition, aggregate};
+use super::amounts::amount;
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::compare::{not_a_time, scalar, time_value};
 use super::convert::is_plain_date;
@@ -49,15 +50,23 @@ const EXACT_DIGITS: usize = 15;
 const WORD_BYTES: usize = 256;
 /// What a distinct value of a window's frame takes.
 const ENTRY_BYTES: usize = 48;
+/// Encoded [`Extremes`] begin with two reals for each [`Kind`].
+const BOUNDS_BYTES: usize = 16 * Kind::ALL.len();
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind {
     Number,
     Duration,
+    /// A formatted number, such as `$1,234.50`.
+    Amount,
+    Time,
+    /// A date such as `01/02/2026`. Its size is a hash, which only tells it from other dates.
+    AmbiguousDate,
 }
 
 impl Kind {
-    const ALL: [Kind; 2] = [Kind::Number, Kind::Duration];
+    const ALL: [Kind; 5] =
+        [Kind::Number, Kind::Duration, Kind::Amount, Kind::Time, Kind::AmbiguousDate];
 
     /// The error for a value that text ranks differently.
     fn misranked(self, value: Scalar<'_>) -> FunctionResult {
@@ -70,19 +79,41 @@ impl Kind {
                 "strings that spell durations have another order as text (write \
                  parse_duration(x) or CAST(x AS TEXT))"
             }
+            Kind::Amount => {
+                "strings that spell formatted numbers have another order as text (remove currency \
+                 signs and separators, as in CAST(replace(x, ',', '') AS NUMERIC), or write \
+                 CAST(x AS TEXT))"
+            }
+            Kind::Time => {
+                "strings that spell times have another order as text (write parse_time(x) or \
+                 CAST(x AS TEXT))"
+            }
+            Kind::AmbiguousDate => return not_a_time(value, TimeError::DayOrMonth),
         };
         FunctionResult::rejected(why, value)
     }
 }
 
-/// The size of a value that is a number, or that spells a number or a duration.
+/// The size of a value that is a number, or that spells a number, a duration or an amount.
 fn quantity(value: Scalar<'_>) -> Option<(Kind, f64)> {
     match (number_in(value), value) {
         (Some(Scalar::Integer(number)), _) => Some((Kind::Number, number as f64)),
         (Some(Scalar::Real(number)), _) => Some((Kind::Number, number)),
-        (_, Scalar::Text(text)) => Some((Kind::Duration, duration_seconds(text)?)),
+        (_, Scalar::Text(text)) => match duration_seconds(text) {
+            Some(seconds) => Some((Kind::Duration, seconds)),
+            None => Some((Kind::Amount, amount(text)?)),
+        },
         _ => None,
     }
+}
+
+/// Like [`quantity`], with the times that `<` converts but SQLite's `min` and `max` do not.
+fn quantity_or_time(value: Scalar<'_>) -> Option<(Kind, f64)> {
+    quantity(value).or_else(|| match value.time() {
+        Ok(time) => Some((Kind::Time, time.nanos as f64)),
+        Err(TimeError::DayOrMonth) => Some((Kind::AmbiguousDate, value.key() as f64)),
+        Err(_) => None,
+    })
 }
 
 /// The order of two values, of which at least one is a string.
@@ -117,11 +148,16 @@ fn rank(a: Scalar<'_>, b: Scalar<'_>, checks: RankChecks) -> Result<Ordering, Fu
     Ok(order)
 }
 
-/// Fails if two strings spell numbers or durations whose order is not `order`.
+/// Fails if two strings spell quantities whose order is not `order`, or a number and an amount.
 fn check_quantities(left: &[u8], right: &[u8], order: Ordering) -> Result<(), FunctionResult> {
     let Some((kind, a)) = quantity(Scalar::Text(left)) else { return Ok(()) };
-    let Some((_, b)) = quantity(Scalar::Text(right)).filter(|it| it.0 == kind) else {
-        return Ok(());
+    let b = match (kind, quantity(Scalar::Text(right))) {
+        (_, Some((other, b))) if other == kind => b,
+        (Kind::Number, Some((Kind::Amount, _))) => {
+            return Err(Kind::Amount.misranked(Scalar::Text(right)));
+        }
+        (Kind::Amount, Some((Kind::Number, _))) => return Err(kind.misranked(Scalar::Text(left))),
+        _ => return Ok(()),
     };
     let may_be_rounded =
         a == b && kind == Kind::Number && left.len().min(right.len()) > EXACT_DIGITS;
@@ -147,7 +183,7 @@ fn check_dates(a: Scalar<'_>, b: Scalar<'_>) -> Result<(), FunctionResult> {
 /// `kimberlite_extreme(result, extremes, is_max, is_json)` returns the result of SQLite's `min` or
 /// `max`, unless the [`Extremes`] of the same values contradict it.
 fn extreme(call: &FunctionCall<'_>) -> FunctionResult {
-    let Some((bounds, rest)) = call.blob(1).split_first_chunk::<32>() else {
+    let Some((bounds, rest)) = call.blob(1).split_first_chunk::<BOUNDS_BYTES>() else {
         return call.return_argument(0);
     };
     let result = match scalar(call, 0) {
@@ -158,34 +194,54 @@ fn extreme(call: &FunctionCall<'_>) -> FunctionResult {
         Some(Scalar::Bytes(digits)) => Scalar::Text(digits),
         Some(result) => result,
     };
-    if let [_, word @ ..] = rest {
+    if let [WORD, word @ ..] = rest {
         return not_a_number(Scalar::Text(word));
     }
-    if let Some((kind, size)) = quantity(result) {
-        let index = 2 * kind as usize + usize::from(call.integer(2) == 1);
-        if f64::from_le_bytes(bounds.as_chunks().0[index]) != size {
-            return kind.misranked(result);
+    let Some((kind, size)) = quantity_or_time(result) else { return call.return_argument(0) };
+    let bound = |kind: Kind, is_max: bool| {
+        f64::from_le_bytes(bounds.as_chunks().0[2 * kind as usize + usize::from(is_max)])
+    };
+    let has = |kind| !bound(kind, false).is_nan();
+    match (kind, rest) {
+        (Kind::Number | Kind::Amount, [AMOUNT, amount @ ..]) => {
+            Kind::Amount.misranked(Scalar::Text(amount))
         }
+        (Kind::Time | Kind::AmbiguousDate, _) if has(Kind::Time) && has(Kind::AmbiguousDate) => {
+            Kind::AmbiguousDate.misranked(result)
+        }
+        (Kind::AmbiguousDate, _) if bound(kind, false) != bound(kind, true) => {
+            kind.misranked(result)
+        }
+        _ if bound(kind, call.integer(2) == 1) != size => kind.misranked(result),
+        _ => call.return_argument(0),
     }
-    call.return_argument(0)
 }
+
+/// Markers for the string that ends encoded [`Extremes`].
+const WORD: u8 = 1;
+const AMOUNT: u8 = 2;
 
 /// What decides whether SQLite's order of some values is right.
 #[derive(Default)]
 struct Extremes {
     /// The smallest and the largest size of each [`Kind`].
-    bounds: [Option<[f64; 2]>; 2],
+    bounds: [Option<[f64; 2]>; Kind::ALL.len()],
     /// Whether a value is an integer or a real, rather than a string.
     has_number: bool,
     /// The start of a string that is no number.
     word: Option<Vec<u8>>,
+    /// The start of a formatted amount.
+    amount: Option<Vec<u8>>,
 }
 
 impl Extremes {
     fn add_value(&mut self, value: Scalar<'_>) {
-        let quantity = quantity(value);
+        let quantity = quantity_or_time(value);
         if let Some((kind, size)) = quantity {
             self.add_size(kind, size);
+        }
+        if let (Some((Kind::Amount, _)), Scalar::Text(text)) = (quantity, value) {
+            self.amount.get_or_insert_with(|| text[..text.len().min(WORD_BYTES)].to_vec());
         }
         match value {
             Scalar::Text(text) if self.word.is_none() && is_word(quantity) => {
@@ -202,13 +258,16 @@ impl Extremes {
         *most = most.max(size);
     }
 
-    /// The four bounds. If a number has met a word, a marker and that word follow.
+    /// The bounds, or NaN. If a number has met a word or an amount, a marker and that one follow.
     fn encode(&self) -> Vec<u8> {
-        let bounds = self.bounds.iter().flat_map(|bounds| bounds.unwrap_or_default());
+        let bounds = self.bounds.iter().flat_map(|bounds| bounds.unwrap_or([f64::NAN; 2]));
         let mut bytes = Vec::from_iter(bounds.flat_map(f64::to_le_bytes));
         if let Some(word) = self.word.as_ref().filter(|_| self.has_number) {
-            bytes.push(1);
+            bytes.push(WORD);
             bytes.extend(word);
+        } else if let (Some(amount), Some(_)) = (&self.amount, self.bounds[Kind::Number as usize]) {
+            bytes.push(AMOUNT);
+            bytes.extend(amount);
         }
         bytes
     }
@@ -241,6 +300,7 @@ struct FrameExtremes {
     numbers: u64,
     words: u64,
     last_word: Vec<u8>,
+    last_amount: Vec<u8>,
 }
 
 /// Maps the bits of reals to integers with the same order, and those back to the bits.
@@ -251,12 +311,15 @@ fn sortable(bits: i64) -> i64 {
 impl FrameExtremes {
     fn update(&mut self, call: &FunctionCall<'_>, change: i64) -> Result<(), FunctionResult> {
         let Some(value) = time_value(call, 0) else { return Ok(()) };
-        let quantity = quantity(value);
+        let quantity = quantity_or_time(value);
         match value {
             Scalar::Text(text) if is_word(quantity) => {
                 self.words = self.words.wrapping_add_signed(change);
                 if change > 0 {
                     text[..text.len().min(WORD_BYTES)].clone_into(&mut self.last_word);
+                    if let Some((Kind::Amount, _)) = quantity {
+                        self.last_amount.clone_from(&self.last_word);
+                    }
                 }
             }
             Scalar::Text(_) => {}
@@ -299,6 +362,7 @@ impl Aggregate for FrameExtremes {
                 extremes.add_size(kind, f64::from_bits(sortable(*size).cast_unsigned()));
             }
         }
+        extremes.amount = extremes.bounds[Kind::Amount as usize].map(|_| self.last_amount.clone());
         extremes.value(call)
     }
 

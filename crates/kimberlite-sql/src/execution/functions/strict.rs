@@ -92,9 +92,10 @@ fn to_boolean(call: &FunctionCall<'_>) -> FunctionResult {
 /// `kimberlite_not_boolean(value, word)` returns a JSON value that is compared with 'true' or
 /// 'false'. It fails for the integer that stands for that boolean, which may also be a number.
 fn not_boolean(call: &FunctionCall<'_>) -> FunctionResult {
-    let flag = scalar(call, 1).and_then(boolean).map(i64::from);
+    let is_word = |word: &[u8]| call.text(1).is_some_and(|own| own.eq_ignore_ascii_case(word));
+    let spells = |number| number == 1 && is_word(b"true") || number == 0 && is_word(b"false");
     match scalar(call, 0) {
-        Some(Scalar::Integer(number)) if Some(number) == flag => FunctionResult::rejected(
+        Some(Scalar::Integer(number)) if spells(number) => FunctionResult::rejected(
             "a value that may be a JSON boolean is compared with a string (write true or false \
              without quotes, or declare the column as boolean)",
             Scalar::Text(if number == 1 { b"true" } else { b"false" }),

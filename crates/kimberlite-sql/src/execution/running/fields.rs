@@ -90,5 +90,5 @@ pub(super) fn values(mut rest: &[u8]) -> impl Iterator<Item = Option<Scalar<'_>>
 /// Adds a field to the hash of the fields before it, which starts as 0.
 #[inline]
 pub(crate) fn extend_key(key: i64, field: Option<Scalar<'_>>) -> i64 {
-    key.wrapping_mul(0x100_0000_01b3).rotate_left(23) ^ field.map_or(1, Scalar::key)
+    key.wrapping_mul(0x100_0000_01b3).rotate_left(23) ^ field.map_or(1, Scalar::join_key)
 }

@@ -81,7 +81,7 @@ impl RowIndex {
         account: &MemoryAccount,
         open_file: &dyn Fn() -> Option<TemporaryFile>,
     ) -> Result<bool, Error> {
-        let (hash, key_at) = (key.key(), fields.len());
+        let (hash, key_at) = (key.join_key(), fields.len());
         // Most integers are their own hash, and are not stored again.
         Field::Value(Some(key).filter(|key| *key != Scalar::Integer(hash))).encode(fields);
         let has_ends = self.row_order == RowOrder::Intervals;
@@ -260,7 +260,7 @@ impl RowCursor {
         (firsts, min_end): (RangeInclusive<i64>, i64),
         backwards: bool,
     ) {
-        let hash = key.key();
+        let hash = key.join_key();
         let (low, high) = (sort_key(hash, *firsts.start()), sort_key(hash, *firsts.end()));
         (self.rows, self.keys, self.backwards) = (0..0, (low, high), backwards);
         self.min_end = (index.row_order == RowOrder::Intervals).then_some(min_end);
@@ -297,7 +297,7 @@ impl RowCursor {
                 && self.min_end.is_none_or(|min_end| interval_end(row) >= min_end)
                 && let Some(Some(probe)) = values(&self.probe).next()
                 && let key = self.key(index)
-                && (key == probe || key.compare(probe).is_eq())
+                && (key == probe || key.equals_with_booleans(probe))
             {
                 return;
             }

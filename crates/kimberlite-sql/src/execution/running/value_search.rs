@@ -10,6 +10,8 @@ use memchr::memmem;
 enum Likeness {
     /// The value may have been computed from it, as by `replace`.
     Contains,
+    /// The value is the column without some punctuation, or in another case.
+    Cleaned,
     /// The column is a document with the value as a string.
     HasString,
     Equal,
@@ -38,10 +40,21 @@ impl ValueSearch {
             Some(Likeness::Equal)
         } else if memmem::find(column, &self.quoted).is_some() {
             Some(Likeness::HasString)
+        } else if self.is_cleaned(column) {
+            Some(Likeness::Cleaned)
         } else {
             let is_part = !self.value.is_empty() && memmem::find(column, &self.value).is_some();
             is_part.then_some(Likeness::Contains)
         }
+    }
+
+    fn is_cleaned(&self, column: &[u8]) -> bool {
+        let mut rest = self.value.iter().peekable();
+        let is_explained = column.iter().all(|byte| {
+            rest.next_if(|next| next.eq_ignore_ascii_case(byte)).is_some()
+                || !byte.is_ascii_alphanumeric()
+        });
+        is_explained && rest.next().is_none()
     }
 
     /// Examines a column that a table returns for an event.

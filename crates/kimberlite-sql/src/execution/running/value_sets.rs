@@ -19,7 +19,8 @@ const ROW_OVERHEAD_BYTES: usize = 64;
 /// In a file, all rows with a NULL have this key.
 const NULL_KEY: i64 = i64::MIN;
 
-/// A query's sets, by the number that the generated statement gives each.
+/// A query's sets, by the number that the generated statement gives each. In a set with a negative
+/// number, 1 and 0 are known not to be booleans.
 #[derive(Default)]
 pub(crate) struct ValueSets {
     filling: HashMap<i64, ValueSet>,
@@ -94,9 +95,12 @@ impl ValueSets {
         check: &dyn Fn() -> Result<(), Error>,
     ) -> Result<Option<bool>, Error> {
         let Some(set) = self.finished.get(&number) else { return Ok(None) };
+        let equals = |(a, b): (Scalar<'_>, Scalar<'_>)| {
+            if number < 0 { a.compare(b).is_eq() } else { a.equals_with_booleans(b) }
+        };
         let matches = |other: &[u8], if_null| {
             let mut pairs = row.clone().zip(values(other));
-            pairs.all(|(a, b)| a.zip(b).map_or(if_null, |(a, b)| a.compare(b).is_eq()))
+            pairs.all(|(a, b)| a.zip(b).map_or(if_null, equals))
         };
         let search = |offsets: &mut dyn Iterator<Item = usize>,
                       (low, high): (i64, i64),
