@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from ctypes import c_size_t, c_uint32, c_uint64, c_void_p
 from functools import cache
-from typing import Callable, Final, NamedTuple, cast
+from typing import Any, Callable, Final, NamedTuple, cast
 
 from kimberlite._accelerator import private_function
 from kimberlite._attributes import Appendable, NewEvent
@@ -37,9 +37,9 @@ class ImportState(NamedTuple):
         return ImportState(*fields)
 
 
-_ARRAY: Final = c_void_p, c_size_t
-_EVENTS: Final = *_ARRAY, *_ARRAY, c_uint32
-_SOURCE: Final = c_void_p, *_ARRAY, *_EVENTS
+_ARRAY: Final[tuple[Any, ...]] = c_void_p, c_size_t
+_EVENTS: Final[tuple[Any, ...]] = *_ARRAY, *_ARRAY, c_uint32
+_SOURCE: Final[tuple[Any, ...]] = c_void_p, *_ARRAY, *_EVENTS
 
 
 @cache

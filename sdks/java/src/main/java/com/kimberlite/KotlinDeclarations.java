@@ -20,14 +20,14 @@ final class KotlinDeclarations {
      * @param name the qualified name of its class, or the name of a type parameter
      * @param parameters the names of the class's type parameters, one for each argument
      */
-    record Type(
+    record KotlinType(
             String name,
             boolean isParameter,
             boolean isNullable,
             List<String> parameters,
-            List<Type> arguments) {
+            List<KotlinType> arguments) {
         /** A star projection, or a type that only the caller of a generic class knows. */
-        static final Type UNKNOWN = new Type("", false, true, List.of(), List.of());
+        static final KotlinType UNKNOWN = new KotlinType("", false, true, List.of(), List.of());
     }
 
     private final ClassLoader loader;
@@ -83,7 +83,7 @@ final class KotlinDeclarations {
     }
 
     /** Returns the type of the property that a field backs, or null if there is none. */
-    Type typeOf(Field field) {
+    KotlinType typeOf(Field field) {
         if (!isKotlin(field.getDeclaringClass()) || field.getName().endsWith("$delegate")) {
             return null;
         }
@@ -91,20 +91,21 @@ final class KotlinDeclarations {
         return property == null ? null : describe(get(property, "KCallable", "getReturnType"));
     }
 
-    private Type describe(Object type) {
+    private KotlinType describe(Object type) {
         Object classifier = type == null ? null : get(type, "KType", "getClassifier");
         if (classifier == null) {
-            return Type.UNKNOWN;
+            return KotlinType.UNKNOWN;
         }
         // A type that is inferred from Java, such as String!, may be null too.
         boolean isNullable =
                 (Boolean) get(type, "KType", "isMarkedNullable") || type.toString().endsWith("!");
         if (load("KTypeParameter").isInstance(classifier)) {
-            return new Type(parameterName(classifier), true, isNullable, List.of(), List.of());
+            return new KotlinType(
+                    parameterName(classifier), true, isNullable, List.of(), List.of());
         }
         List<?> parameters = (List<?>) get(classifier, "KClass", "getTypeParameters");
         List<?> arguments = (List<?>) get(type, "KType", "getArguments");
-        return new Type(
+        return new KotlinType(
                 String.valueOf(get(classifier, "KClass", "getQualifiedName")),
                 false,
                 isNullable,

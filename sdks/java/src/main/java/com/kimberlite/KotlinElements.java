@@ -1,6 +1,6 @@
 package com.kimberlite;
 
-import com.kimberlite.KotlinDeclarations.Type;
+import com.kimberlite.KotlinDeclarations.KotlinType;
 
 import java.lang.reflect.Field;
 import java.util.ArrayList;
@@ -19,7 +19,7 @@ import java.util.concurrent.ConcurrentHashMap;
  */
 final class KotlinElements {
     /** A field whose type has arguments, or is a type parameter. */
-    private record Generic(Field field, Type type) {}
+    private record Generic(Field field, KotlinType type) {}
 
     private final KotlinDeclarations kotlin;
     private final Map<Class<?>, List<Generic>> generics = new ConcurrentHashMap<>();
@@ -42,7 +42,7 @@ final class KotlinElements {
     private List<Generic> findGenerics(Class<?> owner) {
         List<Generic> found = new ArrayList<>();
         for (Field field : Declarations.fields(owner).toList()) {
-            Type type = kotlin.typeOf(field);
+            KotlinType type = kotlin.typeOf(field);
             boolean isGeneric = type != null && (type.isParameter() || !type.arguments().isEmpty());
             if (isGeneric && field.trySetAccessible()) {
                 found.add(new Generic(field, type));
@@ -52,7 +52,7 @@ final class KotlinElements {
     }
 
     /** The path has the enclosing objects, to which a field can refer back. */
-    private void checkFields(Object object, Map<String, Type> arguments, Set<Object> path) {
+    private void checkFields(Object object, Map<String, KotlinType> arguments, Set<Object> path) {
         if (!path.add(object)) {
             return;
         }
@@ -73,21 +73,22 @@ final class KotlinElements {
         path.remove(object);
     }
 
-    private static Type resolve(Type type, Map<String, Type> arguments) {
-        Type base = type.isParameter() ? arguments.getOrDefault(type.name(), Type.UNKNOWN) : type;
-        List<Type> resolved =
+    private static KotlinType resolve(KotlinType type, Map<String, KotlinType> arguments) {
+        KotlinType base =
+                type.isParameter() ? arguments.getOrDefault(type.name(), KotlinType.UNKNOWN) : type;
+        List<KotlinType> resolved =
                 type.isParameter()
                         ? base.arguments()
                         : type.arguments().stream().map(each -> resolve(each, arguments)).toList();
         boolean isNullable = type.isNullable() || base.isNullable();
-        return new Type(base.name(), false, isNullable, base.parameters(), resolved);
+        return new KotlinType(base.name(), false, isNullable, base.parameters(), resolved);
     }
 
-    private void checkValue(Object value, Type type, Set<Object> path) {
+    private void checkValue(Object value, KotlinType type, Set<Object> path) {
         Mismatch.require(
                 value != null || type.isNullable(),
                 "the value is null, but its Kotlin type is not nullable");
-        List<Type> arguments = type.arguments();
+        List<KotlinType> arguments = type.arguments();
         if (value == null || arguments.isEmpty()) {
             return;
         }
@@ -104,7 +105,7 @@ final class KotlinElements {
         } else if (value instanceof Object[] elements) {
             checkElements(Arrays.asList(elements), arguments.get(0), path);
         } else if (type.name().equals(value.getClass().getCanonicalName())) {
-            Map<String, Type> byName = new HashMap<>();
+            Map<String, KotlinType> byName = new HashMap<>();
             for (int i = 0; i < type.parameters().size(); i++) {
                 byName.put(type.parameters().get(i), arguments.get(i));
             }
@@ -112,7 +113,7 @@ final class KotlinElements {
         }
     }
 
-    private void checkElements(Iterable<?> elements, Type type, Set<Object> path) {
+    private void checkElements(Iterable<?> elements, KotlinType type, Set<Object> path) {
         int index = 0;
         for (Object element : elements) {
             try {
