@@ -209,6 +209,12 @@ def test_schemathesis(origin: str, tmp_path: Path) -> None:
         ):
             if field.get("pattern") == "^[0-9]+$":
                 field["anyOf"] = [{"type": field.pop("type")}, {"type": "integer", "minimum": 0}]
+        # A request waits for a position that the database has not reached.
+        if name.endswith("Request"):
+            schema["properties"].pop("min_position", None)
+    for operation in (it for path in document["paths"].values() for it in path.values()):
+        parameters = operation.get("parameters", [])
+        operation["parameters"] = [it for it in parameters if it.get("name") != "min_position"]
     (tmp_path / "openapi.json").write_text(json.dumps(document))
     (tmp_path / "schemathesis.toml").write_text(
         '[parameters]\n"path.tenant" = "1"\n"path.stream" = "visits"\n'

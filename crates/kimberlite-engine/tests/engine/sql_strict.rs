@@ -411,9 +411,9 @@ fn excluded_rows_cause_no_errors() {
                          CROSS JOIN plain p ON p.id % 2 = n WHERE {whole}"
                     ),
                 ];
-                // A condition with a subquery protects only the others of a query on one table.
-                let protected = if kind == has_tag { &statements[..3] } else { &statements[..] };
-                for sql in protected {
+                // A condition with a subquery does not protect those of another query level.
+                let is_protected = |sql: &&String| kind != has_tag || !sql.contains("SELECT *");
+                for sql in statements.iter().filter(is_protected) {
                     assert_eq!(rows(&admin, sql), "0", "{sql}");
                 }
             }

@@ -320,8 +320,10 @@ impl<'a> Graph<'a> {
         self.is_repeated |= reads & OUTER != 0;
         let keeps_all_rows = owner.is_some_and(|at| self.block.sources[at].join > Join::Left);
         let own = self.node_of(reads, owner).filter(|_| !is_costly && !keeps_all_rows);
-        // A lookup would check rows that the join never reaches.
-        let (filters, prefilters) = if sql.has(Trait::Check) { (None, own) } else { (own, None) };
+        // A lookup would check rows that the join never reaches, or that a subquery excludes later.
+        let must_wait =
+            sql.has(Trait::Check) || sql.has(Trait::Fallible) && self.block.tests_subqueries();
+        let (filters, prefilters) = if must_wait { (None, own) } else { (own, None) };
         let is_hint = sql.function() == Some(HINT);
         let mut index = if is_hint { Index::Selective } else { Index::None };
         for column in sql.mentions().iter().filter_map(|mention| mention.sql.as_column()) {

@@ -5,7 +5,7 @@
 //! first *tried*, which lets a row pass if it fails. A correlated subquery then repeats it for the
 //! rows that all other conditions have kept, but only once some trial has failed.
 
-use super::block::Block;
+use super::block::{Block, Join};
 use crate::interface::Index;
 use crate::tree::{Evaluation, Shape, Sql, TRIED, Trait, call, sql};
 
@@ -37,12 +37,13 @@ impl Block {
     /// with those of an enclosing query.
     pub(crate) fn guarded(&self, has_outer_conditions: bool) -> Block {
         let clauses = self.sources.iter().map(|source| &source.on).chain([&self.filter]);
-        let clauses: Vec<Vec<&Sql>> =
+        let mut clauses: Vec<Vec<&Sql>> =
             clauses.map(|terms| terms.iter().flat_map(Sql::conjuncts).collect()).collect();
         let mut guarded = self.clone();
         if !clauses.iter().flatten().any(|term| term.has(Trait::Fallible)) {
             return guarded;
         }
+        self.move_subqueries_to_where(&mut clauses);
         let mut tables = vec![OwnConditions::default(); self.sources.len()];
         for (clause, terms) in clauses.iter().enumerate() {
             for term in terms {
@@ -82,6 +83,24 @@ impl Block {
             *target = staged.into_iter().map(|(_, term)| term).collect();
         }
         guarded
+    }
+
+    /// Whether a condition has a subquery.
+    pub(super) fn tests_subqueries(&self) -> bool {
+        let joins = self.sources.iter().flat_map(|source| &source.on);
+        joins.chain(&self.filter).any(|term| term.has(Trait::Query))
+    }
+
+    /// SQLite tests ON after WHERE, where a repeated condition would precede a subquery of ON. In an
+    /// inner join, both clauses mean the same. `clauses` has each ON, and then WHERE.
+    fn move_subqueries_to_where(&self, clauses: &mut [Vec<&Sql>]) {
+        let Some((filter, joins)) = clauses.split_last_mut() else { return };
+        if self.sources.iter().any(|source| source.join > Join::Left) {
+            return;
+        }
+        for (on, _) in joins.iter_mut().zip(&self.sources).filter(|(_, it)| it.join < Join::Left) {
+            filter.extend(on.extract_if(.., |term| term.has(Trait::Query)));
+        }
     }
 
     /// The position of the only table of this block that a condition reads.
