@@ -19,8 +19,6 @@ class Shapes {
             case Place(var position, StreamId(var id), long offset) -> offset;
             case ReaderInfo(var name, var owner, var place, var events, var lag, boolean active) ->
                     active ? 1 : 0;
-            // It has gained components, as the changelog says. Only its constructor remains.
-            case Snapshot<?> snapshot -> snapshot.lastTimestampNs();
             case StreamOffset(var stream, long offset) -> offset;
             case SubjectCondition(var subject, var since, StreamId stream) -> stream.value();
             case TransactResult(var offsets, var time, long position) -> position;
