@@ -69,7 +69,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
     eprintln!("  loading took {} s", short(started.elapsed().as_secs_f64()));
     let (mut report, mut table) = (Report::default(), Table::default());
     database.count_reads(context, &mut table)?;
-    let server = database.start_server(context, &[])?;
+    let server = database.start_server(context, "", &[])?;
     let [_, ours, theirs] =
         context.arguments.service.first_chunk().ok_or("--service is missing")?;
     let mut sides = vec![(Side::open(ours, &server.address, server.pid())?, database.data())];

@@ -212,9 +212,14 @@ impl AgedDatabase {
         )
     }
 
-    pub fn start_server(&self, context: &BenchContext, flags: &[&str]) -> Result<Server, Failure> {
+    pub fn start_server(
+        &self,
+        context: &BenchContext,
+        settings: &str,
+        flags: &[&str],
+    ) -> Result<Server, Failure> {
         let config = self.folder.join("server.toml");
-        std::fs::write(&config, self.settings())?;
+        std::fs::write(&config, format!("{settings}{}", self.settings()))?;
         let config = config.to_string_lossy();
         let mut all_flags = vec!["--config", &*config];
         all_flags.extend(NO_SCRUB);

@@ -40,6 +40,10 @@ const DETAILS: &str = "Each cell has the server's CPU time / the elapsed time, i
     PostgreSQL's insert | PostgreSQL's load and insert |\n\
     | --- | --- | --- | --- | --- | --- | --- |\n";
 
+/// Two clients with two connections each are open, and one is always idle. A connection that shares
+/// its thread cannot commit on it, so the idle client would slow the measured one down.
+const OWN_THREADS: &str = "io_threads = 4\n";
+
 /// The figures of [`Side::measure`] for each way.
 type Round = [[f64; 3]; WAYS.len()];
 const TIME: usize = 0;
@@ -109,7 +113,7 @@ pub fn run(context: &BenchContext) -> Result<Report, Failure> {
         details: DETAILS.into(),
     };
     let admin = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
-    let server = database.start_server(context, &["--admin-listen", &admin])?;
+    let server = database.start_server(context, OWN_THREADS, &["--admin-listen", &admin])?;
     for service in context.arguments.service.as_chunks::<3>().0 {
         eprintln!("  {}", service[0]);
         PageCache::Full.prepare(&database.data())?;

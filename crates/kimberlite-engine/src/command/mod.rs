@@ -18,6 +18,7 @@ mod parts;
 mod prepare;
 mod request_id;
 mod scan;
+mod validation;
 mod version;
 
 pub(crate) use self::commit::commit_command;

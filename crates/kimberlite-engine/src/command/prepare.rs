@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use kimberlite_wire::constant::ANY_OFFSET;
 use kimberlite_wire::{
-    CommandPart, CommitCommandRequest, Error, EventBatch, HistoryVersion, StreamAppend,
-    StreamOffset, SubjectCondition, Tags, TransactRequest,
+    CommitCommandRequest, Error, EventBatch, StreamAppend, StreamOffset, SubjectCondition, Tags,
+    TransactRequest,
 };
 
 use super::access::PartAccess;
@@ -14,16 +14,13 @@ use super::events::{self, PartEvents};
 use super::parts::CommandRef;
 use super::request_id::event_id_prefix;
 use super::scan::{Budget, History};
-use super::version::{Expiry, erasure_term, removal_terms};
+use super::validation::{check_version, searched_end};
 use crate::caller::Caller;
 use crate::commit::{checks, new_salt};
 use crate::conditional::id_guard;
-use crate::queue::{CommandGuard, IdGuard, Transaction, VersionGuard, WriteGuards};
+use crate::queue::{CommandGuard, IdGuard, Transaction, WriteGuards};
 use crate::read::ReadPath;
 use crate::state::Stream;
-
-/// An offset at which no event exists yet.
-const FUTURE_OFFSET: u64 = u64::MAX - 1;
 
 /// A validated `commit_command` request.
 pub(super) struct Command {
@@ -74,11 +71,13 @@ impl Command {
         let mut conditions = Vec::new();
         let mut next_terms = vec![0; parts.len()];
         for (index, part) in parts.iter().enumerate().filter(|(_, part)| !part.is_append_only) {
-            let (mut version, terms) = check_version(histories[index], part, index)?;
-            next_terms[index] = terms;
+            let checked = check_version(histories[index], part, index)?;
+            let mut version = checked.guard;
+            next_terms[index] = checked.next_terms;
             if !part.subject.is_empty() {
                 version.condition = Some(conditions.len());
-                conditions.push(subject_condition(part, &streams[index]));
+                let condition = SubjectCondition::new(part.subject.clone(), checked.since_offset);
+                conditions.push(condition.in_stream(version.stream_id));
             }
             // No read has recorded that the caller uses this state.
             if let Some(last) =
@@ -228,93 +227,4 @@ impl Command {
 fn unique_prefix(request_id: &str, salt: &Salt) -> String {
     let hash = kimberlite_wire::block::content_hash(salt);
     format!("{request_id}/{:016x}", u64::from_be_bytes(hash.as_chunks().0[0]))
-}
-
-/// The offset up to which the command's own load has searched this stream, if it has.
-fn searched_end(part: &CommandPart, stream: &Stream) -> Option<u64> {
-    let is_loaded = !part.is_append_only && !part.is_snapshot;
-    // A later stream may have replaced the one that was loaded.
-    (is_loaded && stream.identity.created_at <= part.known.position)
-        .then_some(part.known.resume_offset)
-}
-
-/// A snapshot may come from a history that a restore has replaced, so its search must find its last
-/// event again.
-fn subject_condition(part: &CommandPart, stream: &Stream) -> SubjectCondition {
-    let since_offset = searched_end(part, stream).or(part.known.last()).unwrap_or(0);
-    SubjectCondition::new(part.subject.clone(), since_offset).in_stream(stream.identity.stream_id)
-}
-
-/// Compares a part's version with that of its history, except for newer events, which the committer
-/// finds. Also returns the removal terms of the version after the commit.
-fn check_version(
-    history: History<'_>,
-    part: &CommandPart,
-    index: usize,
-) -> Result<(VersionGuard, u64), Error> {
-    let stream = history.stream;
-    let known = &part.known;
-    // These two come first, so that the committer notices any removal during the lookups.
-    let first_offset = stream.first_offset();
-    let erasure_stamp = history.erasure_stamp(known.last_offset);
-    let mut guard = VersionGuard {
-        part: index,
-        stream_id: stream.identity.stream_id,
-        condition: None,
-        last: known.last(),
-        must_find_last: searched_end(part, stream).is_none(),
-        erasure_stamp,
-        retained_from: first_offset,
-        is_outdated: true,
-    };
-    // If the request was committed before, these terms make its new version invalid too.
-    let invalid_terms = 1;
-    if !(known.is_whole || part.skips_removed) || !is_possible(history, known)? {
-        return Ok((guard, invalid_terms));
-    }
-    let next_erasure_term = erasure_term(history.erasure_stamp(FUTURE_OFFSET));
-    let Some(last) = known.last() else {
-        guard.is_outdated = known.version != 0;
-        let was_empty = history.is_whole_stream() && known.resume_offset == 0;
-        return Ok((guard, if was_empty { 0 } else { next_erasure_term }));
-    };
-    // The command's own load needs no second lookup. Its member may also have other stamps for
-    // removals from before an upgrade, and the command would then conflict forever.
-    let is_just_computed =
-        !part.is_snapshot && (1..=known.position).contains(&stream.removal_stamp());
-    let expiry = if is_just_computed {
-        Expiry {
-            term: removal_terms(known).wrapping_sub(erasure_term(erasure_stamp)),
-            oldest: None,
-        }
-    } else {
-        history.expiry(None)?
-    };
-    guard.retained_from = expiry.oldest.unwrap_or(first_offset);
-    guard.is_outdated = history.version(last, known.last_timestamp_ns, expiry) != known.version;
-    let terms = next_erasure_term.wrapping_add(expiry.term);
-    let terms = if guard.is_outdated { invalid_terms } else { terms };
-    Ok((guard, terms))
-}
-
-/// Whether the stream has the state's last event.
-fn is_possible(history: History<'_>, known: &HistoryVersion) -> Result<bool, Error> {
-    let stream = history.stream;
-    let next_offset = stream.head().0;
-    if known.resume_offset > next_offset {
-        return Ok(false);
-    }
-    let mut end = stream.first_offset();
-    if let Some(last) = known.last() {
-        if last >= next_offset
-            || stream.has_removed(last..last + 1)
-            || history.reads.loader.block_at(stream, last)?.timestamp_ns != known.last_timestamp_ns
-        {
-            return Ok(false);
-        }
-        end = last + 1;
-    }
-    // The committer compares a whole stream's end with the offset that the state has reached.
-    let later = end..known.resume_offset;
-    Ok(!history.is_whole_stream() || later.is_empty() || stream.was_erased(later))
 }

@@ -8,7 +8,7 @@ use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Attribute, Error, ErrorCode};
 
-use crate::blocks::{BlockBatch, Excerpts};
+use crate::blocks::{BlockBatch, BlockSearch, Excerpts};
 use crate::pool::Pipe;
 use crate::read::ReadPath;
 use crate::state::Stream;
@@ -113,6 +113,22 @@ impl<'a> History<'a> {
     /// The stream's next offset at a position.
     pub(super) fn end_at(&self, position: u64) -> Result<u64, Error> {
         self.stream.end_at(self.reads.loader.index(), position)
+    }
+
+    /// The commit time of an existing offset. `None` if the index shows that it has another subject.
+    pub(super) fn commit_time(&self, offset: u64) -> Result<Option<u64>, Error> {
+        let loader = &self.reads.cached_loader;
+        if self.is_whole_stream() || offset >= self.stream.recent_start() {
+            return Ok(Some(loader.block_at(self.stream, offset)?.timestamp_ns));
+        }
+        // A load has just read the subject's page of the index, but not the stream's.
+        let filter = AttributeFilter::new(&[""; 0], self.subjects());
+        let mut search = BlockSearch::new(&filter, offset..offset + 1);
+        let mut time = None;
+        while time.is_none() && !search.rest.is_empty() {
+            time = search.step(loader, self.stream, |block| Ok(Some(block.timestamp_ns)))?;
+        }
+        Ok(time)
     }
 
     /// Visits the blocks that have events among these offsets, until the visitor returns a value.

@@ -171,6 +171,12 @@ impl Stream {
         self.blocks.read().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// The first offset whose block's location is in memory, or else the stream's next offset.
+    pub(crate) fn recent_start(&self) -> u64 {
+        let blocks = self.blocks();
+        blocks.recent.first().map_or(blocks.next_offset, |first| first.first_offset)
+    }
+
     fn blocks_mut(&self) -> RwLockWriteGuard<'_, StreamBlocks> {
         self.blocks.write().unwrap_or_else(PoisonError::into_inner)
     }

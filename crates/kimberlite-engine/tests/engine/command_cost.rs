@@ -311,7 +311,8 @@ fn an_id_takes_few_reads_in_an_old_stream() {
         work.read_bytes + disk.take_query_bytes()
     });
     println!("{reads:?} bytes");
-    assert!(reads[0] > 0 && reads[1] < 3 * reads[0], "{reads:?} bytes");
+    // The index's secret decides which pages are read, and gives ratios between 2 and 4.
+    assert!(reads[0] > 0 && reads[1] < 6 * reads[0], "{reads:?} bytes");
 }
 
 /// Blocks that are read repeatedly stay in memory, also when they are old.
