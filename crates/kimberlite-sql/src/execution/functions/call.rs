@@ -51,7 +51,7 @@ unsafe extern "C" fn callback<F>(
     let body: &F = unsafe { NonNull::dangling().as_ref() };
     // SAFETY: SQLite passes as many values as it says, and never a null pointer to them.
     let values = unsafe { slice::from_raw_parts(values, usize::try_from(count).unwrap_or(0)) };
-    FunctionCall { context, values }.run(body);
+    FunctionCall { context, values }.run(*body);
 }
 
 /// What a function returns.

@@ -183,7 +183,7 @@ fn colon(text: &[u8], at: usize) -> Option<usize> {
 }
 
 /// The byte after the value that begins here.
-#[inline]
+#[inline(always)]
 pub(crate) fn value(text: &[u8], at: usize) -> Option<usize> {
     match text.get(at)? {
         b'{' | b'[' => container(text, at),
