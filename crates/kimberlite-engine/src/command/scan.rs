@@ -115,7 +115,7 @@ impl<'a> History<'a> {
         self.stream.end_at(self.reads.loader.index(), position)
     }
 
-    /// The commit time of an existing offset. `None` if the index shows that it has another subject.
+    /// The commit time of an existing offset. `None` if the index shows another subject there.
     pub(super) fn commit_time(&self, offset: u64) -> Result<Option<u64>, Error> {
         let loader = &self.reads.cached_loader;
         if self.is_whole_stream() || offset >= self.stream.recent_start() {
