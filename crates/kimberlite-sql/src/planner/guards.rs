@@ -91,8 +91,8 @@ impl Block {
         joins.chain(&self.filter).any(|term| term.has(Trait::Query))
     }
 
-    /// SQLite tests ON after WHERE, where a repeated condition would precede a subquery of ON. In an
-    /// inner join, both clauses mean the same. `clauses` has each ON, and then WHERE.
+    /// SQLite tests ON after WHERE, where a repeated condition would precede a subquery of ON. In
+    /// an inner join, both clauses mean the same. `clauses` has each ON, and then WHERE.
     fn move_subqueries_to_where(&self, clauses: &mut [Vec<&Sql>]) {
         let Some((filter, joins)) = clauses.split_last_mut() else { return };
         if self.sources.iter().any(|source| source.join > Join::Left) {
