@@ -6,6 +6,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 use super::catalogue::Catalogue;
 use super::deletions;
 use super::erasure_checkpoint;
+use super::migration;
 use super::tenant_quotas;
 use super::time_doubts;
 use super::worker_group::WorkerGroup;
@@ -48,6 +49,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 48, encode: erasure_checkpoint::encode, decode: erasure_checkpoint::decode },
     Section { tag: 49, encode: encode_gap_extensions, decode: decode_gap_extensions },
     Section { tag: 50, encode: encode_format_6, decode: decode_format_6 },
+    Section { tag: 52, encode: migration::encode, decode: migration::decode },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
