@@ -270,7 +270,11 @@ def test_orders_are_postgresqls_or_errors(strings: Strings) -> None:
         ]:
             found = strings.ours(ours, a)
             if isinstance(found, KimberliteError):
-                assert None not in (a.number, b.number), f"{ours} of {a} and {b}: {found}"
+                # Only numbers and formatted amounts have another order than their text.
+                has_digits = all(any(map(str.isdigit, it.text)) for it in (a, b))
+                is_amount = has_digits and "formatted numbers" in str(found)
+                are_numbers = None not in (a.number, b.number)
+                assert are_numbers or is_amount, f"{ours} of {a} and {b}: {found}"
                 continue
             answered += 1
             texts = [f"'{it.text}' COLLATE \"C\"" for it in (a, b)]
