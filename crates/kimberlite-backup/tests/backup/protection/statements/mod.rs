@@ -35,8 +35,9 @@ const LETTERS: usize = 3;
 const MAILS: usize = 4;
 
 /// Every reason why a request can be open. `busy` is the blocker `reader` for a running worker, and
-/// `unlisted` is the blocker `backup` after a restore.
-const BLOCKERS: [&str; 17] = [
+/// `unlisted` is the blocker `backup` after a restore. The blocker `unknown` is missing because it
+/// never occurs alone here: a restore that loses a call's entries also makes it `interrupted`.
+const BLOCKERS: [&str; 16] = [
     "backup",
     "busy",
     "erasing",
@@ -50,7 +51,6 @@ const BLOCKERS: [&str; 17] = [
     "search",
     "similar",
     "suspension",
-    "unknown",
     "unlisted",
     "unmatched",
     "worker",
