@@ -10,9 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 
 const VERSION: u16 = 1;
-/// The newest kinds of entries and messages that this release understands. A leader accepts writes
-/// only when every member has announced its format. Stored memberships also name formats 1 to 4.
-pub(crate) const FORMAT: u16 = 5;
+/// The newest kinds of entries and messages that this release understands. Format 6 adds the
+/// commands numbered from 46, and the features that need them wait until every member has it.
+pub(crate) const FORMAT: u16 = 6;
+/// The format of the last release. A leader accepts writes only when every member has announced at
+/// least this one. Stored memberships also name formats 1 to 4.
+pub(crate) const OLDEST_FORMAT: u16 = 5;
 
 pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;
 

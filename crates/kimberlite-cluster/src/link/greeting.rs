@@ -12,13 +12,10 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use super::frame::{FrameReader, HELLO_ID, frame};
 use super::reply;
 use super::request::{Addressee, Request};
-use crate::members::MemberInfo;
+use crate::members::{MemberInfo, OLDEST_FORMAT};
 
 /// The id of the greeting's `Describe`. The link's calls have higher ones.
 pub(super) const GREETING_ID: u64 = HELLO_ID + 1;
-
-/// The member format of [`OLDEST_RELEASE`].
-const OLDEST_FORMAT: u16 = 5;
 
 /// Sends the greeting, and returns the peer's reply for [`check_reply`].
 pub(super) async fn exchange(

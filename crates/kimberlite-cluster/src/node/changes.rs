@@ -12,10 +12,10 @@ use tracing::info;
 use super::handover::{hand_over, transfer};
 use super::reads::catch_up;
 use super::state::Node;
-use crate::environment::unavailable;
+use crate::environment::{lock, unavailable};
 use crate::link::reply::Report;
 use crate::link::request::{Addressee, Announcement, Request};
-use crate::members::{MemberInfo, Membership, is_majority, is_voter};
+use crate::members::{FORMAT, MemberInfo, Membership, OLDEST_FORMAT, is_majority, is_voter};
 use crate::options::check_address;
 
 /// The most members, those that are catching up included.
@@ -93,7 +93,9 @@ async fn add(node: &Node, address: &str) -> Result<u64, Error> {
 
 /// Sends a server the log. It votes once it has caught up.
 async fn admit(node: &Node, id: u64, info: MemberInfo) -> Result<u64, Error> {
-    if info.format < node.info.format {
+    let needs_newest = lock(&node.committer).has_format_6();
+    let needed = if needs_newest { FORMAT } else { OLDEST_FORMAT.min(node.info.format) };
+    if info.format < needed {
         let detail = format!(
             "the server at {} is too old for this cluster, whose entries it cannot read; \
              upgrade it",

@@ -14,6 +14,7 @@ use openraft::vote::leader_id_std::CommittedLeaderId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::admission::Admission;
+use super::formats::{Formats, check_formats, member_below_format_6};
 use super::gathering::Gathering;
 use super::reads::confirm_term;
 use super::state::{Node, Role};
@@ -83,7 +84,13 @@ async fn commit_group(
             return None;
         }
     }
-    let (drafts, writes) = lock(&node.committer).decide_within(group, space, &admission.error);
+    let (drafts, writes) = {
+        let below_format_6 = member_below_format_6(node);
+        // One lock covers both steps, so that no survey of earlier members comes between them.
+        let mut committer = lock(&node.committer);
+        committer.set_member_below_format_6(below_format_6);
+        committer.decide_within(group, space, &admission.error)
+    };
     let count = drafts.len() as u64;
     // Mismatches, refusals and repeats log nothing, but were decided on a state that may be stale.
     let is_done = match count {
@@ -101,32 +108,6 @@ async fn commit_group(
         (false, _) => committer.abandon(writes),
     }
     None
-}
-
-/// Whether the voters and learners can read what this leader writes.
-enum Formats {
-    Current,
-    /// The member at this address last ran a release with an earlier format.
-    Outdated(String),
-    /// Every member runs a current release, but the log does not say so yet. Writes wait for that,
-    /// so that none fails just after all members were restarted.
-    BeingAnnounced,
-}
-
-fn check_formats(node: &Node) -> Formats {
-    let members = node.members();
-    let mut formats = Formats::Current;
-    for (id, logged) in members.membership().nodes() {
-        if logged.format >= node.info.format {
-            continue;
-        }
-        let reported = node.observed().peers.get(id).map(|peer| peer.report.info.format);
-        if *id != node.id && reported.is_none_or(|format| format < node.info.format) {
-            return Formats::Outdated(logged.address.clone());
-        }
-        formats = Formats::BeingAnnounced;
-    }
-    formats
 }
 
 /// Proposes entries for this term alone, and returns the index of the last once all are applied.

@@ -15,6 +15,7 @@ mod copy_rounds;
 mod divergence;
 pub(crate) mod file_copy;
 mod file_source;
+mod formats;
 mod gathering;
 pub(crate) mod handover;
 mod health;

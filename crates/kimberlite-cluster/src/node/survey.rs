@@ -12,7 +12,8 @@ use tracing::{debug, info, warn};
 
 use super::changes::{self, promote};
 use super::state::{Node, PeerReport, Role};
-use super::{clocks, handover};
+use super::{clocks, formats, handover};
+use crate::environment::lock;
 use crate::link::reply::Report;
 use crate::link::request::{Announcement, Request};
 use crate::members::{MemberInfo, Membership, is_voter};
@@ -52,6 +53,9 @@ pub(super) async fn watch_members(node: Arc<Node>) -> Error {
         node.tail.lock().election_pace.round_trip =
             majority_round_trip(members.membership(), &peers);
         node.observed().peers = peers;
+        // Background work, such as expiry, plans its writes by this.
+        let below_format_6 = formats::member_below_format_6(&node);
+        lock(&node.committer).set_member_below_format_6(below_format_6);
         // As a last resort it stands anyway, to pass on entries that only it has.
         let may_stand = node.has_agreed_clock() || node.role() == Role::Unavailable;
         let may_stand = may_stand && node.tail.lock().may_stand();

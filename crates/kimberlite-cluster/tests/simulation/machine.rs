@@ -124,7 +124,7 @@ impl Machine {
             failures: None,
             copies_files: false,
             copies: 0,
-            format: 5,
+            format: 6,
             key: None,
             cluster_size,
             network,

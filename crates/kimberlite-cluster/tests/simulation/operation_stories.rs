@@ -182,7 +182,7 @@ fn run_old_release(world: &mut World, format: u16) {
 
 /// Upgrades all members but one, which stays down. Returns the leader, which rejects writes.
 fn upgrade_without(world: &mut World, absent: usize) -> usize {
-    restart_all(world, 5);
+    restart_all(world, 6);
     world.machines[absent].starts_at = u64::MAX;
     wait(world, "a member leads", |world| (0..3).any(|machine| leads(world, machine)));
     world.run_for(ELECTION_MS * 3);
@@ -208,7 +208,7 @@ pub fn an_old_cluster_upgrades(world: &mut World, [_, _, late]: [usize; 3]) {
     }
     for format in [2, 4] {
         run_old_release(world, format);
-        restart_all(world, 5);
+        restart_all(world, 6);
         wait(world, "a member leads", |world| (0..3).any(|machine| leads(world, machine)));
         let leader = (0..3).find(|machine| leads(world, *machine)).unwrap();
         write(world, leader).unwrap();

@@ -78,10 +78,22 @@ impl MemberCommitter {
         self.decider.machine.applied.catalogue().removals.is_complete()
     }
 
-    /// Sets the address of a member that has not announced the newest format. While there is one,
-    /// writes fail with VERSION_MISMATCH, except those that reads and membership changes need.
+    /// Sets the address of a member that has not announced format 5. While there is one, writes
+    /// fail with VERSION_MISMATCH, except those that reads and membership changes need.
     pub fn set_outdated_member(&mut self, address: Option<String>) {
         self.decider.machine.outdated_member = address;
+    }
+
+    /// Sets the address of a member below format 6. While there is one, only the features that need
+    /// that format are unavailable, unless the log has it already.
+    pub fn set_member_below_format_6(&mut self, address: Option<String>) {
+        let address = address.filter(|_| !self.has_format_6());
+        *crate::sync::lock(&self.decider.machine.applied.member_below_format_6) = address;
+    }
+
+    /// Whether the log has entries that members below format 6 cannot apply.
+    pub fn has_format_6(&self) -> bool {
+        self.decider.machine.applied.catalogue().has_format_6
     }
 
     /// Whether it would give times by its clock, which it does not after a long jump ahead.

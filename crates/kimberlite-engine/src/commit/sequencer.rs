@@ -347,6 +347,19 @@ impl<'a> CommitGroup<'a> {
         index
     }
 
+    /// Prepares for an entry that 0.1.1 would misread: makes that release refuse the log. Fails,
+    /// and stages nothing, while a cluster member runs it or if no space is left.
+    pub(super) fn require_format_6(&mut self, feature: &str) -> Result<(), Error> {
+        if self.catalogue.has_format_6 || self.staged.has_format_6 {
+            return Ok(());
+        }
+        self.applied.check_format_6(feature)?;
+        self.check_space()?;
+        self.push_command(&Command::RequireFormat6);
+        self.staged.has_format_6 = true;
+        Ok(())
+    }
+
     pub(super) fn pass_time(&mut self, timestamp_ns: u64) {
         // Even if the group's time is past it already, the log must say so before anybody relies on
         // it.

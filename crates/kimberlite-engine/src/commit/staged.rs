@@ -261,6 +261,8 @@ pub(super) struct StagedChanges {
     pub(super) expiring: HashMap<u64, u64>,
     /// The streams that the group deletes.
     pub(super) deleted: HashSet<u64>,
+    /// Whether the group adds the command `RequireFormat6`.
+    pub(super) has_format_6: bool,
     pub(super) last_stream_id: u64,
     pub(super) last_producer_id: u64,
 }

@@ -298,6 +298,28 @@ fn checkpoints_remember_format_2() {
     }
 }
 
+/// Format 6 waits for every member, is logged once, and is remembered by checkpoints.
+#[test]
+fn format_6_waits_for_every_member() {
+    let mut log = TestLog::new();
+    for member in [Some("db3:7001".to_string()), None] {
+        *crate::sync::lock(&log.machine.applied.member_below_format_6) = member.clone();
+        let mut group = CommitGroup::new(&log.machine, log.next_entry, Vec::new());
+        for _ in 0..2 {
+            let code = group.require_format_6("a feature").err().map(|error| error.code);
+            assert_eq!(code, member.as_ref().map(|_| ErrorCode::VersionMismatch));
+        }
+        let drafts = group.finish().0;
+        assert_eq!(drafts.len(), usize::from(member.is_none()));
+        let index = log.next_entry.index;
+        let location = EntryLocation { index, segment: 1, position: 0, entry_len: 0 };
+        apply_entries(&mut log.machine, &drafts, &[location][..drafts.len()]).unwrap();
+        let mut restored = TestLog::new().machine;
+        restored.restore(&log.machine.encode(1)).unwrap();
+        assert_eq!(restored.applied.catalogue().has_format_6, member.is_none());
+    }
+}
+
 /// Holds and policies share one limit, and a release makes room.
 #[test] // slow
 fn retention_rules_are_limited() {

@@ -48,6 +48,8 @@ pub(crate) struct AppliedState {
     pub(crate) log: OnceLock<LogReader>,
     /// Whether this engine may add the entry that copies in the index require.
     pub(crate) may_require_format_5: AtomicBool,
+    /// The address of a cluster member that cannot apply entries of format 6, if there is one.
+    pub(crate) member_below_format_6: Mutex<Option<String>>,
     position: AtomicU64,
     /// Woken when the position has grown, and when the engine closes.
     pub(crate) waiters: Waiters,
@@ -79,6 +81,7 @@ impl AppliedState {
             index: OnceLock::new(),
             log: OnceLock::new(),
             may_require_format_5: AtomicBool::new(false),
+            member_below_format_6: Mutex::default(),
             position: AtomicU64::new(0),
             waiters: Waiters::default(),
             reader_waiters: Waiters::default(),
@@ -100,6 +103,18 @@ impl AppliedState {
     pub(crate) fn awaits_format_5(&self) -> bool {
         self.may_require_format_5.load(Ordering::Relaxed)
             && self.index.get().is_some_and(LogIndex::awaits_exclusion)
+    }
+
+    /// VERSION_MISMATCH while a cluster member cannot apply the entries that `feature` needs.
+    /// Outside the committer, the result can be out of date.
+    pub(crate) fn check_format_6(&self, feature: &str) -> Result<(), Error> {
+        let Some(address) = lock(&self.member_below_format_6).clone() else { return Ok(()) };
+        let detail = format!(
+            "{feature} is not available yet, because the cluster member at {address} last ran an \
+             earlier release. Upgrade that member, or remove it with `kimberlite cluster remove \
+             {address}`"
+        );
+        Err(Error::new(ErrorCode::VersionMismatch, detail))
     }
 
     /// The tenants and streams. The committer waits while this is held.

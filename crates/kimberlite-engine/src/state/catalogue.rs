@@ -55,6 +55,8 @@ pub(crate) struct Catalogue {
     pub(crate) has_format_4_groups: bool,
     /// Whether the log has ever had a command that needs member format 5.
     pub(crate) has_format_5: bool,
+    /// Whether the log has ever had a command that needs member format 6.
+    pub(crate) has_format_6: bool,
     /// Whether the log has ever had a view.
     pub(crate) has_views: bool,
     /// Whether the log has ever had an index on a field.

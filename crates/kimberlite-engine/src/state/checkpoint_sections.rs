@@ -47,6 +47,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 47, encode: encode_format_1, decode: decode_format_1 },
     Section { tag: 48, encode: erasure_checkpoint::encode, decode: erasure_checkpoint::decode },
     Section { tag: 49, encode: encode_gap_extensions, decode: decode_gap_extensions },
+    Section { tag: 50, encode: encode_format_6, decode: decode_format_6 },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -101,6 +102,16 @@ fn encode_format_5(catalogue: &Catalogue, out: &mut Vec<u8>) {
 
 fn decode_format_5(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
     bool::take(reader).map(|is_used| catalogue.has_format_5 = is_used)
+}
+
+fn encode_format_6(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    if catalogue.has_format_6 {
+        true.put(out);
+    }
+}
+
+fn decode_format_6(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    bool::take(reader).map(|is_used| catalogue.has_format_6 = is_used)
 }
 
 fn encode_writers(catalogue: &Catalogue, out: &mut Vec<u8>) {

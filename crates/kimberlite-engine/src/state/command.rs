@@ -24,6 +24,7 @@ use super::views::View;
 const VERSION: u8 = 1;
 const LAST_NUMBER_OF_FORMAT_1: u8 = 8;
 const FIRST_NUMBER_OF_FORMAT_5: u8 = 40;
+const FIRST_NUMBER_OF_FORMAT_6: u8 = 46;
 const NOTE_ERASURE: u8 = 13;
 const SET_FILING: u8 = 40;
 const MARK_GAPS: u8 = 42;
@@ -87,6 +88,8 @@ pub(crate) enum Command {
     /// Only makes earlier releases refuse the log, so that the index may hold copies of events, and
     /// segments may have parity files.
     RequireFormat5,
+    /// Makes 0.1.1 refuse the log. It precedes the first entry that this release would misread.
+    RequireFormat6,
 }
 
 impl Command {
@@ -220,6 +223,7 @@ impl Command {
                 put_list(notes.iter(), out_ref);
             }
             Command::RequireFormat5 => 41u8.put(out_ref),
+            Command::RequireFormat6 => FIRST_NUMBER_OF_FORMAT_6.put(out_ref),
             Command::SetBackup(backup) => {
                 14u8.put(out_ref);
                 backup.put(out_ref);
@@ -270,6 +274,7 @@ impl Command {
             | Command::NumberPrincipal { .. }
             | Command::NamePrincipal { .. }
             | Command::RequireFormat5
+            | Command::RequireFormat6
             | Command::SetBackup(_) => None,
         }
     }
@@ -282,6 +287,11 @@ impl Command {
     /// Whether releases of format 4 reject this encoded command.
     pub(super) fn is_format_5(body: &[u8]) -> bool {
         body.get(1).is_some_and(|number| *number >= FIRST_NUMBER_OF_FORMAT_5)
+    }
+
+    /// Whether releases of format 5 reject this encoded command.
+    pub(super) fn is_format_6(body: &[u8]) -> bool {
+        body.get(1).is_some_and(|number| *number >= FIRST_NUMBER_OF_FORMAT_6)
     }
 
     pub(crate) fn is_erasure_note(body: &[u8]) -> bool {
@@ -310,6 +320,7 @@ impl Command {
                 principal: String::take(reader)?,
             },
             41 => Command::RequireFormat5,
+            FIRST_NUMBER_OF_FORMAT_6 => Command::RequireFormat6,
             5 => Command::ExpireProducers { producer_ids: Vec::take(reader)? },
             6 => Command::NumberPrincipal { principal: String::take(reader)? },
             30 => Command::NamePrincipal {
@@ -413,6 +424,7 @@ mod tests {
             Command::OpenProducer { producer_id: 3, tenant_id: 7, principal: "ann".to_string() },
             Command::ExpireProducers { producer_ids: vec![1, 2, 9] },
             Command::RequireFormat5,
+            Command::RequireFormat6,
             Command::MarkGaps {
                 tenant_id: 7,
                 marks: GapMarks { stream_id: 2, ..GapMarks::default() },

@@ -49,7 +49,7 @@ pub(crate) struct EngineStateMachine {
     pub(crate) streams_per_tenant: u64,
     /// The catalogue's history digest, maintained incrementally.
     pub(crate) history_digest: u64,
-    /// A member that has not announced the newest format. It restricts only the leader's decisions.
+    /// A member that has not announced format 5. It restricts only the leader's decisions.
     pub(crate) outdated_member: Option<String>,
     /// Receives the progress of the replay that opens the log.
     pub(crate) recovery: Arc<RecoveryProgress>,
@@ -222,6 +222,7 @@ impl EngineStateMachine {
         let command = Command::decode(body)?;
         let mut catalogue = self.applied.catalogue_mut();
         catalogue.has_format_2 |= Command::is_format_2(body);
+        catalogue.has_format_6 |= Command::is_format_6(body);
         if Command::is_format_5(body) && !std::mem::replace(&mut catalogue.has_format_5, true) {
             self.applied.index.get().into_iter().for_each(LogIndex::exclude_earlier_releases);
         }
@@ -295,7 +296,7 @@ impl EngineStateMachine {
                 }
             }
             Command::SetBackup(backup) => catalogue.removals.backups.set(backup),
-            Command::RequireFormat5 => {}
+            Command::RequireFormat5 | Command::RequireFormat6 => {}
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),
             Command::NumberPrincipal { principal } => catalogue.principals.add(&principal),
             Command::NamePrincipal { number, principal } => {

@@ -70,6 +70,7 @@ fn engine() {
         ("TaggedResponse::new", "takes any response"),
         ("TaggedResponse::streaming", "takes any response and any payload"),
         ("Caller::allowing_removal", "takes both values"),
+        ("member::MemberCommitter::set_member_below_format_6", own),
         ("member::MemberCommitter::set_outdated_member", own),
         ("Caller::may", "takes every operation"),
         ("Engine::set_member_survey", "takes any survey"),
