@@ -132,6 +132,8 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         let code = if error.outcome_unknown.is_some() {
             exit::UNKNOWN_OUTCOME
+        } else if matches!(error.reason(), ErrorReason::ValueTaken | ErrorReason::DuplicateValues) {
+            exit::CONFLICT
         } else {
             code_of(error.code)
         };
@@ -194,6 +196,8 @@ fn hint_of(error: &Error) -> Option<&'static str> {
         | ErrorReason::RemovalDisabled
         | ErrorReason::RemovalNotAllowed
         | ErrorReason::NameCaseMismatch
+        | ErrorReason::ValueTaken
+        | ErrorReason::DuplicateValues
         | ErrorReason::QueryTimeLimit => None,
         _ => hint_of_code(error.code),
     }

@@ -56,6 +56,7 @@ pub mod sql;
 mod state;
 mod stats;
 mod sync;
+mod unique;
 mod wait;
 mod waiters;
 

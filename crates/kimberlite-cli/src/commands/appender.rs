@@ -103,7 +103,8 @@ impl<'a> Appender<'a> {
     fn explain(&self, error: Error) -> Failure {
         let mismatch = error.code == ErrorCode::OffsetMismatch;
         let unknown = error.outcome_unknown.is_some();
-        let violates_rule = error.reason() == ErrorReason::RuleViolated;
+        let violates_rule =
+            matches!(error.reason(), ErrorReason::RuleViolated | ErrorReason::ValueTaken);
         let actual = error.value;
         let failure = Failure::from(error);
         if unknown {

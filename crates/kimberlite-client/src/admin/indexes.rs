@@ -1,38 +1,42 @@
 //! Indexes on JSON fields.
 
-use kimberlite_wire::{Error, Request, Response, SetIndexRequest};
+use kimberlite_wire::{Error, Request, Response, SetIndexRequest, Tagged, tag};
 
-use super::generated_types::IndexChange;
+use super::generated_types::{CreateIndexOptions, IndexChange};
 use crate::client::Client;
 use crate::config::CallOptions;
 use crate::types::unexpected_response;
 
-pub(super) fn create_index(
+pub(super) async fn create_index(
     client: &Client,
     streams: &str,
     path: &str,
-    call: &CallOptions,
-) -> impl Future<Output = Result<IndexChange, Error>> {
-    set_index(client, (streams, path), false, call)
-}
-
-pub(super) fn drop_index(
-    client: &Client,
-    streams: &str,
-    path: &str,
-    call: &CallOptions,
-) -> impl Future<Output = Result<IndexChange, Error>> {
-    set_index(client, (streams, path), true, call)
-}
-
-async fn set_index(
-    client: &Client,
-    (streams, path): (&str, &str),
-    is_dropped: bool,
+    options: &CreateIndexOptions,
     call: &CallOptions,
 ) -> Result<IndexChange, Error> {
-    let request = SetIndexRequest { streams: streams.into(), path: path.into(), is_dropped };
-    match client.request(Request::SetIndex(request), call).await? {
+    let request = Tagged::from(set_index(streams, path, false)).with(tag::UNIQUE, options.unique);
+    send(client, request, call).await
+}
+
+pub(super) async fn drop_index(
+    client: &Client,
+    streams: &str,
+    path: &str,
+    call: &CallOptions,
+) -> Result<IndexChange, Error> {
+    send(client, set_index(streams, path, true).into(), call).await
+}
+
+fn set_index(streams: &str, path: &str, is_dropped: bool) -> Request {
+    Request::SetIndex(SetIndexRequest { streams: streams.into(), path: path.into(), is_dropped })
+}
+
+async fn send(
+    client: &Client,
+    request: Tagged<Request>,
+    call: &CallOptions,
+) -> Result<IndexChange, Error> {
+    match client.request(request, call).await? {
         Response::SetIndex(body) => {
             Ok(IndexChange { changed: body.changed, position: body.position })
         }

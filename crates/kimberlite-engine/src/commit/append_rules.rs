@@ -153,7 +153,7 @@ impl CommitGroup<'_> {
     }
 
     /// The name of a stream that exists, or that this group creates.
-    fn stream_name(&self, stream_id: u64) -> &str {
+    pub(super) fn stream_name(&self, stream_id: u64) -> &str {
         let staged = || {
             let mut names = self.staged.names.values();
             names.find(|staged| staged.stream_id == stream_id).map(|staged| &staged.name)

@@ -116,6 +116,7 @@ impl CommitGroup<'_> {
     ) -> Result<AppendOutcome, Error> {
         let tenant_id = request.caller.tenant_id();
         self.check_rules(tenant_id, appends)?;
+        let claims = self.check_unique(request, appends)?;
         let usage = self.check_quota(tenant_id, appends)?;
         self.check_space()?;
         // Both may add commands, which end the current entry.
@@ -146,6 +147,7 @@ impl CommitGroup<'_> {
                 self.add_events(*stream_id, events, writer.as_ref().unwrap_or(&by_number));
             }
         }
+        self.stage_claims(claims);
         self.bytes += request.payload_len;
         if let Some(usage) = usage {
             self.staged.usage.insert(tenant_id, usage);

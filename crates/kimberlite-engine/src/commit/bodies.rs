@@ -52,7 +52,7 @@ pub(super) fn lay_out(
     let bodies = BlockBodies { events: batch, bytes, blocks: Vec::with_capacity(blocks) };
     let events = AppendEvents::Separate(Box::new(separate(bodies, &trailer)));
     let (writer, verified) = (Some(BlockWriter::Field(trailer)), Requirements::default());
-    StreamEvents { stream_id, expected_offset, events, writer, verified }
+    StreamEvents { stream_id, expected_offset, events, writer, verified, unique: Vec::new() }
 }
 
 /// Like [`lay_out`], but gives each event its own block in a stream that separates subjects.
@@ -76,7 +76,14 @@ pub(super) fn lay_out_singly(
         || hashes_writers(applied, &applied.catalogue(), stream_id);
     let writer = has_field.then_some(BlockWriter::Field(trailer));
     let events = hashed(parts, writer.as_ref().unwrap_or(&BlockWriter::Number(0)));
-    StreamEvents { stream_id, expected_offset, events, writer, verified: Requirements::default() }
+    StreamEvents {
+        stream_id,
+        expected_offset,
+        events,
+        writer,
+        verified: Requirements::default(),
+        unique: Vec::new(),
+    }
 }
 
 /// Each block repeats the trailer, and the five-byte header of every column.
@@ -171,7 +178,14 @@ pub(super) fn stream_events(
 ) -> StreamEvents {
     let writer = writer.map(|caller| BlockWriter::Field(salts::trailer(caller.origin())));
     let events = prepare_events(batch, writer.as_ref().unwrap_or(&BlockWriter::Number(0)));
-    StreamEvents { stream_id, expected_offset, events, writer, verified: Requirements::default() }
+    StreamEvents {
+        stream_id,
+        expected_offset,
+        events,
+        writer,
+        verified: Requirements::default(),
+        unique: Vec::new(),
+    }
 }
 
 /// Events that are only bytes stay readable for clients of version 1, which a field would end.

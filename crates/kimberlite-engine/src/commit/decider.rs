@@ -81,8 +81,7 @@ impl Decider {
                 job.reply.send(Err(deadline_passed()));
                 continue;
             }
-            if matches!(job.operation, WriteOperation::Move(_)) {
-                // Alone in its group, a step sees every earlier write, and every later one sees it.
+            if job.operation.needs_own_group() {
                 group.is_ended = true;
                 if !decided.is_empty() {
                     waiting.push_front(job);

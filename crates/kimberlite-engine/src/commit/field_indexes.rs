@@ -8,16 +8,19 @@ use serde_json::json;
 use super::sequencer::CommitGroup;
 use crate::audit::records::encode_record;
 use crate::caller::Caller;
-use crate::queue::CommitResult;
-use crate::state::{Command, FieldIndex};
+use crate::queue::{CheckedStream, CommitResult};
+use crate::state::{Command, FieldIndex, Uniqueness};
+use crate::sync::lock;
 
 impl CommitGroup<'_> {
-    /// Returns no response if the group has already changed the tenant's indexes.
+    /// Returns no response if the group has already changed the tenant's indexes, or if a unique
+    /// index needs a new check of its stream.
     pub(super) fn set_index(
         &mut self,
         caller: &Caller,
         index: &FieldIndex,
         is_dropped: bool,
+        checked: Option<&CheckedStream>,
     ) -> CommitResult {
         let tenant_id = caller.tenant_id();
         self.check_tenant(tenant_id)?;
@@ -27,19 +30,41 @@ impl CommitGroup<'_> {
         let existing = &self.catalogue.live(tenant_id)?.indexes;
         let patterns = existing.iter().map(|other| &other.streams);
         self.check_pattern_spelling(tenant_id, &index.streams, patterns)?;
-        let changed = existing.iter().any(|other| other.has_definition(index)) == is_dropped;
+        let old = existing.iter().find(|other| other.has_definition(index)).cloned();
+        let changed = match &old {
+            Some(old) => is_dropped || (index.unique.is_some() && old.unique.is_none()),
+            None => !is_dropped,
+        };
         if changed {
-            if !is_dropped {
+            if old.is_none() {
                 self.check_new_index(tenant_id, index, existing.len() as u64)?;
             }
+            let mut unique_from = None;
+            if index.unique.is_some() {
+                self.check_pattern_exists(tenant_id, &index.streams)?;
+                let Some(checked) = checked else { return Ok(None) };
+                let Some(end) = self.complete_check(index, checked)? else { return Ok(None) };
+                self.require_format_6("a unique index")?;
+                unique_from = Some((checked, end));
+            }
             let event = if is_dropped { "index_dropped" } else { "index_created" };
-            let fields = json!({ "event": event, "index": index.streams, "path": index.path });
+            let mut fields = json!({ "event": event, "index": index.streams, "path": index.path });
+            if unique_from.is_some() || old.as_ref().is_some_and(|old| old.unique.is_some()) {
+                fields["unique"] = json!(true);
+            }
             // The record comes first, so that a crash cannot leave an unaudited change.
             self.audit(tenant_id, &encode_record(caller.requester(), fields)?)?;
             self.staged.indexed_tenants.push(tenant_id);
             let id = self.decided_position();
-            let index = FieldIndex { id, created_ns: self.timestamp_ns(), ..index.clone() };
-            let index = FieldIndex { id: unique_id(&index), ..index };
+            let mut index = FieldIndex { id, created_ns: self.timestamp_ns(), ..index.clone() };
+            // An index that becomes unique keeps its id, and with it its entries.
+            index.id = old.map_or_else(|| unique_id(&index), |old| old.id);
+            if let Some((CheckedStream { pin, owners, .. }, end)) = unique_from {
+                let stream_id = pin.stream.identity.stream_id;
+                index.unique = Some(Uniqueness::new(self.decided_position() + 1, stream_id, end));
+                let claims = &mut lock(&self.applied.tails).claims;
+                claims.install_first_owners(stream_id, &index, pin.start, owners.clone());
+            }
             self.push_command(&Command::SetIndex { tenant_id, index, is_dropped });
         }
         let position = self.decided_position();
@@ -74,7 +99,12 @@ mod tests {
 
     fn create(path: &str) -> WriteOperation {
         let index = FieldIndex { streams: "*".into(), path: path.into(), ..FieldIndex::default() };
-        WriteOperation::SetIndex { caller: caller(), index: Box::new(index), is_dropped: false }
+        WriteOperation::SetIndex {
+            caller: caller(),
+            index: Box::new(index),
+            is_dropped: false,
+            checked: None,
+        }
     }
 
     #[test]

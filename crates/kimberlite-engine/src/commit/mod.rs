@@ -40,6 +40,7 @@ mod staged_values;
 #[cfg(test)]
 mod tests;
 mod type_gaps;
+mod unique;
 mod versions;
 mod views;
 mod worker_groups;

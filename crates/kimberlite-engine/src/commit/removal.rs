@@ -167,6 +167,7 @@ impl CommitGroup<'_> {
             || self.catalogue.removals.last_of(tenant_id).any > batch.valid_at
             || (batch.released_bytes.is_none() && self.catalogue.quota(tenant_id).is_some())
             || time.now_ns < batch.time_ns
+            || self.has_new_owners(tenant_id, batch)
             || (!has_same_rules
                 && RuleChanges::new(batch, &retention, &time)
                     .cover_batch(&self.catalogue, tenant_id))

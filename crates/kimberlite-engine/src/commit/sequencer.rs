@@ -151,8 +151,8 @@ impl<'a> CommitGroup<'a> {
             WriteOperation::AppendIf(write, guards) => self.append_if(write, guards).map(Some),
             WriteOperation::Reader { caller, change } => self.change_reader(caller, change),
             WriteOperation::SetView { caller, view } => self.set_view(caller, view),
-            WriteOperation::SetIndex { caller, index, is_dropped } => {
-                self.set_index(caller, index, *is_dropped)
+            WriteOperation::SetIndex { caller, index, is_dropped, checked } => {
+                self.set_index(caller, index, *is_dropped, checked.as_deref())
             }
             WriteOperation::SetAppendRule { caller, rule } => {
                 self.set_append_rule(caller, rule).map(Some)

@@ -11,7 +11,7 @@ use super::staged_retention::StagedRetention;
 use super::staged_values::StagedValues;
 use super::{bodies, salts};
 use crate::queue::{BlockBodies, BlockBody};
-use crate::state::{AppendOutcome, NamedReader};
+use crate::state::{AppendOutcome, NamedReader, RecentClaims};
 
 /// The end of a stream, as the group has left it so far.
 #[derive(Debug)]
@@ -250,6 +250,8 @@ pub(super) struct StagedChanges {
     pub(super) views: Vec<(u64, String)>,
     /// The tenants whose indexes the group changes.
     pub(super) indexed_tenants: Vec<u64>,
+    /// By stream and unique index: the claims of the group's events.
+    pub(super) claims: HashMap<(u64, u64), RecentClaims>,
     /// By tenant with a quota: at least what the group's appends add to its usage.
     pub(super) usage: HashMap<u64, u64>,
     pub(super) retention: HashMap<u64, StagedRetention>,

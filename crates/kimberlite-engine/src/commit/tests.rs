@@ -344,6 +344,7 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
         records: vec![kimberlite_proof::LedgerEntry::Delete(deletion)],
         notes: Vec::new(),
         survivors: Vec::new(),
+        lapsing_owners: Vec::new(),
         later_notes: Vec::new(),
         released_bytes: None,
         bytes: 0,

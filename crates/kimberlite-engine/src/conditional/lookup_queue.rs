@@ -16,6 +16,7 @@ use crate::queue::{CommitJob, WriteOperation};
 use crate::read::ReadPath;
 use crate::response::{BoxFuture, OperationResult, ready};
 use crate::sync::{AtomicU64, Mutex, Ordering, lock};
+use crate::unique;
 
 const THREADS: usize = 4;
 /// How long a lane keeps its thread before other lanes get a turn.
@@ -56,12 +57,14 @@ impl LookupQueue {
     /// [`WritePath::submit`], after the operation's lookups and the earlier writes of its lane.
     pub(crate) fn submit(
         self: &Arc<Self>,
-        operation: WriteOperation,
+        mut operation: WriteOperation,
         deadline: Option<Instant>,
         may_block: bool,
     ) -> BoxFuture<'static, OperationResult> {
-        let needs_lookup =
-            matches!(&operation, WriteOperation::AppendIf(_, guards) if guards.needs_lookup());
+        if let Err(error) = unique::add_guards(&self.reads, &mut operation) {
+            return ready(Err(error.without_effect()));
+        }
+        let needs_lookup = needs_lookup(&mut operation);
         if (needs_lookup || self.held_bytes.load(Ordering::SeqCst) > 0)
             && let Some(request) = operation.events_request()
         {
@@ -141,20 +144,31 @@ impl LookupQueue {
 
     /// Returns whether the job is ready for the committer.
     fn look_up(&self, job: &mut CommitJob, yield_at: Instant) -> Result<bool, Error> {
-        let WriteOperation::AppendIf(write, guards) = &mut job.operation else { return Ok(true) };
-        while guards.needs_lookup() {
+        // An index may have become unique while the job was held.
+        unique::add_guards(&self.reads, &mut job.operation)?;
+        while needs_lookup(&mut job.operation) {
             self.reads.applied.check_open()?;
             let now = Instant::now();
             if job.deadline.is_some_and(|deadline| deadline <= now) {
-                let detail = "the deadline passed while event ids or subjects were looked up; \
-                              nothing was written";
+                let detail = "the deadline passed while event ids, subjects or values were looked \
+                              up; nothing was written";
                 return Err(Error::new(ErrorCode::Timeout, detail));
             }
             if now >= yield_at {
                 return Ok(false);
             }
-            lookup::step(&self.reads, &write.request.caller, guards)?;
+            match &mut job.operation {
+                WriteOperation::AppendIf(write, guards) if guards.needs_lookup() => {
+                    lookup::step(&self.reads, &write.request.caller, guards)?;
+                }
+                operation => unique::step(&self.reads, operation)?,
+            }
         }
         Ok(true)
     }
+}
+
+fn needs_lookup(operation: &mut WriteOperation) -> bool {
+    matches!(operation, WriteOperation::AppendIf(_, guards) if guards.needs_lookup())
+        || unique::needs_lookup(operation)
 }

@@ -310,6 +310,7 @@ impl Engine {
                 Box::pin(query::set_view(queries.clone(), caller.clone(), request, deadline))
             }
             Request::SetIndex(request) => {
+                let request = Tagged { body: request, tags };
                 Box::pin(query::set_index(queries.clone(), caller.clone(), request, deadline))
             }
             Request::ListStreams(request) => ready(read::list_streams(reads, caller, &request)),

@@ -18,6 +18,7 @@ use super::batch_contents::BatchContents;
 use super::guards::WriteGuards;
 use super::reply::ReplySender;
 use super::subject_watch::ExpirySurvivors;
+use super::unique_guards::{CheckedStream, LapsingOwners, UniqueGuard};
 use crate::caller::Caller;
 use crate::clock::TimeDemand;
 use crate::state::{
@@ -56,6 +57,8 @@ pub(crate) enum WriteOperation {
         caller: Arc<Caller>,
         index: Box<FieldIndex>,
         is_dropped: bool,
+        /// Makes the index unique. The operation then shares its group with no other.
+        checked: Option<Box<CheckedStream>>,
     },
     SetAppendRule {
         caller: Arc<Caller>,
@@ -227,6 +230,8 @@ pub(crate) struct RemovalBatch {
     pub(crate) notes: Vec<Command>,
     /// The marks of the expiry records, which also precede them.
     pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
+    /// The records are also rejected if any of these subjects has a new event.
+    pub(crate) lapsing_owners: Vec<Arc<LapsingOwners>>,
     /// These follow the records, so that they never survive a crash without them.
     pub(crate) later_notes: Vec<Command>,
     /// The usage that the records free. They are rejected without it if the tenant has a quota.
@@ -316,6 +321,8 @@ pub(crate) struct StreamEvents {
     pub(crate) writer: Option<BlockWriter>,
     /// What every event is already known to have, so that the committer need not check it.
     pub(crate) verified: Requirements,
+    /// One for each unique index that the stream had when the append was submitted.
+    pub(crate) unique: Vec<UniqueGuard>,
 }
 
 #[derive(Debug)]
@@ -425,6 +432,24 @@ impl WriteOperation {
             }
             _ => None,
         }
+    }
+
+    /// The request of an append or a transaction, and its events by stream.
+    pub(crate) fn appends_mut(&mut self) -> Option<(&EventsRequest, &mut [StreamEvents])> {
+        match self {
+            WriteOperation::Append(AppendOperation { request, append }) => {
+                Some((request, std::slice::from_mut(append)))
+            }
+            WriteOperation::Transact(write) | WriteOperation::AppendIf(write, _) => {
+                Some((&write.request, &mut write.appends))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether it must see every earlier write applied, and every later one must see it.
+    pub(crate) fn needs_own_group(&self) -> bool {
+        matches!(self, WriteOperation::Move(_) | WriteOperation::SetIndex { checked: Some(_), .. })
     }
 
     /// The key under which a repeat gets the same response, for events with a producer.

@@ -10,6 +10,7 @@ mod guards;
 mod job;
 pub(crate) mod reply;
 mod subject_watch;
+mod unique_guards;
 
 pub(crate) use self::batch_contents::BatchContents;
 pub(crate) use self::commit_queue::{CommitQueue, Wakeup};
@@ -24,3 +25,6 @@ pub(crate) use self::job::{
     WriteOperation,
 };
 pub(crate) use self::subject_watch::{ExpirySurvivors, SubjectWatch};
+pub(crate) use self::unique_guards::{
+    CheckedStream, ClaimPin, LapsingOwners, OwnerCandidate, OwnerSearch, UniqueGuard,
+};

@@ -259,6 +259,7 @@ impl Expiry {
             let records = batch.records.iter().copied().map(LedgerEntry::Expire).collect();
             let unchanged = std::mem::take(&mut batch.unchanged);
             self.task.survivors = std::mem::take(&mut batch.survivors);
+            self.task.lapsing_owners = std::mem::take(&mut batch.lapsing_owners);
             if self.task.record(records, unchanged, audit).await?.is_none() {
                 return Ok(false);
             }

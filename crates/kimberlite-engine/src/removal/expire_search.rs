@@ -5,16 +5,18 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::BlockLocation;
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Deletion, Expire};
 use kimberlite_wire::block::BlockHeader;
-use kimberlite_wire::{Attribute, Error, Place, StreamOffset};
+use kimberlite_wire::{Attribute, Error, ErrorCode, Place, StreamOffset};
 
 use super::expiry_survivors::{StepBudget, find_survivors};
 use super::rules::Rules;
 use crate::blocks::{BlockLoader, BlockSearch};
-use crate::queue::ExpirySurvivors;
+use crate::queue::{ExpirySurvivors, LapsingOwners};
 use crate::read::ReadPath;
 use crate::state::{NANOS_PER_MILLI, Policy, PolicyScope, Stream, column_values, stream_names};
+use crate::unique::DueOwners;
 
 /// The streams of one step, and therefore the most records in one entry.
 pub(crate) const STEP_STREAMS: usize = 1_024;
@@ -24,6 +26,7 @@ pub(crate) const STEP_STREAMS: usize = 1_024;
 pub(crate) struct ExpiryBatch {
     pub(crate) records: Vec<Expire>,
     pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
+    pub(crate) lapsing_owners: Vec<Arc<LapsingOwners>>,
     /// The streams that expire as a whole, and so must not grow first.
     pub(crate) unchanged: Vec<StreamOffset>,
     /// The streams to delete after these records.
@@ -133,10 +136,19 @@ impl ExpireSearch {
         }
         let kept_ns = rules.kept_from_ns(stream).unwrap_or(u64::MAX);
         let unprotected = first..stream.first_at_or_after(index, kept_ns, due)?.max(first);
-        let end = match self.first_held(&reads.loader, stream, unprotected)? {
+        let mut end = match self.first_held(&reads.loader, stream, unprotected)? {
             end if policy.whole_stream && end < due => first,
             end => end,
         };
+        let mut unlimited = StepBudget::unlimited();
+        let mut budget = budget;
+        if !policy.whole_stream
+            && let Some(first_kept) = first_owner(reads, stream, first..end, batch)?
+        {
+            end = first_kept;
+            // A shorter step could take a subject's value and leave its other events.
+            budget = &mut unlimited;
+        }
         let mut step_end = end;
         // Nobody loads histories from internal streams.
         let needs_marks = self.finds_survivors && !stream.is_internal();
@@ -213,6 +225,31 @@ impl ExpireSearch {
         }
         Ok(offsets.end)
     }
+}
+
+/// The start of the first block that a unique index keeps, or else the end of the range. `None` if
+/// the stream has no such index.
+fn first_owner(
+    reads: &ReadPath,
+    stream: &Stream,
+    due: Range<u64>,
+    batch: &mut ExpiryBatch,
+) -> Result<Option<u64>, Error> {
+    let mut expiring = OffsetSet::from_iter(std::iter::once(due.clone()));
+    let owners = match DueOwners::find(reads, stream, &expiring) {
+        Ok(Some(owners)) => owners,
+        Ok(None) => return Ok(None),
+        // The damage must not stop the expiry of other streams.
+        Err(error) if error.code == ErrorCode::Corruption => {
+            let stream = stream.identity.stream_id;
+            tracing::warn!(stream, %error, "an expiry cannot find the owners of unique values");
+            return Ok(Some(due.start));
+        }
+        Err(error) => return Err(error),
+    };
+    owners.keep_owners(&reads.loader, stream, &mut expiring, |block| block.start..u64::MAX)?;
+    batch.lapsing_owners.extend(owners.lapsing(&expiring));
+    Ok(Some(due.start + expiring.count()))
 }
 
 /// The record that expires a stream up to a block boundary, and the last block's position.

@@ -18,12 +18,14 @@ use crate::audit::records::encode_record;
 use crate::caller::{Caller, LOCAL_PRINCIPAL, Requester};
 use crate::permissions;
 use crate::queue::{
-    Deadline, ExpirySurvivors, FilingBatch, RemovalBatch, RemovalChange, WriteOperation,
+    Deadline, ExpirySurvivors, FilingBatch, LapsingOwners, RemovalBatch, RemovalChange,
+    WriteOperation,
 };
 use crate::read::ReadPath;
 use crate::read::usage::released_usage;
 use crate::state::{Command, Filing, Retention};
 use crate::sync::lock;
+use crate::unique;
 
 const ACTIVITY: &str = "the removal, which continues where it stopped if you repeat the call,";
 
@@ -60,6 +62,8 @@ pub(crate) struct Task {
     pub(crate) notes: Vec<Command>,
     /// See [`RemovalBatch::survivors`].
     pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
+    /// See [`RemovalBatch::lapsing_owners`].
+    pub(crate) lapsing_owners: Vec<Arc<LapsingOwners>>,
     /// See [`RemovalBatch::later_notes`].
     pub(crate) later_notes: Vec<Command>,
 }
@@ -82,6 +86,7 @@ impl Task {
             turn: None,
             notes: Vec::new(),
             survivors: Vec::new(),
+            lapsing_owners: Vec::new(),
             later_notes: Vec::new(),
         }
     }
@@ -172,6 +177,7 @@ impl Task {
     ) -> Result<Option<u64>, Error> {
         let is_validated = !records.is_empty();
         let (records, released_bytes) = self.with_released_usage(records).await?;
+        let records = self.release_values(records).await?;
         let notes = std::mem::take(&mut self.notes);
         let sizes = records.iter().map(|record| record.encode().len() + EVENT_OVERHEAD_BYTES);
         let note_sizes = notes.iter().chain(&self.later_notes).map(|note| note.encode().len());
@@ -192,6 +198,7 @@ impl Task {
             released_bytes,
             notes,
             survivors,
+            lapsing_owners: std::mem::take(&mut self.lapsing_owners),
             records,
             audit_tenant_id: self.caller.tenant_id(),
             audit: encode_record(by, audit)?,
@@ -272,6 +279,24 @@ impl Task {
         }
         self.run(move |reads| released_usage(reads, &records).map(|bytes| (records, Some(bytes))))
             .await
+    }
+
+    /// Adds the notes that keep these records from reviving unique values.
+    async fn release_values(
+        &mut self,
+        records: Vec<LedgerEntry>,
+    ) -> Result<Vec<LedgerEntry>, Error> {
+        let tenant_id = self.tenant_id;
+        let is_needed = self.path.reads.applied.catalogue().unique_indexes(tenant_id).count() > 0;
+        if !is_needed || records.is_empty() {
+            return Ok(records);
+        }
+        let released = self.run(move |reads| {
+            unique::released_values(reads, tenant_id, &records).map(|notes| (records, notes))
+        });
+        let (records, mut notes) = released.await?;
+        self.notes.append(&mut notes);
+        Ok(records)
     }
 
     /// Commits the notes, if there are any, without records.

@@ -62,6 +62,18 @@ pub(crate) async fn reapply_notes(
                 }
                 *tenant_id
             }
+            // A value stays current if the event that has replaced it is not restored.
+            (Command::ReleaseValues { tenant_id, releases }, catalogue) => {
+                let stream = catalogue.client_stream(*tenant_id, releases.stream_id);
+                let end = stream.map_or(0, |stream| stream.head().0);
+                releases.values.retain(|value| value.erased < end);
+                let exists =
+                    catalogue.unique_indexes(*tenant_id).any(|it| it.id == releases.index_id);
+                if !exists || releases.values.is_empty() {
+                    continue;
+                }
+                *tenant_id
+            }
             _ => continue,
         };
         if let Command::MarkGaps { marks, .. } = &mut command {

@@ -50,6 +50,8 @@ pub(crate) struct AppliedState {
     pub(crate) may_require_format_5: AtomicBool,
     /// The address of a cluster member that cannot apply entries of format 6, if there is one.
     pub(crate) member_below_format_6: Mutex<Option<String>>,
+    /// Whether any unique index has existed since the start. Other databases' appends skip them.
+    pub(super) has_unique_indexes: AtomicBool,
     position: AtomicU64,
     /// Woken when the position has grown, and when the engine closes.
     pub(crate) waiters: Waiters,
@@ -82,6 +84,7 @@ impl AppliedState {
             log: OnceLock::new(),
             may_require_format_5: AtomicBool::new(false),
             member_below_format_6: Mutex::default(),
+            has_unique_indexes: AtomicBool::new(false),
             position: AtomicU64::new(0),
             waiters: Waiters::default(),
             reader_waiters: Waiters::default(),
@@ -125,6 +128,11 @@ impl AppliedState {
 
     pub(super) fn catalogue_mut(&self) -> RwLockWriteGuard<'_, Catalogue> {
         self.catalogue.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    #[inline]
+    pub(crate) fn has_unique_indexes(&self) -> bool {
+        self.has_unique_indexes.load(Ordering::SeqCst)
     }
 
     pub(crate) fn is_removal_enabled(&self) -> bool {

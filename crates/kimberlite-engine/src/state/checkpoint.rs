@@ -116,6 +116,8 @@ impl EngineStateMachine {
             }
         }
         self.history_digest = catalogue.history_digest();
+        let has_unique_indexes = catalogue.indexes().any(|(_, index)| index.unique.is_some());
+        applied.has_unique_indexes.store(has_unique_indexes, Ordering::SeqCst);
         *applied.catalogue.write().unwrap_or_else(PoisonError::into_inner) = catalogue;
         *applied.times.write().unwrap_or_else(PoisonError::into_inner) = times;
         self.producers = producers;

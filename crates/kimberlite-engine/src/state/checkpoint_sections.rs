@@ -8,6 +8,7 @@ use super::deletions;
 use super::erasure_checkpoint;
 use super::tenant_quotas;
 use super::time_doubts;
+use super::unique_index;
 use super::worker_group::WorkerGroup;
 use crate::sync::lock;
 
@@ -48,6 +49,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 48, encode: erasure_checkpoint::encode, decode: erasure_checkpoint::decode },
     Section { tag: 49, encode: encode_gap_extensions, decode: decode_gap_extensions },
     Section { tag: 50, encode: encode_format_6, decode: decode_format_6 },
+    Section { tag: 51, encode: unique_index::encode, decode: unique_index::decode },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {

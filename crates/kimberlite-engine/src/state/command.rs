@@ -19,6 +19,7 @@ use super::history_gaps::GapMarks;
 use super::named_reader::ReaderRecord;
 use super::quota::QuotaChange;
 use super::retention::Hold;
+use super::unique_index::ValueReleases;
 use super::views::View;
 
 const VERSION: u8 = 1;
@@ -28,6 +29,8 @@ const FIRST_NUMBER_OF_FORMAT_6: u8 = 46;
 const NOTE_ERASURE: u8 = 13;
 const SET_FILING: u8 = 40;
 const MARK_GAPS: u8 = 42;
+const SET_UNIQUE_INDEX: u8 = 47;
+const RELEASE_VALUES: u8 = 48;
 
 /// A change of tenants, streams, producers, principals, named readers, holds, erasures or backups.
 #[derive(Clone, Debug, PartialEq)]
@@ -68,8 +71,10 @@ pub(crate) enum Command {
     AdvanceGroup(GroupAdvance),
     /// Creates, replaces or drops a view. It needs member format 3.
     SetView { tenant_id: u64, view: View },
-    /// Creates or drops an index on a field. It needs member format 4.
+    /// Creates or drops an index on a field. It needs member format 4, or 6 if it is unique.
     SetIndex { tenant_id: u64, index: FieldIndex, is_dropped: bool },
+    /// Precedes the record of an erasure in a stream with a unique index. It needs member format 6.
+    ReleaseValues { tenant_id: u64, releases: ValueReleases },
     /// Replaces or drops an append rule. It needs member format 4.
     SetAppendRule { tenant_id: u64, rule: AppendRule },
     /// Changes a tenant's quota or its usage. It needs member format 3.
@@ -181,10 +186,16 @@ impl Command {
                 view.put(out_ref);
             }
             Command::SetIndex { tenant_id, index, is_dropped } => {
-                24u8.put(out_ref);
+                if index.unique.is_some() { SET_UNIQUE_INDEX } else { 24 }.put(out_ref);
                 tenant_id.put(out_ref);
                 index.put(out_ref);
                 is_dropped.put(out_ref);
+                index.unique.iter().for_each(|unique| unique.put(out_ref));
+            }
+            Command::ReleaseValues { tenant_id, releases } => {
+                RELEASE_VALUES.put(out_ref);
+                tenant_id.put(out_ref);
+                releases.put(out_ref);
             }
             Command::SetAppendRule { tenant_id, rule } => {
                 25u8.put(out_ref);
@@ -264,6 +275,7 @@ impl Command {
             | Command::AdvanceGroup(GroupAdvance { tenant_id, .. })
             | Command::SetView { tenant_id, .. }
             | Command::SetIndex { tenant_id, .. }
+            | Command::ReleaseValues { tenant_id, .. }
             | Command::SetAppendRule { tenant_id, .. }
             | Command::ChangeQuota { tenant_id, .. }
             | Command::SetFiling { tenant_id, .. }
@@ -295,7 +307,7 @@ impl Command {
     }
 
     pub(crate) fn is_erasure_note(body: &[u8]) -> bool {
-        matches!(body.get(1), Some(&(NOTE_ERASURE | SET_FILING | MARK_GAPS)))
+        matches!(body.get(1), Some(&(NOTE_ERASURE | SET_FILING | MARK_GAPS | RELEASE_VALUES)))
     }
 
     /// `None` for an unknown number.
@@ -384,10 +396,18 @@ impl Command {
             21 => {
                 Command::ChangeQuota { tenant_id: u64::take(reader)?, change: Field::take(reader)? }
             }
-            24 => Command::SetIndex {
+            24 | SET_UNIQUE_INDEX => {
+                let tenant_id = u64::take(reader)?;
+                let mut index = FieldIndex::take(reader)?;
+                let is_dropped = bool::take(reader)?;
+                if number == SET_UNIQUE_INDEX {
+                    index.unique = Some(Field::take(reader)?);
+                }
+                Command::SetIndex { tenant_id, index, is_dropped }
+            }
+            RELEASE_VALUES => Command::ReleaseValues {
                 tenant_id: u64::take(reader)?,
-                index: Field::take(reader)?,
-                is_dropped: bool::take(reader)?,
+                releases: Field::take(reader)?,
             },
             25 => {
                 Command::SetAppendRule { tenant_id: u64::take(reader)?, rule: Field::take(reader)? }
@@ -439,6 +459,19 @@ mod tests {
             Command::AdvanceGroup(advance),
             Command::NamePrincipal { number: 2, principal: "ann".to_string() },
             Command::SetIndex { tenant_id: 7, index: FieldIndex::default(), is_dropped: true },
+            Command::SetIndex {
+                tenant_id: 7,
+                index: FieldIndex { unique: Some(Default::default()), ..FieldIndex::default() },
+                is_dropped: false,
+            },
+            Command::ReleaseValues {
+                tenant_id: 7,
+                releases: ValueReleases {
+                    stream_id: 2,
+                    index_id: 3,
+                    values: vec![Default::default()],
+                },
+            },
             Command::SetAppendRule { tenant_id: 7, rule: AppendRule::default() },
             Command::SetFiling { tenant_id: 7, reference: [3; 32], filing: Filing::default() },
             Command::ChangeQuota { tenant_id: 7, change: QuotaChange::Release { bytes: 9 } },

@@ -1,7 +1,9 @@
 //! A tenant's indexes on JSON fields, as they were declared.
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
+use super::fields::fields;
 use super::stream_names;
 
 /// One declaration.
@@ -15,6 +17,30 @@ pub(crate) struct FieldIndex {
     pub(crate) path: String,
     pub(crate) created_by: String,
     pub(crate) created_ns: u64,
+    /// This is encoded separately, because it needs member format 6.
+    pub(crate) unique: Option<Uniqueness>,
+}
+
+/// The constraint of a unique index.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Uniqueness {
+    /// The position from which the index is unique.
+    pub(crate) created_at: u64,
+    /// The stream to which the offsets belong. A later stream of the same name is checked from its
+    /// first event on.
+    pub(super) stream_id: u64,
+    /// The events from this offset on were checked when they were appended.
+    pub(super) enforced_from: u64,
+    /// Events whose values a later event of their subject has replaced, which was then erased.
+    pub(super) released: OffsetSet,
+}
+
+fields!(Uniqueness: created_at, stream_id, enforced_from, released);
+
+impl Uniqueness {
+    pub(crate) fn new(created_at: u64, stream_id: u64, enforced_from: u64) -> Uniqueness {
+        Uniqueness { created_at, stream_id, enforced_from, released: OffsetSet::default() }
+    }
 }
 
 impl FieldIndex {
@@ -25,6 +51,19 @@ impl FieldIndex {
     /// Whether it includes the stream with this name. Internal streams are never included.
     pub(crate) fn includes(&self, name: &str) -> bool {
         stream_names::matches(&self.streams, name)
+    }
+
+    /// Whether an event was checked against this unique index when it was appended.
+    pub(crate) fn has_checked(&self, stream_id: u64, offset: u64) -> bool {
+        self.unique
+            .as_ref()
+            .is_some_and(|it| it.stream_id != stream_id || offset >= it.enforced_from)
+    }
+
+    /// Whether an event has lost its value to a later one that is erased.
+    pub(crate) fn is_released(&self, stream_id: u64, offset: u64) -> bool {
+        let unique = self.unique.as_ref();
+        unique.is_some_and(|it| it.stream_id == stream_id && it.released.contains(offset))
     }
 
     pub(crate) fn has_definition(&self, other: &FieldIndex) -> bool {
@@ -46,6 +85,7 @@ impl Field for FieldIndex {
             path: Field::take(reader)?,
             created_by: Field::take(reader)?,
             created_ns: Field::take(reader)?,
+            unique: None,
         })
     }
 }

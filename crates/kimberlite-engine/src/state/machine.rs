@@ -326,10 +326,21 @@ impl EngineStateMachine {
                 views.set(view);
             }
             Command::SetIndex { tenant_id, index: declared, is_dropped } => {
+                if declared.unique.is_some() {
+                    self.applied.has_unique_indexes.store(true, Ordering::SeqCst);
+                }
+                let stream = catalogue.tenant(tenant_id).and_then(|t| t.by_name(&declared.streams));
+                if let Some(stream) = stream.filter(|_| is_dropped) {
+                    let claims = &mut lock(&self.applied.tails).claims;
+                    claims.retire_first_owners(stream.identity.stream_id, Some(&declared.path));
+                }
                 if !catalogue.set_index(tenant_id, declared, is_dropped) {
                     let detail = format!("entry {index} has an index of an unknown tenant");
                     return Err(Error::new(ErrorCode::Corruption, detail));
                 }
+            }
+            Command::ReleaseValues { tenant_id, releases } => {
+                catalogue.release_values(tenant_id, &releases);
             }
             Command::SetAppendRule { tenant_id, rule } => {
                 if !catalogue.set_append_rule(tenant_id, rule) {

@@ -15,6 +15,8 @@ pub(crate) mod chains;
 mod checkpoint;
 mod checkpoint_sections;
 mod chunked_list;
+mod claim_tails;
+mod claims;
 mod cluster_history;
 mod command;
 mod deletions;
@@ -61,6 +63,7 @@ mod tenant_quotas;
 mod time_doubts;
 mod time_gaps;
 mod time_stalls;
+mod unique_index;
 mod value_window;
 mod views;
 mod worker_group;
@@ -75,6 +78,10 @@ pub(crate) use self::block_lookup::CachedPage;
 pub(crate) use self::catalogue::{
     Catalogue, Tenant, TenantState, name_not_found, stream_not_found, tenant_not_found,
 };
+pub(crate) use self::claims::{
+    Claim, ClaimDefect, ClaimedValue, Owner, Owners, RecentClaims, current_owner,
+    visit_stored_events,
+};
 pub use self::cluster_history::ClusterHistory;
 pub(crate) use self::cluster_history::SINGLE_NODE_TERM;
 pub(crate) use self::command::Command;
@@ -86,7 +93,7 @@ pub(crate) use self::erasure_request::{
 };
 pub(crate) use self::erasure_requests::{DeletedGroup, LedgerRemoval, RequestList};
 pub(crate) use self::expiry_marks::ExpiryNote;
-pub(crate) use self::field_index::FieldIndex;
+pub(crate) use self::field_index::{FieldIndex, Uniqueness};
 pub(crate) use self::filing::{Filing, Selection, Similar, Stage, Transition};
 pub(crate) use self::group_members::{Lapse, request_timeout};
 pub(crate) use self::history_gaps::GapMarks;
@@ -111,6 +118,7 @@ pub(crate) use self::stream_changes::StreamChanges;
 pub(crate) use self::subscribers::{Subscriber, Timer};
 pub(crate) use self::tail_cache::{FirstOffsets, TailCache, parse_block};
 pub use self::tenant_filter::TenantFilter;
+pub(crate) use self::unique_index::{ReplacedValue, ValueReleases};
 pub(crate) use self::value_window::{ValueHash, ValueWindow, column_values};
 pub(crate) use self::views::{View, Views};
 pub(crate) use self::worker_group::{OwedNotices, Partition, Rollout, WorkerGroup};

@@ -14,6 +14,7 @@ use kimberlite_wire::block::{BlockHeader, BlockView};
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{Attribute, Error, ErrorCode, limit};
 
+use super::claim_tails::ClaimTails;
 use super::value_window::{ValueHash, ValueWindow};
 use crate::sync::{Mutex, lock};
 
@@ -124,6 +125,8 @@ pub(crate) struct TailCache {
     releases: u64,
     bytes: usize,
     pub(crate) max_bytes: usize,
+    /// The tails of unique indexes, which share this cache's lock but are never evicted.
+    pub(crate) claims: ClaimTails,
 }
 
 impl TailCache {
@@ -215,6 +218,7 @@ impl TailCache {
 
     /// Extends a stream's tails, if it has any, by the block at the start of `bytes`.
     pub(super) fn add_block(&mut self, header: &BlockHeader, bytes: &[u8]) {
+        self.claims.add_block(header, bytes);
         for attribute in [Attribute::EventId, Attribute::Subject] {
             let key = (header.stream_id, attribute);
             let Some(tail) = self.tails.get_mut(&key) else { continue };
@@ -236,6 +240,7 @@ impl TailCache {
     /// Forgets the ids and subjects of removed events. A pending condition that has seen one of
     /// them still fails.
     pub(crate) fn forget(&mut self, stream_id: u64, offsets: Range<u64>) {
+        self.claims.retire_first_owners(stream_id, None);
         for attribute in [Attribute::EventId, Attribute::Subject] {
             if let Some(tail) = self.tails.get_mut(&(stream_id, attribute)) {
                 tail.window.forget(&offsets);

@@ -22,6 +22,9 @@ pub(super) struct Problem {
 
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
+        if error.reason() == ErrorReason::ValueTaken {
+            return Problem::new(StatusCode::CONFLICT, error);
+        }
         let row = STATUSES.iter().find(|(_, codes)| codes.contains(&error.code));
         let status = row.and_then(|(status, _)| StatusCode::from_u16(*status).ok());
         Problem::new(status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR), error)

@@ -82,6 +82,41 @@ pub fn canonical_path(path: &str) -> Option<String> {
     (text != "$" && path::parse(text.as_bytes()).is_some()).then_some(text)
 }
 
+/// What an event's data has at a path, as a unique index compares it.
+#[derive(Debug, PartialEq, Eq)]
+pub enum FieldValue {
+    /// The data lacks the field, or is not JSON at all.
+    Absent,
+    Null,
+    /// A string, number or boolean.
+    Scalar {
+        /// Equal only for strings with the same characters, and for other values with the same text.
+        exact: Vec<u8>,
+        /// An index key that every event with this value has.
+        key: u64,
+    },
+    /// An array or an object.
+    Compound,
+    /// The data begins like an object or array, but is not strict JSON. Lenient parsers, including
+    /// SQLite's, may find a value in it.
+    Unreadable,
+}
+
+impl FieldValue {
+    fn of(json: &[u8]) -> FieldValue {
+        let exact = match (json.first(), JsonScalar::of(json)) {
+            (Some(b'n'), _) => return FieldValue::Null,
+            (Some(b'{' | b'['), _) => return FieldValue::Compound,
+            // No JSON text starts with this byte.
+            (Some(b'"'), Some(JsonScalar::Text(text))) => [b"'", &text[..]].concat(),
+            _ => json.to_vec(),
+        };
+        let mut first_key = None;
+        visit_value_keys(json, &mut |key| first_key = first_key.or(Some(key)));
+        FieldValue::Scalar { exact, key: first_key.unwrap_or(UNKNOWN) }
+    }
+}
+
 /// The path of an indexed field.
 #[derive(Debug)]
 pub struct FieldPath(Vec<PathStep>);
@@ -93,6 +128,21 @@ impl FieldPath {
 
     pub(super) fn has_steps(&self, steps: &[PathStep]) -> bool {
         self.0 == steps
+    }
+
+    /// The field's value in an event's data.
+    pub fn value(&self, data: &[u8]) -> FieldValue {
+        match scan::find(data, &self.0) {
+            Some(Some(value)) => FieldValue::of(&data[value]),
+            Some(None) => FieldValue::Absent,
+            None => {
+                let text = data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data);
+                match text.trim_ascii_start().first() {
+                    Some(b'{' | b'[') => FieldValue::Unreadable,
+                    _ => FieldValue::Absent,
+                }
+            }
+        }
     }
 
     /// Passes the keys of an event's data to `take`.
@@ -131,6 +181,30 @@ mod tests {
             visit_value_keys(value.as_bytes(), &mut |key| keys.extend(key.to_le_bytes()));
         }
         assert_eq!((KEYS_VERSION, crc32c::crc32c(&keys)), (1, 2_785_107_471));
+    }
+
+    /// Only the spelling of a string's characters is ignored, and the index has each value's key.
+    #[test]
+    fn values_are_exact() {
+        let path = FieldPath::new("$.k");
+        let data = |json: &str| format!(r#"{{"k": {json}}}"#).into_bytes();
+        assert_eq!(path.value(&data(r#""\u00e9\/""#)), path.value(&data(r#""é/""#)));
+        let distinct =
+            r#"1 1.0 "1" true "true" "a" "A" "" "\ud800" "\\ud800" 0.30000000000000004 "null""#;
+        let mut seen = Vec::new();
+        for json in distinct.split(' ') {
+            let FieldValue::Scalar { exact, key } = path.value(&data(json)) else {
+                panic!("{json}")
+            };
+            let mut keys = Vec::new();
+            path.visit_keys(&data(json), &mut |key| keys.push(key));
+            assert!(keys.contains(&key) && !seen.contains(&exact), "{json}");
+            seen.push(exact);
+        }
+        assert_eq!(path.value(&data("null")), FieldValue::Null);
+        assert_eq!(path.value(&data("[1]")), FieldValue::Compound);
+        assert_eq!(path.value(&data("NaN")), FieldValue::Unreadable);
+        assert_eq!([path.value(b"{}"), path.value(b"text")], [const { FieldValue::Absent }; 2]);
     }
 
     #[test]

@@ -28,6 +28,8 @@ impl ErrorReason {
             | Self::UnknownType
             | Self::InvalidData
             | Self::RuleViolated
+            | Self::ValueTaken
+            | Self::DuplicateValues
             | Self::SubjectWithoutEvents => ErrorCode::InvalidArgument,
         }
     }

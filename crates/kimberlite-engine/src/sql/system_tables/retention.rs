@@ -81,7 +81,7 @@ impl RetentionRow for PolicyRow {
 impl RetentionRow for IndexRow {
     const TABLE: &'static str = "_indexes";
     const SCHEMA: &'static CStr = c"CREATE TABLE x(streams TEXT, path TEXT, ready INTEGER, \
-        created_by TEXT, created INTEGER, created_ns INTEGER HIDDEN)";
+        created_by TEXT, created INTEGER, created_ns INTEGER HIDDEN, is_unique INTEGER HIDDEN)";
 
     fn all(rows: &RetentionRows) -> &[IndexRow] {
         &rows.indexes
@@ -95,6 +95,7 @@ impl RetentionRow for IndexRow {
             3 => Cell::Text(self.index.created_by.as_bytes()),
             4 => Cell::unsigned(self.index.created_ns / 1_000_000_000),
             5 => Cell::unsigned(self.index.created_ns),
+            6 => Cell::Integer(self.index.unique.is_some().into()),
             _ => Cell::Null,
         }
     }

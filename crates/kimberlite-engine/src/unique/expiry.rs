@@ -1,0 +1,164 @@
+//! Finds the events that an expiry must keep, so that it neither frees nor revives a unique value.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use kimberlite_log::offset_set::OffsetSet;
+use kimberlite_sql::execution::field_keys::FieldPath;
+use kimberlite_wire::Error;
+
+use super::events::StreamReader;
+use crate::blocks::BlockLoader;
+use crate::queue::{LapsingOwners, SubjectWatch};
+use crate::read::ReadPath;
+use crate::state::{Claim, FieldIndex, Stream, ValueHash};
+
+/// The subjects whose newest claims are among a stream's due events.
+pub(crate) struct DueOwners {
+    stream_id: u64,
+    /// One for each subject and index, those with the newest claims first.
+    subjects: Vec<DueOwner>,
+    watch: Arc<SubjectWatch>,
+}
+
+/// One subject under one index.
+struct DueOwner {
+    subject: ValueHash,
+    /// The offset of its newest claim.
+    offset: u64,
+    /// The due events that must not outlive that claim. If it owns a value, these are all of the
+    /// subject's. Otherwise they are its older claims, whose values would return.
+    dependents: Vec<u64>,
+    /// Whether there are more of them, which are not due.
+    has_lasting_dependent: bool,
+    owns_value: bool,
+}
+
+/// A subject's events, as far as the search has come.
+#[derive(Default)]
+struct History {
+    newest: Option<Claim>,
+    /// The due events, and whether each is a claim.
+    due: Vec<(u64, bool)>,
+    has_lasting_event: bool,
+    has_lasting_claim: bool,
+}
+
+impl DueOwners {
+    /// `None` if the stream has no unique index, which reads nothing. Otherwise it reads the due
+    /// events, and all other events of the subjects that have a claim among them.
+    pub(crate) fn find(
+        reads: &ReadPath,
+        stream: &Stream,
+        due: &OffsetSet,
+    ) -> Result<Option<DueOwners>, Error> {
+        let indexes = reads.applied.catalogue().unique_indexes_of(stream);
+        if indexes.is_empty() || due.is_empty() {
+            return Ok(None);
+        }
+        let watch = Arc::new(SubjectWatch::start(&reads.applied, stream));
+        let reader = StreamReader { loader: &reads.loader, stream };
+        let mut subjects = Vec::new();
+        for index in &indexes {
+            let histories = read_histories(reader, index, due, watch.start)?;
+            let stream_id = stream.identity.stream_id;
+            subjects.extend(histories.filter_map(|it| DueOwner::of(it, index, stream_id, due)));
+        }
+        subjects.sort_unstable_by_key(|owner| Reverse(owner.offset));
+        Ok(Some(DueOwners { stream_id: stream.identity.stream_id, subjects, watch }))
+    }
+
+    /// Removes the blocks that must stay from `expiring`, which is a part of the due events.
+    /// `kept_with` returns the offsets that stay if a block does. They can keep other subjects
+    /// alive, and so more blocks.
+    pub(crate) fn keep_owners(
+        &self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        expiring: &mut OffsetSet,
+        kept_with: impl Fn(Range<u64>) -> Range<u64>,
+    ) -> Result<(), Error> {
+        let mut is_changed = true;
+        while std::mem::take(&mut is_changed) {
+            for owner in &self.subjects {
+                if expiring.contains(owner.offset) && owner.is_outlived(expiring) {
+                    let block = loader.block_at(stream, owner.offset)?;
+                    expiring.remove(kept_with(block.first_offset..block.end_offset()));
+                    is_changed = true;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// What the committer must check before these events expire.
+    pub(crate) fn lapsing(&self, expiring: &OffsetSet) -> Option<Arc<LapsingOwners>> {
+        let owners =
+            self.subjects.iter().filter(|it| it.owns_value && expiring.contains(it.offset));
+        let subjects = HashSet::from_iter(owners.map(|owner| owner.subject));
+        if subjects.is_empty() {
+            return None;
+        }
+        let watch = self.watch.clone();
+        Some(Arc::new(LapsingOwners { stream_id: self.stream_id, subjects, watch }))
+    }
+}
+
+impl DueOwner {
+    /// `None` if the subject's newest claim is not due.
+    fn of(history: History, index: &FieldIndex, stream_id: u64, due: &OffsetSet) -> Option<Self> {
+        let newest = history.newest.filter(|claim| due.contains(claim.offset))?;
+        let owns_value = newest.hash().is_some() && !index.is_released(stream_id, newest.offset);
+        let dependents = history.due.into_iter().filter(|(_, is_claim)| owns_value || *is_claim);
+        Some(DueOwner {
+            subject: newest.subject,
+            offset: newest.offset,
+            dependents: dependents.map(|(offset, _)| offset).collect(),
+            has_lasting_dependent: history.has_lasting_claim
+                || (owns_value && history.has_lasting_event),
+            owns_value,
+        })
+    }
+
+    fn is_outlived(&self, expiring: &OffsetSet) -> bool {
+        self.has_lasting_dependent || self.dependents.iter().any(|at| !expiring.contains(*at))
+    }
+}
+
+/// The histories up to `end` of the subjects that have a due claim.
+fn read_histories(
+    reader: StreamReader<'_>,
+    index: &FieldIndex,
+    due: &OffsetSet,
+    end: u64,
+) -> Result<impl Iterator<Item = History> + use<>, Error> {
+    let path = FieldPath::new(&index.path);
+    let mut subjects = HashSet::new();
+    for offsets in due.ranges() {
+        reader.scan(offsets, &mut |offset, subject, data| {
+            if !subject.is_empty() && Claim::of(&path, offset, subject, data).is_some() {
+                subjects.insert(subject.to_vec());
+            }
+        })?;
+    }
+    let wanted = Vec::from_iter(subjects.iter().map(Vec::as_slice));
+    let mut histories = HashMap::<ValueHash, History>::new();
+    let retained = reader.stream.first_offset()..end;
+    reader.scan_subjects(&wanted, retained, &mut |offset, subject, data| {
+        if !subjects.contains(subject) {
+            return;
+        }
+        let history = histories.entry(ValueHash::of(subject)).or_default();
+        let claim = Claim::of(&path, offset, subject, data);
+        history.newest = claim.or(history.newest);
+        if due.contains(offset) {
+            history.due.push((offset, claim.is_some()));
+        } else {
+            history.has_lasting_event = true;
+            history.has_lasting_claim |= claim.is_some();
+        }
+    })?;
+    Ok(histories.into_values())
+}
