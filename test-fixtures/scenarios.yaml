@@ -1778,6 +1778,52 @@ scenarios:
       - drop_index: {streams: s, path: mrn, expected_changed: true}
       - drop_index: {streams: s, path: mrn, expected_changed: false}
 
+  - name: unique_values
+    doc: A unique index gives each value to one subject, until that subject has another value or null.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - create_stream: {name: t, data_class: NonPHI}
+      - append: {stream: s, events: ['{"email": "a"}', '{"email": "a"}'], subjects: [ann, bob]}
+    steps:
+      - create_index: {streams: s, path: email, unique: true, expected_error: INVALID_ARGUMENT, expected_error_reason: 25, expected_error_detail_contains: SELECT}
+      - append: {stream: s, events: ['{"email": null}'], subjects: [bob]}
+      - create_index: {streams: "s*", path: email, unique: true, expected_error: INVALID_ARGUMENT}
+      - create_index: {streams: s, path: email, unique: true, expected_changed: true}
+      - create_index: {streams: s, path: email, expected_changed: false}
+      - query: {sql: "SELECT streams, is_unique FROM _indexes", expected_values: [[s, 1]]}
+      - append: {stream: s, events: ['{"email": "a"}'], subjects: [bob], expected_error: INVALID_ARGUMENT, expected_error_reason: 24, expected_error_retryable: false}
+      - transact: {streams: [t, s], counts: [1, 1], events: [x, '{"email": "a"}'], subjects: [bob, bob], expected_error: INVALID_ARGUMENT, expected_error_reason: 24}
+      - append: {stream: s, events: ['{"email": "b"}'], expected_error: INVALID_ARGUMENT, expected_error_reason: 17}
+      - append: {stream: s, events: ['{"email": "a"}', '{"email": "b"}', '{"email": "a"}'], subjects: [ann, ann, bob], expected_first_offset: 3}
+      - drop_index: {streams: s, path: email, expected_changed: true}
+      - append: {stream: s, events: ['{"email": "a"}'], subjects: [cy]}
+
+  - name: unique_values_in_commands
+    doc: A command whose value is taken fails with that reason, and not as a version conflict.
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - create_index: {streams: s, path: amount, unique: true}
+      - aggregate: {stream: s, subject: ann, add: [7]}
+    steps:
+      - aggregate: {stream: s, subject: bob, add: [7], expected_error: INVALID_ARGUMENT, expected_error_reason: 24}
+      - aggregate: {stream: s, subject: bob, add: [8], expected_total: 8}
+
+  - name: unique_values_and_holds
+    doc: A hold keeps a subject's value, and the erasure after it frees that value.
+    backends: [embedded, server, cluster]
+    setup:
+      - create_stream: {name: s, data_class: PHI}
+      - create_index: {streams: s, path: email, unique: true}
+      - append: {stream: s, events: ['{"email": "a"}'], subjects: [ann]}
+      - place_hold: {name: case, subject: ann}
+    steps:
+      - erase_subject: {reference: r1, subject: ann, expected_erased: 0, expected_kept: 1}
+      - append: {stream: s, events: ['{"email": "a"}'], subjects: [bob], expected_error: INVALID_ARGUMENT, expected_error_reason: 24}
+      - release_hold: {name: case}
+      - erase_subject: {reference: r1, subject: ann, expected_erased: 1}
+      - append: {stream: s, events: ['{"email": "a"}'], subjects: [bob]}
+
   - name: append_rules
     doc: An append rule rejects whole writes with an event that lacks valid JSON or a subject.
     setup:

@@ -49,21 +49,35 @@ static void transfer(KmbClient *client) {
 }
 
 /* cut-begin unique */
-/* Returns false if somebody has the address already. */
-static bool sign_up(KmbClient *client) {
-  KmbStreamPart parts[] = {
-      {.stream_id = stream_named(client, "email-ann@example.com"), .offset = 0, .count = 1},
-      {.stream_id = stream_named(client, "users"), .offset = KMB_ANY_OFFSET, .count = 1},
+static void create_unique_index(KmbClient *client) {
+  KmbField fields[] = {
+      {.name = "streams", .data = "users", .data_len = strlen("users")},
+      {.name = "path", .data = "email", .data_len = strlen("email")},
+      {.name = "unique", .number = 1},
   };
-  const uint8_t data[] = "claimed" "ann";
-  uint32_t lens[] = {strlen("claimed"), strlen("ann")};
   KmbDetail *detail = NULL;
-  KmbTransacted *done = NULL;
-  KmbError error = kmb_transact_with(client, parts, 2, 0, data, sizeof data - 1, lens, NULL, NULL,
-                                     &done, &detail);
-  if (error != KMB_ERR_OFFSET_MISMATCH) check("sign up", error, &detail);
+  KmbRecord *in = NULL, *out = NULL;
+  check("arguments", kmb_record_new(fields, 3, &in, &detail), &detail);
+  check("create_index",
+        kmb_invoke(client, KMB_INVOKE_CREATE_INDEX, in->data, in->data_len, NULL, &out, &detail),
+        &detail);
+  kmb_record_free(out);
+  kmb_record_free(in);
+}
+
+/* Returns false if another user has the address. */
+static bool sign_up(KmbClient *client, uint64_t users, const char *user) {
+  const char *event = "{\"email\": \"ann@example.com\"}";
+  char data[128];
+  snprintf(data, sizeof data, "%s%s", event, user);
+  const uint32_t lens[] = {(uint32_t)strlen(event), (uint32_t)strlen(user)};
+  KmbAppendOptions options = {.size = sizeof options, .attributes = 1u << KMB_ATTRIBUTE_SUBJECT};
+  KmbDetail *detail = NULL;
+  KmbAppended appended;
+  KmbError error = kmb_stream_append(client, users, (const uint8_t *)data, strlen(data), lens, 1,
+                                     &options, NULL, &appended, &detail);
+  if (kmb_detail_reason(detail) != KMB_REASON_VALUE_TAKEN) check("sign up", error, &detail);
   kmb_detail_free(detail);
-  kmb_transacted_free(done);
   return error == KMB_OK;
 }
 /* cut-end */
@@ -72,7 +86,9 @@ int main(int argc, char **argv) {
   KmbClient *client = connect_with(options_of(argc, argv, 1));
   order(client);
   transfer(client);
-  bool is_unique = sign_up(client) && !sign_up(client);
+  uint64_t users = stream_named(client, "users");
+  create_unique_index(client);
+  bool is_unique = sign_up(client, users, "user/1") && !sign_up(client, users, "user/2");
   if (is_unique) puts("the address is taken");
   kmb_client_disconnect(client);
   return is_unique ? 0 : 1;

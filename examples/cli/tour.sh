@@ -176,6 +176,8 @@ kimberlite query 'SELECT patient, reason FROM visit_rows'
 kimberlite indexes create visits patient
 kimberlite indexes                                            # shows whether each is ready
 kimberlite indexes drop visits patient
+kimberlite streams create users --class phi
+kimberlite indexes create users email --unique                # one subject for each address
 # cut-end
 
 # cut-begin rules

@@ -2,8 +2,6 @@
 //
 //   transactions [ADDRESS [TOKEN CA_FILE]]
 
-#include <stdexcept>
-
 #include "arguments.hpp"
 
 using kimberlite::Client;
@@ -29,26 +27,29 @@ void transfer(Client &client) {
   // cut-end
 }
 
-// cut-begin unique
-/// Returns false if somebody has the address already.
-bool sign_up(Client &client) {
-  const auto claim = client.create_stream("email-ann@example.com", DataClass::NonPHI);
+void sign_up(Client &client) {
   const auto users = client.create_stream("users", DataClass::NonPHI);
-  try {
-    client.transact({{claim, {"claimed"}, 0}, {users, {"ann"}}});
-    return true;
-  } catch (const kimberlite::OffsetMismatchError &) {
-    return false;
+  // cut-begin unique
+  kimberlite::CreateIndexOptions options;
+  options.unique = true;
+  client.create_index("users", "email", options);
+  for (const char *user : {"user/1", "user/2"}) {
+    const kimberlite::NewEvent event{R"({"email": "ann@example.com"})", "registered", user};
+    try {
+      client.append(users, {event});
+    } catch (const kimberlite::Error &error) {
+      if (error.reason() != kimberlite::ErrorReason::ValueTaken) throw;
+      std::cout << "the address is taken\n";
+    }
   }
+  // cut-end
 }
-// cut-end
 
 int main(int argc, char **argv) {
   return run([&] {
     auto client = Client::connect(options_of(argc, argv));
     order(client);
     transfer(client);
-    if (!sign_up(client) || sign_up(client)) throw std::runtime_error("the address is not unique");
-    std::cout << "the address is taken\n";
+    sign_up(client);
   });
 }

@@ -39,19 +39,18 @@ internal static class Transactions
     {
         StreamId users = await client.CreateStreamAsync("users", DataClass.NonPhi);
         // cut-begin unique
-        StreamId claim = await client.CreateStreamAsync("email-ann@example.com", DataClass.NonPhi);
-        try
+        await client.CreateIndexAsync("users", "email", new CreateIndexOptions { Unique = true });
+        foreach (string user in new[] { "user/1", "user/2" })
         {
-            await client.TransactAsync(new[]
+            var registered = new NewEvent("{\"email\": \"ann@example.com\"}", subject: user);
+            try
             {
-                new StreamAppend(claim, "claimed", expectedOffset: 0),
-                new StreamAppend(users, "{\"name\": \"Ann\"}"),
-            });
-            Console.WriteLine("registered");
-        }
-        catch (OffsetMismatchException)
-        {
-            Console.WriteLine("the address is taken");
+                await client.AppendWithAsync(users, registered, new AppendOptions());
+            }
+            catch (KimberliteException e) when (e.Reason == ErrorReason.ValueTaken)
+            {
+                Console.WriteLine("the address is taken");
+            }
         }
         // cut-end
     }
@@ -67,7 +66,6 @@ internal static class Transactions
         await using KimberliteClient client = await KimberliteClient.ConnectAsync(options);
         await OrderAsync(client);
         await TransferAsync(client);
-        await RegisterAsync(client);
         await RegisterAsync(client);
     }
 }

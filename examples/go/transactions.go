@@ -50,17 +50,15 @@ func transfer(ctx context.Context, client *kimberlite.Client, seen streams) erro
 
 func unique(ctx context.Context, client *kimberlite.Client, users kimberlite.StreamID) error {
 	// cut-begin unique
-	email, err := client.CreateStream(ctx, "email-ann@example.com", kimberlite.DataClassNonPHI)
-	if err != nil {
+	options := kimberlite.CreateIndexOptions{Unique: true}
+	if _, err := client.CreateIndex(ctx, "users", "email", options); err != nil {
 		return err
 	}
-	for _, name := range []string{`{"name": "Ann"}`, `{"name": "Another Ann"}`} {
-		user := [][]byte{[]byte(name)}
-		_, err := client.Transact(ctx,
-			kimberlite.AppendTo(email, user, kimberlite.ExpectedOffset(0)),
-			kimberlite.AppendTo(users, user),
-		)
-		if errors.Is(err, kimberlite.ErrOffsetMismatch) {
+	for _, user := range []string{"user/1", "user/2"} {
+		event := kimberlite.NewEvent{Data: []byte(`{"email": "ann@example.com"}`), Subject: user}
+		_, err := client.AppendEvents(ctx, users, []kimberlite.NewEvent{event})
+		var failure *kimberlite.Error
+		if errors.As(err, &failure) && failure.Reason == kimberlite.ErrorReasonValueTaken {
 			fmt.Println("the address is taken")
 		} else if err != nil {
 			return err

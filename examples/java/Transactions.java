@@ -1,7 +1,10 @@
+import com.kimberlite.AppendOptions;
+import com.kimberlite.CreateIndexOptions;
 import com.kimberlite.DataClass;
+import com.kimberlite.ErrorReason;
+import com.kimberlite.InvalidArgumentException;
 import com.kimberlite.KimberliteClient;
 import com.kimberlite.NewEvent;
-import com.kimberlite.OffsetMismatchException;
 import com.kimberlite.StreamAppend;
 import com.kimberlite.StreamId;
 import com.kimberlite.StreamOffset;
@@ -47,14 +50,17 @@ final class Transactions {
     private static void register(KimberliteClient client) {
         StreamId users = client.createStream("users", DataClass.NON_PHI);
         // cut-begin unique
-        StreamId claim = client.createStream("email-ann@example.com", DataClass.NON_PHI);
-        try {
-            client.transact(
-                    StreamAppend.of(claim, NewEvent.of("claimed")).at(0),
-                    StreamAppend.of(users, NewEvent.of("{\"name\": \"Ann\"}")));
-            System.out.println("registered");
-        } catch (OffsetMismatchException e) {
-            System.out.println("the address is taken");
+        client.createIndex("users", "email", CreateIndexOptions.DEFAULT.withUnique(true));
+        NewEvent registered = NewEvent.of("{\"email\": \"ann@example.com\"}");
+        for (String user : List.of("user/1", "user/2")) {
+            try {
+                client.append(users, List.of(registered.withSubject(user)), AppendOptions.DEFAULT);
+            } catch (InvalidArgumentException e) {
+                if (e.reason() != ErrorReason.VALUE_TAKEN) {
+                    throw e;
+                }
+                System.out.println("the address is taken");
+            }
         }
         // cut-end
     }
@@ -69,7 +75,6 @@ final class Transactions {
         try (KimberliteClient client = builder.connect()) {
             order(client);
             transfer(client);
-            register(client);
             register(client);
         }
     }

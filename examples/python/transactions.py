@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 
-from kimberlite import Append, Client, DataClass, OffsetMismatchError
+from kimberlite import Append, Client, DataClass, ErrorReason, InvalidArgumentError, NewEvent
 
 
 def order(client: Client) -> None:
@@ -44,14 +44,15 @@ def transfer(client: Client) -> None:
 
 
 def unique(client: Client) -> None:
-    users = client.create_stream("users", DataClass.NON_PHI)
-
     # cut-begin unique
-    email = client.create_stream("email-ann@example.com", DataClass.NON_PHI)
-    for user in (b'{"name": "Ann"}', b'{"name": "Another Ann"}'):
+    users = client.create_stream("users", DataClass.NON_PHI)
+    client.create_index("users", "email", unique=True)
+    for user in ("user/1", "user/2"):
         try:
-            client.transact([Append(email, [user], expected_offset=0), Append(users, [user])])
-        except OffsetMismatchError:
+            client.append(users, [NewEvent(b'{"email": "ann@example.com"}', subject=user)])
+        except InvalidArgumentError as error:
+            if error.reason is not ErrorReason.VALUE_TAKEN:
+                raise
             print("the address is taken")
     # cut-end
     assert client.stream_info(users).next_offset == 1

@@ -1,12 +1,18 @@
-"""Commands on several subjects, summaries, versions and past states."""
+"""Commands on several subjects, summaries, versions, past states and unique values."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from hashlib import sha256
 from typing import Union
 
-from kimberlite import Client, DataClass, OffsetMismatchError, RemovedError
+from kimberlite import (
+    Client,
+    DataClass,
+    ErrorReason,
+    InvalidArgumentError,
+    OffsetMismatchError,
+    RemovedError,
+)
 from kimberlite.testing import database
 from kimberlite.typed import Aggregate, EventCodec, execute_all
 
@@ -60,45 +66,34 @@ def charge_fee(client: Client, subject: str, fee: int) -> None:
     # cut-end
 
 
+# cut-begin unique
 @dataclass
 class Registered:
     email: str
 
 
-@dataclass
-class Claimed:
-    user: str
-
-
 user: Aggregate[str, Registered] = Aggregate(
-    EventCodec({"registered": Registered}), str, lambda _, e: e.email, create_stream=DataClass.PHI
-)
-address: Aggregate[str, Claimed] = Aggregate(
-    EventCodec({"claimed": Claimed}), str, lambda _, e: e.user, create_stream=DataClass.PHI
+    EventCodec({"registered": Registered}), str, lambda _, event: event.email
 )
 
 
-# cut-begin unique
-def address_subject(email: str) -> str:
-    return "email/" + sha256(email.lower().encode()).hexdigest()
+def set_up(admin: Client) -> None:
+    admin.create_stream("users", DataClass.PHI)
+    admin.create_index("users", "email", unique=True)
 
 
 def register(client: Client, subject: str, email: str) -> None:
-    def decide(own_email: str, owner: str) -> list[list[object]]:
-        if own_email or owner:
-            raise ValueError("the user or the address exists")
-        return [[Registered(email)], [Claimed(subject)]]
-
-    claim = address.part("addresses", subject=address_subject(email))
-    execute_all(client, [user.part("users", subject=subject), claim], decide)
+    """Gives a user an address, and frees the previous one."""
+    try:
+        user.execute(client, "users", lambda _: [Registered(email.lower())], subject=subject)
+    except InvalidArgumentError as error:
+        if error.reason is ErrorReason.VALUE_TAKEN:
+            raise ValueError("the address is taken") from error
+        raise
 
 
 def forget(client: Client, subject: str, reference: str) -> None:
-    email = user.load(client, "users", subject=subject).state
-    # A user whom a hold keeps must keep the address too.
-    is_kept = client.erase_subject(reference, subject, dry_run=True).kept > 0
-    claims = [address_subject(email)] if email and not is_kept else []
-    client.erase_subjects(reference, [subject, *claims])
+    client.erase_subject(reference, subject)
     # cut-end
 
 
@@ -139,11 +134,29 @@ def demonstrate(client: Client) -> None:
         # cut-end
     print(f"after the erasure: {account.load(client, 'accounts', subject='account/1').state}")
 
+
+def try_address(client: Client, when: str) -> None:
+    try:
+        register(client, "user/2", "Ann@example.org")
+        print(f"{when}: free")
+    except ValueError:
+        print(f"{when}: taken")
+
+
+def forget_under_a_hold(client: Client) -> None:
+    set_up(client)
     register(client, "user/1", "ann@example.org")
+    client.place_hold("case-1", subject="user/1")
     forget(client, "user/1", "ticket-2")
-    register(client, "user/2", "Ann@example.org")
+    try_address(client, "during the hold")
+    client.release_hold("case-1")
+    forget(client, "user/1", "ticket-2")
+    try_address(client, "after the hold")
+    named = client.query("SELECT id FROM _events WHERE subject || text LIKE '%user/1%'")
+    print(f"events that name the user: {len(named)}")
 
 
 if __name__ == "__main__":
     with database() as connected:
         demonstrate(connected)
+        forget_under_a_hold(connected)

@@ -3,10 +3,12 @@
 //!     cargo run -p kimberlite --example transactions
 
 use kimberlite::blocking::Client;
-use kimberlite::{DataClass, Error, ErrorCode, Offset, Transaction};
+use kimberlite::{
+    CreateIndexOptions, DataClass, Error, ErrorReason, NewEvent, Offset, Transaction,
+};
 
-/// Returns the error of the second claim of an address.
-pub fn run() -> Result<Option<ErrorCode>, Error> {
+/// Returns why the second user of an address is rejected.
+pub fn run() -> Result<Option<ErrorReason>, Error> {
     let client = Client::connect("memory:")?;
     let stream = |name| client.create_stream(name, DataClass::NonPhi);
     let (stock, orders, users) = (stream("stock")?, stream("orders")?, stream("users")?);
@@ -30,13 +32,12 @@ pub fn run() -> Result<Option<ErrorCode>, Error> {
     // cut-end
 
     // cut-begin unique
-    let email = client.create_stream("email-ann@example.com", DataClass::NonPhi)?;
+    client.create_index_with("users", "email", &CreateIndexOptions::default().unique(true))?;
     let register = |user: &str| {
-        client
-            .transact(Transaction::new().append_at(email, Offset(0), [user]).append(users, [user]))
+        client.append(users, [NewEvent::new(r#"{"email": "ann@example.com"}"#).subject(user)])
     };
     register("user/1")?;
-    let second = register("user/2").err().map(|error| error.code); // OFFSET_MISMATCH
+    let second = register("user/2").err().map(|error| error.reason()); // ValueTaken
     // cut-end
     client.close()?;
     Ok(second)
@@ -44,6 +45,6 @@ pub fn run() -> Result<Option<ErrorCode>, Error> {
 
 #[allow(dead_code)] // The tests call `run` instead.
 fn main() -> Result<(), Error> {
-    println!("the second claim: {:?}", run()?);
+    println!("the second user: {:?}", run()?);
     Ok(())
 }

@@ -5,7 +5,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { Client, DataClass, OffsetMismatchError, type StreamId } from '@kimberlite/client';
+import { Client, DataClass, ErrorReason, KimberliteError, type StreamId } from '@kimberlite/client';
 import { fromArguments } from './arguments.ts';
 
 await using client = await Client.connect(fromArguments());
@@ -42,17 +42,14 @@ assert.deepEqual([await end(from), await end(to), await end(frozen)], [2, 1, 0])
 const users = await stream('users');
 
 // cut-begin unique
-const email = await client.createStream('email-ann@example.com', DataClass.NonPHI);
-for (const user of ['{"user": 1}', '{"user": 2}']) {
+await client.createIndex('users', 'email', { unique: true });
+for (const subject of ['user/1', 'user/2']) {
   try {
-    await client.transact([
-      { streamId: email, events: [user], expectedOffset: 0 },
-      { streamId: users, events: [user] },
-    ]);
+    await client.append(users, [{ data: '{"email": "ann@example.com"}', subject }]);
   } catch (error) {
-    if (!(error instanceof OffsetMismatchError)) throw error;
+    if (!(error instanceof KimberliteError) || error.reason !== ErrorReason.ValueTaken) throw error;
     console.log('the address is taken');
   }
 }
 // cut-end
-assert.deepEqual([await end(email), await end(users)], [1, 1]);
+assert.equal(await end(users), 1);

@@ -65,6 +65,15 @@ def test_example(name: str, arguments: list[str], expected: str, tmp_path: Path)
     assert expected in run_example(name, *arguments, cwd=tmp_path)
 
 
+def test_an_address_is_freed_with_its_held_user(tmp_path: Path) -> None:
+    """A hold keeps the address, and the erasure after it leaves nothing that names the user."""
+    assert run_example("transfers.py", cwd=tmp_path).splitlines()[-3:] == [
+        "during the hold: taken",
+        "after the hold: free",
+        "events that name the user: 0",
+    ]
+
+
 def test_billing(tmp_path: Path) -> None:
     """Each step reads its own write, and no step counts an event twice or out of order."""
     assert run_example("billing.py", cwd=tmp_path).splitlines() == [

@@ -19,3 +19,4 @@ mod round_trip;
 mod servers;
 mod tenants;
 mod truncation;
+mod unique;

@@ -1,4 +1,4 @@
-//! The command `rules`, and what its rules do to `append` and `import`.
+//! What append rules and unique indexes do to `append` and `import`.
 
 use crate::common::{Home, failed, words};
 
@@ -28,4 +28,17 @@ fn a_rule_stops_an_import_and_survives_a_restore() {
     home.ok(&words("rules drop visits"));
     failed(&home.run(&words("rules drop visits")), 3, &["no rule"]);
     home.ok(&words("append visits x"));
+}
+
+/// An import stops before the batch with a value that is taken, and names that event.
+#[test]
+fn a_unique_index_stops_an_import() {
+    let home = Home::new();
+    home.ok(&words("streams create users --class phi"));
+    assert!(home.ok(&words("indexes create users email --unique")).contains("created the unique"));
+    assert!(home.ok(&words("indexes -f csv")).ends_with(",1\n"));
+    home.write("users.csv", "user,email\nann,a\nbob,secret\ncy,c\ndan,secret\n");
+    let result = home.run(&words("import users users.csv --subject-from user --batch 2"));
+    failed(&result, 6, &["another subject", "event 4 of the input"]);
+    assert!(!result.err.contains("secret") && !result.err.contains("bob"));
 }

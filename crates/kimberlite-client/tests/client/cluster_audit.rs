@@ -2,8 +2,8 @@
 
 use kimberlite_client::blocking::Client;
 use kimberlite_client::{
-    At, ClusterChange, Config, CreateViewOptions, ErrorCode, ExpectedOffset, PlaceHoldOptions,
-    SetAppendRuleOptions,
+    At, ClusterChange, Config, CreateIndexOptions, CreateViewOptions, ErrorCode, ExpectedOffset,
+    PlaceHoldOptions, SetAppendRuleOptions,
 };
 use kimberlite_server::{Tenants, TokenConfig};
 use kimberlite_testbed::wait_for;
@@ -92,6 +92,33 @@ fn holds_and_views_are_relayed_and_replicated() {
     assert_eq!(officer.delete_tenant(1, &NONE).unwrap_err().code, ErrorCode::Retained);
     officer.release_hold("case", &NONE).unwrap();
     officer.delete_tenant(1, &NONE).unwrap();
+}
+
+/// A unique index binds the appends that followers relay, and the next leader finds its owners.
+#[test] // slow
+fn unique_values_survive_a_failover() {
+    let mut cluster = Cluster::prepare();
+    cluster.configs.iter_mut().for_each(|config| config.cluster.behind_balancer = true);
+    cluster.start_all();
+    let first = cluster.leader();
+    let admin = cluster.client((first + 1) % 3);
+    let users = admin.create_stream("users", DataClass::Phi, &NONE).unwrap();
+    let unique = CreateIndexOptions::default().unique(true);
+    admin.create_index_with("users", "email", &unique, &NONE).unwrap();
+    let register = |client: &Client, subject: &str, email: &str| {
+        let event = NewEvent::new(format!(r#"{{"email": "{email}"}}"#)).subject(subject);
+        let events = EventBatch::from_events([event]).unwrap();
+        client.append(users, ExpectedOffset::Any, events, &NONE).err().map(|error| error.reason())
+    };
+    let taken = Some(ErrorReason::ValueTaken);
+    assert_eq!(["a", "b"].map(|email| register(&admin, "ann", email)), [None; 2]);
+    assert_eq!(register(&admin, "bob", "b"), taken);
+    cluster.servers[first] = None;
+    let second = wait_for("another leader", || Some(cluster.leader()).filter(|at| *at != first));
+    let follower = cluster.client(3 - first - second);
+    assert_eq!(["b", "a"].map(|email| register(&follower, "bob", email)), [taken, None]);
+    let sql = "SELECT id FROM _audit WHERE data ->> 'operation' = 'append_if'";
+    assert_eq!(follower.query(sql, &[], At::Now, &NONE).unwrap().row_count(), 2);
 }
 
 /// A follower has the leader store the key of its findings, which then survives that leader.

@@ -63,11 +63,18 @@ impl Connection {
         let answered = self.server.runtime.spawn(async move {
             let uses_threads = matches!(
                 request,
-                Request::Query(_) | Request::Verify(_) | Request::SignLedger(_) | Request::Prove(_)
+                Request::Query(_)
+                    | Request::Verify(_)
+                    | Request::SignLedger(_)
+                    | Request::Prove(_)
+                    | Request::SetIndex(_)
             );
             // The simulated clients append batches of events without a subject.
             let is_proof = matches!(request, Request::Prove(_));
+            // They create only unique indexes.
+            let is_index = matches!(request, Request::SetIndex(_));
             let mut request = kimberlite_wire::Tagged::from(request);
+            request.tags.set_unless_default(kimberlite_wire::tag::UNIQUE, is_index);
             request.tags.set_unless_default(kimberlite_wire::tag::ALLOW_OTHER_SUBJECTS, is_proof);
             let reply = async {
                 // The engine would measure a timeout in real time.

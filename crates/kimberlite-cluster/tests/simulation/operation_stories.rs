@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kimberlite_log::{Disk, FaultyDisk};
 use kimberlite_wire::{
     AppendRequest, ClusterChange, CreateStreamRequest, CreateTenantRequest, Error, ErrorCode,
-    EventBatch, ListReadersRequest, ReadRequest, Request,
+    EventBatch, ListReadersRequest, ReadRequest, Request, SetIndexRequest,
 };
 
 use crate::clients::{CHARTS, ORDERS, STREAMS};
@@ -213,6 +213,29 @@ pub fn an_old_cluster_upgrades(world: &mut World, [_, _, late]: [usize; 3]) {
         let leader = (0..3).find(|machine| leads(world, *machine)).unwrap();
         write(world, leader).unwrap();
     }
+}
+
+/// With a member of the last release, ordinary writes continue, and only new features wait.
+pub fn new_features_wait(world: &mut World, [_, _, late]: [usize; 3]) {
+    let create_unique_index = |world: &mut World| {
+        let (streams, path) = (STREAMS[ORDERS].0.into(), "email".into());
+        let request = Request::SetIndex(SetIndexRequest { streams, path, is_dropped: false });
+        call(world, world.last_leader().unwrap(), request)
+    };
+    run_old_release(world, 5);
+    restart_all(world, 6);
+    world.machines[late].format = 5;
+    wait(world, "the members run two releases", World::is_whole);
+    world.run_for(ELECTION_MS * 3);
+    write(world, world.last_leader().unwrap()).unwrap();
+    let error = create_unique_index(world).unwrap_err();
+    assert!(error.code == ErrorCode::VersionMismatch && error.detail.contains(&address(late)));
+
+    world.machines[late].kill();
+    world.machines[late].format = 6;
+    wait(world, "the last member is upgraded", World::is_whole);
+    world.run_for(ELECTION_MS * 3);
+    create_unique_index(world).unwrap();
 }
 
 /// The member that blocks writes can be removed, although the removal is audited.

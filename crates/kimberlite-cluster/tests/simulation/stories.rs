@@ -69,6 +69,7 @@ pub const ALL: [(&str, Story); 57] = [
     ("a removal notices a crash", operation_stories::a_removal_notices_a_crash),
     ("a promotion notices a crash", operation_stories::a_promotion_notices_a_crash),
     ("an old cluster upgrades", operation_stories::an_old_cluster_upgrades),
+    ("new features wait for the last member", operation_stories::new_features_wait),
     ("a dead old member is removed", operation_stories::a_dead_old_member_is_removed),
     ("the scrub heals every member", repair_stories::the_scrub_heals_every_member),
     ("a member joins two damaged ones", repair_stories::a_member_joins_two_damaged_ones),

@@ -8,10 +8,10 @@ use kimberlite_wire::{ErrorCode, NewEvent, SubjectCondition};
 use crate::conditional::{Outcome, Write};
 use crate::support::*;
 
-struct Random(u64);
+pub struct Random(pub u64);
 
 impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
+    pub fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (self.0 >> 33) % bound
     }

@@ -83,6 +83,7 @@ mod sql_times;
 mod state;
 mod subscribe;
 mod support;
+mod unique;
 mod view_types;
 mod views;
 mod worker_groups;

@@ -119,7 +119,7 @@ fn governance_proves_and_erases() {
 /// An address can be claimed once.
 #[test]
 fn a_second_claim_is_refused() -> Result<(), Error> {
-    assert_eq!(transactions::run()?, Some(kimberlite::ErrorCode::OffsetMismatch));
+    assert_eq!(transactions::run()?, Some(kimberlite::ErrorReason::ValueTaken));
     Ok(())
 }
 

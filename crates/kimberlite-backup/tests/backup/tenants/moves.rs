@@ -37,6 +37,8 @@ pub fn furnish(server: &Server, tenant_id: u64, word: &str) {
         .create_view(&format!("{word}_view"), "SELECT id FROM visits", &Default::default())
         .unwrap();
     client.create_index("*", &format!("{word}_field")).unwrap();
+    let unique = kimberlite::CreateIndexOptions::default().unique(true);
+    client.create_index_with("visits", "email", &unique).unwrap();
     let json = kimberlite::SetAppendRuleOptions::default().require_json(true);
     client.set_append_rule(&format!("{word}_notes"), &json).unwrap();
     client.set_quota(tenant_id, 1 << 30).unwrap();
@@ -59,7 +61,7 @@ pub fn inventory(client: &Client) -> Vec<String> {
     };
     let tables = ["_holds", "_policies", "_views", "_append_rules", "_streams", "own_view"];
     let mut all = Vec::from(tables.map(|table| rows(&format!("SELECT * FROM {table}"))));
-    all.push(rows("SELECT path FROM _indexes"));
+    all.push(rows("SELECT path, is_unique FROM _indexes"));
     all.push(rows("SELECT id, timestamp_ns, written_by, length(data) FROM own_notes"));
     let readers = client.list_readers().unwrap().into_iter();
     all.extend(readers.map(|reader| format!("{} {:?}", reader.name, reader.place)));

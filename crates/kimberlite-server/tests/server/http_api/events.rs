@@ -9,6 +9,18 @@ use super::{EVENTS, NONE, column, native, start};
 
 const CREATING: &str = "streams/visits/events?create_stream=PHI";
 
+/// A value that another subject has is a conflict.
+#[test]
+fn a_taken_value_is_a_conflict() {
+    let (server, mut http) = start("");
+    let event = |subject: &str| json!({ "subject": subject, "data": { "email": "a" } });
+    http.post(CREATING, event("ann")).ok();
+    let unique = kimberlite_client::CreateIndexOptions::default().unique(true);
+    native(&server).create_index_with("visits", "email", &unique, &NONE).unwrap();
+    let problem = http.post(EVENTS, event("bob")).problem(409, "INVALID_ARGUMENT");
+    assert_eq!(problem["reason"], "ValueTaken");
+}
+
 /// Streams are created once and listed across pages, all on one connection.
 #[test]
 fn streams_are_created_and_listed() {
