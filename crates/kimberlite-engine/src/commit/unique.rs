@@ -144,8 +144,8 @@ impl CommitGroup<'_> {
         self.audit(caller.tenant_id(), &record)
     }
 
-    /// Completes the check of a stream by the events that it has got since. Returns its next offset,
-    /// or `None` if the check must be repeated. The group has no other operation.
+    /// Completes the check of a stream with the events appended since. Returns its next offset, or
+    /// `None` if the check must be repeated. The group has no other operation.
     pub(super) fn complete_check(
         &self,
         index: &FieldIndex,

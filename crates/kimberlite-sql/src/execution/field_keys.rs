@@ -90,7 +90,7 @@ pub enum FieldValue {
     Null,
     /// A string, number or boolean.
     Scalar {
-        /// Equal only for strings with the same characters, and for other values with the same text.
+        /// Equal only for strings with the same characters, and other values with the same text.
         exact: Vec<u8>,
         /// An index key that every event with this value has.
         key: u64,
