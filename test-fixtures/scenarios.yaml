@@ -2448,6 +2448,27 @@ scenarios:
       - list_streams: {expected_names: [other]}
       - next: {expected_error: STREAM_NOT_FOUND}
 
+  - name: summaries_protect_histories
+    doc: An event expires only if its subject has a later summary, unless the policy lets summaries expire too.
+    backends: [embedded, server]
+    setup:
+      - create_stream: {name: s, data_class: NonPHI}
+      - append: {stream: s, events: [a], subjects: [p7], types: [moved]}
+      - append: {stream: s, events: [b], subjects: [p7], types: [closed]}
+      - append: {stream: s, events: [c], subjects: [p8], types: [moved]}
+      # The events become due while this waits for nothing.
+      - subscribe: {stream: s, from_offset: 3}
+      - next: {timeout_ms: 20, expected_count: 0}
+    steps:
+      - set_policy: {stream: s, expire_summaries: true, expected_error: INVALID_ARGUMENT}
+      - set_policy: {stream: s, summary_types: "closed, closed.v1", expected_streams: 1}
+      - set_policy: {stream: s, expire_after_ms: 1}
+      - expire_with_reasons: {dry_run: true, expected_kept_for_summary: 2, expected_kept_by_hold: 0}
+      - expire: {expected_expired: 1, expected_kept: 2}
+      - read: {stream: s, from_offset: 1, expected_events: [b, c]}
+      - set_policy: {stream: s, expire_after_ms: 1, expire_summaries: true}
+      - expire: {expected_expired: 2, expected_kept: 0}
+
   - name: settling_an_erasure
     doc: Settling needs an existing request and a reason, and never hides events that are known to be kept.
     backends: [embedded]

@@ -128,6 +128,12 @@ impl Engine {
         self.removals().stats()
     }
 
+    /// The due events that the last expiry of each tenant has kept, by reason, for monitoring.
+    #[doc(hidden)]
+    pub fn kept_events(&self) -> Vec<(&'static str, u64)> {
+        self.removals().kept_events()
+    }
+
     /// The next removal records of all tenants after a position, in order; none at the end.
     pub fn removal_records(&self, after_position: u64) -> Result<Vec<RemovalRecord>, Error> {
         restore::removal_records(&self.read_paths().0, after_position)

@@ -1,7 +1,7 @@
 //! The command `kimberlite expire`: removes the events that are due.
 
 use indicatif::HumanBytes;
-use kimberlite::{Client, ExpireOptions, ExpireResult};
+use kimberlite::{Client, ExpireOptions, ExpireResult, ExpireWithReasonsOptions};
 
 use super::clock::print_warnings;
 use super::ranges::print_first_ranges;
@@ -40,11 +40,11 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
 }
 
 async fn expire(args: &Args, client: &Client) -> CliResult<()> {
-    let (mut options, mut out) = (ExpireOptions::default(), Output::stdout());
-    (options.deleted_tenant, options.dry_run) = (args.deleted_tenant, true);
-    let preview = with_spinner("searching", client.expire(&options)).await?;
+    let mut out = Output::stdout();
+    let (preview, reasons) = with_spinner("searching", call(args, client, true)).await?;
     out.line(&format!("dry run: events to expire: {}", describe(args, &preview)))?;
     print_first_ranges(&mut out, client, "  expire", &preview.ranges).await?;
+    reasons.iter().try_for_each(|line| out.line(line))?;
     if preview.deleted_streams > 0 {
         out.line(&format!("  empty streams to delete: {}", preview.deleted_streams))?;
     }
@@ -57,14 +57,37 @@ async fn expire(args: &Args, client: &Client) -> CliResult<()> {
         return Ok(());
     }
     confirm("This cannot be undone. Expire?", args.removal.yes).await?;
-    options.dry_run = false;
-    let result = with_spinner("expiring", client.expire(&options)).await?;
+    let (result, reasons) = with_spinner("expiring", call(args, client, false)).await?;
     out.line(&format!("expired: {}", describe(args, &result)))?;
+    reasons.iter().try_for_each(|line| out.line(line))?;
     if result.deleted_streams > 0 {
         out.line(&format!("deleted streams: {}", result.deleted_streams))?;
     }
     out.flush()?;
     conclude(client, None, args.removal.now).await
+}
+
+/// Returns the result, and a line for each reason why due events stay.
+async fn call(
+    args: &Args,
+    client: &Client,
+    dry_run: bool,
+) -> Result<(ExpireResult, Vec<String>), kimberlite::Error> {
+    if let Some(tenant) = args.deleted_tenant {
+        let options = ExpireOptions::default().deleted_tenant(tenant).dry_run(dry_run);
+        return Ok((client.expire(&options).await?, Vec::new()));
+    }
+    let options = ExpireWithReasonsOptions::default().dry_run(dry_run);
+    let report = client.expire_with_reasons(&options).await?;
+    let reasons = [
+        ("by a retention period", report.kept_by_period),
+        ("by a legal hold", report.kept_by_hold),
+        ("until a later summary", report.kept_for_summary),
+        ("in blocks with protected events", report.kept_in_shared_blocks),
+        ("until every member is upgraded", report.kept_until_upgrade),
+    ];
+    let reasons = reasons.into_iter().filter(|(_, events)| *events > 0);
+    Ok((report.expiry, reasons.map(|(why, events)| format!("  kept {why}: {events}")).collect()))
 }
 
 fn describe(args: &Args, result: &ExpireResult) -> String {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Subcommand};
-use kimberlite::{Client, SetPolicyOptions, SetPolicyResult};
+use kimberlite::{Client, ErrorCode, SetPolicyOptions, SetPolicyResult};
 
 use super::holds::ListArgs;
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
@@ -22,6 +22,7 @@ use crate::time::parse_duration;
   kimberlite policies set --stream trades --keep-for 6y --locked
   kimberlite policies set --prefix cart- --expire-after 90d --whole-stream
   kimberlite policies set --prefix session- --expire-after 7d --delete-empty
+  kimberlite policies set --stream accounts --expire-after 10y --summary-types period_closed
   kimberlite policies"
 )]
 pub(crate) struct Args {
@@ -83,6 +84,14 @@ struct SetArgs {
     #[arg(long, requires = "expire_after")]
     delete_empty: bool,
 
+    /// Keeps a subject's events until it has a later one of these comma-separated types
+    #[arg(long, group = "settings", value_name = "TYPES")]
+    summary_types: Option<String>,
+
+    /// Expires summaries and dormant histories too, which then load as empty
+    #[arg(long, requires = "expire_after", conflicts_with = "summary_types")]
+    expire_summaries: bool,
+
     /// Lets subjects share blocks, which saves space but puts them in each other's proofs
     #[arg(long, group = "settings")]
     pack_blocks: bool,
@@ -140,11 +149,22 @@ fn days_sql(period: &str, format: RowFormat) -> String {
     }
 }
 
-/// Has the column `delete_empty` only if it is used, to keep the table narrow.
+/// Has the last three columns only if they are used, to keep the table narrow.
 async fn list_query(client: &Client, format: RowFormat) -> CliResult<String> {
-    let used = client.query("SELECT 1 FROM _policies WHERE delete_empty LIMIT 1", ()).await?;
+    let mut more = String::new();
+    for (column, is_used) in [
+        ("delete_empty", "delete_empty"),
+        ("summary_types", "summary_types IS NOT NULL"),
+        ("expire_summaries", "expire_summaries"),
+    ] {
+        match client.query(&format!("SELECT 1 FROM _policies WHERE {is_used} LIMIT 1"), ()).await {
+            Ok(rows) if rows.row_count() > 0 => more += &format!(", {column}"),
+            // A server of the last release lacks the columns for summaries.
+            Err(error) if error.code != ErrorCode::QuerySyntax => return Err(error.into()),
+            _ => {}
+        }
+    }
     let (keep, expire) = (days_sql("keep_for", format), days_sql("expire_after", format));
-    let more = if used.row_count() > 0 { ", delete_empty" } else { "" };
     Ok(format!(
         "SELECT stream, prefix, {keep}, locked, {expire}, whole_stream, pack_blocks{more} \
          FROM _policies"
@@ -165,6 +185,8 @@ async fn set(client: &Client, args: &SetArgs) -> CliResult<()> {
     (options.expire_after, options.whole_stream) = (args.expire_after, args.whole_stream);
     (options.pack_blocks, options.replace) = (args.pack_blocks, args.replace);
     (options.delete_empty, options.dry_run) = (args.delete_empty, true);
+    options.summary_types.clone_from(&args.summary_types);
+    options.expire_summaries = args.expire_summaries;
     let preview = client.set_policy(&options).await?;
     let summary = describe(args, &preview);
     if let Some(prefix) = &args.prefix
@@ -228,6 +250,8 @@ fn describe(args: &SetArgs, preview: &SetPolicyResult) -> String {
         args.expire_after.map(|value| period("expire after", "no expiry", value)),
         args.whole_stream.then(|| "whole streams".into()),
         args.delete_empty.then(|| "empty streams deleted".into()),
+        args.summary_types.as_ref().map(|types| format!("summary types {types}")),
+        args.expire_summaries.then(|| "summaries expire too".into()),
         args.pack_blocks.then(|| "packed blocks".into()),
         args.replace.then(|| "omitted settings cleared".into()),
     ];

@@ -11,8 +11,8 @@ use kimberlite_wire::{
 
 use super::generated_types::{
     DeleteStreamOptions, DeleteStreamResult, ErasureSettlement, EventRange, ExpireOptions,
-    ExpireResult, GiveUpBlockOptions, GivenUpBlock, MemberRemoval, RemovalStatus,
-    RemovalStatusOptions,
+    ExpireResult, ExpireWithReasonsOptions, ExpiryReport, GiveUpBlockOptions, GivenUpBlock,
+    MemberRemoval, RemovalStatus, RemovalStatusOptions,
 };
 use crate::answer::Answer;
 use crate::client::Client;
@@ -152,9 +152,31 @@ pub(super) async fn expire(
         deleted_tenant: options.deleted_tenant.unwrap_or(0),
         dry_run: options.dry_run,
     };
-    let answer = remove(client, Request::Expire(request).into(), options.dry_run, call).await?;
-    match answer.body {
-        Response::Expire(body) => Ok(ExpireResult {
+    Ok(report_expiry(client, request, call).await?.expiry)
+}
+
+pub(super) async fn expire_with_reasons(
+    client: &Client,
+    options: &ExpireWithReasonsOptions,
+    call: &CallOptions,
+) -> Result<ExpiryReport, Error> {
+    report_expiry(client, ExpireRequest { deleted_tenant: 0, dry_run: options.dry_run }, call).await
+}
+
+async fn report_expiry(
+    client: &Client,
+    request: ExpireRequest,
+    call: &CallOptions,
+) -> Result<ExpiryReport, Error> {
+    let dry_run = request.dry_run;
+    let answer = remove(client, Request::Expire(request).into(), dry_run, call).await?;
+    let body = match answer.body {
+        Response::Expire(body) => body,
+        other => return Err(unexpected_response(&other)),
+    };
+    let kept = answer.tags.or_default(tag::KEPT_EVENTS);
+    Ok(ExpiryReport {
+        expiry: ExpireResult {
             expired: body.expired,
             bytes: body.bytes,
             kept: body.kept,
@@ -163,9 +185,13 @@ pub(super) async fn expire(
             readers: body.readers,
             position: body.position,
             deleted_streams: answer.tags.or_default(tag::DELETED_STREAMS),
-        }),
-        other => Err(unexpected_response(&other)),
-    }
+        },
+        kept_by_period: kept.period,
+        kept_by_hold: kept.hold,
+        kept_for_summary: kept.summary,
+        kept_in_shared_blocks: kept.shared_block,
+        kept_until_upgrade: kept.upgrade,
+    })
 }
 
 pub(super) async fn delete_stream(

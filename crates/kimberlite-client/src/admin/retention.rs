@@ -19,7 +19,12 @@ pub(super) async fn set_policy(
     options: &SetPolicyOptions,
     call: &CallOptions,
 ) -> Result<SetPolicyResult, Error> {
-    let has_setting = options.keep_for.or(options.expire_after).is_some() || options.pack_blocks;
+    let summary_types = options.summary_types.iter().flat_map(|types| types.split(','));
+    let summary_types = Vec::from_iter(summary_types.map(|name| name.trim().to_string()));
+    let has_setting = options.keep_for.or(options.expire_after).is_some()
+        || options.pack_blocks
+        || options.expire_summaries
+        || !summary_types.is_empty();
     let merges = !options.replace;
     if merges && !(has_setting || options.locked || options.whole_stream || options.delete_empty) {
         return Err(Error::invalid(
@@ -42,7 +47,10 @@ pub(super) async fn set_policy(
         is_merge: merges,
     };
     let request = Tagged::from(Request::SetPolicy(request));
-    let request = request.with(tag::DELETE_EMPTY, options.delete_empty);
+    let request = request
+        .with(tag::DELETE_EMPTY, options.delete_empty)
+        .with(tag::SUMMARY_TYPES, summary_types)
+        .with(tag::EXPIRE_SUMMARIES, options.expire_summaries);
     let body = match client.request(request, call).await? {
         Response::SetPolicy(body) => body,
         other => return Err(unexpected_response(&other)),

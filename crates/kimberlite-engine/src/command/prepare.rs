@@ -20,7 +20,7 @@ use crate::commit::{checks, new_salt};
 use crate::conditional::id_guard;
 use crate::queue::{CommandGuard, IdGuard, Transaction, WriteGuards};
 use crate::read::ReadPath;
-use crate::state::Stream;
+use crate::state::{Stream, SummaryTypes};
 
 /// A validated `commit_command` request.
 pub(super) struct Command {
@@ -67,7 +67,8 @@ impl Command {
             subject: &part.subject,
             budget: &budget,
         }));
-        let mut guard = CommandGuard::default();
+        let mut guard =
+            CommandGuard { summaries: self.new_summaries(streams), ..Default::default() };
         let mut conditions = Vec::new();
         let mut next_terms = vec![0; parts.len()];
         for (index, part) in parts.iter().enumerate().filter(|(_, part)| !part.is_append_only) {
@@ -98,6 +99,27 @@ impl Command {
         }
         guards.command = Some(guard);
         Ok(Prepared { write, guards: Box::new(guards), plain, next_terms, is_outdated })
+    }
+
+    /// The summary types to register. A caller that only loads a stream cannot delay its expiry.
+    fn new_summaries(&self, streams: &[Arc<Stream>]) -> Vec<(u64, SummaryTypes)> {
+        let mut new = Vec::new();
+        for (part, stream) in self.request.parts.iter().zip(streams) {
+            if part.count == 0 || part.summary_types.is_empty() {
+                continue;
+            }
+            let mut types = SummaryTypes::default();
+            match part.subject.is_empty() {
+                true => types.of_stream.clone_from(&part.summary_types),
+                false => types.of_subject.clone_from(&part.summary_types),
+            }
+            let stream_id = stream.identity.stream_id;
+            let catalogue = self.reads.applied.catalogue();
+            if !catalogue.summaries.of(stream_id).is_some_and(|known| known.includes(&types)) {
+                new.push((stream_id, types));
+            }
+        }
+        new
     }
 
     /// One append for each stream with events, in which its parts follow each other.

@@ -43,6 +43,7 @@ impl CommitGroup<'_> {
         self.check_stream_count(tenant_id)?;
         self.check_space()?;
         let policy = self.former_policy(tenant_id, name)?;
+        let summary_rule = self.former_summary_rule(tenant_id, name);
         *self.staged.more_streams.entry(tenant_id).or_default() += 1;
         let stream_id = self.next_stream_id();
         let name = name.to_string();
@@ -51,6 +52,9 @@ impl CommitGroup<'_> {
         let position = self.push_command(&command);
         if let Command::CreateStream { name, .. } = command {
             self.stage_stream(tenant_id, stream_id, name, data_class, position);
+        }
+        if let Some(rule) = summary_rule {
+            self.log_summary_rule(caller, crate::state::PolicyScope::new(stream_id, ""), rule)?;
         }
         if let Some(policy) = policy {
             self.log_policy(caller, crate::state::PolicyScope::new(stream_id, ""), policy, true)?;

@@ -35,6 +35,9 @@ impl CommitGroup<'_> {
             Some(outcome) => (vec![outcome.first_offset], outcome),
             None => {
                 let first_offsets = self.check_guards(write, guards)?;
+                if let Some(command) = &guards.command {
+                    self.register_summaries(request.caller.tenant_id(), &command.summaries);
+                }
                 let outcome = match first_offsets[..] {
                     [first] if !is_transaction => self.accept(request, appends, first)?,
                     _ => self.accept_alone(request, appends)?,

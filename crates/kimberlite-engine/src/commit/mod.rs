@@ -37,6 +37,7 @@ mod sequencer;
 mod staged;
 mod staged_retention;
 mod staged_values;
+mod summaries;
 #[cfg(test)]
 mod tests;
 mod type_gaps;

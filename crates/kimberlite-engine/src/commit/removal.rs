@@ -158,6 +158,13 @@ impl CommitGroup<'_> {
         }
     }
 
+    /// Whether an expiry's stream has gained summary types after its search began.
+    fn lacks_summaries(&self, record: &LedgerEntry, searched_at: u64) -> bool {
+        let LedgerEntry::Expire(expire) = record else { return false };
+        self.staged.summaries.contains_key(&expire.stream_id)
+            || self.catalogue.summaries.changed_at(expire.stream_id) > searched_at
+    }
+
     fn is_outdated(&mut self, tenant_id: u64, batch: &RemovalBatch) -> bool {
         let retention = self.retention(tenant_id);
         let time = self.retention_time(tenant_id, &retention);
@@ -168,6 +175,7 @@ impl CommitGroup<'_> {
             || (batch.released_bytes.is_none() && self.catalogue.quota(tenant_id).is_some())
             || time.now_ns < batch.time_ns
             || self.has_new_owners(tenant_id, batch)
+            || batch.records.iter().any(|record| self.lacks_summaries(record, batch.searched_at))
             || (!has_same_rules
                 && RuleChanges::new(batch, &retention, &time)
                     .cover_batch(&self.catalogue, tenant_id))

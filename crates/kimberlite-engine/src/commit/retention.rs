@@ -17,8 +17,10 @@ use crate::audit::records::encode_record;
 use crate::caller::Caller;
 use crate::clock::format_utc;
 use crate::permissions;
-use crate::queue::{RetentionChange, WriteOperation};
-use crate::state::{AppliedState, Command, Hold, Policy, PolicyScope, Retention, stream_not_found};
+use crate::queue::{PolicyTags, RetentionChange, WriteOperation};
+use crate::state::{
+    AppliedState, Command, Hold, Policy, PolicyScope, Retention, SummaryRule, stream_not_found,
+};
 
 /// Checks a request on the caller's thread.
 pub(crate) fn change_retention(
@@ -27,13 +29,13 @@ pub(crate) fn change_retention(
     change: RetentionChange,
 ) -> Result<WriteOperation, Error> {
     match &change {
-        RetentionChange::SetPolicy(request, delete_empty) => {
+        RetentionChange::SetPolicy(request, tags) => {
             check_caller(applied, caller, Operation::SetPolicy)?;
             // The committer checks the other requests, because only it knows what they clear.
-            if request.keep_for_ms > 0 || request.expire_after_ms > 0 || *delete_empty {
+            if request.keep_for_ms > 0 || request.expire_after_ms > 0 || tags.delete_empty {
                 caller.check_removal(Operation::SetPolicy)?;
             }
-            check_policy(request, *delete_empty)?;
+            check_policy(request, tags)?;
             if request.expire_after_ms > 0 {
                 permissions::check_removal_enabled(applied, "expire_after")?;
             }
@@ -54,7 +56,7 @@ pub(crate) fn change_retention(
     Ok(WriteOperation::Retention { caller: caller.clone(), change })
 }
 
-fn check_policy(request: &SetPolicyRequest, delete_empty: bool) -> Result<(), Error> {
+fn check_policy(request: &SetPolicyRequest, tags: &PolicyTags) -> Result<(), Error> {
     if !request.prefix.is_empty() {
         check_name("prefix", &request.prefix)?;
         if request.stream_id != 0 {
@@ -71,9 +73,17 @@ fn check_policy(request: &SetPolicyRequest, delete_empty: bool) -> Result<(), Er
     if request.whole_stream && request.expire_after_ms == 0 {
         return Err(Error::invalid("whole_stream requires expire_after in the same call"));
     }
-    if delete_empty && (request.expire_after_ms == 0 || request.preserve_expire_after) {
-        return Err(Error::invalid("delete_empty requires expire_after in the same call"));
+    let SummaryRule { types, expires } = &tags.summaries;
+    for (name, is_set) in [("delete_empty", tags.delete_empty), ("expire_summaries", *expires)] {
+        if is_set && (request.expire_after_ms == 0 || request.preserve_expire_after) {
+            return Err(Error::invalid(format!("{name} requires expire_after in the same call")));
+        }
     }
+    if *expires && !types.is_empty() {
+        let detail = "the policy has both summary_types and expire_summaries; give only one";
+        return Err(Error::invalid(detail));
+    }
+    types.iter().try_for_each(|name| check_name("a summary type", name))?;
     if request.locked && request.keep_for_ms == 0 {
         return Err(Error::invalid("locked requires keep_for in the same call"));
     }
@@ -88,18 +98,21 @@ impl CommitGroup<'_> {
     ) -> Result<Response, Error> {
         self.check_tenant(caller.tenant_id())?;
         Ok(match change {
-            RetentionChange::SetPolicy(request, delete_empty) => {
+            RetentionChange::SetPolicy(request, tags) => {
                 let scope = PolicyScope::new(request.stream_id, &request.prefix);
                 let old = self.staged_retention(caller.tenant_id()).policy(&scope);
-                let new = old.changed_by(request, *delete_empty);
+                let new = old.changed_by(request, tags.delete_empty);
+                let old_rule = self.summary_rule(caller.tenant_id(), &scope);
+                let rule = Some(old_rule.clone().changed_by(request, &tags.summaries));
+                let rule = rule.filter(|rule| *rule != old_rule);
                 let is_only_layout = (old.pack_blocks || new.pack_blocks)
                     && Policy { pack_blocks: old.pack_blocks, ..new } == old;
-                if !is_only_layout {
+                if !is_only_layout || rule.is_some() {
                     caller.check_removal(Operation::SetPolicy)?;
                 }
                 let shortens_retention = new.keep_for_ms < old.keep_for_ms;
                 self.check_exemption(caller.tenant_id(), request)?;
-                let streams = self.set_policy(caller, request, new)?;
+                let streams = self.set_policy(caller, request, new, rule)?;
                 let position = self.decided_position();
                 Response::SetPolicy(SetPolicyResponse {
                     streams,
@@ -161,12 +174,13 @@ impl CommitGroup<'_> {
         })
     }
 
-    /// Returns the number of existing streams in the policy's scope.
+    /// Returns the number of existing streams in the policy's scope. `rule` is set if it changes.
     fn set_policy(
         &mut self,
         caller: &Caller,
         request: &SetPolicyRequest,
         new: Policy,
+        mut rule: Option<SummaryRule>,
     ) -> Result<u64, Error> {
         let stream_id = request.stream_id;
         let (tenant_id, scope) = (caller.tenant_id(), PolicyScope::new(stream_id, &request.prefix));
@@ -180,14 +194,24 @@ impl CommitGroup<'_> {
             );
             return Err(Error::new(ErrorCode::Retained, detail));
         }
-        if new == old {
-            return Ok(streams);
-        }
-        if old == Policy::default() {
+        if new != old && old == Policy::default() {
             self.staged_retention(tenant_id).check_room()?;
         }
-        if !request.dry_run {
-            self.log_policy(caller, scope, new, false)?;
+        if rule.is_some() {
+            self.check_summary_rule(tenant_id, &scope)?;
+        }
+        if request.dry_run {
+            return Ok(streams);
+        }
+        // A crash between the entries must leave more events protected, not fewer.
+        if let Some(rule) = rule.take_if(|rule| !rule.types.is_empty()) {
+            self.log_summary_rule(caller, scope.clone(), rule)?;
+        }
+        if new != old {
+            self.log_policy(caller, scope.clone(), new, false)?;
+        }
+        if let Some(rule) = rule {
+            self.log_summary_rule(caller, scope, rule)?;
         }
         Ok(streams)
     }

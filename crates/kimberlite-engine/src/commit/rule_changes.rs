@@ -38,7 +38,10 @@ impl<'a> RuleChanges<'a> {
     /// Whether a change covers any record. Without the batch's contents, that includes every change
     /// that may cover one.
     pub(super) fn cover_batch(&self, catalogue: &Catalogue, tenant_id: u64) -> bool {
-        if self.new_holds.is_empty() && self.batch.rules.policies == self.current.policies {
+        if self.new_holds.is_empty()
+            && self.batch.rules.policies == self.current.policies
+            && self.batch.rules.summary_rules == self.current.summary_rules
+        {
             return false;
         }
         let in_stream = |stream_id, covers: fn(&Self, &Stream) -> bool| {
@@ -91,5 +94,7 @@ impl<'a> RuleChanges<'a> {
         // The same settings mean something else in the stream's own policy than in a broader one.
         before.own_policy(stream_id) != self.current.own_policy(stream_id)
             || before.policies_of(stream_id, name) != self.current.policies_of(stream_id, name)
+            || before.summary_rule_of(stream_id, name)
+                != self.current.summary_rule_of(stream_id, name)
     }
 }

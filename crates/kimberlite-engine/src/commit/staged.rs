@@ -11,7 +11,7 @@ use super::staged_retention::StagedRetention;
 use super::staged_values::StagedValues;
 use super::{bodies, salts};
 use crate::queue::{BlockBodies, BlockBody};
-use crate::state::{AppendOutcome, NamedReader, RecentClaims};
+use crate::state::{AppendOutcome, NamedReader, RecentClaims, SummaryTypes};
 
 /// The end of a stream, as the group has left it so far.
 #[derive(Debug)]
@@ -255,6 +255,8 @@ pub(super) struct StagedChanges {
     /// By tenant with a quota: at least what the group's appends add to its usage.
     pub(super) usage: HashMap<u64, u64>,
     pub(super) retention: HashMap<u64, StagedRetention>,
+    /// By stream: the summary types that the group registers.
+    pub(super) summaries: HashMap<u64, SummaryTypes>,
     /// The tenants for which the group adds removal records.
     pub(super) removing: HashSet<u64>,
     /// The streams in which they erase events, each with the events whose subjects they may affect.

@@ -265,7 +265,7 @@ fn release_hold(name: impl ToString) -> WriteOperation {
 
 fn lock_period(keep_for_ms: u64) -> WriteOperation {
     let request = SetPolicyRequest { keep_for_ms, locked: true, ..Default::default() };
-    retention(RetentionChange::SetPolicy(request, false))
+    retention(RetentionChange::SetPolicy(request, Default::default()))
 }
 
 /// Holds, policies and events protect a tenant regardless of how they are split into groups.
@@ -336,6 +336,7 @@ fn delete_stream(log: &TestLog) -> WriteOperation {
     let deletion = log.machine.applied.catalogue().stream(2).unwrap().deletion();
     let batch = crate::queue::RemovalBatch {
         valid_at: log.next_entry.index - 1,
+        searched_at: log.next_entry.index - 1,
         rules: log.machine.applied.catalogue().live(1).unwrap().retention.clone(),
         contents: None,
         time_ns: 0,

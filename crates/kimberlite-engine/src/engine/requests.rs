@@ -196,13 +196,17 @@ impl Engine {
                 Box::pin(restore::copy_removals(removals(), caller.clone(), after, deadline))
             }
             Request::SetPolicy(policy) => {
-                let delete_empty = tags.or_default(tag::DELETE_EMPTY);
-                let change = RetentionChange::SetPolicy(policy.clone(), delete_empty);
+                let tags = match removal::policy_tags(&tags) {
+                    Ok(tags) => tags,
+                    Err(error) => return ready(Err(error)),
+                };
+                let change = RetentionChange::SetPolicy(policy.clone(), tags.clone());
                 // Only here, because a restore must carry over the policies of earlier releases.
                 let done = write(change_retention(applied, caller, change).and_then(|job| {
                     prefixes::check_policy(applied, caller, &policy).map(|()| job)
                 }));
-                Box::pin(removal::finish_policy(removals(), caller.clone(), policy, done, deadline))
+                let caller = caller.clone();
+                Box::pin(removal::finish_policy(removals(), caller, (policy, tags), done, deadline))
             }
             Request::DeleteStream(request) => {
                 Box::pin(removal::delete_stream(removals(), caller.clone(), request, deadline))

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::{Attribute, EventBatch, SubjectCondition, Tags, tag};
 
-use crate::state::{AppliedState, ValueHash};
+use crate::state::{AppliedState, SummaryTypes, ValueHash};
 use crate::sync::{Mutex, lock};
 
 /// The event ids of one append.
@@ -62,6 +62,8 @@ pub(crate) struct CommandGuard {
     pub(crate) versions: Vec<VersionGuard>,
     /// Audit records that commit with the events.
     pub(crate) access_records: Vec<EventBatch>,
+    /// The summary types that streams with new events may still lack, with the streams' ids.
+    pub(crate) summaries: Vec<(u64, SummaryTypes)>,
 }
 
 /// The stored event because of which a write was rejected.
@@ -159,7 +161,11 @@ impl WriteGuards {
         let ids = self.ids.iter().map(|guard| size_of_val(guard.ids.as_slice()));
         let subjects = self.subjects.iter().map(|s| size_of_val(s) + s.condition.subject.len());
         let records = self.command.iter().flat_map(|command| &command.access_records);
-        ids.chain(subjects).chain(records.map(|record| record.payload().len())).sum()
+        let summaries = self.command.iter().flat_map(|command| &command.summaries);
+        let types =
+            summaries.flat_map(|(_, types)| types.of_subject.iter().chain(&types.of_stream));
+        let names = types.map(|name| size_of_val(name) + name.len());
+        ids.chain(subjects).chain(names).chain(records.map(|record| record.payload().len())).sum()
     }
 }
 

@@ -156,11 +156,17 @@ pub(crate) struct MoveRequest {
     pub(crate) now_ns: u64,
 }
 
+/// The tagged fields of `set_policy`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PolicyTags {
+    pub(crate) delete_empty: bool,
+    pub(crate) summaries: crate::state::SummaryRule,
+}
+
 /// A change to a tenant's holds or policies.
 #[derive(Debug)]
 pub(crate) enum RetentionChange {
-    /// The flag is the tagged field `delete_empty`.
-    SetPolicy(SetPolicyRequest, bool),
+    SetPolicy(SetPolicyRequest, PolicyTags),
     PlaceHold(PlaceHoldRequest),
     ReleaseHold(ReleaseHoldRequest),
 }
@@ -216,6 +222,8 @@ pub(crate) struct FilingBatch {
 pub(crate) struct RemovalBatch {
     /// The records are rejected if the tenant has a removal after this position.
     pub(crate) valid_at: u64,
+    /// The position at which the search began. Later summary types reject a stream's expiry.
+    pub(crate) searched_at: u64,
     /// The rules that the search followed. A later rule rejects the records that it covers.
     pub(crate) rules: Arc<Retention>,
     /// Without them, a later rule rejects the records that it may cover.
@@ -523,6 +531,9 @@ impl CommitJob {
                 WriteOperation::SetIndex { .. } | WriteOperation::SetAppendRule { .. } => 16 << 10,
                 WriteOperation::Move(_) => 64 << 10,
                 // The change and its audit record both contain its names.
+                WriteOperation::Retention {
+                    change: RetentionChange::SetPolicy(_, tags), ..
+                } => (4 << 10) + tags.summaries.types.iter().map(|it| 8 * it.len()).sum::<usize>(),
                 WriteOperation::Retention { .. } | WriteOperation::Quota { .. } => 4 << 10,
                 WriteOperation::AppendIf(write, guards) => {
                     write.request.payload_len + guards.bytes()

@@ -20,8 +20,8 @@ pub(crate) use self::guards::{
 };
 pub(crate) use self::job::{
     AppendEvents, AppendOperation, BlockBodies, BlockBody, CommitJob, CommitResult, EventsRequest,
-    FilingBatch, Heartbeat, MeasuredUsage, MoveKind, MoveRequest, QuotaRequest, ReaderChange,
-    RemovalBatch, RemovalChange, ReplyTo, RetentionChange, StreamEvents, Transaction,
+    FilingBatch, Heartbeat, MeasuredUsage, MoveKind, MoveRequest, PolicyTags, QuotaRequest,
+    ReaderChange, RemovalBatch, RemovalChange, ReplyTo, RetentionChange, StreamEvents, Transaction,
     WriteOperation,
 };
 pub(crate) use self::subject_watch::{ExpirySurvivors, SubjectWatch};

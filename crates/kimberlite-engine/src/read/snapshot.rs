@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::cmp::Ordering;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -348,10 +349,17 @@ impl SystemRows for TenantSnapshot {
             stream: name_of(hold.stream_id),
             hold: hold.clone(),
         });
-        let policies = retention.policies.iter().map(|(scope, policy)| PolicyRow {
-            stream: name_of(scope.stream_id),
-            prefix: scope.prefix.clone(),
-            policy: *policy,
+        let scopes = retention.policies.keys().chain(retention.summary_rules.keys());
+        let policies = BTreeSet::from_iter(scopes).into_iter().map(|scope| {
+            let rule = retention.summary_rules.get(scope).cloned().unwrap_or_default();
+            let types = (!rule.types.is_empty()).then(|| serde_json::json!(rule.types).to_string());
+            PolicyRow {
+                stream: name_of(scope.stream_id),
+                prefix: scope.prefix.clone(),
+                policy: retention.policies.get(scope).copied().unwrap_or_default(),
+                summary_types: types.unwrap_or_default(),
+                expire_summaries: rule.expires,
+            }
         });
         let indexes = self.declared_indexes().into_iter().map(|path| IndexRow {
             is_ready: self.loader.index().has_field(path.id()),

@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{
-    Error, ErrorCode, ExpireRequest, ExpireResponse, Operation, Response, SetPolicyRequest, Tagged,
-    Tags, tag,
+    Error, ErrorCode, ExpireRequest, ExpireResponse, KeptEvents, Operation, Response,
+    SetPolicyRequest, Tagged, Tags, tag,
 };
 use serde_json::json;
 
 use super::delete_stream::record_deletions;
 use super::deleted_tenant::remaining_events;
 use super::expire_search::{ExpireSearch, ExpiryBatch, STEP_STREAMS};
+use super::kept::{add_kept, total_kept};
 use super::removal_path::RemovalPath;
 use super::resent::CallStart;
 use super::rules::Rules;
@@ -22,8 +23,8 @@ use crate::caller::Caller;
 use crate::clock::PLAUSIBLE_GAP_NS;
 use crate::queue::{Deadline, RemovalChange};
 use crate::response::OperationResult;
-use crate::state::{PolicyScope, Retention, TenantState, tenant_not_found};
-use crate::sync::Ordering;
+use crate::state::{PolicyScope, Retention, SummaryRule, TenantState, tenant_not_found};
+use crate::sync::{Ordering, lock};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ExpiryMode {
@@ -40,7 +41,7 @@ struct Expiry {
     start: Option<CallStart>,
     expired: Tally,
     bytes: u64,
-    kept: u64,
+    kept: KeptEvents,
     deleted: u64,
     readers: BTreeSet<String>,
 }
@@ -71,13 +72,13 @@ pub(crate) async fn expire(
     let body = Response::Expire(ExpireResponse {
         expired: expired.events,
         bytes,
-        kept,
+        kept: total_kept(&kept),
         ranges: expired.ranges,
         truncated: expired.is_truncated,
         readers: readers.into_iter().collect(),
         position: path.reads.applied.position(),
     });
-    Ok(Tagged::from(body).with(tag::DELETED_STREAMS, deleted).into())
+    Ok(Tagged::from(body).with(tag::DELETED_STREAMS, deleted).with(tag::KEPT_EVENTS, kept).into())
 }
 
 /// One automatic pass. It writes nothing but the time unless events are due. A failure in one
@@ -125,7 +126,7 @@ fn has_due_events(path: &RemovalPath, tenant_id: u64) -> Result<bool, Error> {
     let mut search = ExpireSearch::new(tenant_id, path.rules(tenant_id));
     while !search.is_done() {
         let batch = search.step(&path.reads)?;
-        if batch.kept > 0 || !batch.records.is_empty() {
+        if total_kept(&batch.kept) > 0 || !batch.records.is_empty() {
             return Ok(true);
         }
     }
@@ -136,6 +137,7 @@ fn has_due_events(path: &RemovalPath, tenant_id: u64) -> Result<bool, Error> {
 pub(crate) async fn count_expiring(
     task: Task,
     request: &SetPolicyRequest,
+    summaries: &SummaryRule,
     position: u64,
 ) -> Result<u64, Error> {
     let Rules { retention, mut time, .. } = task.path.rules(task.tenant_id);
@@ -146,6 +148,8 @@ pub(crate) async fn count_expiring(
     let policy =
         retention.policies.get(&scope).copied().unwrap_or_default().changed_by(request, false);
     retention.set_policy(scope.clone(), policy, position);
+    let rule = retention.summary_rules.get(&scope).cloned().unwrap_or_default();
+    retention.set_summary_rule(scope.clone(), rule.changed_by(request, summaries), position);
     let rules = Rules::new(retention.into(), position, time);
     let mut search = ExpireSearch::new(task.tenant_id, rules);
     search.scope = scope;
@@ -163,7 +167,7 @@ impl Expiry {
             start: None,
             expired: Tally::default(),
             bytes: 0,
-            kept: 0,
+            kept: KeptEvents::default(),
             deleted: 0,
             readers: BTreeSet::new(),
         }
@@ -200,7 +204,9 @@ impl Expiry {
             if !batch.records.is_empty() || !batch.deletions.is_empty() {
                 return self.apply_policies().await;
             }
+            add_kept(&mut self.kept, &batch.kept);
         }
+        self.publish_kept();
         Ok(())
     }
 
@@ -225,14 +231,21 @@ impl Expiry {
             search.is_automatic = self.mode == ExpiryMode::Automatic;
             search.finds_survivors = self.mode != ExpiryMode::DryRun;
             if self.run(search).await? {
+                self.publish_kept();
                 return Ok(());
             }
         }
     }
 
+    /// Gives the counts of a complete search to the metrics.
+    fn publish_kept(&self) {
+        let mut by_tenant = lock(&self.task.path.kept);
+        by_tenant.entry(self.task.tenant_id).or_default().clone_from(&self.kept);
+    }
+
     /// Returns `false` if the search must restart.
     async fn run(&mut self, mut search: ExpireSearch) -> Result<bool, Error> {
-        self.kept = 0;
+        self.kept = KeptEvents::default();
         while !search.is_done() {
             let (batch, rest) =
                 self.task.run(move |reads| Ok((search.step(reads)?, search))).await?;
@@ -246,7 +259,7 @@ impl Expiry {
 
     /// Commits and counts a batch, unless it is outdated.
     async fn add(&mut self, mut batch: ExpiryBatch) -> Result<bool, Error> {
-        let events: u64 = batch.records.iter().map(|r| r.end_offset - r.first_offset).sum();
+        let events: u64 = batch.expired.iter().map(|(_, range)| range.end - range.start).sum();
         if events > 0 && self.mode != ExpiryMode::DryRun {
             let audit = json!({
                 "event": "events_expired",
@@ -278,11 +291,11 @@ impl Expiry {
     }
 
     fn count(&mut self, batch: ExpiryBatch) {
-        for record in &batch.records {
-            self.expired.add(record.stream_id, record.first_offset, record.end_offset);
+        for (stream_id, offsets) in batch.expired {
+            self.expired.add(stream_id, offsets.start, offsets.end);
         }
         self.bytes += batch.bytes;
-        self.kept += batch.kept;
+        add_kept(&mut self.kept, &batch.kept);
         self.readers.extend(batch.readers);
     }
 
@@ -305,9 +318,12 @@ impl Expiry {
             let found =
                 self.task.run(move |r| remaining_events(r, &log, tenant_id, lifetime)).await?;
             for streams in found.chunks(STEP_STREAMS) {
-                let (records, sizes): (_, Vec<u64>) = streams.iter().copied().unzip();
-                let batch =
-                    ExpiryBatch { records, bytes: sizes.iter().sum(), ..Default::default() };
+                let mut batch = ExpiryBatch::default();
+                for (record, bytes) in streams {
+                    batch.records.push(*record);
+                    batch.expired.push((record.stream_id, record.first_offset..record.end_offset));
+                    batch.bytes += bytes;
+                }
                 if !self.add(batch).await? {
                     continue 'search;
                 }

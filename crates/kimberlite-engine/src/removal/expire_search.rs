@@ -5,18 +5,17 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::BlockLocation;
-use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Deletion, Expire};
 use kimberlite_wire::block::BlockHeader;
-use kimberlite_wire::{Attribute, Error, ErrorCode, Place, StreamOffset};
+use kimberlite_wire::{Error, KeptEvents, Place, StreamOffset};
 
 use super::expiry_survivors::{StepBudget, find_survivors};
 use super::rules::Rules;
-use crate::blocks::{BlockLoader, BlockSearch};
-use crate::queue::{ExpirySurvivors, LapsingOwners};
+use super::staying::{Staying, find_staying};
+use crate::blocks::BlockLoader;
+use crate::queue::ExpirySurvivors;
 use crate::read::ReadPath;
-use crate::state::{NANOS_PER_MILLI, Policy, PolicyScope, Stream, column_values, stream_names};
-use crate::unique::DueOwners;
+use crate::state::{NANOS_PER_MILLI, Policy, PolicyScope, Stream, SummaryTypes, stream_names};
 
 /// The streams of one step, and therefore the most records in one entry.
 pub(crate) const STEP_STREAMS: usize = 1_024;
@@ -25,14 +24,15 @@ pub(crate) const STEP_STREAMS: usize = 1_024;
 #[derive(Default)]
 pub(crate) struct ExpiryBatch {
     pub(crate) records: Vec<Expire>,
+    /// The events that the records expire, each range with its stream.
+    pub(crate) expired: Vec<(u64, Range<u64>)>,
     pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
-    pub(crate) lapsing_owners: Vec<Arc<LapsingOwners>>,
     /// The streams that expire as a whole, and so must not grow first.
     pub(crate) unchanged: Vec<StreamOffset>,
     /// The streams to delete after these records.
     pub(crate) deletions: Vec<Deletion>,
     pub(crate) bytes: u64,
-    pub(crate) kept: u64,
+    pub(crate) kept: KeptEvents,
     pub(crate) readers: BTreeSet<String>,
 }
 
@@ -46,6 +46,21 @@ pub(crate) struct ExpireSearch {
     pub(crate) is_automatic: bool,
     /// Whether the records are going to commit, and so need marks.
     pub(crate) finds_survivors: bool,
+    /// The stream of which the last step has taken only a part.
+    unfinished: Option<DueEvents>,
+}
+
+/// A stream's due events, and how far the search has taken them.
+struct DueEvents {
+    stream_id: u64,
+    /// The offsets that remain to be taken. No retention period protects them.
+    rest: Range<u64>,
+    /// The offset after the last due event.
+    end: u64,
+    /// Covers the first of `rest`, unless the search has passed its window.
+    staying: Staying,
+    /// Whether an earlier event stays.
+    is_blocked: bool,
 }
 
 /// How much of a stream's due events a step has taken.
@@ -59,7 +74,15 @@ impl ExpireSearch {
     pub(crate) fn new(tenant_id: u64, rules: Rules) -> ExpireSearch {
         let expires = rules.retention.policies.values().any(|policy| policy.expire_after_ms > 0);
         let (after, scope) = (expires.then_some(0), PolicyScope::new(0, ""));
-        ExpireSearch { tenant_id, rules, after, scope, is_automatic: false, finds_survivors: false }
+        ExpireSearch {
+            tenant_id,
+            rules,
+            after,
+            scope,
+            is_automatic: false,
+            finds_survivors: false,
+            unfinished: None,
+        }
     }
 
     pub(crate) fn is_done(&self) -> bool {
@@ -119,58 +142,118 @@ impl ExpireSearch {
     }
 
     fn add_stream(
-        &self,
+        &mut self,
         reads: &ReadPath,
         stream: &Stream,
         policy: Policy,
         budget: &mut StepBudget,
         batch: &mut ExpiryBatch,
     ) -> Result<Taken, Error> {
-        let rules = &self.rules;
-        let index = reads.loader.index();
-        let first = stream.first_offset();
-        let next_offset = stream.end_at(index, rules.position)?;
-        let due = stream.first_at_or_after(index, self.young_ns(policy), next_offset)?;
-        if due <= first || (policy.whole_stream && due < next_offset) {
+        let unfinished = self.unfinished.take_if(|due| due.stream_id == stream.identity.stream_id);
+        let due = match unfinished {
+            None => self.due_events(reads, stream, policy, &mut batch.kept)?,
+            unfinished => unfinished,
+        };
+        let Some(mut due) = due else { return Ok(Taken::All) };
+        if due.staying.window.end <= due.rest.start {
+            let types = self.summary_types(reads, stream);
+            due.staying = find_staying(reads, &self.rules, stream, &types, due.rest.clone())?;
+        }
+        let start = due.rest.start;
+        due.rest.start = self.add_window(reads, stream, policy, &mut due, budget, batch)?;
+        debug_assert!(due.rest.start > start, "every step takes a block");
+        due.staying.count(start..due.rest.start, &mut batch.kept);
+        if due.rest.is_empty() {
             return Ok(Taken::All);
         }
-        let kept_ns = rules.kept_from_ns(stream).unwrap_or(u64::MAX);
-        let unprotected = first..stream.first_at_or_after(index, kept_ns, due)?.max(first);
-        let mut end = match self.first_held(&reads.loader, stream, unprotected)? {
-            end if policy.whole_stream && end < due => first,
-            end => end,
-        };
-        let mut unlimited = StepBudget::unlimited();
-        let mut budget = budget;
-        if !policy.whole_stream
-            && let Some(first_kept) = first_owner(reads, stream, first..end, batch)?
-        {
-            end = first_kept;
-            // A shorter step could take a subject's value and leave its other events.
-            budget = &mut unlimited;
+        self.unfinished = Some(due);
+        Ok(Taken::Part)
+    }
+
+    /// Counts the due events that a retention period keeps, and returns the others, if any.
+    fn due_events(
+        &self,
+        reads: &ReadPath,
+        stream: &Stream,
+        policy: Policy,
+        kept: &mut KeptEvents,
+    ) -> Result<Option<DueEvents>, Error> {
+        let index = reads.loader.index();
+        let first = stream.first_offset();
+        let next_offset = stream.end_at(index, self.rules.position)?;
+        let end = stream.first_at_or_after(index, self.young_ns(policy), next_offset)?;
+        if end <= first || (policy.whole_stream && end < next_offset) {
+            return Ok(None);
+        }
+        let kept_ns = self.rules.kept_from_ns(stream).unwrap_or(u64::MAX);
+        let mut rest = first..stream.first_at_or_after(index, kept_ns, end)?.max(first);
+        let mut staying = Staying::default();
+        if policy.whole_stream && rest.end < end {
+            rest.end = first;
+        } else if policy.whole_stream {
+            // No history is left in part, so summaries protect nothing.
+            let types = SummaryTypes::default();
+            staying = find_staying(reads, &self.rules, stream, &types, rest.clone())?;
+            if !staying.blocks.is_empty() {
+                kept.hold += end - first;
+                return Ok(None);
+            }
+        }
+        kept.period += end - rest.end;
+        let stream_id = stream.identity.stream_id;
+        Ok((!rest.is_empty()).then_some(DueEvents {
+            stream_id,
+            rest,
+            end,
+            staying,
+            is_blocked: false,
+        }))
+    }
+
+    fn summary_types(&self, reads: &ReadPath, stream: &Stream) -> SummaryTypes {
+        if stream.is_internal() {
+            return SummaryTypes::default();
+        }
+        let identity = &stream.identity;
+        let registered = reads.applied.catalogue().summaries.of(identity.stream_id).cloned();
+        let rule = self.rules.retention.summary_rule_of(identity.stream_id, &identity.name);
+        registered.unwrap_or_default().under(&rule)
+    }
+
+    /// Adds the record for the next events of the window. Returns the offset that it has reached.
+    fn add_window(
+        &self,
+        reads: &ReadPath,
+        stream: &Stream,
+        policy: Policy,
+        due: &mut DueEvents,
+        budget: &mut StepBudget,
+        batch: &mut ExpiryBatch,
+    ) -> Result<u64, Error> {
+        let window = due.rest.start..due.staying.window.end;
+        let first_staying = due.staying.blocks.within(window.clone()).next();
+        let end = first_staying.map_or(window.end, |block| block.start);
+        if due.is_blocked || end == window.start {
+            due.is_blocked = true;
+            let staying = due.staying.blocks.within(window.clone()).map(|it| it.end - it.start);
+            batch.kept.upgrade += window.end - window.start - staying.sum::<u64>();
+            return Ok(window.end);
         }
         let mut step_end = end;
         // Nobody loads histories from internal streams.
         let needs_marks = self.finds_survivors && !stream.is_internal();
-        if end > first && (policy.whole_stream || (needs_marks && end == stream.head().0)) {
+        if policy.whole_stream || (needs_marks && end == stream.head().0) {
             // Nothing survives unless the stream grows first, so its events need not be read.
             let stream_id = stream.identity.stream_id;
-            batch.unchanged.push(StreamOffset { stream_id, offset: end });
-        } else if end > first
-            && needs_marks
-            && let Some(survivors) = find_survivors(reads, stream, first..end, budget)?
+            batch.unchanged.push(StreamOffset { stream_id, offset: due.end });
+        } else if needs_marks
+            && let Some(survivors) = find_survivors(reads, stream, window.start..end, budget)?
         {
             step_end = survivors.note.end_offset;
             batch.survivors.push(Arc::new(survivors));
         }
-        if step_end > first {
-            self.add_record(reads, stream, first..step_end, batch)?;
-        }
-        if step_end < end {
-            return Ok(Taken::Part);
-        }
-        batch.kept += due - end;
-        Ok(Taken::All)
+        self.add_record(reads, stream, window.start..step_end, batch)?;
+        Ok(step_end)
     }
 
     fn add_record(
@@ -185,6 +268,7 @@ impl ExpireSearch {
         let stream_id = identity.stream_id;
         let (record, position) = expire_record(&reads.loader, stream, end)?;
         batch.records.push(record);
+        batch.expired.push((stream_id, first..end));
         batch.bytes += stream
             .data_bytes_before(index, end)?
             .saturating_sub(stream.data_bytes_before(index, first)?);
@@ -203,53 +287,6 @@ impl ExpireSearch {
         }
         Ok(())
     }
-
-    /// The start of the first block with a held event, or else the end of the range.
-    fn first_held(
-        &self,
-        loader: &BlockLoader,
-        stream: &Stream,
-        mut offsets: Range<u64>,
-    ) -> Result<u64, Error> {
-        if self.rules.is_held(stream, b"") {
-            return Ok(offsets.start);
-        }
-        for held in self.rules.holds_on(stream.identity.stream_id) {
-            let search = BlockSearch::new(held.filter_for(&offsets), offsets.clone());
-            let first = search.find(loader, stream, |block, view| {
-                let subjects = column_values(view.attributes(), Attribute::Subject, block.count)?;
-                let is_held = subjects.iter().any(|subject| self.rules.is_held(stream, subject));
-                Ok(is_held.then_some(block.first_offset))
-            })?;
-            offsets.end = first.unwrap_or(offsets.end);
-        }
-        Ok(offsets.end)
-    }
-}
-
-/// The start of the first block that a unique index keeps, or else the end of the range. `None` if
-/// the stream has no such index.
-fn first_owner(
-    reads: &ReadPath,
-    stream: &Stream,
-    due: Range<u64>,
-    batch: &mut ExpiryBatch,
-) -> Result<Option<u64>, Error> {
-    let mut expiring = OffsetSet::from_iter(std::iter::once(due.clone()));
-    let owners = match DueOwners::find(reads, stream, &expiring) {
-        Ok(Some(owners)) => owners,
-        Ok(None) => return Ok(None),
-        // The damage must not stop the expiry of other streams.
-        Err(error) if error.code == ErrorCode::Corruption => {
-            let stream = stream.identity.stream_id;
-            tracing::warn!(stream, %error, "an expiry cannot find the owners of unique values");
-            return Ok(Some(due.start));
-        }
-        Err(error) => return Err(error),
-    };
-    owners.keep_owners(&reads.loader, stream, &mut expiring, |block| block.start..u64::MAX)?;
-    batch.lapsing_owners.extend(owners.lapsing(&expiring));
-    Ok(Some(due.start + expiring.count()))
 }
 
 /// The record that expires a stream up to a block boundary, and the last block's position.

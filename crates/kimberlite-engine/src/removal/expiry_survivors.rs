@@ -81,7 +81,7 @@ fn expiring_subjects(
     let mut subjects = Subjects::new();
     let mut end = expiring.end;
     for offsets in may_have_subjects(loader, stream, expiring)?.ranges() {
-        scan_subjects(loader, stream, offsets, |block, values| {
+        scan_subjects(loader, stream, offsets, &[], |block, values| {
             for value in values {
                 if !value.is_empty() && !subjects.contains(*value) {
                     subjects.insert(Box::from(*value));

@@ -10,8 +10,9 @@ use kimberlite_log::{
     StreamRemovals,
 };
 use kimberlite_proof::LedgerEntry;
-use kimberlite_wire::{Error, MemberCompaction, Operation};
+use kimberlite_wire::{Error, KeptEvents, MemberCompaction, Operation};
 
+use super::kept::{add_kept, counts_of};
 use super::members::{MemberProgress, MemberSurvey};
 use crate::blocks::BlockLoader;
 use crate::clock::{ClockReading, ClockTrust, CommitClock, MONTHLY_GAP_NS};
@@ -91,6 +92,8 @@ pub(crate) struct RemovalPath {
     /// The commit time of the oldest removal that awaits compaction; 0 for none.
     pub(crate) pending_since_ns: AtomicU64,
     pub(crate) expiry_failures: AtomicU64,
+    /// By tenant: the due events that this member's last search has kept.
+    pub(crate) kept: Mutex<HashMap<u64, KeptEvents>>,
     /// Whether a client has read or written events since the database was opened.
     pub(crate) is_used: AtomicBool,
     /// Whether the previous process exited without closing, and its maintenance is still to do.
@@ -124,6 +127,7 @@ impl RemovalPath {
             stopped_requests: Mutex::default(),
             pending_since_ns: AtomicU64::new(0),
             expiry_failures: AtomicU64::new(0),
+            kept: Mutex::default(),
             is_used: AtomicBool::new(false),
             is_abandoned: AtomicBool::new(false),
             is_stalled: AtomicBool::new(false),
@@ -282,6 +286,18 @@ impl RemovalPath {
             expiry_failures: self.expiry_failures.load(Ordering::Relaxed),
             stalled_tenants: self.stalled_tenants().len() as u64,
         }
+    }
+
+    /// See [`crate::Engine::kept_events`].
+    pub(crate) fn kept_events(&self) -> Vec<(&'static str, u64)> {
+        let mut total = KeptEvents::default();
+        let catalogue = self.reads.applied.catalogue();
+        for (tenant_id, kept) in lock(&self.kept).iter() {
+            if catalogue.tenant(*tenant_id).is_some_and(|it| it.retention.has_periods()) {
+                add_kept(&mut total, kept);
+            }
+        }
+        counts_of(&total)
     }
 
     /// Stops compaction and maintenance. The log must still be open.

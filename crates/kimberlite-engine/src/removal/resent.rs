@@ -62,7 +62,9 @@ impl CallStart {
         for batch in found.chunk_by(|a, b| a.0 == b.0) {
             let audit = audit_record(reads, caller_tenant_id, batch[0].0)?;
             if audit["automatic"] == false {
-                total.records.extend(batch.iter().map(|(_, record)| *record));
+                let ranges =
+                    batch.iter().map(|(_, it)| (it.stream_id, it.first_offset..it.end_offset));
+                total.expired.extend(ranges);
                 total.bytes += audit["bytes"].as_u64().unwrap_or(0);
                 let readers = audit["readers"].as_array().into_iter().flatten();
                 total.readers.extend(readers.filter_map(|name| name.as_str().map(String::from)));

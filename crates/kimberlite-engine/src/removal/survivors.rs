@@ -6,6 +6,7 @@ use std::ops::Range;
 use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_proof::Erase;
+use kimberlite_wire::block::BlockView;
 use kimberlite_wire::{Attribute, Error};
 
 use crate::blocks::{BlockBatch, BlockLoader, BlockSearch};
@@ -57,7 +58,7 @@ impl SurvivorSearch {
         let (stream_id, end) = (record.stream_id, stream.head().0);
         let erased = std::mem::take(&mut self.erased);
         let ranges = record.ranges.iter().map(|range| range.first_offset..range.end_offset);
-        let survivors = Survivors { loader, stream, erasing: ranges.collect() };
+        let survivors = Survivors { erasing: ranges.collect(), ..Survivors::new(loader, stream) };
         let subjects = Vec::from_iter(erased.keys().map(Vec::as_slice));
         let mut offsets = OffsetSet::default();
         // Every step marks the newest event again, so that it changes the subject's version.
@@ -94,7 +95,7 @@ pub(crate) fn mark_newest(
     while let Some(marked) = marks.within(next..end).next() {
         let blocks = loader.find_blocks(stream, &mut None, marked.start..marked.start + 1, 1)?;
         let Some(block) = blocks.first() else { break };
-        let events = subjects_of(loader, stream, block)?.into_iter();
+        let events = subjects_of(loader, stream, block, &[])?.into_iter();
         subjects.extend(events.filter(|(offset, _)| marks.contains(*offset)).map(|event| event.1));
         next = block.end_offset();
     }
@@ -104,26 +105,55 @@ pub(crate) fn mark_newest(
     Ok(())
 }
 
+/// The subjects of a block's events. With any types, the events of other types have none.
+fn subjects_in<'a>(view: &BlockView<'a>, types: &[String]) -> Result<Vec<&'a [u8]>, Error> {
+    let column = |attribute| column_values(view.attributes(), attribute, view.header.count);
+    let mut subjects = column(Attribute::Subject)?;
+    if !types.is_empty() {
+        for (subject, event_type) in subjects.iter_mut().zip(column(Attribute::Type)?) {
+            if !has_type(types, event_type) {
+                *subject = &[];
+            }
+        }
+    }
+    Ok(subjects)
+}
+
+pub(super) fn has_type(types: &[String], event_type: &[u8]) -> bool {
+    types.iter().any(|name| name.as_bytes() == event_type)
+}
+
 /// The offsets and subjects of a block. In a restore, it may be redacted before its record.
 fn subjects_of(
     loader: &BlockLoader,
     stream: &Stream,
     block: &BlockLocation,
+    types: &[String],
 ) -> Result<Vec<(u64, Vec<u8>)>, Error> {
     let batch = BlockBatch::read(loader, &[*block])?;
     let visible = batch.stored(loader, stream, (0, block))?.tombstone(&[])?;
-    let values =
-        column_values(parse_block(&visible)?.attributes(), Attribute::Subject, block.count)?;
+    let values = subjects_in(&parse_block(&visible)?, types)?;
     Ok((block.first_offset..).zip(values.into_iter().map(<[u8]>::to_vec)).collect())
 }
 
-/// Passes each block that has any of these offsets to `visit` with its subjects, until that returns
-/// `false`. Erased events have none.
+/// Like [`scan_blocks`], with each block's subjects. Erased events have none.
 pub(super) fn scan_subjects(
     loader: &BlockLoader,
     stream: &Stream,
-    mut offsets: Range<u64>,
+    offsets: Range<u64>,
+    types: &[String],
     mut visit: impl FnMut(&BlockLocation, &[&[u8]]) -> bool,
+) -> Result<(), Error> {
+    scan_blocks(loader, stream, offsets, |block, view| Ok(visit(block, &subjects_in(view, types)?)))
+}
+
+/// Passes each block that has any of these offsets to `visit` as readers get it, until that returns
+/// `false`.
+pub(super) fn scan_blocks(
+    loader: &BlockLoader,
+    stream: &Stream,
+    mut offsets: Range<u64>,
+    mut visit: impl FnMut(&BlockLocation, &BlockView<'_>) -> Result<bool, Error>,
 ) -> Result<(), Error> {
     let mut page = None;
     while !offsets.is_empty() {
@@ -144,7 +174,7 @@ pub(super) fn scan_subjects(
                     parse_block(&tombstone)?
                 }
             };
-            if !visit(block, &column_values(view.attributes(), Attribute::Subject, block.count)?) {
+            if !visit(block, &view)? {
                 return Ok(());
             }
         }
@@ -157,11 +187,17 @@ pub(super) struct Survivors<'a> {
     loader: &'a BlockLoader,
     stream: &'a Stream,
     erasing: OffsetSet,
+    /// If there are any, only events of these types count.
+    types: &'a [String],
 }
 
 impl<'a> Survivors<'a> {
     pub(super) fn new(loader: &'a BlockLoader, stream: &'a Stream) -> Survivors<'a> {
-        Survivors { loader, stream, erasing: OffsetSet::default() }
+        Survivors { loader, stream, erasing: OffsetSet::default(), types: &[] }
+    }
+
+    pub(super) fn of_types(self, types: &'a [String]) -> Survivors<'a> {
+        Survivors { types, ..self }
     }
 
     /// Returns the oldest offset in a range of each subject that has one, and leaves the other
@@ -178,19 +214,25 @@ impl<'a> Survivors<'a> {
             let credit = subjects.len() / 8;
             let start = offsets.start;
             let mut bytes = 0;
-            scan_subjects(self.loader, self.stream, offsets.clone(), |block, values| {
-                for (offset, value) in (block.first_offset..).zip(values) {
-                    if subjects.remove(*value) {
-                        found.push(offset);
+            scan_subjects(
+                self.loader,
+                self.stream,
+                offsets.clone(),
+                self.types,
+                |block, values| {
+                    for (offset, value) in (block.first_offset..).zip(values) {
+                        if subjects.remove(*value) {
+                            found.push(offset);
+                        }
                     }
-                }
-                offsets.start = block.end_offset();
-                bytes += block.len();
-                let earned = credit + found.len();
-                !subjects.is_empty()
-                    && offsets.start - start < SCANNED_EVENTS_PER_SUBJECT * earned as u64
-                    && bytes < SCANNED_BYTES_PER_SUBJECT.saturating_mul(earned)
-            })?;
+                    offsets.start = block.end_offset();
+                    bytes += block.len();
+                    let earned = credit + found.len();
+                    !subjects.is_empty()
+                        && offsets.start - start < SCANNED_EVENTS_PER_SUBJECT * earned as u64
+                        && bytes < SCANNED_BYTES_PER_SUBJECT.saturating_mul(earned)
+                },
+            )?;
         }
         if offsets.is_empty() {
             return Ok(found);
@@ -212,7 +254,7 @@ impl<'a> Survivors<'a> {
         offsets: Range<u64>,
         wants_newest: bool,
     ) -> Result<HashMap<&'s [u8], u64>, Error> {
-        let Survivors { loader, stream, erasing } = self;
+        let Survivors { loader, stream, erasing, types } = self;
         let offsets =
             offsets.start.max(stream.first_offset()).max(stream.emptied_below())..offsets.end;
         let is_left = |offset| !erasing.contains(offset) && !stream.was_erased(offset..offset + 1);
@@ -221,7 +263,7 @@ impl<'a> Survivors<'a> {
         let mut rest = offsets.clone();
         while !missing.is_empty() && !rest.is_empty() {
             // A subject that was found may have many more blocks, which the filter must not pass.
-            let filter = AttributeFilter::new(&[""; 0], &Vec::from_iter(missing.iter().copied()));
+            let filter = AttributeFilter::new(types, &Vec::from_iter(missing.iter().copied()));
             let search = BlockSearch::new(&filter, rest);
             let mut search = if wants_newest { search.backwards() } else { search };
             let wanted = missing.len();
@@ -230,7 +272,7 @@ impl<'a> Survivors<'a> {
                 let all = block.first_offset..block.end_offset();
                 let before = missing.len();
                 if !erasing.covers(all.clone()) && !stream.was_erased(all.clone()) {
-                    let mut events = subjects_of(loader, stream, block)?;
+                    let mut events = subjects_of(loader, stream, block, types)?;
                     if wants_newest {
                         events.reverse();
                     }

@@ -47,6 +47,8 @@ pub(crate) struct Task {
     is_inline: bool,
     /// See [`RemovalBatch::valid_at`].
     valid_at: u64,
+    /// See [`RemovalBatch::searched_at`].
+    searched_at: u64,
     /// See [`RemovalBatch::rules`].
     rules: Arc<Retention>,
     /// The number of searches that it has begun.
@@ -78,6 +80,7 @@ impl Task {
             deadline,
             is_inline,
             valid_at: 0,
+            searched_at: 0,
             rules: Arc::default(),
             searches: 0,
             time_ns: 0,
@@ -155,6 +158,7 @@ impl Task {
         self.take_turn(self.tenant_id).await?;
         let begun = self.commit(RemovalChange::Begin).await?.unwrap_or_default();
         self.valid_at = begun.position;
+        self.searched_at = begun.position;
         let clock = self.path.read_clock();
         let timestamp_ns = match self.is_automatic {
             true => begun.timestamp_ns,
@@ -188,6 +192,7 @@ impl Task {
         let by = Requester::new(self.caller.origin(), source.map(|source| &**source));
         let batch = RemovalBatch {
             valid_at: self.valid_at,
+            searched_at: self.searched_at,
             rules: self.rules.clone(),
             contents: None,
             time_ns: self.time_ns,

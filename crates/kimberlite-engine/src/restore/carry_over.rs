@@ -8,10 +8,10 @@ use serde_json::json;
 
 use super::later_changes::{LaterChanges, LaterHold};
 use crate::commit::change_retention;
-use crate::queue::RetentionChange;
+use crate::queue::{PolicyTags, RetentionChange};
 use crate::removal::removal_path::RemovalPath;
 use crate::removal::task::Task;
-use crate::state::{Command, Hold, PolicyScope, Retention};
+use crate::state::{Command, Hold, PolicyScope, Retention, SummaryRule};
 
 /// A hold, policy or tenant's move from after a restore's target.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,6 +39,10 @@ pub(crate) async fn carry_over(
     for ((tenant_id, scope), (position, policy)) in &later.policies {
         carrier.policy((*tenant_id, *position), scope, policy).await?;
     }
+    for ((tenant_id, scope), (position, rule)) in &later.summary_rules {
+        carrier.summary_rule((*tenant_id, *position), scope, rule).await?;
+    }
+    register_summaries(path, later).await?;
     for (&tenant_id, step) in later.moves.iter().filter(|(_, step)| step.is_frozen()) {
         let is_served = path.reads.applied.catalogue().moves.check(tenant_id).is_ok();
         if is_served && carrier.retention(tenant_id).is_some() {
@@ -50,6 +54,24 @@ pub(crate) async fn carry_over(
     name_writers(path, later).await?;
     carrier.rules.sort_by_key(|rule| rule.position);
     Ok(carrier.rules)
+}
+
+/// Otherwise, an expiry before a stream's next command could take the summaries.
+async fn register_summaries(path: &Arc<RemovalPath>, later: &LaterChanges) -> Result<(), Error> {
+    for (&(tenant_id, stream_id), types) in &later.summaries {
+        let is_writable = {
+            let catalogue = path.reads.applied.catalogue();
+            catalogue.client_stream(tenant_id, stream_id).is_ok()
+                && catalogue.check_not_frozen(tenant_id).is_ok()
+        };
+        if is_writable {
+            let mut task = Task::local(path, tenant_id);
+            let types = types.clone();
+            task.notes.push(Command::RegisterSummaries { tenant_id, stream_id, types });
+            task.commit_notes().await?;
+        }
+    }
+    Ok(())
 }
 
 async fn name_writers(path: &Arc<RemovalPath>, later: &LaterChanges) -> Result<(), Error> {
@@ -110,7 +132,10 @@ impl Carrier<'_> {
                 ..SetPolicyRequest::default()
             };
             let (kind, change) = match locked {
-                true => ("locked policy", Ok(RetentionChange::SetPolicy(request, false))),
+                true => (
+                    "locked policy",
+                    Ok(RetentionChange::SetPolicy(request, PolicyTags::default())),
+                ),
                 false => ("policy", Err("it is not locked".to_string())),
             };
             let description = format!("{kind} on {streams}, keep_for {}", period(keep_for_ms));
@@ -124,6 +149,38 @@ impl Carrier<'_> {
             self.apply(at, "expire_after", description, Err(obstacle)).await?;
         }
         Ok(())
+    }
+
+    /// Later summary types only keep events, so they are carried over.
+    async fn summary_rule(
+        &mut self,
+        at: (u64, u64),
+        scope: &PolicyScope,
+        rule: &SummaryRule,
+    ) -> Result<(), Error> {
+        let old = self.retention(at.0).and_then(|rules| rules.summary_rules.get(scope).cloned());
+        if old.unwrap_or_default() == *rule {
+            return Ok(());
+        }
+        let request = SetPolicyRequest {
+            stream_id: scope.stream_id,
+            prefix: scope.prefix.clone(),
+            preserve_keep_for: true,
+            preserve_expire_after: true,
+            preserve_pack_blocks: true,
+            ..SetPolicyRequest::default()
+        };
+        let tags = PolicyTags { summaries: rule.clone(), ..PolicyTags::default() };
+        let change = match rule.types.is_empty() {
+            true => Err("expiry settings stay as they were at the target".to_string()),
+            false => Ok(RetentionChange::SetPolicy(request, tags)),
+        };
+        let setting = match rule.expires {
+            true => "expire_summaries".to_string(),
+            false => format!("summary_types {:?}", rule.types),
+        };
+        let streams = self.streams(scope.stream_id, &scope.prefix);
+        self.apply(at, "summary_types", format!("policy on {streams}, {setting}"), change).await
     }
 
     /// Makes the change unless there is an obstacle, and records the result.

@@ -11,8 +11,8 @@ use crate::audit::LaterAccesses;
 use crate::state::chains::{ChainCheck, LedgerPrefixes, each_block, note_ancestor};
 use crate::state::stream_names::REQUESTS_STREAM;
 use crate::state::{
-    Command, Hold, PolicyScope, Stage, Transition, copy_location, decode_record, parse_block,
-    source_copy_name,
+    Command, Hold, PolicyScope, Stage, SummaryRule, SummaryTypes, Transition, copy_location,
+    decode_record, parse_block, source_copy_name,
 };
 
 /// The removals, holds, policies, restores and accesses in the entries that a restore leaves out.
@@ -39,6 +39,10 @@ pub struct LaterChanges {
     pub(super) holds: BTreeMap<(u64, String), LaterHold>,
     /// By tenant and scope: the newest policy, after its position.
     pub(super) policies: BTreeMap<(u64, PolicyScope), (u64, Policy)>,
+    /// The same for the policies' settings for summaries.
+    pub(super) summary_rules: BTreeMap<(u64, PolicyScope), (u64, SummaryRule)>,
+    /// By tenant and stream: the summary types that commands have registered.
+    pub(super) summaries: BTreeMap<(u64, u64), SummaryTypes>,
     /// By tenant: the newest step of a move.
     pub(super) moves: BTreeMap<u64, Move>,
     /// The names of writers that the restored log has left blank, by number.
@@ -183,6 +187,15 @@ impl LaterChanges {
             }
             Command::NamePrincipal { number, principal } => {
                 _ = self.writer_names.insert(number, principal)
+            }
+            Command::SetSummaryRule { tenant_id, scope, rule } => {
+                self.summary_rules.insert((tenant_id, scope), (position, rule));
+            }
+            // A later stream's id may belong to another stream in the restored database.
+            Command::RegisterSummaries { tenant_id, stream_id, types }
+                if !self.streams.contains_key(&stream_id) =>
+            {
+                self.summaries.entry((tenant_id, stream_id)).or_default().add(&types);
             }
             Command::SetBackup(report) => self.backup_reports.push(report),
             _ => {}

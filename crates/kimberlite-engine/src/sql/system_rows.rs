@@ -99,4 +99,7 @@ pub(crate) struct PolicyRow {
     pub(crate) stream: String,
     pub(crate) prefix: String,
     pub(crate) policy: Policy,
+    /// A JSON array; empty without types.
+    pub(crate) summary_types: String,
+    pub(crate) expire_summaries: bool,
 }

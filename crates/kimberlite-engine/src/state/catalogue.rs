@@ -22,6 +22,7 @@ use super::retention::Retention;
 use super::stream::{Stream, StreamIdentity};
 use super::stream_changes::StreamChanges;
 use super::stream_names::{self, AUDIT_STREAM};
+use super::summaries::RegisteredSummaries;
 use super::time_gaps::TimeGaps;
 use super::time_stalls::TimeStalls;
 use super::views::Views;
@@ -46,6 +47,7 @@ pub(crate) struct Catalogue {
     pub(super) stalls: TimeStalls,
     pub(crate) principals: Principals,
     pub(crate) removals: RemovalState,
+    pub(crate) summaries: RegisteredSummaries,
     pub(crate) moves: Moves,
     /// Whether the log has ever had a command of format 2. Stalls are noted only from then on.
     pub(crate) has_format_2: bool,
@@ -306,6 +308,7 @@ impl Catalogue {
         let moved = self.moves.check(tenant_id).err().map(Arc::new);
         for stream in tenant.by_id.values().chain(&tenant.requests) {
             self.streams.remove(&stream.identity.stream_id);
+            self.summaries.remove(stream.identity.stream_id);
             stream.mark_deleted(moved.as_ref());
         }
         tenant.changes.subscribers.wake_all();
@@ -363,6 +366,7 @@ impl Catalogue {
     pub(super) fn remove_stream(&mut self, stream: &Stream) -> Option<&mut Tenant> {
         let identity = &stream.identity;
         self.streams.remove(&identity.stream_id);
+        self.summaries.remove(identity.stream_id);
         let tenant = self.live_mut(identity.tenant_id)?;
         tenant.by_id.remove(&identity.stream_id);
         tenant.by_name.remove(&stream_names::fold(&identity.name));

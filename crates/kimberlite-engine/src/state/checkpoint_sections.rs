@@ -50,6 +50,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 49, encode: encode_gap_extensions, decode: decode_gap_extensions },
     Section { tag: 50, encode: encode_format_6, decode: decode_format_6 },
     Section { tag: 51, encode: unique_index::encode, decode: unique_index::decode },
+    Section { tag: 53, encode: encode_summaries, decode: decode_summaries },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -289,6 +290,33 @@ fn decode_expiry(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(
         retention
             .map_err(|_| DecodeError::new("has policies of an unknown tenant"))?
             .take_expiry(reader)?;
+    }
+    Ok(())
+}
+
+fn encode_summaries(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    let mut rules = Vec::new();
+    for tenant_id in catalogue.tenant_ids() {
+        if let Some(tenant) = catalogue.tenant(tenant_id)
+            && tenant.retention.has_summary_rules()
+        {
+            tenant_id.put(&mut rules);
+            tenant.retention.put_summary_rules(&mut rules);
+        }
+    }
+    if !catalogue.summaries.is_empty() || !rules.is_empty() {
+        catalogue.summaries.put(out);
+        out.append(&mut rules);
+    }
+}
+
+fn decode_summaries(catalogue: &mut Catalogue, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+    catalogue.summaries = Field::take(reader)?;
+    while !reader.is_empty() {
+        let retention = catalogue.retention_mut(u64::take(reader)?);
+        retention
+            .map_err(|_| DecodeError::new("has summary types of an unknown tenant"))?
+            .take_summary_rules(reader)?;
     }
     Ok(())
 }

@@ -18,8 +18,9 @@ use super::group_changes::{GroupAdvance, GroupChanges};
 use super::history_gaps::GapMarks;
 use super::named_reader::ReaderRecord;
 use super::quota::QuotaChange;
-use super::retention::Hold;
 use super::unique_index::ValueReleases;
+use super::retention::{Hold, PolicyScope};
+use super::summaries::{SummaryRule, SummaryTypes};
 use super::views::View;
 
 const VERSION: u8 = 1;
@@ -31,6 +32,8 @@ const SET_FILING: u8 = 40;
 const MARK_GAPS: u8 = 42;
 const SET_UNIQUE_INDEX: u8 = 47;
 const RELEASE_VALUES: u8 = 48;
+const REGISTER_SUMMARIES: u8 = 50;
+const SET_SUMMARY_RULE: u8 = 51;
 
 /// A change of tenants, streams, producers, principals, named readers, holds, erasures or backups.
 #[derive(Clone, Debug, PartialEq)]
@@ -88,6 +91,10 @@ pub(crate) enum Command {
     /// Marks the survivors of the expiries whose records follow. It is encoded as an extension of a
     /// `MarkGaps` for stream 0, which members of 0.1.1 apply without any effect.
     MarkExpiries { tenant_id: u64, notes: Vec<ExpiryNote> },
+    /// Adds an aggregate's summary types to those of a stream. It needs member format 6.
+    RegisterSummaries { tenant_id: u64, stream_id: u64, types: SummaryTypes },
+    /// Replaces what a policy says about summaries. It needs member format 6.
+    SetSummaryRule { tenant_id: u64, scope: PolicyScope, rule: SummaryRule },
     /// Replaces what is known about a backup. It needs member format 3.
     SetBackup(BackupState),
     /// Only makes earlier releases refuse the log, so that the index may hold copies of events, and
@@ -233,6 +240,18 @@ impl Command {
                 GapMarks::default().put(out_ref);
                 put_list(notes.iter(), out_ref);
             }
+            Command::RegisterSummaries { tenant_id, stream_id, types } => {
+                REGISTER_SUMMARIES.put(out_ref);
+                tenant_id.put(out_ref);
+                stream_id.put(out_ref);
+                types.put(out_ref);
+            }
+            Command::SetSummaryRule { tenant_id, scope, rule } => {
+                SET_SUMMARY_RULE.put(out_ref);
+                tenant_id.put(out_ref);
+                scope.put(out_ref);
+                rule.put(out_ref);
+            }
             Command::RequireFormat5 => 41u8.put(out_ref),
             Command::RequireFormat6 => FIRST_NUMBER_OF_FORMAT_6.put(out_ref),
             Command::SetBackup(backup) => {
@@ -281,6 +300,8 @@ impl Command {
             | Command::SetFiling { tenant_id, .. }
             | Command::MarkGaps { tenant_id, .. }
             | Command::MarkExpiries { tenant_id, .. }
+            | Command::RegisterSummaries { tenant_id, .. }
+            | Command::SetSummaryRule { tenant_id, .. }
             | Command::NoteErasure { tenant_id, .. } => Some(*tenant_id),
             Command::ExpireProducers { .. }
             | Command::NumberPrincipal { .. }
@@ -380,6 +401,16 @@ impl Command {
                     marks => Command::MarkGaps { tenant_id, marks },
                 }
             }
+            REGISTER_SUMMARIES => Command::RegisterSummaries {
+                tenant_id: u64::take(reader)?,
+                stream_id: u64::take(reader)?,
+                types: Field::take(reader)?,
+            },
+            SET_SUMMARY_RULE => Command::SetSummaryRule {
+                tenant_id: u64::take(reader)?,
+                scope: Field::take(reader)?,
+                rule: Field::take(reader)?,
+            },
             14 => Command::SetBackup(Field::take(reader)?),
             15 => Command::ConfirmClock {
                 tenant_id: u64::take(reader)?,
@@ -450,6 +481,12 @@ mod tests {
                 marks: GapMarks { stream_id: 2, ..GapMarks::default() },
             },
             Command::MarkExpiries { tenant_id: 7, notes: vec![ExpiryNote::default()] },
+            Command::RegisterSummaries { tenant_id: 7, stream_id: 2, types: Default::default() },
+            Command::SetSummaryRule {
+                tenant_id: 7,
+                scope: PolicyScope::new(0, "a"),
+                rule: SummaryRule { types: vec!["closed".into()], expires: false },
+            },
             Command::CreateLedger { tenant_id: 7, stream_id: 3 },
             Command::ConfirmClock { tenant_id: 7, clock_ns: 9 },
             Command::SetView { tenant_id: 7, view: View { version: 2, ..View::default() } },

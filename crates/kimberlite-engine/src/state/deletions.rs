@@ -50,6 +50,10 @@ impl Catalogue {
         let scope = PolicyScope::new(stream_id, "");
         let policy = tenant.retention.policies.get(&scope).copied();
         tenant.remember(&stream, policy.unwrap_or_default(), erased);
+        if tenant.retention.has_summary_rules() {
+            let name = &stream.identity.name;
+            Arc::make_mut(&mut tenant.retention).leave_summary_rule(stream_id, name);
+        }
         if policy.is_some() {
             Arc::make_mut(&mut tenant.retention).set_policy(scope, Default::default(), position);
         }

@@ -295,6 +295,16 @@ impl EngineStateMachine {
                     }
                 }
             }
+            Command::RegisterSummaries { stream_id, types, .. } => {
+                if catalogue.stream(stream_id).is_some() {
+                    catalogue.summaries.add(stream_id, &types, index);
+                }
+            }
+            Command::SetSummaryRule { tenant_id, scope, rule } => {
+                let retention = catalogue.retention_mut(tenant_id)?;
+                retention.note_change(scope.clone(), timestamp_ns);
+                retention.set_summary_rule(scope, rule, index);
+            }
             Command::SetBackup(backup) => catalogue.removals.backups.set(backup),
             Command::RequireFormat5 | Command::RequireFormat6 => {}
             Command::ExpireProducers { producer_ids } => self.producers.expire(&producer_ids),

@@ -116,6 +116,10 @@ fn rules_hash(rules: &Retention) -> Hash {
             flag.put(&mut bytes);
         }
     }
+    for (scope, rule) in &rules.summary_rules {
+        scope.put(&mut bytes);
+        rule.put(&mut bytes);
+    }
     content_hash(&bytes)
 }
 

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use kimberlite_wire::SetPolicyRequest;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
+use super::fields::fields;
 use super::stream_names::{AUDIT_STREAM, fold};
+use super::summaries::{SummaryRule, add_types};
 use crate::clock::ORDINARY_GAP_NS;
 
 pub(crate) const NANOS_PER_MILLI: u64 = 1_000_000;
@@ -79,6 +81,10 @@ pub(super) enum ExpiryPause {
 pub(crate) struct Retention {
     pub(crate) holds: BTreeMap<String, Hold>,
     pub(crate) policies: BTreeMap<PolicyScope, Policy>,
+    /// The policies' settings for summaries. The ledger omits them, because they only keep events.
+    pub(crate) summary_rules: BTreeMap<PolicyScope, SummaryRule>,
+    /// By folded name: the rules that deleted streams leave to the next streams with their names.
+    pub(crate) former_summary_rules: BTreeMap<String, SummaryRule>,
     /// The position of the last change; 0 if there was none.
     pub(crate) changed_at: u64,
     pub(super) pause: Option<ExpiryPause>,
@@ -105,6 +111,80 @@ impl Retention {
             false => self.policies.insert(scope, policy),
         };
         self.changed_at = position;
+    }
+
+    pub(crate) fn set_summary_rule(
+        &mut self,
+        scope: PolicyScope,
+        rule: SummaryRule,
+        position: u64,
+    ) {
+        match rule == SummaryRule::default() {
+            true => self.summary_rules.remove(&scope),
+            false => self.summary_rules.insert(scope, rule),
+        };
+        self.changed_at = position;
+    }
+
+    /// The types that any of a stream's policies names. Summaries expire only if the policy with
+    /// the stream's period says so, and no more specific one names a type.
+    pub(crate) fn summary_rule_of(&self, stream_id: u64, name: &str) -> SummaryRule {
+        let mut combined = SummaryRule::default();
+        if self.summary_rules.is_empty() {
+            return combined;
+        }
+        let folded = fold(name);
+        let prefixes = (0..=folded.len()).rev().filter_map(|end| folded.get(..end));
+        let own = std::iter::once(PolicyScope::new(stream_id, ""));
+        let mut has_period = false;
+        for scope in own.chain(prefixes.map(|prefix| PolicyScope::new(0, prefix))) {
+            if let Some(rule) = self.summary_rules.get(&scope) {
+                if rule.expires && !has_period && combined.types.is_empty() {
+                    return rule.clone();
+                }
+                add_types(&mut combined.types, &rule.types);
+            }
+            has_period |= self.policies.get(&scope).is_some_and(|it| it.expire_after_ms > 0);
+        }
+        combined
+    }
+
+    /// Moves the rule of a deleted stream to its name.
+    pub(super) fn leave_summary_rule(&mut self, stream_id: u64, name: &str) {
+        match self.summary_rules.remove(&PolicyScope::new(stream_id, "")) {
+            Some(rule) => self.former_summary_rules.insert(fold(name), rule),
+            None => self.former_summary_rules.remove(&fold(name)),
+        };
+    }
+
+    pub(super) fn has_summary_rules(&self) -> bool {
+        !self.summary_rules.is_empty() || !self.former_summary_rules.is_empty()
+    }
+
+    pub(super) fn put_summary_rules(&self, out: &mut Vec<u8>) {
+        (self.summary_rules.len() as u64).put(out);
+        for (scope, rule) in &self.summary_rules {
+            scope.put(out);
+            rule.put(out);
+        }
+        (self.former_summary_rules.len() as u64).put(out);
+        for (name, rule) in &self.former_summary_rules {
+            name.put(out);
+            rule.put(out);
+        }
+    }
+
+    pub(super) fn take_summary_rules(
+        &mut self,
+        reader: &mut Reader<'_>,
+    ) -> Result<(), DecodeError> {
+        for _ in 0..u64::take(reader)? {
+            self.summary_rules.insert(Field::take(reader)?, Field::take(reader)?);
+        }
+        for _ in 0..u64::take(reader)? {
+            self.former_summary_rules.insert(Field::take(reader)?, Field::take(reader)?);
+        }
+        Ok(())
     }
 
     /// The policy that names a stream by its id.
@@ -199,6 +279,8 @@ fn matching<T: Copy>(scopes: &BTreeMap<PolicyScope, T>, stream_id: u64, name: &s
         }
     }
 }
+
+fields!(PolicyScope: stream_id, prefix);
 
 impl Field for Hold {
     fn put(&self, out: &mut Vec<u8>) {

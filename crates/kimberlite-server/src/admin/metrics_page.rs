@@ -112,6 +112,11 @@ fn removal(page: &mut MetricsPage, shared: &SharedState) {
     page.gauge("kimberlite_expiry_suspended_tenants", help, stats.suspended_tenants);
     let help = "Failures of a tenant's automatic expiry.";
     page.counter("kimberlite_expiry_failures_total", help, stats.expiry_failures);
+    let help = "Due events that this server's last expiry of each tenant has kept, by reason.";
+    page.metric("kimberlite_expiry_kept_events", MetricType::GAUGE, help);
+    for (reason, events) in shared.engine.kept_events() {
+        page.value(&[("reason", reason)], events);
+    }
     let help = "Tenants with expiry policies or open erasure requests while removal is disabled.";
     page.gauge("kimberlite_removal_stalled_tenants", help, stats.stalled_tenants);
 }

@@ -57,7 +57,7 @@ impl RetentionRow for PolicyRow {
     const SCHEMA: &'static CStr =
         c"CREATE TABLE x(stream TEXT, prefix TEXT, keep_for_ms INTEGER, locked INTEGER, \
         expire_after_ms INTEGER, whole_stream INTEGER, pack_blocks INTEGER, \
-        delete_empty INTEGER HIDDEN)";
+        delete_empty INTEGER HIDDEN, summary_types TEXT HIDDEN, expire_summaries INTEGER HIDDEN)";
 
     fn all(rows: &RetentionRows) -> &[PolicyRow] {
         &rows.policies
@@ -73,6 +73,8 @@ impl RetentionRow for PolicyRow {
             5 => Cell::Integer(self.policy.whole_stream.into()),
             6 => Cell::Integer(self.policy.pack_blocks.into()),
             7 => Cell::Integer(self.policy.delete_empty.into()),
+            8 => Cell::text_or_null(self.summary_types.as_bytes()),
+            9 => Cell::Integer(self.expire_summaries.into()),
             _ => Cell::Null,
         }
     }

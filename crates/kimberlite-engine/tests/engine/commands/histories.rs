@@ -4,16 +4,17 @@ use kimberlite_wire::*;
 
 use super::*;
 use crate::removal::site::*;
+use crate::removal::summaries::set_policy;
 
 fn without_summaries(subject: &str) -> CommandPart {
     CommandPart { summary_types: Vec::new(), ..part(subject) }
 }
 
-/// Expires the events that were appended before `later` runs.
+/// Expires the events that were appended before `later` runs, including summaries.
 fn expire_before(site: &Site, later: impl FnOnce()) {
     site.pass_hours(5);
     later();
-    site.policy(expiring("", 3));
+    set_policy(site, expiring("", 3), &[], true).unwrap();
     site.expire().unwrap();
 }
 

@@ -31,6 +31,7 @@ mod spellings;
 mod stale_writes;
 mod stalled;
 pub mod stored;
+pub mod summaries;
 mod tampering;
 mod waits;
 mod young_streams;
