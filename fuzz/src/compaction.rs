@@ -113,6 +113,7 @@ fn packed_segment(input: &mut Input<'_>) {
         stream_id: 1,
         offsets: 0..1 + input.below(24) as u64,
         is_expiry,
+        keeps_hashes: false,
     };
     for ordinal in 1..=position {
         let mut nested = content(&disk, &segment_file(1));

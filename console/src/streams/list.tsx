@@ -16,7 +16,7 @@ interface StreamRow {
   readable: number;
 }
 
-const STREAMS = `SELECT name, data_class, next_offset - first_offset AS events, data_bytes,
+const STREAMS = `SELECT name, data_class, next_offset - expired_events AS events, data_bytes,
   last_timestamp, ? AND ${IS_READABLE} AS readable FROM _streams
   WHERE name > ? AND instr(lower(name), lower(?)) > 0 ORDER BY name LIMIT ${PAGE_ROWS + 1}`;
 

@@ -27,6 +27,7 @@ use crate::read::fetch::fetch_page;
 use crate::read::options::ReadOptions;
 use crate::read::page::Page;
 use crate::read::pages::Pages;
+use crate::read::request::BlockForm;
 use crate::read::verify::{ChainWalk, check_none_skipped, genesis_of};
 use crate::subscription::Subscription;
 use crate::subscription::leases::Leases;
@@ -319,7 +320,8 @@ impl Client {
         max_bytes: u64,
         options: &CallOptions,
     ) -> Result<Blocks, Error> {
-        Blocks::read(&self.backend, stream, from_offset, max_events, max_bytes, options).await
+        let form = BlockForm::Stored;
+        Blocks::read(&self.backend, stream, from_offset, max_events, max_bytes, form, options).await
     }
 
     /// Reads a stream page by page, each with at most `page_events` events, up to the end that the

@@ -58,6 +58,35 @@ impl OffsetSet {
         near.map(move |(start, end)| low.max(*start)..high.min(*end)).filter(|r| !r.is_empty())
     }
 
+    /// The last part of the intersection with a range.
+    pub fn last_within(&self, range: Range<u64>) -> Option<Range<u64>> {
+        let (start, end) = self.0.range(..range.end).next_back()?;
+        Some(range.start.max(*start)..range.end.min(*end)).filter(|part| !part.is_empty())
+    }
+
+    /// The whole range that contains an offset.
+    pub fn range_at(&self, offset: u64) -> Option<Range<u64>> {
+        let (start, end) = self.0.range(..=offset).next_back()?;
+        (offset < *end).then_some(*start..*end)
+    }
+
+    /// Returns the first consecutive offsets of `rest` that are not in the set, or if `backwards`
+    /// the last ones, and leaves those beyond them in `rest`. Empty if there are none.
+    pub fn take_outside(&self, rest: &mut Range<u64>, backwards: bool) -> Range<u64> {
+        let Range { start: low, end: high } = *rest;
+        if low >= high {
+            return high..high;
+        }
+        if backwards {
+            let end = self.range_at(high - 1).map_or(high, |range| range.start.max(low));
+            rest.end = self.last_within(low..end).map_or(low, |range| range.end);
+            return rest.end..end;
+        }
+        let start = self.range_at(low).map_or(low, |range| range.end.min(high));
+        rest.start = self.within(start..high).next().map_or(high, |range| range.start);
+        start..rest.start
+    }
+
     #[inline]
     pub fn ranges(&self) -> impl Iterator<Item = Range<u64>> {
         self.0.iter().map(|(start, end)| *start..*end)

@@ -268,6 +268,7 @@ impl<'a> EventProof<'a> {
             LedgerEntry::Policy(_)
             | LedgerEntry::Restore(_)
             | LedgerEntry::Expire(_)
+            | LedgerEntry::ExpireRanges(_)
             | LedgerEntry::Delete(_)
             | LedgerEntry::DeletingPolicy(_) => false,
         };

@@ -9,7 +9,7 @@ use kimberlite_wire::{DataClass, Error};
 
 use crate::checkpoint::Checkpoint;
 use crate::policies::LockedPolicies;
-use crate::record::{Erase, Expire, Head, LedgerEntry};
+use crate::record::{Erase, Head, LedgerEntry};
 use crate::stream_history::{StreamHistory, UNKNOWN_END};
 use crate::tenant_move::Move;
 use crate::text::invalid;
@@ -48,7 +48,7 @@ pub struct HistoryReport {
     pub rewritten: Vec<EventRange>,
     /// Covered events that were unreadable, or whose block was rewritten after the checkpoint.
     pub unverifiable: Vec<EventRange>,
-    /// All recorded expiries, ordered by stream.
+    /// All recorded expiries, ordered by stream and offset.
     pub expired: Vec<EventRange>,
     /// The number of covered events outside the audit trail whose writer no hash covers.
     pub unhashed_writers: u64,
@@ -256,9 +256,16 @@ impl HistoryVerifier {
                     let list = if erase.is_given_up() { &mut given_up } else { &mut erased };
                     list.extend(ranges.map(|r| [erase.stream_id, r.first_offset, r.end_offset]));
                 }
-                LedgerEntry::Expire(expire) => {
-                    self.check_expiry(&expire, &policies, now_ns)?;
+                LedgerEntry::Expire(ref expire) => {
+                    self.check_expiry(&change, &policies, now_ns)?;
                     expired.push([expire.stream_id, 0, expire.end_offset]);
+                }
+                LedgerEntry::ExpireRanges(ref expiry) => {
+                    self.check_expiry(&change, &policies, now_ns)?;
+                    let ranges = expiry.ranges.iter();
+                    expired
+                        .extend(ranges.map(|r| [expiry.stream_id, r.first_offset, r.end_offset]));
+                    expired.extend(expiry.prefix.map(|it| [it.stream_id, 0, it.end_offset]));
                 }
                 LedgerEntry::Restore(_) => report.restores += u64::from(index >= checkpoint_size),
                 LedgerEntry::Head(_) | LedgerEntry::Delete(_) => {}
@@ -340,17 +347,24 @@ impl HistoryVerifier {
 
     fn check_expiry(
         &mut self,
-        expire: &Expire,
+        record: &LedgerEntry,
         policies: &LockedPolicies,
         now_ns: u64,
     ) -> Result<(), Error> {
-        let Some(at) = self.stream_indexes.get(&expire.stream_id) else { return Ok(()) };
+        let Some(stream_id) = record.expired_stream() else { return Ok(()) };
+        let Some(at) = self.stream_indexes.get(&stream_id) else { return Ok(()) };
         let stream = &mut self.streams[*at];
-        let keep_for_ms =
-            policies.keep_for_ms(expire.stream_id, stream.name.as_deref().unwrap_or(""));
-        stream.add_expiry(self.tenant_id, expire, |timestamp_ns| {
-            now_ns.saturating_sub(timestamp_ns) / 1_000_000 < keep_for_ms
-        })
+        let keep_for_ms = policies.keep_for_ms(stream_id, stream.name.as_deref().unwrap_or(""));
+        let is_retained =
+            |timestamp_ns: u64| now_ns.saturating_sub(timestamp_ns) / 1_000_000 < keep_for_ms;
+        if let LedgerEntry::ExpireRanges(expiry) = record {
+            if stream.name.as_deref() == Some(AUDIT_STREAM) {
+                return Err(stream.invalid(0, "only the oldest audit records may expire"));
+            }
+            stream.add_expired_ranges(expiry, is_retained)?;
+        }
+        let prefix = record.expired_prefix();
+        prefix.map_or(Ok(()), |prefix| stream.add_expiry(self.tenant_id, prefix, is_retained))
     }
 
     fn check_erasure(
@@ -387,6 +401,12 @@ impl HistoryReport {
                 return Err(stream.invalid(gap.offsets.start, "the event expired without a record"));
             }
             retained -= gap.offsets.end.min(stream.signed_offset).saturating_sub(gap.offsets.start);
+        }
+        for run in &stream.outlines {
+            if let Some(range) = run.unrecorded.first() {
+                return Err(stream.invalid(range.start, "the event expired without a record"));
+            }
+            retained -= run.offsets.end.min(stream.signed_offset).saturating_sub(run.offsets.start);
         }
         self.events += retained;
         for block in &stream.changed {

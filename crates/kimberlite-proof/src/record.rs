@@ -15,6 +15,7 @@ const EXPIRE: u8 = 5;
 const DELETE: u8 = 6;
 const DELETING_POLICY: u8 = 7;
 pub(crate) const MOVE: u8 = 8;
+const EXPIRE_RANGES: u8 = 10;
 
 /// One record of a ledger, other than a [`Move`](crate::Move).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +34,8 @@ pub enum LedgerEntry {
     Delete(Deletion),
     /// A retention policy that also deletes the streams that it has emptied.
     DeletingPolicy(Policy),
+    /// An expiry in one stream, around events that stay or have stayed.
+    ExpireRanges(ExpireRanges),
 }
 
 /// The state of a stream's hash chain after one block.
@@ -159,6 +162,10 @@ impl Expire {
         }
     }
 
+    fn is_valid(&self) -> bool {
+        (1..=self.end_offset.saturating_sub(self.first_offset)).contains(&u64::from(self.count))
+    }
+
     /// Whether the chain inputs produce the chain hash, which then vouches for the commit time.
     pub fn is_consistent(&self, tenant_id: u64) -> bool {
         let Expire { stream_id, chain, timestamp_ns, count, content, .. } = *self;
@@ -178,6 +185,21 @@ impl Expire {
         };
         last.chain_after(&self.previous) == chain
     }
+}
+
+/// Blocks have expired that need not be a stream's oldest. Those after a retained event keep their
+/// hashes, through which that event's chain still reaches a head.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ExpireRanges {
+    /// The stream.
+    pub stream_id: u64,
+    /// See [`Head::genesis`].
+    pub genesis: Hash,
+    /// The events that had not expired before: whole blocks, as disjoint ranges in ascending order.
+    pub ranges: Vec<ErasedRange>,
+    /// Set if the stream's first retained offset advances. This record or an earlier one has the
+    /// events that it passes among its ranges.
+    pub prefix: Option<Expire>,
 }
 
 /// All that remains of a deleted stream. Earlier records have expired all of its events.
@@ -206,7 +228,7 @@ impl Deletion {
     }
 }
 
-/// Consecutive erased events.
+/// Consecutive events that were erased, or that an [`ExpireRanges`] has removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErasedRange {
     /// The first erased offset.
@@ -268,6 +290,25 @@ fields!(ErasedRange: first_offset, end_offset, chain);
 fields!(SharedBlock: first_offset, chain, body_hash);
 fields!(Restore: previous_log_id, tree_size);
 
+impl Field for ExpireRanges {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.stream_id.put(out);
+        self.genesis.put(out);
+        self.ranges.put(out);
+        self.prefix.is_some().put(out);
+        self.prefix.iter().for_each(|prefix| prefix.put(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<ExpireRanges, DecodeError> {
+        Ok(ExpireRanges {
+            stream_id: Field::take(reader)?,
+            genesis: Field::take(reader)?,
+            ranges: Field::take(reader)?,
+            prefix: bool::take(reader)?.then(|| Field::take(reader)).transpose()?,
+        })
+    }
+}
+
 /// The expiry settings are present only if events expire.
 impl Field for Policy {
     fn put(&self, out: &mut Vec<u8>) {
@@ -304,6 +345,29 @@ impl Field for Policy {
 }
 
 impl LedgerEntry {
+    /// The stream in which it expires events, if it is an expiry of either kind.
+    pub fn expired_stream(&self) -> Option<u64> {
+        match self {
+            LedgerEntry::Expire(expire) => Some(expire.stream_id),
+            LedgerEntry::ExpireRanges(expiry) => Some(expiry.stream_id),
+            _ => None,
+        }
+    }
+
+    /// Whether it is an expiry of either kind.
+    pub fn is_expiry(&self) -> bool {
+        self.expired_stream().is_some()
+    }
+
+    /// How it advances a stream's first retained offset, if it does.
+    pub fn expired_prefix(&self) -> Option<&Expire> {
+        match self {
+            LedgerEntry::Expire(expire) => Some(expire),
+            LedgerEntry::ExpireRanges(expiry) => expiry.prefix.as_ref(),
+            _ => None,
+        }
+    }
+
     /// The canonical encoding.
     pub fn encode(&self) -> Vec<u8> {
         fn tagged(tag: u8, record: &impl Field) -> Vec<u8> {
@@ -320,6 +384,7 @@ impl LedgerEntry {
             LedgerEntry::Expire(expire) => tagged(EXPIRE, expire),
             LedgerEntry::Delete(deletion) => tagged(DELETE, deletion),
             LedgerEntry::DeletingPolicy(policy) => tagged(DELETING_POLICY, policy),
+            LedgerEntry::ExpireRanges(expiry) => tagged(EXPIRE_RANGES, expiry),
         }
     }
 
@@ -337,6 +402,7 @@ impl LedgerEntry {
             EXPIRE => Field::take(reader).map(LedgerEntry::Expire),
             DELETE => Field::take(reader).map(LedgerEntry::Delete),
             DELETING_POLICY => Field::take(reader).map(LedgerEntry::DeletingPolicy),
+            EXPIRE_RANGES => Field::take(reader).map(LedgerEntry::ExpireRanges),
             MOVE => {
                 let detail = "this record belongs to a tenant's move; decode it with Move";
                 return Err(Error::new(ErrorCode::VersionMismatch, detail));
@@ -352,8 +418,11 @@ impl LedgerEntry {
     fn is_valid(&self) -> bool {
         match self {
             LedgerEntry::Head(_) | LedgerEntry::Restore(_) => true,
-            LedgerEntry::Expire(Expire { first_offset, end_offset, count, .. }) => {
-                (1..=end_offset.saturating_sub(*first_offset)).contains(&u64::from(*count))
+            LedgerEntry::Expire(expire) => expire.is_valid(),
+            LedgerEntry::ExpireRanges(ExpireRanges { stream_id, genesis, ranges, prefix }) => {
+                let is_own = |it: Expire| it.stream_id == *stream_id && it.genesis == *genesis;
+                are_ascending(ranges)
+                    && prefix.map_or(!ranges.is_empty(), |it| it.is_valid() && is_own(it))
             }
             LedgerEntry::Delete(Deletion { name, data_class, .. }) => {
                 !name.starts_with('_') && DataClass::from_number(*data_class).is_some()
@@ -362,10 +431,13 @@ impl LedgerEntry {
                 policy.stream_id == 0 || policy.prefix.is_empty()
             }
             LedgerEntry::Erase(Erase { ranges, shared, .. }) => {
-                ranges.iter().all(|range| range.first_offset < range.end_offset)
-                    && ranges.is_sorted_by(|a, b| a.end_offset <= b.first_offset)
-                    && shared.is_sorted_by(|a, b| a.first_offset < b.first_offset)
+                are_ascending(ranges) && shared.is_sorted_by(|a, b| a.first_offset < b.first_offset)
             }
         }
     }
+}
+
+fn are_ascending(ranges: &[ErasedRange]) -> bool {
+    ranges.iter().all(|range| range.first_offset < range.end_offset)
+        && ranges.is_sorted_by(|a, b| a.end_offset <= b.first_offset)
 }

@@ -5,13 +5,20 @@ use std::ops::Range;
 use kimberlite_wire::Error;
 use kimberlite_wire::block::{BlockHeader, BlockView, content_hash, genesis};
 use kimberlite_wire::sha256::Hash;
+use kimberlite_wire::stored_block::is_outline;
 
-use crate::record::{Deletion, Erase, Expire, Head};
+use crate::record::{Deletion, Erase, Expire, ExpireRanges, Head};
 use crate::text::invalid;
 use crate::tombstone;
 
 /// The end of a missing stream's last gap, until a delete record supplies it.
 pub(crate) const UNKNOWN_END: u64 = u64::MAX;
+/// A run of outlines has only its first and last commit time, so these are at most an hour apart.
+const RUN_NS: u64 = 3_600_000_000_000;
+
+const UNLINKED_EXPIRY: &str = "the expire record does not match the hash chain";
+const EARLY_EXPIRY: &str =
+    "the event expired, but by this computer's clock a locked policy still retains it";
 
 pub(crate) struct StreamHistory {
     /// The verified name; `None` if the caller may not read the stream.
@@ -22,6 +29,7 @@ pub(crate) struct StreamHistory {
     pub(crate) signed_offset: u64,
     pub(crate) changed: Vec<ChangedBlock>,
     pub(crate) gaps: Vec<ExpiredGap>,
+    pub(crate) outlines: Vec<OutlineRun>,
 }
 
 /// Events that the database reports as expired, which need an expire record.
@@ -36,6 +44,17 @@ pub(crate) struct ExpiredGap {
     /// The following block, which only the record can link to the chain.
     next: Option<BlockHeader>,
     pub(crate) is_recorded: bool,
+}
+
+/// Consecutive blocks that have expired after a retained one. Their hashes continue the chain.
+pub(crate) struct OutlineRun {
+    pub(crate) offsets: Range<u64>,
+    oldest_ns: u64,
+    newest_ns: u64,
+    /// The chain hash at its end.
+    chain: Hash,
+    /// The events that no record has accounted for yet.
+    pub(crate) unrecorded: Vec<Range<u64>>,
 }
 
 /// A block whose body no longer matches its content hash, and which needs an erase record.
@@ -54,7 +73,14 @@ pub(crate) struct ChangedBlock {
 impl StreamHistory {
     pub(crate) fn new(head: &Head, name: Option<String>) -> StreamHistory {
         let reached = Head { next_offset: 0, timestamp_ns: 0, chain: head.genesis, ..*head };
-        StreamHistory { name, reached, signed_offset: 0, changed: Vec::new(), gaps: Vec::new() }
+        StreamHistory {
+            name,
+            reached,
+            signed_offset: 0,
+            changed: Vec::new(),
+            gaps: Vec::new(),
+            outlines: Vec::new(),
+        }
     }
 
     pub(crate) fn invalid(&self, offset: u64, what: &str) -> Error {
@@ -75,7 +101,9 @@ impl StreamHistory {
             return Err(altered());
         }
         let body_hash = content_hash(block.body());
-        if body_hash != header.content {
+        if body_hash != header.content && is_outline(block) {
+            self.add_outline(header);
+        } else if body_hash != header.content {
             let unrecorded = tombstone::erased_ranges(block).ok_or_else(altered)?;
             let offsets = next_offset..block.end_offset();
             let survivors = subtract(std::slice::from_ref(&offsets), &unrecorded);
@@ -94,6 +122,52 @@ impl StreamHistory {
         }
         self.reached =
             Head { next_offset: block.end_offset(), timestamp_ns, chain, ..self.reached };
+        Ok(())
+    }
+
+    fn add_outline(&mut self, header: &BlockHeader) {
+        let BlockHeader { first_offset, timestamp_ns, chain, .. } = *header;
+        let joined = self.outlines.pop_if(|last| {
+            last.offsets.end == first_offset && timestamp_ns.abs_diff(last.oldest_ns) < RUN_NS
+        });
+        let start = joined.as_ref().map_or(first_offset, |last| last.offsets.start);
+        let offsets = start..header.end_offset();
+        self.outlines.push(OutlineRun {
+            unrecorded: vec![offsets.clone()],
+            offsets,
+            oldest_ns: joined.map_or(timestamp_ns, |last| last.oldest_ns),
+            newest_ns: timestamp_ns,
+            chain,
+        });
+    }
+
+    /// Matches a record's ranges with the outlines. `is_retained` takes a commit time.
+    pub(crate) fn add_expired_ranges(
+        &mut self,
+        expiry: &ExpireRanges,
+        is_retained: impl Fn(u64) -> bool,
+    ) -> Result<(), Error> {
+        if expiry.genesis != self.reached.genesis {
+            return Err(self.invalid(0, UNLINKED_EXPIRY));
+        }
+        for range in &expiry.ranges {
+            let offsets = range.first_offset..range.end_offset;
+            let first = self.outlines.partition_point(|run| run.offsets.end <= offsets.start);
+            let end = self.outlines.partition_point(|run| run.offsets.start < offsets.end);
+            for at in first..end {
+                let run = &mut self.outlines[at];
+                let offset = offsets.start.max(run.offsets.start);
+                if offsets.end == run.offsets.end && range.chain != run.chain {
+                    return Err(self.invalid(offset, UNLINKED_EXPIRY));
+                }
+                // Another record may have taken the run's newest events, under another policy.
+                let has_newest = offsets.end >= run.offsets.end;
+                if is_retained(if has_newest { run.newest_ns } else { run.oldest_ns }) {
+                    return Err(self.invalid(offset, EARLY_EXPIRY));
+                }
+                run.unrecorded = subtract(&run.unrecorded, std::slice::from_ref(&offsets));
+            }
+        }
         Ok(())
     }
 
@@ -170,9 +244,9 @@ impl StreamHistory {
             && gap.chain.is_none_or(|chain| chain == expire.chain)
             && gap.next.is_none_or(|next| next.chain_after(&expire.chain) == next.chain);
         let what = if !is_linked {
-            "the expire record does not match the hash chain"
+            UNLINKED_EXPIRY
         } else if is_retained(gap.newest_ns.max(expire.timestamp_ns)) {
-            "the event expired, but by this computer's clock a locked policy still retains it"
+            EARLY_EXPIRY
         } else {
             return Ok(());
         };

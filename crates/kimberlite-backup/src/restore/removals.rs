@@ -223,6 +223,18 @@ impl LaterRemovals {
             chains.add_record(record.position, &record.record)?;
         }
         let Some(stream_id) = chains.unrecorded_erasure() else { return Ok(()) };
+        // Blocks that have expired after a retained one look like erased ones.
+        for record in self.records.iter().filter(|record| is_expiry(record)) {
+            chains.add_record(record.position, &record.record)?;
+            if chains.unrecorded_erasure().is_none() {
+                let detail = format!(
+                    "this generation lacks events that expired after the target; use a position of \
+                     at least {}, or an earlier generation with --generation",
+                    record.position
+                );
+                return Err(Error::new(ErrorCode::Removed, detail));
+            }
+        }
         let (code, why) = if self.skipped.is_empty() && !self.skipped_unreadable {
             (ErrorCode::Corruption, "no erasure record matches; run the backup again, or use")
         } else {
@@ -314,7 +326,7 @@ fn is_of_requests(record: &RemovalRecord) -> bool {
 }
 
 fn is_expiry(record: &RemovalRecord) -> bool {
-    matches!(LedgerEntry::decode(&record.record), Ok(LedgerEntry::Expire(_)))
+    LedgerEntry::decode(&record.record).is_ok_and(|record| record.is_expiry())
 }
 
 /// Checks that a generation has intact copies of the removal records up to the log's last one.

@@ -13,7 +13,7 @@ use kimberlite::{AsEvent, CallOptions, Client, Page, StreamId, limit};
 use super::appender::{Appender, Class, open_stream};
 use super::attribute_options::AttributeOptions;
 use super::authorities::AuthorityCheck;
-use super::read::{Pages, first_retained};
+use super::read::{Pages, retained_event};
 use super::streams::hex;
 use super::views::find_view;
 use crate::connect::{ConnectionOptions, DatabaseMode};
@@ -494,10 +494,7 @@ async fn unremoved_event(
     stream: StreamId,
     offset: u64,
 ) -> CliResult<Option<Page>> {
-    if offset < first_retained(client, &client.stream_info(stream).await?).await? {
-        return Ok(None);
-    }
-    let page = Pages::new(client, stream, offset..offset + 1).next().await?;
+    let page = retained_event(client, stream, offset).await?;
     Ok(page.filter(|page| {
         page.events_with_attributes().all(|(_, attributes)| attributes.event_type != Some(ERASED))
     }))

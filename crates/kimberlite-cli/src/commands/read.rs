@@ -126,6 +126,42 @@ pub(crate) async fn first_retained(client: &Client, info: &StreamInfo) -> CliRes
     Ok(found.first().map_or(0, |(first,)| *first).min(info.next_offset))
 }
 
+/// The number of a stream's expired events.
+pub(crate) async fn count_expired(client: &Client, info: &StreamInfo) -> CliResult<u64> {
+    let sql = "SELECT expired_events FROM _streams WHERE id = ?";
+    let found: Vec<(u64,)> = match client.query_as(sql, [integer(info.stream_id)]).await {
+        // Earlier servers lack the column, and expire only the oldest events.
+        Err(error) if error.code == ErrorCode::QuerySyntax => {
+            return first_retained(client, info).await;
+        }
+        result => result?,
+    };
+    Ok(found.first().map_or(0, |(count,)| *count).min(info.next_offset))
+}
+
+/// The offset after the newest expired event; 0 if there is none.
+pub(super) async fn expired_end(client: &Client, info: &StreamInfo) -> CliResult<u64> {
+    let first = first_retained(client, info).await?;
+    if count_expired(client, info).await? <= first {
+        return Ok(first);
+    }
+    let sql = "SELECT max(end_offset) FROM _removals WHERE stream_id = ? AND kind = 'expired'";
+    let found: Vec<(Option<u64>,)> = client.query_as(sql, [integer(info.stream_id)]).await?;
+    Ok(found.first().and_then(|(end,)| *end).unwrap_or(first).min(info.next_offset))
+}
+
+/// A page with one event; `None` if that has expired.
+pub(crate) async fn retained_event(
+    client: &Client,
+    stream: StreamId,
+    offset: u64,
+) -> CliResult<Option<kimberlite::Page>> {
+    match client.read_with(stream, ReadOptions::from_offset(offset).max_events(1)).await {
+        Err(error) if error.code == ErrorCode::Removed && error.value > offset => Ok(None),
+        page => Ok(Some(page?).filter(|page| !page.is_empty())),
+    }
+}
+
 /// The first offset that was committed at this time or later, even if it has expired. It is the
 /// stream's end just before that time. Searching the events would be an access to every subject.
 pub(crate) async fn offset_at(client: &Client, info: &StreamInfo, since_ns: u64) -> CliResult<u64> {

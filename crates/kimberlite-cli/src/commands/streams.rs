@@ -9,7 +9,7 @@ use kimberlite::{
 
 use super::appender::Class;
 use super::holds::ListArgs;
-use super::read::first_retained;
+use super::read::{count_expired, first_retained};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::CliResult;
 use crate::output::confirm::confirm;
@@ -96,12 +96,13 @@ pub(crate) async fn run(args: &Args, signals: &Signals) -> CliResult<()> {
             rows::check_printable(*format)?;
             let work = async |client: Client| {
                 let info = signals.interruptible(find_stream(&client, name)).await?;
-                let first = signals.interruptible(first_retained(&client, &info)).await?;
                 if *format != RowFormat::Table {
+                    let first = signals.interruptible(first_retained(&client, &info)).await?;
                     return print_rows(&[(info, first)], *format);
                 }
+                let expired = signals.interruptible(count_expired(&client, &info)).await?;
                 let mut out = Output::stdout();
-                out.text(&describe(&info, first))?;
+                out.text(&describe(&info, expired))?;
                 out.flush()
             };
             connection.with_client(DatabaseMode::MustExist, signals, work).await
@@ -120,24 +121,36 @@ async fn delete(client: &Client, name: &str, yes: bool) -> CliResult<()> {
     out.flush()
 }
 
-/// The first retained offsets of the streams that have expired events, by id.
-pub(super) async fn first_offsets(client: &Client) -> CliResult<HashMap<u64, u64>> {
-    if !client.as_core().describe_permissions().await?.may_query {
-        return Ok(HashMap::new());
+/// The number of expired events in each stream that has any, by id.
+pub(super) async fn expired_counts(client: &Client) -> CliResult<HashMap<u64, u64>> {
+    match numbers_in(client, "expired_events").await? {
+        Some(counts) => Ok(counts),
+        // Earlier servers expire only the oldest events.
+        None => Ok(numbers_in(client, "first_offset").await?.unwrap_or_default()),
     }
-    let sql = "SELECT id, first_offset FROM _streams WHERE first_offset > 0";
-    let found: Vec<(u64, u64)> = match client.query_as(sql, ()).await {
-        // Servers without expiry lack the column.
-        Err(error) if error.code == ErrorCode::QuerySyntax => Vec::new(),
+}
+
+/// The positive values in a column of `_streams`, by id. `None` if the server lacks the column.
+async fn numbers_in(client: &Client, column: &str) -> CliResult<Option<HashMap<u64, u64>>> {
+    if !client.as_core().describe_permissions().await?.may_query {
+        return Ok(Some(HashMap::new()));
+    }
+    let sql = format!("SELECT id, {column} FROM _streams WHERE {column} > 0");
+    let found: Vec<(u64, u64)> = match client.query_as(&sql, ()).await {
+        Err(error) if error.code == ErrorCode::QuerySyntax => return Ok(None),
         result => result?,
     };
-    Ok(found.into_iter().collect())
+    Ok(Some(found.into_iter().collect()))
 }
 
 async fn list(ListArgs { format, connection }: &ListArgs, signals: &Signals) -> CliResult<()> {
     rows::check_printable(*format)?;
     let print = async |client: Client| {
-        let (streams, firsts) = (client.list_streams().await?, first_offsets(&client).await?);
+        let streams = client.list_streams().await?;
+        let firsts = match format {
+            RowFormat::Table => expired_counts(&client).await?,
+            _ => numbers_in(&client, "first_offset").await?.unwrap_or_default(),
+        };
         let with_first = |info: StreamInfo| {
             let first = firsts.get(&info.stream_id).map_or(0, |first| info.next_offset.min(*first));
             (info, first)
@@ -152,7 +165,7 @@ async fn list(ListArgs { format, connection }: &ListArgs, signals: &Signals) -> 
     connection.with_client(DatabaseMode::MustExist, signals, work).await
 }
 
-/// Prints streams, each with its first retained offset, for people.
+/// Prints streams, each with the number of its expired events, for people.
 fn print_table(streams: &[(StreamInfo, u64)]) -> CliResult<()> {
     let mut out = Output::stdout();
     let head = format!("{:>6}  {:>12}  {:>14}  {:<12}  name", "id", "events", "bytes", "class");
@@ -169,8 +182,8 @@ fn print_table(streams: &[(StreamInfo, u64)]) -> CliResult<()> {
     Ok(())
 }
 
-fn describe(info: &StreamInfo, first_offset: u64) -> String {
-    let expired = match first_offset {
+fn describe(info: &StreamInfo, expired_events: u64) -> String {
+    let expired = match expired_events {
         0 => String::new(),
         count => format!("expired   {count} earlier events, which the bytes still include\n"),
     };
@@ -184,7 +197,7 @@ fn describe(info: &StreamInfo, first_offset: u64) -> String {
         escape::text(&info.name),
         info.stream_id,
         class_name(info),
-        info.next_offset - first_offset,
+        info.next_offset - expired_events,
         info.data_bytes,
         time::rfc3339(info.created_ns),
         hex(&info.head),

@@ -3,7 +3,7 @@
 use kimberlite::{Client, EventFilter, StreamId, StreamInfo, SubscribeOptions, Value};
 
 use super::filter_options::FilterOptions;
-use super::read::{Pages, first_retained, offset_at, print, table_name};
+use super::read::{Pages, expired_end, first_retained, offset_at, print, table_name};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::event_writer::{EventFormat, EventWriter};
 use crate::failure::{CliResult, Failure};
@@ -73,16 +73,24 @@ async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliR
     let provenance = args.format.provenance(client).await?;
     let info = find_stream(client, &args.stream).await?;
     let id = StreamId(info.stream_id);
-    let retained = first_retained(client, &info).await?;
+    let retained = match args.skip_expired {
+        true => first_retained(client, &info).await?,
+        false => expired_end(client, &info).await?,
+    };
     let first = match (args.since, &filter) {
         (Some(since), _) => offset_at(client, &info, since).await?.max(retained),
         (None, Some(filter)) if args.limit > 0 => {
-            first_of_last(client, &info, filter, args.limit).await?.unwrap_or(retained)
+            first_of_last(client, &info, filter, args.limit).await?.unwrap_or(0).max(retained)
         }
         (None, _) => info.next_offset.saturating_sub(args.limit).max(retained),
     };
     if first == retained && retained > 0 && args.limit > 0 && !args.skip_expired {
-        output::note(&format!("the events before offset {retained} have expired"));
+        output::note(&match first_retained(client, &info).await? == retained {
+            true => format!("the events before offset {retained} have expired"),
+            false => format!(
+                "some events before offset {retained} have expired; --skip-expired shows the rest"
+            ),
+        });
     }
     let source = args.source.of(args.connection.tenant()?, &info.name);
     let mut writer = EventWriter::new(args.format, args.raw, source, false, provenance);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use kimberlite::{CallOptions, Client, ErrorCode, StreamId, StreamInfo, VerifyResponse};
 use kimberlite_wire::{Tagged, Tags, tag};
 
-use super::streams::{first_offsets, hex};
+use super::streams::{expired_counts, hex};
 use super::verify_signed::{SignedOptions, print_unhashed_writers};
 use crate::connect::{AUDIT_STREAM, ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
@@ -70,7 +70,7 @@ async fn verify(args: &Args, client: &Client) -> CliResult<()> {
         (streams, unreadable) = verifiable_streams(client).await?;
     }
     // A caller may be able to verify a stream without being able to list it.
-    let expired = first_offsets(client).await.unwrap_or_default();
+    let expired = expired_counts(client).await.unwrap_or_default();
     let mut out = Output::stdout();
     let (mut bad, mut removed, mut skipped) = (0, 0, BTreeSet::new());
     for info in &streams {

@@ -179,7 +179,8 @@ async fn propose(client: &Client, args: &ProposeArgs) -> CliResult<String> {
     let mut shapes = EventShapes::default();
     for places in (1..=SAMPLE_PLACES.min(wanted)).rev() {
         let count = wanted / places;
-        let mut pages = Pages::new(client, StreamId(info.stream_id), from..from + count);
+        let mut pages =
+            Pages::new(client, StreamId(info.stream_id), from..from + count).skip_expired(true);
         while let Some(page) = pages.next().await? {
             for (event, attributes) in page.events_with_attributes() {
                 shapes.add(event.data, &attributes);

@@ -15,7 +15,7 @@ use crate::time;
 
 const MAX_LISTED_FIELDS: usize = 40;
 
-const STREAMS_SQL: &str = "SELECT name, data_class, next_offset - first_offset AS events, \
+const STREAMS_SQL: &str = "SELECT name, data_class, next_offset - expired_events AS events, \
     strftime('%Y-%m-%dT%H:%M:%SZ', nullif(last_timestamp, 0), 'unixepoch') AS last_event \
     FROM _streams ORDER BY name";
 

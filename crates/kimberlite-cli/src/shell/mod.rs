@@ -13,7 +13,7 @@ use rustyline::error::ReadlineError;
 use rustyline::{ColorMode, CompletionType, Config};
 use tokio::runtime::Runtime;
 
-use crate::commands::read::first_retained;
+use crate::commands::read::count_expired;
 use crate::commands::views::{self, find_view};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, Signal};
@@ -228,7 +228,7 @@ impl Shell {
         }
         let info = find_stream(&self.client, name).await?;
         let info = self.client.stream_info(StreamId(info.stream_id)).await?;
-        let events = info.next_offset - first_retained(&self.client, &info).await?;
+        let events = info.next_offset - count_expired(&self.client, &info).await?;
         out.text(&format!(
             "{}: {} events\n\
              \x20 id            INTEGER  the offset\n\

@@ -9,6 +9,8 @@ use kimberlite_wire::{
 
 use crate::client::Client;
 use crate::config::CallOptions;
+use crate::read::blocks::Blocks;
+use crate::read::request::BlockForm;
 use crate::types::{StreamId, unexpected_response};
 
 /// Each head leads to further requests, so larger pages of the ledger would save little.
@@ -159,8 +161,11 @@ async fn read_stream(
         }
         HistoryInput::Blocks(EventRange { stream_id, first_offset, end_offset }) => {
             let (stream, count) = (StreamId(stream_id), end_offset - first_offset);
+            let form = BlockForm::StoredOrOutline;
+            let bytes = STREAM_PAGE_BYTES;
             let page =
-                client.read_blocks(stream, first_offset, count, STREAM_PAGE_BYTES, call).await?;
+                Blocks::read(&client.backend, stream, first_offset, count, bytes, form, call)
+                    .await?;
             add_blocks(verifier, &mut page.bytes().clone())
         }
         HistoryInput::AuditBlocks(range) => {

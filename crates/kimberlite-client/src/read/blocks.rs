@@ -6,7 +6,7 @@ use bytes::Bytes;
 use kimberlite_wire::Error;
 use kimberlite_wire::block::BlockView;
 
-use super::request::RequestedEvents;
+use super::request::{BlockForm, RequestedEvents};
 use crate::answer::Answer;
 use crate::backend::Backend;
 use crate::config::CallOptions;
@@ -67,11 +67,12 @@ impl Blocks {
         from_offset: u64,
         max_events: u64,
         max_bytes: u64,
+        form: BlockForm,
         options: &CallOptions,
     ) -> Result<Blocks, Error> {
         let tenant_id = backend.tenant_id();
         let requested = RequestedEvents { tenant_id, stream, from_offset, max_events };
-        let answer = requested.fetch(backend, max_bytes, true, 0, options).await?;
+        let answer = requested.fetch(backend, max_bytes, form, 0, options).await?;
         let mut intact = 0;
         let bytes = join(answer.payload);
         let answer = Answer { payload: vec![bytes.clone()], ..answer };

@@ -17,7 +17,7 @@ use crate::filter::EventFilter;
 use crate::types::{StreamId, unexpected_response};
 
 /// How often one read continues after an expiry.
-const MAX_SKIPS: usize = 8;
+const MAX_SKIPS: usize = 256;
 
 pub(crate) fn fetch_page<'a>(
     backend: &'a Backend,

@@ -15,6 +15,6 @@ pub(crate) mod page_origins;
 pub(crate) mod pages;
 #[cfg_attr(target_family = "wasm", path = "../host/read_ahead.rs")]
 mod read_ahead;
-mod request;
+pub(crate) mod request;
 pub(crate) mod run_assembler;
 pub(crate) mod verify;

@@ -12,7 +12,7 @@ use super::block_assembler::check_stream;
 use super::buffer_pool::{BufferPool, Reusable};
 use super::page_attributes::{AttributeColumns, ColumnsBuilder, reverse_values, trim_column_pool};
 use super::page_origins::{EventSource, OriginColumns, OriginsBuilder};
-use super::request::RequestedEvents;
+use super::request::{BlockForm, RequestedEvents};
 use crate::backend::Backend;
 use crate::config::CallOptions;
 use crate::flow_control::PageCredit;
@@ -237,7 +237,8 @@ impl Page {
     ) -> Result<Page, Error> {
         let tenant_id = backend.tenant_id();
         let requested = RequestedEvents { tenant_id, stream, from_offset, max_events };
-        let answer = requested.fetch(backend, max_bytes, false, history_position, options).await?;
+        let answer =
+            requested.fetch(backend, max_bytes, BlockForm::Any, history_position, options).await?;
         let requested = RequestedEvents { stream: backend.reached(stream), ..requested };
         let mut builder = PageBuilder::new(&requested, max_bytes);
         let (end_offset, position) = requested.check(&answer, &mut |block| builder.add(block))?;

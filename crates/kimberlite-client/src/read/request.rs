@@ -26,7 +26,7 @@ impl RequestedEvents {
         &self,
         backend: &Backend,
         max_bytes: u64,
-        from_disk: bool,
+        form: BlockForm,
         history_position: u64,
         options: &CallOptions,
     ) -> Result<Answer, Error> {
@@ -41,7 +41,8 @@ impl RequestedEvents {
         let read =
             ReadRequest { stream_id, from_offset, max_events, max_bytes, min_position, stale };
         let request = Tagged::from(Request::Read(read))
-            .with(tag::FROM_DISK, from_disk)
+            .with(tag::FROM_DISK, form != BlockForm::Any)
+            .with(tag::EXPIRED_OUTLINES, form == BlockForm::StoredOrOutline)
             .with(tag::HISTORY_POSITION, history_position);
         backend.call(request, Bytes::new(), options, None).await
     }
@@ -107,4 +108,14 @@ impl RequestedEvents {
              expected, before {until} and the stream's end at {end_offset}"
         )))
     }
+}
+
+/// Which blocks a read may receive.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BlockForm {
+    /// Also those from the cache and the index.
+    Any,
+    Stored,
+    /// Also the hashes of the blocks that have expired after a retained one.
+    StoredOrOutline,
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use kimberlite_log::BlockLocation;
 use kimberlite_wire::Error;
 use kimberlite_wire::block::BlockView;
-use kimberlite_wire::stored_block::StoredBlock;
+use kimberlite_wire::stored_block::{StoredBlock, outline};
 
 use super::loader::BlockLoader;
 use super::validation::ExpectedBlock;
@@ -126,7 +126,28 @@ impl BlockLoader {
         })
     }
 
-    /// The same with writer numbers, and passes each block to `visit`.
+    /// Loads the hashes of blocks that have expired after a retained one, for a verifier.
+    pub(crate) fn load_outlines(
+        &self,
+        stream: &Stream,
+        blocks: &[BlockLocation],
+    ) -> Result<Bytes, Error> {
+        let batch = BlockBatch::read(self, blocks)?;
+        let mut outlines = Vec::new();
+        let mut at = 0;
+        for block in blocks {
+            let header = batch.stored(self, stream, (at, block))?.header;
+            if header.is_expired() {
+                stream.check_after_prefix(block.first_offset)?;
+                return Err(self.unrecorded(stream, block));
+            }
+            outlines.append(&mut outline(&header));
+            at += block.len();
+        }
+        Ok(outlines.into())
+    }
+
+    /// Like [`BlockLoader::load_checked`] with writer numbers, and passes each block to `visit`.
     pub(crate) fn visit(
         &self,
         stream: &Stream,

@@ -111,6 +111,9 @@ pub(crate) fn removed_ranges(record: &LedgerEntry) -> Vec<(u64, Range<u64>)> {
             erase.ranges.iter().map(|r| (erase.stream_id, r.first_offset..r.end_offset)).collect()
         }
         LedgerEntry::Expire(e) => vec![(e.stream_id, e.first_offset..e.end_offset)],
+        LedgerEntry::ExpireRanges(e) => {
+            e.ranges.iter().map(|r| (e.stream_id, r.first_offset..r.end_offset)).collect()
+        }
         _ => Vec::new(),
     }
 }

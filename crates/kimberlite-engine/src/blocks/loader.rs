@@ -139,7 +139,7 @@ impl BlockLoader {
     }
 
     /// The error for a compacted block without a ledger record.
-    fn unrecorded(&self, stream: &Stream, block: &BlockLocation) -> Error {
+    pub(super) fn unrecorded(&self, stream: &Stream, block: &BlockLocation) -> Error {
         let why = "events were removed without a ledger record";
         match self.role {
             LogRole::Owner => self.damage.note(block, stream.identity.stream_id, why),

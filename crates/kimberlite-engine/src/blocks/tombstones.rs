@@ -28,6 +28,10 @@ pub(crate) fn is_authentic(stream: &Stream, block: &StoredBlock<'_>) -> bool {
         return original.verify_content().is_ok();
     }
     let offsets = block.header.first_offset..block.header.end_offset();
+    // Nobody receives the remains of a block that has expired after a retained one.
+    if block.header.is_redacted() && stream.has_expired(offsets.start) {
+        return true;
+    }
     let Some(removed) = is_recorded(stream, block).then(|| stream.removed()).flatten() else {
         return false;
     };

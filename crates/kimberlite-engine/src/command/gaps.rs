@@ -10,7 +10,7 @@ use kimberlite_wire::Error;
 use super::counter::Counted;
 use super::scan::{History, Order};
 use super::version::Expiry;
-use crate::read::subject_history::{Expired, expired_before, has_erasure_mark};
+use crate::read::subject_history::{Expired, expired_before, has_erasure_mark, is_interrupted};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Gap {
@@ -60,7 +60,7 @@ impl History<'_> {
         end: u64,
     ) -> Result<Option<Gap>, Error> {
         let start = summary.map_or(0, |summary| summary.offset);
-        if summary.is_none() && self.stream.first_offset() > 0 {
+        if self.stream.first_expired(start..end).is_some() {
             return Ok(Some(Gap::Expired));
         }
         let earlier_erasure = |last| self.stream.removed()?.gaps.erasure_up_to(last, 0);
@@ -82,6 +82,11 @@ impl History<'_> {
         let start = summary.map_or(0, |summary| summary.offset);
         if has_erasure_mark(self.reads, self.stream, self.subjects(), start)? {
             return Ok(Some(Gap::Erased));
+        }
+        if let Some(first) = summary.map(|summary| summary.offset).or(expiry.oldest)
+            && is_interrupted(self.reads, self.stream, self.subjects(), first)?
+        {
+            return Ok(Some(Gap::Expired));
         }
         let expired = match (summary, expiry.oldest) {
             (None, Some(oldest)) => expired_before(self.reads, self.stream, oldest)?,

@@ -12,7 +12,7 @@ use super::counter::estimate_at;
 use super::gaps::Gap;
 use super::scan::{History, Matches, Order};
 use super::version::Expiry;
-use crate::read::subject_history::{has_erasure_mark, may_lack_erasure_mark};
+use crate::read::subject_history::{has_erasure_mark, is_interrupted, may_lack_erasure_mark};
 
 /// How often a page is read before a removal that keeps interrupting it fails the load.
 const MAX_ATTEMPTS: usize = 8;
@@ -97,6 +97,14 @@ impl PageReader<'_> {
         if !self.history.is_whole_stream()
             && may_be_new
             && has_erasure_mark(reads, stream, self.history.subjects(), last + 1)?
+        {
+            return Ok(None);
+        }
+        // The state lacks any later events that have expired.
+        let may_be_new = known.is_whole || stream.ranges_expired_at() > known.position;
+        if !self.history.is_whole_stream()
+            && may_be_new
+            && is_interrupted(reads, stream, self.history.subjects(), last)?
         {
             return Ok(None);
         }
@@ -219,7 +227,7 @@ impl PageReader<'_> {
     fn has_known_event_expired(&self) -> bool {
         let stream = self.history.stream;
         let last = self.part.known.last();
-        last.is_some_and(|last| last < stream.first_offset() && !stream.was_erased(last..last + 1))
+        last.is_some_and(|last| stream.has_expired(last) && !stream.was_erased(last..last + 1))
     }
 
     /// Reads from `start` until the page is full, and sends the events from `first_sent` on.

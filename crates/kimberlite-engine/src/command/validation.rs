@@ -40,8 +40,9 @@ pub(super) fn check_version(
 ) -> Result<CheckedVersion, Error> {
     let stream = history.stream;
     let known = &part.known;
-    // These two come first, so that the committer notices any removal during the lookups.
+    // These come first, so that the committer notices any removal during the lookups.
     let first_offset = stream.first_offset();
+    let ranges_expired_at = stream.ranges_expired_at();
     let erasure_stamp = history.erasure_stamp(known.last_offset);
     let mut guard = VersionGuard {
         part: index,
@@ -51,6 +52,7 @@ pub(super) fn check_version(
         must_find_last: false,
         erasure_stamp,
         retained_from: first_offset,
+        ranges_expired_at,
         is_outdated: true,
     };
     let is_usable = (known.is_whole || part.skips_removed) && is_possible(history, known);
@@ -99,7 +101,7 @@ fn is_possible(history: History<'_>, known: &HistoryVersion) -> bool {
     }
     // The committer compares a whole stream's end with the offset that the state has reached.
     let later = known.last().map_or(stream.first_offset(), |last| last + 1)..known.resume_offset;
-    !history.is_whole_stream() || later.is_empty() || stream.was_erased(later)
+    !history.is_whole_stream() || later.is_empty() || stream.readable(later).is_empty()
 }
 
 /// Returns the offset from which the search for the subject's newest event must continue. `None` if

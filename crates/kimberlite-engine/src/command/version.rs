@@ -52,7 +52,7 @@ impl History<'_> {
 
     /// `oldest` is the subject's oldest event, if the caller has seen it.
     pub(super) fn expiry(&self, oldest: Option<u64>) -> Result<Expiry, Error> {
-        if self.is_whole_stream() || self.stream.first_offset() == 0 {
+        if self.is_whole_stream() || !self.stream.has_expiries() {
             return Ok(Expiry { term: 0, oldest });
         }
         let oldest = match oldest {

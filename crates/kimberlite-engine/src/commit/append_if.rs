@@ -11,7 +11,7 @@ use super::sequencer::CommitGroup;
 use crate::queue::{
     IdGuard, MatchedEvent, Matches, SubjectGuard, Transaction, UsedIds, WriteGuards,
 };
-use crate::state::{AppendOutcome, TailCache, ValueWindow, column_values};
+use crate::state::{AppendOutcome, Stream, TailCache, ValueWindow, column_values};
 use crate::sync::lock;
 
 /// Each listed id of a PHI stream may need an audit record.
@@ -96,11 +96,14 @@ impl CommitGroup<'_> {
             if let Some(stream) = self.catalogue.stream(stream_id)
                 && !(is_history && since_offset == 0)
             {
-                stream.check_retained(since_offset)?;
+                stream.check_after_prefix(since_offset)?;
             }
             // No mark would show that the new events continue a history which has expired.
             let first_retained = self.first_retained(stream_id);
-            if is_history && (1..=first_retained).contains(&since_offset) {
+            if let Some(position) = guards.history_position
+                && let Some(last) = since_offset.checked_sub(1)
+                && (last < first_retained || self.has_lost_from(stream_id, last, position))
+            {
                 return Err(expired_after_read(stream_id, first_retained));
             }
             let newest = self.find_subject(&tails, guard)?;
@@ -110,10 +113,26 @@ impl CommitGroup<'_> {
                 return Err(subject_conflict(matched, since_offset).with_value(next_offset));
             }
             if !is_history && self.may_hide_subject(&guard.condition, newest) {
+                if let Some(stream) = self.catalogue.stream(stream_id)
+                    && let Some(expired) = stream.first_expired(since_offset..u64::MAX)
+                {
+                    return Err(stream.expired(expired.start));
+                }
                 return Err(erased_conflict(index, &guard.condition).with_value(next_offset));
             }
         }
         Ok(first_offsets)
+    }
+
+    /// Whether an expired range has the last event that a writer read at a position, or has since
+    /// taken later events of its subject.
+    fn has_lost_from(&self, stream_id: u64, last: u64, position: u64) -> bool {
+        let staged = self.staged.expiring_ranges.get(&stream_id);
+        staged.is_some_and(|expiring| expiring.contains(last))
+            || self.catalogue.stream(stream_id).is_some_and(|stream| {
+                stream.has_expired(last)
+                    || (stream.ranges_expired_at() > position && is_interrupted_at(stream, last))
+            })
     }
 
     /// Fails if an erasure after a position may have taken events that the writer has read from a
@@ -239,10 +258,11 @@ impl CommitGroup<'_> {
         if since_offset == 0 || !stream.has_removed(since_offset..u64::MAX) {
             return false;
         }
-        // Only an erasure by offset can take a subject's event and leave an older one.
+        // Only an erasure by offset, or an expiry that has marked it, can leave an older event.
         let erased = self.catalogue.removals.notes.streams.get(&stream_id);
         newest != Some(since_offset - 1)
             || stream.has_removed(since_offset - 1..since_offset)
+            || is_interrupted_at(stream, since_offset - 1)
             || erased.is_some_and(|erased| erased.by_offset_end > since_offset)
     }
 
@@ -266,6 +286,11 @@ impl CommitGroup<'_> {
     ) -> Result<Option<&ValueWindow>, Error> {
         self.stream(stream_id).map_or(Ok(None), |stream| stream.values.window(attribute))
     }
+}
+
+/// Whether an expiry may have taken later events of the subject whose newest one is at this offset.
+fn is_interrupted_at(stream: &Stream, offset: u64) -> bool {
+    stream.removed().is_some_and(|removed| removed.gaps.interruptions.contains(offset))
 }
 
 fn id_conflict(MatchedEvent { stream_id, offset, index }: MatchedEvent) -> Error {

@@ -91,7 +91,9 @@ fn to_event(record: &LedgerEntry) -> Result<NewEvent, Error> {
     LedgerEntry::decode(&event.data).map_err(|e| Error::new(ErrorCode::Internal, e.detail))?;
     event.subject = RecordKey::of(record).map(RecordKey::subject);
     event.event_type = match record {
-        LedgerEntry::Erase(_) | LedgerEntry::Expire(_) => Some(REMOVAL_TYPE.to_string()),
+        LedgerEntry::Erase(_) | LedgerEntry::Expire(_) | LedgerEntry::ExpireRanges(_) => {
+            Some(REMOVAL_TYPE.to_string())
+        }
         LedgerEntry::Delete(_) => Some(DELETION_TYPE.to_string()),
         _ => None,
     };

@@ -36,11 +36,18 @@ impl CommitGroup<'_> {
                 if !batch.records.is_empty() && self.is_outdated(tenant_id, batch) {
                     return Ok(None);
                 }
+                let has_ranges = |record| matches!(record, &LedgerEntry::ExpireRanges(_));
+                // The next search finds that a member is behind, and expires only prefixes.
+                if batch.records.iter().any(has_ranges)
+                    && self.require_format_6("an expiry around retained events").is_err()
+                {
+                    return Ok(None);
+                }
                 if batch.records.iter().any(|record| deleted_stream(record).is_some()) {
                     self.forget_erased(tenant_id)?;
                 }
                 self.push_notes(&batch.notes);
-                self.push_expiry_marks(tenant_id, &batch.survivors);
+                self.push_expiry_marks(tenant_id, batch);
                 if !batch.records.is_empty() {
                     self.push_release(tenant_id, batch.released_bytes);
                     self.ledger(tenant_id, &batch.records)?;
@@ -101,17 +108,33 @@ impl CommitGroup<'_> {
         is_needed
     }
 
-    fn push_expiry_marks(&mut self, tenant_id: u64, survivors: &[Arc<ExpirySurvivors>]) {
+    fn push_expiry_marks(&mut self, tenant_id: u64, batch: &RemovalBatch) {
+        let survivors = &batch.survivors;
         // If a new block cannot be decoded, its stream expires without marks.
         let notes = Vec::from_iter(survivors.iter().filter_map(|it| self.complete_note(it).ok()));
         if !notes.is_empty() {
             self.push_command(&Command::MarkExpiries { tenant_id, notes });
         }
+        // A prefix interrupts no history. Ranges get a note even without marks, to show that.
+        let mut notes = Vec::new();
+        for record in &batch.records {
+            let LedgerEntry::ExpireRanges(expiry) = record else { continue };
+            let Some(found) = survivors.iter().find(|it| it.note.stream_id == expiry.stream_id)
+            else {
+                continue;
+            };
+            let ExpiryNote { stream_id, first_offset, end_offset, .. } = found.note;
+            let survivors = found.interruptions.clone();
+            notes.push(ExpiryNote { stream_id, first_offset, end_offset, survivors });
+        }
+        if !notes.is_empty() {
+            self.push_command(&Command::MarkInterruptions { tenant_id, notes });
+        }
     }
 
     /// Adds the first event of each emptied subject that was appended to since the search.
     fn complete_note(&mut self, survivors: &ExpirySurvivors) -> Result<ExpiryNote, Error> {
-        let ExpirySurvivors { note, emptied, watch } = survivors;
+        let ExpirySurvivors { note, emptied, watch, .. } = survivors;
         // The watch is incomplete if its tail has failed.
         lock(&watch.applied.tails).get((note.stream_id, Attribute::Subject))?;
         let mut revived = HashMap::<ValueHash, u64>::new();
@@ -136,8 +159,12 @@ impl CommitGroup<'_> {
     }
 
     fn stage_removal(&mut self, record: &LedgerEntry) {
-        if let LedgerEntry::Expire(expire) = record {
+        if let Some(expire) = record.expired_prefix() {
             self.staged.expiring.insert(expire.stream_id, expire.end_offset);
+        }
+        if let LedgerEntry::ExpireRanges(expiry) = record {
+            let ranges = expiry.ranges.iter().map(|it| it.first_offset..it.end_offset);
+            self.staged.expiring_ranges.insert(expiry.stream_id, ranges.collect());
         }
         if let LedgerEntry::Erase(erase) = record
             && !erase.is_closing()
@@ -160,9 +187,9 @@ impl CommitGroup<'_> {
 
     /// Whether an expiry's stream has gained summary types after its search began.
     fn lacks_summaries(&self, record: &LedgerEntry, searched_at: u64) -> bool {
-        let LedgerEntry::Expire(expire) = record else { return false };
-        self.staged.summaries.contains_key(&expire.stream_id)
-            || self.catalogue.summaries.changed_at(expire.stream_id) > searched_at
+        let Some(stream_id) = record.expired_stream() else { return false };
+        self.staged.summaries.contains_key(&stream_id)
+            || self.catalogue.summaries.changed_at(stream_id) > searched_at
     }
 
     fn is_outdated(&mut self, tenant_id: u64, batch: &RemovalBatch) -> bool {

@@ -53,6 +53,7 @@ impl<'a> RuleChanges<'a> {
             }
             LedgerEntry::Erase(erase) => in_stream(erase.stream_id, Self::cover_erasure),
             LedgerEntry::Expire(expire) => in_stream(expire.stream_id, Self::cover_expiry),
+            LedgerEntry::ExpireRanges(expiry) => in_stream(expiry.stream_id, Self::cover_expiry),
             LedgerEntry::Delete(deletion) => in_stream(deletion.stream_id, Self::cover_deletion),
             _ => true,
         })

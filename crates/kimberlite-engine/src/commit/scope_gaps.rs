@@ -133,8 +133,8 @@ fn first_event(
     from: Place,
     end: Place,
 ) -> Result<Option<u64>, Error> {
-    let first = stream.offset_at(index, from)?.max(stream.first_offset());
     let (end, mut position) = (stream.offset_at(index, end)?, None);
+    let first = stream.first_retained(stream.offset_at(index, from)?..end).start;
     if first < end {
         stream.walk(index, &mut None, first, end, |block| {
             position = Some(block.index);

@@ -263,6 +263,8 @@ pub(super) struct StagedChanges {
     pub(super) erasing: HashMap<u64, OffsetSet>,
     /// The streams in which they expire events, each with its new first offset.
     pub(super) expiring: HashMap<u64, u64>,
+    /// The events that they expire around retained ones, by stream.
+    pub(super) expiring_ranges: HashMap<u64, OffsetSet>,
     /// The streams that the group deletes.
     pub(super) deleted: HashSet<u64>,
     /// Whether the group adds the command `RequireFormat6`.

@@ -56,8 +56,10 @@ impl CommitGroup<'_> {
         if self.is_deleted(stream_id) {
             return true;
         }
-        let has_expired = self.first_retained(stream_id) > guard.retained_from;
         let Some(stream) = self.catalogue.stream(stream_id) else { return true };
+        let has_expired = self.first_retained(stream_id) > guard.retained_from
+            || self.staged.expiring_ranges.contains_key(&stream_id)
+            || stream.ranges_expired_at() != guard.ranges_expired_at;
         let staged = self.staged.erasing.get(&stream_id);
         match (guard.condition, guard.last) {
             (None, _) => {

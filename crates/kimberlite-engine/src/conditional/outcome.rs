@@ -143,7 +143,7 @@ impl PendingOutcome {
     fn original(&self, matched: MatchedEvent) -> Result<Option<AppendIfResponse>, Error> {
         let reads = &self.lookups.reads;
         let stream = reads.known_stream(&self.caller, matched.stream_id)?;
-        if !(stream.first_offset()..stream.head().0).contains(&matched.offset) {
+        if matched.offset >= stream.head().0 || stream.has_expired(matched.offset) {
             return Ok(None);
         }
         let blocks = reads.loader.find_blocks_back(&stream, &mut None, matched.offset, 0)?;
@@ -211,6 +211,7 @@ fn is_stored(
         columns.push((attribute, column_values(batch.attributes(), attribute, batch.count())?));
     }
     let (mut next, end, mut is_equal) = (first, first + u64::from(batch.count()), true);
+    is_equal &= stream.first_expired(first..end).is_none();
     while is_equal && next < end {
         let blocks = reads.loader.find_blocks(stream, &mut None, next..end, STEP_BYTES)?;
         is_equal = !blocks.is_empty();

@@ -63,7 +63,7 @@ fn add_receivers(
                 && record.scope.may_include(&stream.identity.name, stream.identity.data_class)
                 && (is_running
                     || stream.has_ended()
-                    || *offset < stream.first_offset()
+                    || stream.has_expired(*offset)
                     || *offset < stream.offset_at(reads.loader.index(), furthest)?)
             {
                 names.insert(name);

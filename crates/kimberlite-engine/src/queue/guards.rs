@@ -52,6 +52,8 @@ pub(crate) struct VersionGuard {
     pub(crate) erasure_stamp: u64,
     /// An expiry up to this offset leaves the version as it is.
     pub(crate) retained_from: u64,
+    /// Any later expiry around retained events may have changed the version.
+    pub(crate) ranges_expired_at: u64,
     /// Whether the comparison has failed already.
     pub(crate) is_outdated: bool,
 }

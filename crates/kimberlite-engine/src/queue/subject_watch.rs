@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use kimberlite_wire::Attribute;
 
-use crate::state::{AppliedState, ExpiryNote, FirstOffsets, Stream, ValueHash};
+use crate::state::{AppliedState, ExpiryNote, FirstOffsets, SortedOffsets, Stream, ValueHash};
 use crate::sync::lock;
 
 /// Notes the first event of each subject that is appended to a stream, until it is dropped.
@@ -40,6 +40,8 @@ impl Drop for SubjectWatch {
 pub(crate) struct ExpirySurvivors {
     /// Has the survivors before the start of `watch`.
     pub(crate) note: ExpiryNote,
+    /// For each subject that has one, the newest survivor before its last expiring event.
+    pub(crate) interruptions: SortedOffsets,
     /// The subjects that lose events, and have no such survivor.
     pub(crate) emptied: HashSet<ValueHash>,
     pub(crate) watch: SubjectWatch,

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_log::BlockLocation;
 use kimberlite_wire::{Error, ErrorCode};
 
 use crate::blocks::{BlockLoader, UnsentBytes};
@@ -24,6 +25,10 @@ pub(super) struct BlockCursor {
     unsent_from: u64,
     /// Their erased offsets when they were loaded.
     erased: Vec<Range<u64>>,
+    /// Whether they are outlines, which no removal changes.
+    are_outlines: bool,
+    /// Whether it sends the outlines of the expired ranges instead of failing there.
+    pub(super) sends_outlines: bool,
 }
 
 /// Bytes, and the offset after the blocks to which they belong.
@@ -41,6 +46,8 @@ impl BlockCursor {
             next: from_offset,
             unsent_from: from_offset,
             erased: Vec::new(),
+            are_outlines: false,
+            sends_outlines: false,
             unsent: UnsentBytes::default(),
         }
     }
@@ -69,17 +76,27 @@ impl BlockCursor {
             self.loader
                 .later_removals
                 .check(self.stream.identity.stream_id, self.unsent_from..self.next)?;
-            if self.unsent_from < self.stream.first_offset()
-                || self.stream.erased(self.unsent_from..self.next) != self.erased
+            let offsets = self.unsent_from..self.next;
+            if !self.are_outlines
+                && (self.stream.first_expired(offsets.clone()).is_some()
+                    || self.stream.erased(offsets) != self.erased)
             {
                 return Err(errors::removed_meanwhile(&self.stream.identity.name));
             }
             return self.next_unsent(max_bytes).map(Some);
         }
-        if self.next < end {
-            self.stream.check_retained(self.next)?;
+        let mut range = self.next..end;
+        self.are_outlines = false;
+        match self.stream.first_expired(range.clone()) {
+            None => {}
+            Some(expired) if expired.start > self.next => range.end = expired.start,
+            Some(expired) if self.sends_outlines => {
+                self.stream.check_after_prefix(self.next)?;
+                range = expired;
+                self.are_outlines = true;
+            }
+            Some(_) => return Err(self.stream.expired(self.next)),
         }
-        let range = self.next..end;
         let blocks =
             self.loader.find_blocks(&self.stream, &mut self.cached_page, range, max_bytes)?;
         let (Some(first), Some(last)) = (blocks.first(), blocks.last()) else {
@@ -88,11 +105,15 @@ impl BlockCursor {
         let mut end_offset = last.end_offset();
         self.unsent_from = first.first_offset;
         self.erased = self.stream.erased(first.first_offset..end_offset);
-        let bytes = match self.loader.load_checked(&self.stream, &blocks) {
+        let load = |blocks: &[BlockLocation]| match self.are_outlines {
+            true => self.loader.load_outlines(&self.stream, blocks),
+            false => self.loader.load_checked(&self.stream, blocks),
+        };
+        let bytes = match load(&blocks) {
             // The intact blocks before the damage are returned first.
             Err(error) if error.code == ErrorCode::Corruption && blocks.len() > 1 => {
                 end_offset = first.end_offset();
-                self.loader.load_checked(&self.stream, std::slice::from_ref(first))?
+                load(std::slice::from_ref(first))?
             }
             bytes => bytes?,
         };

@@ -51,7 +51,8 @@ pub(crate) async fn read_events(
     let stream = reads.stream(&caller, request.stream_id)?;
     // The position first: the blocks are at least as new.
     let position = reads.applied.position();
-    let range = read_range(&stream, &reads.loader, position, &request);
+    let sends_outlines = tags.or_default(tag::EXPIRED_OUTLINES);
+    let range = find_range(&stream, &reads.loader, position, &request, sends_outlines);
     if range.as_ref().is_err_and(|error| error.code == ErrorCode::OffsetOutOfRange) {
         // If the log ends at damage, the offset may exist after it.
         log.check_end(position)?;
@@ -76,6 +77,7 @@ pub(crate) async fn read_events(
     let body = Response::Read(ReadResponse { next_offset, position });
     let loader = if tags.or_default(tag::FROM_DISK) { &reads.loader } else { &reads.cached_loader };
     let mut cursor = BlockCursor::new(stream, loader.clone(), request.from_offset);
+    cursor.sends_outlines = sends_outlines;
     cursor.cached_page =
         range.page.filter(|page| page.holds(request.stream_id, request.from_offset));
     let (end, applied) = (range.end_offset, reads.applied.clone());
@@ -174,15 +176,33 @@ pub(crate) fn read_range(
     position: u64,
     request: &ReadRequest,
 ) -> Result<ReadRange, Error> {
+    find_range(stream, loader, position, request, false)
+}
+
+/// A page has consecutive events, so it ends before expired ones unless it `has_outlines`.
+fn find_range(
+    stream: &Stream,
+    loader: &BlockLoader,
+    position: u64,
+    request: &ReadRequest,
+    has_outlines: bool,
+) -> Result<ReadRange, Error> {
     let next_offset = stream.end_at(loader.index(), position)?;
     check_offset(stream, request.from_offset, next_offset)?;
-    stream.check_retained(request.from_offset)?;
+    stream.check_after_prefix(request.from_offset)?;
+    let end = match stream.first_expired(request.from_offset..next_offset).filter(|_| !has_outlines)
+    {
+        Some(expired) if expired.start == request.from_offset => {
+            return Err(stream.expired(expired.start));
+        }
+        expired => expired.map_or(next_offset, |expired| expired.start),
+    };
     let max_bytes = read_bytes(request.max_bytes);
     let from_offset = request.from_offset;
     let last_offset = from_offset.saturating_add(request.max_events);
     let (mut first_offset, mut end_offset, mut bytes) = (from_offset, from_offset, 0u64);
     let (mut block_bytes, mut page) = (0, None);
-    let walked = stream.walk(loader.index(), &mut page, from_offset, next_offset, |block| {
+    let walked = stream.walk(loader.index(), &mut page, from_offset, end, |block| {
         // Events before the first requested one do not count; they are taken to be of average size.
         let requested = block.end_offset() - block.first_offset.max(from_offset);
         bytes += block.data_bytes() * requested / u64::from(block.count);

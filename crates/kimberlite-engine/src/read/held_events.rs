@@ -134,8 +134,7 @@ fn count(
         let end = stream.end_at(index, position)?;
         let offsets = stream.first_offset().min(end)..end;
         if hold.subject.is_empty() {
-            let erased: u64 = stream.erased(offsets.clone()).iter().map(|r| r.end - r.start).sum();
-            events += offsets.end - offsets.start - erased;
+            events += stream.readable(offsets).count();
             continue;
         }
         BlockSearch::new(&filter, offsets).find_while(

@@ -1,5 +1,7 @@
 //! Checks that a read returns a whole history, and that the part before it is unchanged.
 
+use std::ops::Range;
+
 use kimberlite_log::AttributeFilter;
 use kimberlite_wire::{Attribute, Error, ErrorCode, ErrorReason, Tags, tag};
 
@@ -120,11 +122,22 @@ pub(crate) fn has_mark(
     subjects: &[String],
     from_offset: u64,
 ) -> Result<bool, Error> {
-    let next_mark = |offsets| Some(stream.removed()?.gaps.marks.within(offsets).next()?.start);
-    let Some(removed) = stream.removed() else { return Ok(false) };
-    let mut ranges =
-        Vec::from_iter(removed.gaps.marks.within(from_offset..u64::MAX).take(FEW_MARKS + 1));
-    drop(removed);
+    let first_marks = |offsets| stream.removed()?.gaps.marks.within(offsets).next();
+    has_any_mark(reads, stream, subjects, from_offset, &first_marks)
+}
+
+/// The same for the marks of which `first_marks` returns the first consecutive ones in a range.
+pub(super) fn has_any_mark(
+    reads: &ReadPath,
+    stream: &Stream,
+    subjects: &[String],
+    from_offset: u64,
+    first_marks: &dyn Fn(Range<u64>) -> Option<Range<u64>>,
+) -> Result<bool, Error> {
+    let next_mark = |offsets| first_marks(offsets).map(|marks| marks.start);
+    let first = first_marks(from_offset..u64::MAX);
+    let all = std::iter::successors(first, |last| first_marks(last.end..u64::MAX));
+    let mut ranges = Vec::from_iter(all.take(FEW_MARKS + 1));
     if ranges.is_empty() {
         return Ok(false);
     } else if ranges.len() > FEW_MARKS {

@@ -41,18 +41,19 @@ impl LagMoment {
             }
             let (from, end) =
                 (stream.offset_at(index, info.place)?, stream.end_at(index, self.position)?);
-            let mut from = from.max(stream.first_offset());
+            let mut from = stream.first_retained(from..end).start;
             while budget > 0
                 && !work.is_cancelled()
                 && let Some(block) = self.block_lag(stream, from..end, partitions)
             {
-                (from, budget) = (block.end_offset, budget.saturating_sub(block.bytes));
+                from = stream.first_retained(block.end_offset..end).start;
+                budget = budget.saturating_sub(block.bytes);
                 info.lag_events += block.events;
                 if block.events > 0 {
                     oldest_ns = oldest_ns.min(block.timestamp_ns);
                 }
             }
-            info.lag_events += end.saturating_sub(from);
+            info.lag_events += stream.count_retained(from..end);
             stream.walk(index, &mut None, from, end, |block| {
                 oldest_ns = oldest_ns.min(block.timestamp_ns);
                 false

@@ -143,9 +143,8 @@ impl ReaderWait<'_> {
             // Events that have expired are no lag, but may not have been handled either.
             for stream in &changed {
                 let index = reads.loader.index();
-                if stream.offset_at(index, place)?
-                    < stream.first_offset().min(stream.end_at(index, position)?)
-                {
+                let unpassed = stream.offset_at(index, place)?..stream.end_at(index, position)?;
+                if stream.first_expired(unpassed).is_some() {
                     return Ok(false);
                 }
             }

@@ -58,7 +58,9 @@ pub(crate) fn visit_removals(
                     let Some(record) = decode_record(index, encoded)? else { continue };
                     let is_wanted = match &record {
                         LedgerEntry::Erase(erase) => reference.is_none_or(|r| r == erase.reference),
-                        LedgerEntry::Expire(_) => reference.is_none(),
+                        LedgerEntry::Expire(_) | LedgerEntry::ExpireRanges(_) => {
+                            reference.is_none()
+                        }
                         _ => false,
                     };
                     let (position, timestamp_ns) = (block.index, block.timestamp_ns);

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_log::partial_reads::PartialReads;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, IndexedField};
 use kimberlite_proof::{Hash, LedgerEntry};
@@ -137,8 +138,18 @@ impl TenantSnapshot {
         let count = stream.end_at(self.loader.index(), self.position)?;
         let (stream, loader) = (stream.clone(), self.loader.clone());
         let (applied, cached_page) = (self.applied.clone(), Mutex::new(None));
+        // In this order, a prefix that advances meanwhile cannot bring a range back.
+        let expired = stream.expired_ranges();
         let first_id = stream.first_offset().min(count);
-        Ok(Arc::new(StreamSnapshot { stream, first_id, applied, loader, count, cached_page }))
+        Ok(Arc::new(StreamSnapshot {
+            stream,
+            first_id,
+            expired,
+            applied,
+            loader,
+            count,
+            cached_page,
+        }))
     }
 
     /// Whether a readable stream may hold health data.
@@ -257,6 +268,21 @@ impl Snapshot for TenantSnapshot {
 
     fn first_offset(&self, stream_id: u64) -> u64 {
         self.applied.catalogue().stream(stream_id).map_or(0, |stream| stream.first_offset())
+    }
+
+    fn expired_events(&self, stream_id: u64, end_offset: u64) -> u64 {
+        let stream = self.applied.catalogue().stream(stream_id).cloned();
+        stream.map_or(0, |stream| end_offset - stream.count_retained(0..end_offset))
+    }
+
+    fn summary_types(&self, stream_id: u64) -> Option<String> {
+        let catalogue = self.applied.catalogue();
+        let stream = catalogue.stream(stream_id).filter(|it| self.allows(Action::Read, it))?;
+        let retention = &catalogue.tenant(self.tenant_id)?.retention;
+        let rule = retention.summary_rule_of(stream_id, &stream.identity.name);
+        let types = catalogue.summaries.of(stream_id).cloned().unwrap_or_default().under(&rule);
+        let all = BTreeSet::from_iter(types.of_subject.iter().chain(&types.of_stream));
+        (!all.is_empty()).then(|| serde_json::json!(all).to_string())
     }
 
     fn system_rows(self: Arc<Self>) -> Option<Box<dyn Any>> {
@@ -558,6 +584,8 @@ struct StreamSnapshot {
     applied: Arc<AppliedState>,
     loader: BlockLoader,
     first_id: u64,
+    /// The ranges after `first_id` that had expired when the table was opened.
+    expired: Option<Arc<OffsetSet>>,
     count: u64,
     cached_page: Mutex<CachedPage>,
 }
@@ -577,6 +605,13 @@ impl EventTable for StreamSnapshot {
 
     fn first_id(&self) -> u64 {
         self.first_id
+    }
+
+    fn take_retained(&self, ids: &mut Range<u64>, backwards: bool) -> Range<u64> {
+        match &self.expired {
+            Some(expired) => expired.take_outside(ids, backwards),
+            None => std::mem::take(ids),
+        }
     }
 
     fn has_removed(&self, ids: Range<u64>) -> bool {
@@ -610,13 +645,16 @@ impl EventTable for StreamSnapshot {
             self.loader.later_removals.refresh()?;
         }
         let (stream, mut cached_page) = (&self.stream, lock(&self.cached_page).clone());
+        let mut ids = if backwards { self.first_id..id + 1 } else { id..self.count };
+        let retained = self.take_retained(&mut ids, backwards);
+        let start = if backwards { retained.start } else { self.first_id };
         let mut locations = if backwards {
             self.loader.find_blocks_back(stream, &mut cached_page, id, max_bytes)?
         } else {
-            self.loader.find_blocks(stream, &mut cached_page, id..self.count, max_bytes)?
+            self.loader.find_blocks(stream, &mut cached_page, retained, max_bytes)?
         };
         *lock(&self.cached_page) = cached_page;
-        locations.drain(..locations.partition_point(|block| block.first_offset < self.first_id));
+        locations.drain(..locations.partition_point(|block| block.first_offset < start));
         let loaded = self.loader.visit(stream, &locations, |view| {
             visit(&view);
             Ok(())
@@ -648,7 +686,8 @@ impl EventTable for StreamSnapshot {
     ) -> Result<Option<Candidates>, Error> {
         self.stream.check_alive()?;
         let (index, ids) = (self.loader.index(), ids.start..ids.end.min(self.count));
-        self.stream.candidates((index, None), filter, ids, backwards).map(Some)
+        let expired = self.expired.as_deref();
+        self.stream.candidates_outside(expired, (index, None), filter, ids, backwards).map(Some)
     }
 }
 

@@ -5,6 +5,7 @@ use std::ops::Range;
 use kimberlite_log::{AttributeFilter, BlockLocation};
 use kimberlite_wire::{Attribute, Error};
 
+use super::history_check::has_any_mark;
 use super::read_path::ReadPath;
 use crate::blocks::BlockSearch;
 use crate::state::{Stream, column_values};
@@ -35,6 +36,44 @@ pub(crate) fn expired_before(
         return Ok(Expired::Unknown);
     }
     Ok(Expired::Nothing)
+}
+
+/// Whether a subject may have lost an event to expiry after its retained one at `offset`.
+pub(crate) fn is_interrupted(
+    reads: &ReadPath,
+    stream: &Stream,
+    subjects: &[String],
+    offset: u64,
+) -> Result<bool, Error> {
+    if stream.first_expired(offset..u64::MAX).is_none() {
+        return Ok(false);
+    }
+    let unmarked_at = stream.removed().map_or(0, |it| it.gaps.interruptions.unmarked_at);
+    if unmarked_at > 0 && offset < stream.end_at(reads.loader.index(), unmarked_at)? {
+        return Ok(true);
+    }
+    let first_mark = |offsets| {
+        let mark = stream.removed()?.gaps.interruptions.first_within(offsets)?;
+        Some(mark..mark + 1)
+    };
+    has_any_mark(reads, stream, subjects, offset, &first_mark)
+}
+
+/// Whether the marks show that the expired ranges from an offset on had no event of a subject. A
+/// subject that has lost all of its events and returned has no mark, so unless the reader wants
+/// only its current history, it needs an event at or before the offset.
+pub(crate) fn is_spared_from(
+    reads: &ReadPath,
+    stream: &Stream,
+    subject: &String,
+    offset: u64,
+    is_history: bool,
+) -> Result<bool, Error> {
+    let Some(oldest) = oldest_event(reads, stream, subject.as_bytes())? else { return Ok(false) };
+    if oldest > offset {
+        return Ok(is_history && expired_before(reads, stream, oldest)? == Expired::Nothing);
+    }
+    Ok(!is_interrupted(reads, stream, std::slice::from_ref(subject), oldest)?)
 }
 
 /// Whether an erasure may have affected the subject of this event without marking it.

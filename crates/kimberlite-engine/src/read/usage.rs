@@ -42,7 +42,7 @@ impl UsageMeasurement {
         for _ in 0..STEP_LOOKUPS {
             let Some(stream) = self.streams.last() else { break };
             let end = stream.end_at(reads.loader.index(), self.position)?;
-            let offsets = self.next_offset.max(stream.first_offset())..end;
+            let offsets = stream.first_retained(self.next_offset..end);
             if offsets.is_empty() {
                 self.streams.pop();
                 self.next_offset = 0;
@@ -62,7 +62,7 @@ pub(crate) fn released_usage(reads: &ReadPath, records: &[LedgerEntry]) -> Resul
     let mut removed: Vec<_> = records
         .iter()
         .flat_map(|record| {
-            let is_expiry = matches!(record, LedgerEntry::Expire(_));
+            let is_expiry = record.is_expiry();
             removed_ranges(record).into_iter().map(move |(id, offsets)| (id, offsets, is_expiry))
         })
         .collect();
@@ -71,9 +71,9 @@ pub(crate) fn released_usage(reads: &ReadPath, records: &[LedgerEntry]) -> Resul
     for ranges in removed.chunk_by(|a, b| a.0 == b.0) {
         let stream = reads.applied.catalogue().stream(ranges[0].0).cloned();
         let Some(stream) = stream.filter(|stream| !stream.is_internal()) else { continue };
-        let expired_below = ranges.iter().filter(|r| r.2).map(|r| r.1.end).max().unwrap_or(0);
-        let offsets = ranges.iter().map(|r| r.1.clone()).chain(Some(0..expired_below)).collect();
-        bytes += released_in(reads, &stream, &offsets, expired_below)?;
+        let expiring = ranges.iter().filter(|r| r.2).map(|r| r.1.clone()).collect();
+        let offsets = ranges.iter().map(|r| r.1.clone()).collect();
+        bytes += released_in(reads, &stream, &offsets, &expiring)?;
     }
     Ok(bytes)
 }
@@ -83,14 +83,17 @@ fn released_in(
     reads: &ReadPath,
     stream: &Stream,
     removed: &OffsetSet,
-    expired_below: u64,
+    expiring: &OffsetSet,
 ) -> Result<u64, Error> {
     let (mut rest, mut bytes) = (stream.first_offset()..stream.head().0, 0);
     while let Some(offsets) = removed.within(rest.clone()).next() {
         for block in first_blocks(reads, stream, offsets)? {
             rest.start = block.end_offset();
-            let after =
-                if rest.start <= expired_below { 0 } else { usage(stream, &block, removed) };
+            if stream.has_expired(block.first_offset) {
+                continue;
+            }
+            let expires = expiring.contains(block.first_offset);
+            let after = if expires { 0 } else { usage(stream, &block, removed) };
             bytes += usage(stream, &block, &OffsetSet::default()) - after;
         }
     }

@@ -202,7 +202,7 @@ fn check_blocks(
             }
             stored => stored?,
         };
-        let erased = stream.erased(block.first_offset..block.end_offset());
+        let erased = stream.redacted(block.first_offset..block.end_offset());
         let unhashed = count_unhashed(&stored, &erased);
         if unhashed.is_none() || !advance(chain, stream, &stored) {
             loader.check_current(stream, block, &stored)?;

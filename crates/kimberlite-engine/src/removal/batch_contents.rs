@@ -5,18 +5,15 @@ use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{Attribute, Error};
 
-use crate::blocks::BlockSearch;
+use crate::blocks::{BlockSearch, removed_ranges};
 use crate::queue::BatchContents;
 use crate::read::ReadPath;
 use crate::state::{Stream, column_values};
 
 /// The number of events that records expire. Unlike that of erased events, it has no bound.
 pub(super) fn expired_events(records: &[LedgerEntry]) -> u64 {
-    let events = |record: &LedgerEntry| match record {
-        LedgerEntry::Expire(expire) => expire.end_offset - expire.first_offset,
-        _ => 0,
-    };
-    records.iter().map(events).sum()
+    let ranges = records.iter().filter(|record| record.is_expiry()).flat_map(removed_ranges);
+    ranges.map(|(_, offsets)| offsets.end - offsets.start).sum()
 }
 
 pub(super) fn read_contents(
@@ -25,17 +22,9 @@ pub(super) fn read_contents(
 ) -> Result<BatchContents, Error> {
     let mut contents = BatchContents::default();
     for record in records {
-        let (stream_id, offsets) = match record {
-            LedgerEntry::Erase(erase) => {
-                let ranges = erase.ranges.iter().map(|range| range.first_offset..range.end_offset);
-                (erase.stream_id, OffsetSet::from_iter(ranges))
-            }
-            LedgerEntry::Expire(expire) => {
-                let range = expire.first_offset..expire.end_offset;
-                (expire.stream_id, OffsetSet::from_iter(std::iter::once(range)))
-            }
-            _ => continue,
-        };
+        let ranges = removed_ranges(record);
+        let Some(&(stream_id, _)) = ranges.first() else { continue };
+        let offsets = OffsetSet::from_iter(ranges.into_iter().map(|(_, offsets)| offsets));
         // The committer rejects the batch of a stream that no longer exists.
         let stream = reads.applied.catalogue().stream(stream_id).cloned();
         if let Some(stream) = stream.filter(|stream| !stream.is_internal()) {

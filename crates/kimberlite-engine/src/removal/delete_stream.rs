@@ -5,13 +5,14 @@
 
 use std::sync::Arc;
 
-use kimberlite_proof::{Deletion, Expire, LedgerEntry};
+use kimberlite_proof::{Deletion, LedgerEntry};
 use kimberlite_wire::{
     DeleteStreamRequest, DeleteStreamResponse, Error, ErrorCode, Operation, Response, StreamOffset,
 };
 use serde_json::json;
 
-use super::expire_search::expire_record;
+use super::expire_search::expiry_record;
+use super::expiry_survivors::STEP_RANGES;
 use super::removal_path::RemovalPath;
 use super::rules::Rules;
 use super::task::Task;
@@ -50,7 +51,7 @@ fn plan(
     rules: &Rules,
     tenant_id: u64,
     stream_id: u64,
-) -> Result<Option<(Option<Expire>, Deletion)>, Error> {
+) -> Result<Option<(Option<LedgerEntry>, Deletion)>, Error> {
     let found = StreamFinder::new(&reads.applied, &reads.loader, tenant_id).find(stream_id, 0)?;
     let found = found.filter(|stream| !stream.is_internal());
     let stream = found.ok_or_else(|| stream_not_found(tenant_id, stream_id))?;
@@ -75,21 +76,25 @@ fn plan(
     if rules.kept_from_ns(&stream).is_some_and(|from_ns| stream.last_timestamp_ns() >= from_ns) {
         return Err(rejected(ErrorCode::Retained, "a retention period protects its events"));
     }
-    if !stream.removed().is_some_and(|removed| removed.erased.covers(retained)) {
+    if !stream.readable(retained.clone()).is_empty() {
         let reason = "it has events; erase them or let them expire first";
         return Err(rejected(ErrorCode::InvalidArgument, reason));
     }
-    let (tombstones, _) = expire_record(&reads.loader, &stream, deletion.next_offset)?;
-    Ok(Some((Some(tombstones), deletion)))
+    let tombstones = stream.retained(retained);
+    if tombstones.ranges().nth(STEP_RANGES).is_some() {
+        let reason = "its erased events lie between many expired ones; let them expire first";
+        return Err(rejected(ErrorCode::InvalidArgument, reason));
+    }
+    Ok(Some((expiry_record(&reads.loader, &stream, &tombstones, u64::MAX)?, deletion)))
 }
 
 /// Returns `false` if a stream has grown or the rules have changed, so that nothing was deleted.
 pub(super) async fn record_deletions(
     task: &mut Task,
-    tombstones: Option<Expire>,
+    tombstones: Option<LedgerEntry>,
     deletions: Vec<Deletion>,
 ) -> Result<bool, Error> {
-    let mut records = Vec::from_iter(tombstones.map(LedgerEntry::Expire));
+    let mut records = Vec::from_iter(tombstones);
     let (mut unchanged, mut listed) = (Vec::new(), Vec::new());
     for deletion in deletions {
         let Deletion { stream_id, next_offset: offset, .. } = deletion;

@@ -207,7 +207,7 @@ impl Expiry {
             add_kept(&mut self.kept, &batch.kept);
         }
         self.publish_kept();
-        Ok(())
+        search.damage.map_or(Ok(()), Err)
     }
 
     async fn apply_policies(&mut self) -> Result<(), Error> {
@@ -254,13 +254,13 @@ impl Expiry {
                 return Ok(false);
             }
         }
-        Ok(true)
+        search.damage.map_or(Ok(true), Err)
     }
 
     /// Commits and counts a batch, unless it is outdated.
     async fn add(&mut self, mut batch: ExpiryBatch) -> Result<bool, Error> {
         let events: u64 = batch.expired.iter().map(|(_, range)| range.end - range.start).sum();
-        if events > 0 && self.mode != ExpiryMode::DryRun {
+        if !batch.records.is_empty() && self.mode != ExpiryMode::DryRun {
             let audit = json!({
                 "event": "events_expired",
                 "tenant_id": self.task.tenant_id,
@@ -269,7 +269,7 @@ impl Expiry {
                 "readers": batch.readers,
                 "automatic": self.mode == ExpiryMode::Automatic,
             });
-            let records = batch.records.iter().copied().map(LedgerEntry::Expire).collect();
+            let records = std::mem::take(&mut batch.records);
             let unchanged = std::mem::take(&mut batch.unchanged);
             self.task.survivors = std::mem::take(&mut batch.survivors);
             self.task.lapsing_owners = std::mem::take(&mut batch.lapsing_owners);
@@ -320,7 +320,7 @@ impl Expiry {
             for streams in found.chunks(STEP_STREAMS) {
                 let mut batch = ExpiryBatch::default();
                 for (record, bytes) in streams {
-                    batch.records.push(*record);
+                    batch.records.push(LedgerEntry::Expire(*record));
                     batch.expired.push((record.stream_id, record.first_offset..record.end_offset));
                     batch.bytes += bytes;
                 }

@@ -5,11 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::BlockLocation;
-use kimberlite_proof::{Deletion, Expire};
+use kimberlite_log::offset_set::OffsetSet;
+use kimberlite_proof::{Deletion, ErasedRange, Expire, ExpireRanges, LedgerEntry};
 use kimberlite_wire::block::BlockHeader;
-use kimberlite_wire::{Error, KeptEvents, Place, StreamOffset};
+use kimberlite_wire::{Error, ErrorCode, KeptEvents, Place, StreamOffset};
 
-use super::expiry_survivors::{StepBudget, find_survivors};
+use super::expiry_survivors::{StepBudget, end_of, find_survivors};
 use super::rules::Rules;
 use super::staying::{Staying, find_staying};
 use crate::blocks::BlockLoader;
@@ -23,7 +24,7 @@ pub(crate) const STEP_STREAMS: usize = 1_024;
 /// What one step has found.
 #[derive(Default)]
 pub(crate) struct ExpiryBatch {
-    pub(crate) records: Vec<Expire>,
+    pub(crate) records: Vec<LedgerEntry>,
     /// The events that the records expire, each range with its stream.
     pub(crate) expired: Vec<(u64, Range<u64>)>,
     pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
@@ -48,6 +49,8 @@ pub(crate) struct ExpireSearch {
     pub(crate) finds_survivors: bool,
     /// The stream of which the last step has taken only a part.
     unfinished: Option<DueEvents>,
+    /// The first damage that has stopped a stream's expiry. The other streams continue.
+    pub(crate) damage: Option<Error>,
 }
 
 /// A stream's due events, and how far the search has taken them.
@@ -59,7 +62,9 @@ struct DueEvents {
     end: u64,
     /// Covers the first of `rest`, unless the search has passed its window.
     staying: Staying,
-    /// Whether an earlier event stays.
+    /// No retention period protects the events before this offset, even those that are not due.
+    unprotected_end: u64,
+    /// Whether an earlier event stays, which a member of 0.1.1 would not let expiry pass.
     is_blocked: bool,
 }
 
@@ -82,6 +87,7 @@ impl ExpireSearch {
             is_automatic: false,
             finds_survivors: false,
             unfinished: None,
+            damage: None,
         }
     }
 
@@ -103,9 +109,17 @@ impl ExpireSearch {
             let (id, name) = (stream.identity.stream_id, &stream.identity.name);
             let policy = self.rules.retention.expiry_of(id, name);
             let Some(policy) = policy.filter(|_| self.includes(stream)) else { continue };
-            if budget.is_spent()
-                || self.add_stream(reads, stream, policy, &mut budget, &mut batch)? == Taken::Part
+            let taken = match budget.is_spent() {
+                true => Ok(Taken::Part),
+                false => self.add_stream(reads, stream, policy, &mut budget, &mut batch),
+            };
+            if let Err(error) = &taken
+                && error.code == ErrorCode::Corruption
             {
+                self.damage.get_or_insert_with(|| error.clone());
+                continue;
+            }
+            if taken? == Taken::Part {
                 // The next step continues with this stream.
                 self.after = Some(id - 1);
                 break;
@@ -132,7 +146,8 @@ impl ExpireSearch {
     /// A new stream gets a whole period to receive its first event.
     fn add_deletion(&self, stream: &Stream, policy: Policy, batch: &mut ExpiryBatch) {
         let deletion = stream.deletion();
-        let expiring = batch.records.last().filter(|last| last.stream_id == deletion.stream_id);
+        let expiring = batch.records.last().and_then(LedgerEntry::expired_prefix);
+        let expiring = expiring.filter(|last| last.stream_id == deletion.stream_id);
         if expiring.map_or(stream.first_offset(), |last| last.end_offset) == deletion.next_offset
             && stream.identity.created_ns < self.young_ns(policy)
             && self.rules.allows_deletion_by_policy(stream)
@@ -186,7 +201,8 @@ impl ExpireSearch {
             return Ok(None);
         }
         let kept_ns = self.rules.kept_from_ns(stream).unwrap_or(u64::MAX);
-        let mut rest = first..stream.first_at_or_after(index, kept_ns, end)?.max(first);
+        let unprotected_end = stream.first_at_or_after(index, kept_ns, next_offset)?.max(first);
+        let mut rest = first..unprotected_end.min(end);
         let mut staying = Staying::default();
         if policy.whole_stream && rest.end < end {
             rest.end = first;
@@ -195,17 +211,18 @@ impl ExpireSearch {
             let types = SummaryTypes::default();
             staying = find_staying(reads, &self.rules, stream, &types, rest.clone())?;
             if !staying.blocks.is_empty() {
-                kept.hold += end - first;
+                kept.hold += stream.count_retained(first..end);
                 return Ok(None);
             }
         }
-        kept.period += end - rest.end;
+        kept.period += stream.count_retained(rest.end..end);
         let stream_id = stream.identity.stream_id;
         Ok((!rest.is_empty()).then_some(DueEvents {
             stream_id,
             rest,
             end,
             staying,
+            unprotected_end,
             is_blocked: false,
         }))
     }
@@ -231,52 +248,79 @@ impl ExpireSearch {
         batch: &mut ExpiryBatch,
     ) -> Result<u64, Error> {
         let window = due.rest.start..due.staying.window.end;
-        let first_staying = due.staying.blocks.within(window.clone()).next();
-        let end = first_staying.map_or(window.end, |block| block.start);
-        if due.is_blocked || end == window.start {
-            due.is_blocked = true;
-            let staying = due.staying.blocks.within(window.clone()).map(|it| it.end - it.start);
-            batch.kept.upgrade += window.end - window.start - staying.sum::<u64>();
-            return Ok(window.end);
+        let mut expiring = stream.retained(window.clone());
+        due.staying.blocks.within(window.clone()).for_each(|block| expiring.remove(block));
+        let mut waiting = OffsetSet::default();
+        if reads.applied.check_format_6("an expiry around retained events").is_err() {
+            let first_staying = due.staying.blocks.within(window.clone()).next();
+            let end = first_staying.map_or(window.end, |block| block.start);
+            let end = if due.is_blocked { window.start } else { end };
+            waiting = expiring.within(end..window.end).collect();
+            expiring.remove(end..window.end);
         }
-        let mut step_end = end;
+        let mut step_end =
+            expiring.ranges().nth(budget.ranges).map_or(window.end, |next| next.start);
+        expiring.remove(step_end..window.end);
+        let stream_id = stream.identity.stream_id;
         // Nobody loads histories from internal streams.
-        let needs_marks = self.finds_survivors && !stream.is_internal();
-        if policy.whole_stream || (needs_marks && end == stream.head().0) {
-            // Nothing survives unless the stream grows first, so its events need not be read.
-            let stream_id = stream.identity.stream_id;
-            batch.unchanged.push(StreamOffset { stream_id, offset: due.end });
-        } else if needs_marks
-            && let Some(survivors) = find_survivors(reads, stream, window.start..end, budget)?
-        {
-            step_end = survivors.note.end_offset;
-            batch.survivors.push(Arc::new(survivors));
+        let needs_marks = self.finds_survivors && !stream.is_internal() && !expiring.is_empty();
+        let head = stream.head().0;
+        let takes_all = needs_marks && expiring.count() == stream.count_retained(0..head);
+        let mut survivors = None;
+        // If nothing survives unless the stream grows first, its events need not be read.
+        if needs_marks && !takes_all {
+            survivors = find_survivors(reads, stream, &expiring, budget)?;
         }
-        self.add_record(reads, stream, window.start..step_end, batch)?;
+        if let Some(found) = &survivors
+            && found.note.end_offset < end_of(&expiring)
+        {
+            step_end = found.note.end_offset;
+            expiring.remove(step_end..window.end);
+        }
+        if let Some(record) = expiry_record(&reads.loader, stream, &expiring, due.unprotected_end)?
+        {
+            self.add_effects(reads, stream, &expiring, batch)?;
+            batch.records.push(record);
+            batch.survivors.extend(survivors.map(Arc::new));
+            if takes_all || policy.whole_stream {
+                let offset = if policy.whole_stream { due.end } else { head };
+                batch.unchanged.push(StreamOffset { stream_id, offset });
+            }
+        }
+        budget.ranges -= expiring.ranges().count();
+        due.is_blocked |= due.staying.blocks.within(window.start..step_end).next().is_some();
+        batch.kept.upgrade += waiting.within(0..step_end).map(|it| it.end - it.start).sum::<u64>();
         Ok(step_end)
     }
 
-    fn add_record(
+    /// Adds the ranges, the size and the affected readers of these events.
+    fn add_effects(
         &self,
         reads: &ReadPath,
         stream: &Stream,
-        Range { start: first, end }: Range<u64>,
+        expiring: &OffsetSet,
         batch: &mut ExpiryBatch,
     ) -> Result<(), Error> {
+        if expiring.is_empty() {
+            return Ok(());
+        }
         let index = reads.loader.index();
         let identity = &stream.identity;
         let stream_id = identity.stream_id;
-        let (record, position) = expire_record(&reads.loader, stream, end)?;
-        batch.records.push(record);
-        batch.expired.push((stream_id, first..end));
-        batch.bytes += stream
-            .data_bytes_before(index, end)?
-            .saturating_sub(stream.data_bytes_before(index, first)?);
+        let end = end_of(expiring);
+        let position = reads.loader.block_at(stream, end - 1)?.index;
+        let mut bytes = 0;
+        for range in expiring.ranges() {
+            let before = stream.data_bytes_before(index, range.start)?;
+            bytes += stream.data_bytes_before(index, range.end)?.saturating_sub(before);
+        }
+        batch.bytes += bytes;
+        batch.expired.extend(expiring.ranges().map(|range| (stream_id, range)));
         let (catalogue, after) =
             (reads.applied.catalogue(), Place { position, stream_id, offset: end });
         for (name, reader) in &catalogue.live(self.tenant_id)?.readers {
             let is_expiring =
-                |event: Place| event.stream_id == stream_id && (first..end).contains(&event.offset);
+                |event: Place| event.stream_id == stream_id && expiring.contains(event.offset);
             let mut queues = reader.group.iter().flat_map(|group| group.parked.0.values());
             if (reader.place() < after || queues.any(|queue| queue.events().any(is_expiring)))
                 && !stream.is_audit()
@@ -289,12 +333,52 @@ impl ExpireSearch {
     }
 }
 
-/// The record that expires a stream up to a block boundary, and the last block's position.
+/// The record that expires these blocks, and advances the first offset as far as possible. `None`
+/// if it would do neither. Earlier releases can read the record of a mere prefix.
+///
+/// A verifier applies a locked period to the whole prefix, so that must end by `max_first`,
+/// although later ranges may have expired before the lock.
+pub(crate) fn expiry_record(
+    loader: &BlockLoader,
+    stream: &Stream,
+    expiring: &OffsetSet,
+    max_first: u64,
+) -> Result<Option<LedgerEntry>, Error> {
+    let first = stream.first_offset();
+    let end = prefix_end(stream, expiring).min(max_first);
+    let prefix = (end > first).then(|| expire_record(loader, stream, end)).transpose()?;
+    if expiring.is_empty() && prefix.is_none() {
+        return Ok(None);
+    }
+    if expiring.ranges().eq(std::iter::once(first..end)) {
+        return Ok(prefix.map(LedgerEntry::Expire));
+    }
+    let mut ranges = Vec::new();
+    for Range { start: first_offset, end: end_offset } in expiring.ranges() {
+        let chain = header_before(loader, stream, end_offset)?.1.chain;
+        ranges.push(ErasedRange { first_offset, end_offset, chain });
+    }
+    let stream_id = stream.identity.stream_id;
+    let genesis = stream.identity.genesis();
+    Ok(Some(LedgerEntry::ExpireRanges(ExpireRanges { stream_id, genesis, ranges, prefix })))
+}
+
+/// The first offset that neither has expired nor is among these.
+pub(crate) fn prefix_end(stream: &Stream, expiring: &OffsetSet) -> u64 {
+    let expired = stream.expired_ranges().unwrap_or_default();
+    let mut end = stream.first_offset();
+    while let Some(range) = expiring.range_at(end).or_else(|| expired.range_at(end)) {
+        end = range.end;
+    }
+    end
+}
+
+/// The record that expires a stream up to a block boundary.
 pub(crate) fn expire_record(
     loader: &BlockLoader,
     stream: &Stream,
     end: u64,
-) -> Result<(Expire, u64), Error> {
+) -> Result<Expire, Error> {
     let (identity, (first, start)) = (&stream.identity, stream.chain_start());
     let (block, last) = header_before(loader, stream, end)?;
     let previous = match last.first_offset <= first {
@@ -304,7 +388,7 @@ pub(crate) fn expire_record(
     if last.chain_after(&previous) != last.chain {
         return Err(loader.damage().note(&block, identity.stream_id, "its chain hash is wrong"));
     }
-    Ok((Expire::new(identity.genesis(), first, previous, &last), block.index))
+    Ok(Expire::new(identity.genesis(), first, previous, &last))
 }
 
 /// The block of the event before an offset, which is not 0.

@@ -158,7 +158,7 @@ fn examine(
         _ => header_before(loader, stream, offsets.start)?.1.chain,
     };
     let mut remaining = OffsetSet::from_iter([offsets.clone()]);
-    stream.erased(offsets).into_iter().for_each(|erased| remaining.remove(erased));
+    stream.redacted(offsets).into_iter().for_each(|erased| remaining.remove(erased));
     let is_linked = |header: &BlockHeader| header.chain_after(&block.previous) == header.chain;
     if stored.is_some_and(|stored| is_linked(&stored.header) && is_authentic(stream, &stored)) {
         if remaining.is_empty() {

@@ -331,9 +331,23 @@ impl Removals for AppliedRemovals {
             let tenant_id = ledger.stream.identity.tenant_id;
             visit_removals(&self.loader, &ledger, positions.clone(), None, |removal| {
                 let position = removal.position;
-                let is_expiry = matches!(removal.record, LedgerEntry::Expire(_));
+                let is_expiry = removal.record.is_expiry();
+                let keeps_hashes = matches!(removal.record, LedgerEntry::ExpireRanges(_));
+                let mut add = |stream_id, offsets, keeps_hashes| {
+                    visit(Removal {
+                        position,
+                        tenant_id,
+                        stream_id,
+                        offsets,
+                        is_expiry,
+                        keeps_hashes,
+                    })
+                };
                 for (stream_id, offsets) in removal.ranges() {
-                    visit(Removal { position, tenant_id, stream_id, offsets, is_expiry });
+                    add(stream_id, offsets, keeps_hashes);
+                }
+                if let Some(prefix) = removal.record.expired_prefix().filter(|_| keeps_hashes) {
+                    add(prefix.stream_id, prefix.first_offset..prefix.end_offset, false);
                 }
                 true
             })?;
@@ -348,7 +362,7 @@ impl Removals for AppliedRemovals {
             return StreamRemovals { expired_below, erased: Vec::new() };
         };
         let removed = lock(removed);
-        let erased = removed.erased.within(offsets).collect();
+        let erased = removed.redacted(offsets);
         StreamRemovals { expired_below: removed.first_offset, erased }
     }
 }

@@ -55,16 +55,14 @@ impl CallStart {
     ) -> Result<ExpiryBatch, Error> {
         let (mut found, mut total) = (Vec::new(), ExpiryBatch::default());
         self.visit(reads, tenant_id, None, &mut |removal| {
-            if let LedgerEntry::Expire(record) = removal.record {
-                found.push((removal.position, record));
+            if removal.record.is_expiry() {
+                found.push((removal.position, removal.ranges()));
             }
         })?;
         for batch in found.chunk_by(|a, b| a.0 == b.0) {
             let audit = audit_record(reads, caller_tenant_id, batch[0].0)?;
             if audit["automatic"] == false {
-                let ranges =
-                    batch.iter().map(|(_, it)| (it.stream_id, it.first_offset..it.end_offset));
-                total.expired.extend(ranges);
+                total.expired.extend(batch.iter().flat_map(|(_, ranges)| ranges.iter().cloned()));
                 total.bytes += audit["bytes"].as_u64().unwrap_or(0);
                 let readers = audit["readers"].as_array().into_iter().flatten();
                 total.readers.extend(readers.filter_map(|name| name.as_str().map(String::from)));

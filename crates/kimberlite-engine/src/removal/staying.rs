@@ -71,7 +71,7 @@ pub(super) fn find_staying(
     let loader = &reads.loader;
     let mut staying = Staying { window: due.clone(), ..Staying::default() };
     if rules.is_held(stream, b"") {
-        staying.blocks.insert(due);
+        staying.blocks = stream.retained(due);
         staying.events[Reason::Hold as usize] = staying.blocks.clone();
         return Ok(staying);
     }

@@ -14,10 +14,10 @@ use crate::state::{GapMarks, Stream, column_values, parse_block};
 
 /// One search of the index looks for at most so many subjects, because each of its steps looks up
 /// all of them.
-const MAX_SEARCHED_SUBJECTS: usize = 1_024;
+pub(super) const MAX_SEARCHED_SUBJECTS: usize = 1_024;
 /// A scan of the stream is cheaper than the index while it finds a subject in so many events, and
 /// in so many bytes.
-const SCANNED_EVENTS_PER_SUBJECT: u64 = 64;
+pub(super) const SCANNED_EVENTS_PER_SUBJECT: u64 = 64;
 const SCANNED_BYTES_PER_SUBJECT: usize = 64 << 10;
 /// How much a scan reads at once.
 const SCAN_BYTES: usize = 1 << 20;
@@ -147,8 +147,8 @@ pub(super) fn scan_subjects(
     scan_blocks(loader, stream, offsets, |block, view| Ok(visit(block, &subjects_in(view, types)?)))
 }
 
-/// Passes each block that has any of these offsets to `visit` as readers get it, until that returns
-/// `false`.
+/// Passes each retained block that has any of these offsets to `visit` as readers get it, until
+/// that returns `false`.
 pub(super) fn scan_blocks(
     loader: &BlockLoader,
     stream: &Stream,
@@ -157,7 +157,8 @@ pub(super) fn scan_blocks(
 ) -> Result<(), Error> {
     let mut page = None;
     while !offsets.is_empty() {
-        let blocks = loader.find_blocks(stream, &mut page, offsets.clone(), SCAN_BYTES)?;
+        let retained = stream.first_retained(offsets.clone());
+        let blocks = loader.find_blocks(stream, &mut page, retained, SCAN_BYTES)?;
         let Some(last) = blocks.last() else { break };
         offsets.start = last.end_offset();
         let batch = BlockBatch::read(loader, &blocks)?;

@@ -186,7 +186,9 @@ impl Task {
         let sizes = records.iter().map(|record| record.encode().len() + EVENT_OVERHEAD_BYTES);
         let note_sizes = notes.iter().chain(&self.later_notes).map(|note| note.encode().len());
         let survivors = std::mem::take(&mut self.survivors);
-        let mark_sizes = survivors.iter().map(|it| it.note.stored_bytes());
+        let mark_sizes = survivors
+            .iter()
+            .map(|it| it.note.stored_bytes() + 2 * it.interruptions.as_slice().len());
         // A receipt's proof goes to outsiders, who must not learn the token or the address.
         let source = self.caller.source().filter(|_| audit["event"] != "erasure_completed");
         let by = Requester::new(self.caller.origin(), source.map(|source| &**source));

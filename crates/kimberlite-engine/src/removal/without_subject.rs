@@ -58,10 +58,7 @@ fn count_in_stream(
     if retained.is_empty() {
         return Ok(0);
     }
-    let mut readable = OffsetSet::from_iter(std::iter::once(retained.clone()));
-    for erased in stream.erased(retained.clone()) {
-        readable.remove(erased);
-    }
+    let readable = stream.readable(retained.clone());
     let (mut count, unlisted) =
         index.count_without_subject(stream.identity.stream_id, &readable)?;
     let filter = AttributeFilter::without_subject();

@@ -213,7 +213,7 @@ impl LaterChanges {
             LedgerEntry::Restore(restore) => {
                 note_ancestor(&mut self.ancestors, restore.previous_log_id, position);
             }
-            LedgerEntry::Erase(_) | LedgerEntry::Expire(_) => {
+            LedgerEntry::Erase(_) | LedgerEntry::Expire(_) | LedgerEntry::ExpireRanges(_) => {
                 let record = record.encode();
                 self.removals.push(RemovalRecord { tenant_id, position, timestamp_ns, record });
             }

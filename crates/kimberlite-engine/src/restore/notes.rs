@@ -55,7 +55,11 @@ pub(crate) async fn reapply_notes(
                 *tenant_id
             }
             // So does repeating an expiry, unless compaction has emptied its blocks.
-            (Command::MarkExpiries { tenant_id, notes }, catalogue) => {
+            (
+                Command::MarkExpiries { tenant_id, notes }
+                | Command::MarkInterruptions { tenant_id, notes },
+                catalogue,
+            ) => {
                 notes.retain_mut(|note| restrict_expiry(note, catalogue, *tenant_id));
                 if notes.is_empty() {
                     continue;
@@ -138,7 +142,7 @@ fn restrict_expiry(note: &mut ExpiryNote, catalogue: &Catalogue, tenant_id: u64)
     let Ok(stream) = catalogue.client_stream(tenant_id, note.stream_id) else { return false };
     let next_offset = stream.head().0;
     note.survivors.remove(next_offset..u64::MAX);
-    note.first_offset < stream.emptied_below() && note.end_offset < next_offset
+    note.end_offset <= next_offset && stream.awaits_record(note.first_offset..note.end_offset)
 }
 
 /// Limits a filing to the restored positions, streams and stored subjects.

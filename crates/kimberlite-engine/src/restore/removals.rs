@@ -2,11 +2,13 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
-use kimberlite_proof::{Erase, Expire, GIVEN_UP_REFERENCE, Hash, LedgerEntry, reference_hash};
+use kimberlite_proof::{
+    Erase, ErasedRange, Expire, ExpireRanges, GIVEN_UP_REFERENCE, Hash, LedgerEntry, reference_hash,
+};
 use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, RemovalRecord, Response};
 use serde_json::json;
 
@@ -15,7 +17,7 @@ use crate::erasure::{records, stored_subjects};
 use crate::queue::Deadline;
 use crate::read::{ReadPath, visit_removals};
 use crate::removal::erase_search::EraseSearch;
-use crate::removal::expire_search::{expire_record, header_before};
+use crate::removal::expire_search::{expire_record, header_before, prefix_end};
 use crate::removal::expiry_survivors::{StepBudget, find_survivors};
 use crate::removal::random::random;
 use crate::removal::removal_path::{RemovalPath, ledgers_after};
@@ -116,9 +118,20 @@ pub(crate) async fn reapply(
                 LedgerEntry::Expire(e)
                     if is_closed_later(0)
                         || is_closed_later(e.stream_id)
-                        || batch.is_needed(&e, &mut kept)? =>
+                        || batch.is_needed(
+                            (e.stream_id, &e.genesis),
+                            0..e.end_offset,
+                            &mut kept,
+                        )? =>
                 {
                     batch.expire(&e)?
+                }
+                LedgerEntry::ExpireRanges(e)
+                    if is_closed_later(0)
+                        || is_closed_later(e.stream_id)
+                        || batch.are_needed(&e, &mut kept)? =>
+                {
+                    batch.expire_ranges(&e)?
                 }
                 _ => 0,
             });
@@ -255,10 +268,11 @@ impl Reapplied {
     /// `kept` is a cache by tenant.
     fn is_needed(
         &self,
-        expire: &Expire,
+        (stream_id, genesis): (u64, &Hash),
+        offsets: Range<u64>,
         kept: &mut HashMap<u64, KeptEvents>,
     ) -> Result<bool, Error> {
-        let Some(stream) = self.stream(expire.stream_id, &expire.genesis)? else {
+        let Some(stream) = self.stream(stream_id, genesis)? else {
             return Ok(false);
         };
         let (reads, tenant_id) = (&self.task.path.reads, self.task.tenant_id);
@@ -266,11 +280,73 @@ impl Reapplied {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(vacant) => vacant.insert(KeptEvents::load(reads, tenant_id)?),
         };
-        let offsets = stream.first_offset()..expire.end_offset;
-        let listed = kept.by_stream.get(&expire.stream_id);
-        Ok(stream.emptied_below() > offsets.start
+        let offsets = stream.first_offset().max(offsets.start)..offsets.end;
+        let listed = kept.by_stream.get(&stream_id);
+        Ok(stream.emptied_below() > stream.first_offset()
             || kept.has_unlisted
             || listed.is_some_and(|listed| listed.within(offsets).next().is_some()))
+    }
+
+    /// The same for ranges, whose compacted blocks look like erased ones.
+    fn are_needed(
+        &self,
+        expiry: &ExpireRanges,
+        kept: &mut HashMap<u64, KeptEvents>,
+    ) -> Result<bool, Error> {
+        let Some(stream) = self.stream(expiry.stream_id, &expiry.genesis)? else {
+            return Ok(false);
+        };
+        for range in &expiry.ranges {
+            let offsets = range.first_offset..range.end_offset;
+            if stream.awaits_record(offsets.clone())
+                || self.is_needed((expiry.stream_id, &expiry.genesis), offsets, kept)?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(stream.emptied_below() > stream.first_offset())
+    }
+
+    fn expire_ranges(&mut self, expiry: &ExpireRanges) -> Result<u64, Error> {
+        let Some(stream) = self.stream(expiry.stream_id, &expiry.genesis)? else { return Ok(0) };
+        let reads = &self.task.path.reads;
+        let head = stream.head().0;
+        let emptied = stream.emptied_below();
+        let mut record = ExpireRanges { ranges: Vec::new(), prefix: None, ..*expiry };
+        for range in &expiry.ranges {
+            let retained = stream.retained(range.first_offset..range.end_offset.min(head));
+            for Range { start: first_offset, end: end_offset } in retained.ranges() {
+                let chain = match end_offset <= emptied {
+                    true => range.chain,
+                    false => header_before(&reads.loader, &stream, end_offset)?.1.chain,
+                };
+                if end_offset == range.end_offset && chain != range.chain {
+                    return Err(foreign(&stream));
+                }
+                record.ranges.push(ErasedRange { first_offset, end_offset, chain });
+            }
+        }
+        let expiring =
+            OffsetSet::from_iter(record.ranges.iter().map(|r| r.first_offset..r.end_offset));
+        // The prefix passes only expired events, so it stops at those whose expiry is not repeated.
+        let first_offset = stream.first_offset();
+        if let Some(prefix) = expiry.prefix {
+            let end = prefix_end(&stream, &expiring).min(prefix.end_offset);
+            if end > first_offset.max(emptied) {
+                record.prefix = Some(expire_record(&reads.loader, &stream, end)?);
+            } else if end > first_offset && end == prefix.end_offset {
+                record.prefix = Some(Expire { first_offset, ..prefix });
+            }
+        }
+        // The marks of compacted blocks were carried over with the notes.
+        if !expiring.is_empty() && !expiring.ranges().any(|range| stream.awaits_record(range)) {
+            let found = find_survivors(reads, &stream, &expiring, &mut StepBudget::unlimited())?;
+            self.task.survivors.extend(found.map(Arc::new));
+        }
+        if !record.ranges.is_empty() || record.prefix.is_some() {
+            self.records.push(LedgerEntry::ExpireRanges(record));
+        }
+        Ok(expiring.count())
     }
 
     fn expire(&mut self, expire: &Expire) -> Result<u64, Error> {
@@ -283,7 +359,7 @@ impl Reapplied {
         }
         let record = match is_emptied {
             true => Expire { first_offset, ..*expire },
-            false => expire_record(&self.task.path.reads.loader, &stream, end)?.0,
+            false => expire_record(&self.task.path.reads.loader, &stream, end)?,
         };
         if is_whole && record.chain != expire.chain {
             return Err(foreign(&stream));
@@ -292,11 +368,12 @@ impl Reapplied {
         if end < stream.head().0 && stream.emptied_below() <= first_offset && !stream.is_internal()
         {
             let budget = &mut StepBudget::unlimited();
-            let found = find_survivors(&self.task.path.reads, &stream, first_offset..end, budget)?;
+            let expiring = OffsetSet::from_iter(std::iter::once(first_offset..end));
+            let found = find_survivors(&self.task.path.reads, &stream, &expiring, budget)?;
             self.task.survivors.extend(found.map(Arc::new));
         }
         self.records.push(LedgerEntry::Expire(record));
-        Ok(end - first_offset)
+        Ok(stream.count_retained(first_offset..end))
     }
 
     async fn commit(mut self, position: u64, events: u64) -> Result<(), Error> {

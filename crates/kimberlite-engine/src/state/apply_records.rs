@@ -1,13 +1,15 @@
 //! Applies the ledger records of an entry before it becomes visible.
 
-use kimberlite_proof::{Expire, LedgerEntry};
+use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::Error;
 use kimberlite_wire::stored_block::StoredBlock;
 
+use super::catalogue::Catalogue;
 use super::erasure_requests::LedgerRemoval;
 use super::ledger::{AppliedRecord, Change};
 use super::machine::EngineStateMachine;
 use super::retention::{Policy, PolicyScope};
+use super::tail_cache::TailCache;
 use crate::sync::lock;
 
 impl EngineStateMachine {
@@ -38,7 +40,7 @@ impl EngineStateMachine {
                     continue;
                 }
             };
-            let is_expiry = matches!(record, LedgerEntry::Expire(_));
+            let is_expiry = record.is_expiry();
             if is_expiry || matches!(record, LedgerEntry::Erase(_)) {
                 if catalogue.removals.last_of(tenant_id).any < position {
                     self.producers.forget_digests(tenant_id);
@@ -78,22 +80,9 @@ impl EngineStateMachine {
                         tails.forget(erase.stream_id, range.first_offset..range.end_offset);
                     }
                 }
-                LedgerEntry::Expire(expire @ Expire { stream_id, end_offset, .. }) => {
-                    let advances =
-                        catalogue.stream(stream_id).is_some_and(|s| s.first_offset() < end_offset);
-                    let next_offset = catalogue.stream(stream_id).map_or(0, |s| s.head().0);
-                    catalogue.change_removed(stream_id, |removed| {
-                        removed.expire(position, &expire, next_offset)
-                    });
-                    tails.forget(stream_id, expire.first_offset..end_offset);
-                    if let Some(stream) = catalogue.stream(stream_id) {
-                        let digest = stream.digest();
-                        stream.restore_head(end_offset, expire.chain);
-                        self.history_digest ^= digest ^ stream.digest();
-                        if advances {
-                            catalogue.count_emptied(stream);
-                        }
-                    }
+                LedgerEntry::Expire(_) | LedgerEntry::ExpireRanges(_) => {
+                    self.history_digest ^=
+                        apply_expiry(&mut catalogue, &mut tails, position, &record);
                 }
                 LedgerEntry::Delete(deletion) => {
                     let stream =
@@ -116,4 +105,33 @@ impl EngineStateMachine {
         }
         Ok(())
     }
+}
+
+/// Returns the bits of the history digest that the expiry flips.
+fn apply_expiry(
+    catalogue: &mut Catalogue,
+    tails: &mut TailCache,
+    position: u64,
+    record: &LedgerEntry,
+) -> u64 {
+    let Some(stream_id) = record.expired_stream() else { return 0 };
+    let stream = catalogue.stream(stream_id).cloned();
+    let first_offset = stream.as_ref().map_or(0, |stream| stream.first_offset());
+    let next_offset = stream.as_ref().map_or(0, |stream| stream.head().0);
+    if let LedgerEntry::ExpireRanges(expiry) = record {
+        catalogue.change_removed(stream_id, |it| it.expire_ranges(position, expiry, next_offset));
+        for range in &expiry.ranges {
+            tails.forget(stream_id, range.first_offset..range.end_offset);
+        }
+    } else if let LedgerEntry::Expire(expire) = record {
+        catalogue.change_removed(stream_id, |it| it.expire(position, expire, next_offset));
+        tails.forget(stream_id, expire.first_offset..expire.end_offset);
+    }
+    let Some((stream, prefix)) = stream.zip(record.expired_prefix()) else { return 0 };
+    let digest = stream.digest();
+    stream.restore_head(prefix.end_offset, prefix.chain);
+    if first_offset < prefix.end_offset {
+        catalogue.count_emptied(&stream);
+    }
+    digest ^ stream.digest()
 }

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_log::{AttributeFilter, BlockLocation, Candidates, LogIndex, RecentSearch};
 use kimberlite_wire::attributes::ERASED_TYPE;
 use kimberlite_wire::{Error, ErrorCode};
@@ -16,14 +17,40 @@ impl Stream {
     /// One step of a search from the start of `offsets` or, if `backwards`, from their end, which
     /// is at most the stream's next offset. Returns the next blocks that may hold a matching event.
     /// A step does bounded work and may find nothing; the search continues with its `rest`.
+    /// It omits the expired ranges, but not the events before the first offset.
     pub(crate) fn candidates(
         &self,
-        (index, cache): (&LogIndex, Option<&BlockCache>),
+        sources: (&LogIndex, Option<&BlockCache>),
         filter: &AttributeFilter,
         offsets: Range<u64>,
         backwards: bool,
     ) -> Result<Candidates, Error> {
-        SearchStep { stream: self, index, cache, filter, offsets, backwards }.run()
+        let expired = self.expired_ranges();
+        self.candidates_outside(expired.as_deref(), sources, filter, offsets, backwards)
+    }
+
+    /// The same with the expired ranges of an earlier moment.
+    pub(crate) fn candidates_outside(
+        &self,
+        expired: Option<&OffsetSet>,
+        (index, cache): (&LogIndex, Option<&BlockCache>),
+        filter: &AttributeFilter,
+        mut offsets: Range<u64>,
+        backwards: bool,
+    ) -> Result<Candidates, Error> {
+        if let Some(expired) = expired.filter(|_| !offsets.is_empty()) {
+            let first = expired.take_outside(&mut offsets.clone(), backwards);
+            match backwards {
+                true => offsets.end = first.end,
+                false => offsets.start = first.start,
+            }
+        }
+        let mut found =
+            SearchStep { stream: self, index, cache, filter, offsets, backwards }.run()?;
+        if let Some(expired) = expired {
+            found.blocks.retain(|block| !expired.covers(block.first_offset..block.end_offset()));
+        }
+        Ok(found)
     }
 }
 

@@ -393,7 +393,7 @@ impl Catalogue {
 
     /// Whether an event has expired, or its stream was deleted.
     pub(crate) fn has_expired(&self, event: Place) -> bool {
-        self.stream(event.stream_id).is_none_or(|stream| event.offset < stream.first_offset())
+        self.stream(event.stream_id).is_none_or(|stream| stream.has_expired(event.offset))
     }
 
     /// Sets or deletes a named reader; `false` if its tenant does not exist.

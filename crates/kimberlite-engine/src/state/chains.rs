@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use kimberlite_log::{Ancestor, EntryKind, LogEntry, SequencerPosition};
 use kimberlite_proof::tree::{Frontier, leaf_hash};
-use kimberlite_proof::{Erase, LedgerEntry, Move};
+use kimberlite_proof::{Erase, Expire, LedgerEntry, Move};
 use kimberlite_wire::block::{BLOCK_HEADER_BYTES, BlockHeader, Hash, content_hash, genesis};
 use kimberlite_wire::stored_block::StoredBlock;
 use kimberlite_wire::{DataClass, Error, ErrorCode};
@@ -128,9 +128,12 @@ impl ChainCheck {
         }
         match LedgerEntry::decode(record)? {
             LedgerEntry::Erase(erase) => self.add_erasure(&erase),
-            LedgerEntry::Expire(expire) => {
-                self.forget_redacted(expire.stream_id, expire.end_offset);
-                self.add_expiry(expire.stream_id, expire.end_offset, expire.chain, position)?;
+            LedgerEntry::Expire(expire) => self.add_prefix(&expire, position)?,
+            LedgerEntry::ExpireRanges(expiry) => {
+                for range in &expiry.ranges {
+                    self.forget_redacted(expiry.stream_id, range.first_offset..range.end_offset);
+                }
+                expiry.prefix.map_or(Ok(()), |prefix| self.add_prefix(&prefix, position))?;
             }
             LedgerEntry::Delete(deletion) => {
                 self.heads.remove(&deletion.stream_id);
@@ -151,14 +154,26 @@ impl ChainCheck {
     /// Accounts for a later record as far as [`crate::Engine::reapply_erasures`] is sure to repeat
     /// it. An expiry beyond a stream's end needs the hash of the last block, which may be gone.
     pub fn add_reapplied(&mut self, position: u64, record: &[u8]) -> Result<(), Error> {
-        if let LedgerEntry::Expire(expire) = LedgerEntry::decode(record)? {
-            let has_head = self.heads.get(&expire.stream_id).is_some_and(Option::is_some);
-            let pending = self.expired.get(&expire.stream_id);
-            if !pending.is_some_and(|pending| has_head || expire.end_offset <= pending.end_offset) {
-                return Ok(());
+        let decoded = LedgerEntry::decode(record)?;
+        let Some(expire) = decoded.expired_prefix() else {
+            return self.add_record(position, record);
+        };
+        let has_head = self.heads.get(&expire.stream_id).is_some_and(Option::is_some);
+        let pending = self.expired.get(&expire.stream_id);
+        if pending.is_some_and(|pending| has_head || expire.end_offset <= pending.end_offset) {
+            return self.add_record(position, record);
+        }
+        if let LedgerEntry::ExpireRanges(expiry) = &decoded {
+            for range in &expiry.ranges {
+                self.forget_redacted(expiry.stream_id, range.first_offset..range.end_offset);
             }
         }
-        self.add_record(position, record)
+        Ok(())
+    }
+
+    fn add_prefix(&mut self, expire: &Expire, position: u64) -> Result<(), Error> {
+        self.forget_redacted(expire.stream_id, 0..expire.end_offset);
+        self.add_expiry(expire.stream_id, expire.end_offset, expire.chain, position)
     }
 
     fn add_command(&mut self, command: Command) {
@@ -240,10 +255,10 @@ impl ChainCheck {
     }
 
     /// Expired events are never read, so their redactions need no record.
-    fn forget_redacted(&mut self, stream_id: u64, end_offset: u64) {
-        self.subtract_erased(stream_id, 0..end_offset);
+    fn forget_redacted(&mut self, stream_id: u64, offsets: Range<u64>) {
+        self.subtract_erased(stream_id, offsets.clone());
         while let Some((&key, _)) =
-            self.shared.range((stream_id, 0)..(stream_id, end_offset)).next()
+            self.shared.range((stream_id, offsets.start)..(stream_id, offsets.end)).next()
         {
             self.shared.remove(&key);
         }

@@ -51,6 +51,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 50, encode: encode_format_6, decode: decode_format_6 },
     Section { tag: 51, encode: unique_index::encode, decode: unique_index::decode },
     Section { tag: 53, encode: encode_summaries, decode: decode_summaries },
+    Section { tag: 54, encode: encode_expired_ranges, decode: decode_expired_ranges },
 ];
 
 pub(super) fn encode(catalogue: &Catalogue, out: &mut Vec<u8>) {
@@ -371,6 +372,28 @@ fn decode_gap_extensions(
         let removed = catalogue.removals.streams.get(&u64::take(reader)?);
         let removed = removed.ok_or(DecodeError::new("has the marks of an unknown stream"))?;
         lock(removed).gaps.take_extension(reader)?;
+    }
+    Ok(())
+}
+
+fn encode_expired_ranges(catalogue: &Catalogue, out: &mut Vec<u8>) {
+    for (stream_id, removed) in &catalogue.removals.streams {
+        let removed = lock(removed);
+        if removed.has_ranges() {
+            stream_id.put(out);
+            removed.put_ranges(out);
+        }
+    }
+}
+
+fn decode_expired_ranges(
+    catalogue: &mut Catalogue,
+    reader: &mut Reader<'_>,
+) -> Result<(), DecodeError> {
+    while !reader.is_empty() {
+        let removed = catalogue.removals.streams.get(&u64::take(reader)?);
+        let removed = removed.ok_or(DecodeError::new("has expired ranges of an unknown stream"))?;
+        lock(removed).take_ranges(reader)?;
     }
     Ok(())
 }

@@ -34,6 +34,7 @@ const SET_UNIQUE_INDEX: u8 = 47;
 const RELEASE_VALUES: u8 = 48;
 const REGISTER_SUMMARIES: u8 = 50;
 const SET_SUMMARY_RULE: u8 = 51;
+const MARK_INTERRUPTIONS: u8 = 52;
 
 /// A change of tenants, streams, producers, principals, named readers, holds, erasures or backups.
 #[derive(Clone, Debug, PartialEq)]
@@ -91,6 +92,9 @@ pub(crate) enum Command {
     /// Marks the survivors of the expiries whose records follow. It is encoded as an extension of a
     /// `MarkGaps` for stream 0, which members of 0.1.1 apply without any effect.
     MarkExpiries { tenant_id: u64, notes: Vec<ExpiryNote> },
+    /// Marks the survivors after which those expiries take events of the same subjects. It needs
+    /// member format 6.
+    MarkInterruptions { tenant_id: u64, notes: Vec<ExpiryNote> },
     /// Adds an aggregate's summary types to those of a stream. It needs member format 6.
     RegisterSummaries { tenant_id: u64, stream_id: u64, types: SummaryTypes },
     /// Replaces what a policy says about summaries. It needs member format 6.
@@ -240,6 +244,11 @@ impl Command {
                 GapMarks::default().put(out_ref);
                 put_list(notes.iter(), out_ref);
             }
+            Command::MarkInterruptions { tenant_id, notes } => {
+                MARK_INTERRUPTIONS.put(out_ref);
+                tenant_id.put(out_ref);
+                put_list(notes.iter(), out_ref);
+            }
             Command::RegisterSummaries { tenant_id, stream_id, types } => {
                 REGISTER_SUMMARIES.put(out_ref);
                 tenant_id.put(out_ref);
@@ -300,6 +309,7 @@ impl Command {
             | Command::SetFiling { tenant_id, .. }
             | Command::MarkGaps { tenant_id, .. }
             | Command::MarkExpiries { tenant_id, .. }
+            | Command::MarkInterruptions { tenant_id, .. }
             | Command::RegisterSummaries { tenant_id, .. }
             | Command::SetSummaryRule { tenant_id, .. }
             | Command::NoteErasure { tenant_id, .. } => Some(*tenant_id),
@@ -328,7 +338,7 @@ impl Command {
     }
 
     pub(crate) fn is_erasure_note(body: &[u8]) -> bool {
-        matches!(body.get(1), Some(&(NOTE_ERASURE | SET_FILING | MARK_GAPS | RELEASE_VALUES)))
+        matches!(body.get(1), Some(&(NOTE_ERASURE | SET_FILING | MARK_GAPS | RELEASE_VALUES | MARK_INTERRUPTIONS)))
     }
 
     /// `None` for an unknown number.
@@ -401,6 +411,10 @@ impl Command {
                     marks => Command::MarkGaps { tenant_id, marks },
                 }
             }
+            MARK_INTERRUPTIONS => Command::MarkInterruptions {
+                tenant_id: u64::take(reader)?,
+                notes: take_list(reader)?,
+            },
             REGISTER_SUMMARIES => Command::RegisterSummaries {
                 tenant_id: u64::take(reader)?,
                 stream_id: u64::take(reader)?,
@@ -487,6 +501,7 @@ mod tests {
                 scope: PolicyScope::new(0, "a"),
                 rule: SummaryRule { types: vec!["closed".into()], expires: false },
             },
+            Command::MarkInterruptions { tenant_id: 7, notes: vec![ExpiryNote::default()] },
             Command::CreateLedger { tenant_id: 7, stream_id: 3 },
             Command::ConfirmClock { tenant_id: 7, clock_ns: 9 },
             Command::SetView { tenant_id: 7, view: View { version: 2, ..View::default() } },

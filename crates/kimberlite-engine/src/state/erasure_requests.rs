@@ -89,6 +89,11 @@ impl TenantRequests {
                 let offsets = record.first_offset..record.end_offset;
                 self.release(position, record.stream_id, &[offsets]);
             }
+            LedgerEntry::ExpireRanges(record) => {
+                self.last_expiry = position;
+                let ranges = record.ranges.iter().map(|it| it.first_offset..it.end_offset);
+                self.release(position, record.stream_id, &Vec::from_iter(ranges));
+            }
             _ => debug_assert!(false, "only removals concern requests"),
         }
     }

@@ -1,11 +1,16 @@
 //! Which subjects of a stream have lost events to expiry.
 //!
 //! An expiry marks the oldest survivor of each subject that it affects. That event is the subject's
-//! next one to expire, and its last one that a restore would drop. A subject therefore has at most
-//! one mark, which lasts exactly as long as the subject has a retained event.
+//! last one that a restore would drop, and when it expires, the next survivor gets the mark. A
+//! subject therefore has at most one, which lasts exactly as long as it has a retained event.
+//!
+//! An event can also stay while later ones of its subject expire, for example in a block that it
+//! shares with a held event. A second set marks the newest survivor before each such loss, which
+//! *interrupts* the history: no summary up to that mark can be continued.
 
 use std::ops::Range;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 use kimberlite_wire::varint::{put_varint, take_varint};
 
@@ -22,6 +27,19 @@ impl SortedOffsets {
         // The stable sort merges ascending runs in linear time.
         self.0.sort();
         self.0.dedup();
+    }
+
+    pub(crate) fn as_slice(&self) -> &[u64] {
+        &self.0
+    }
+
+    /// Takes one pass, however many ranges the set has.
+    fn remove_all(&mut self, offsets: &OffsetSet) {
+        let mut ranges = offsets.ranges().peekable();
+        self.0.retain(|offset| {
+            while ranges.next_if(|range| range.end <= *offset).is_some() {}
+            ranges.peek().is_none_or(|range| *offset < range.start)
+        });
     }
 
     pub(crate) fn remove(&mut self, offsets: Range<u64>) {
@@ -64,7 +82,7 @@ pub(crate) struct ExpiryNote {
     pub(crate) stream_id: u64,
     /// The first offset that the record expires.
     pub(crate) first_offset: u64,
-    /// The first offset that it retains.
+    /// The offset after the last one.
     pub(crate) end_offset: u64,
     pub(crate) survivors: SortedOffsets,
 }
@@ -104,6 +122,12 @@ impl ExpiryMarks {
         self.marks.0.binary_search(&offset).is_ok()
     }
 
+    /// The first mark among these offsets.
+    pub(crate) fn first_within(&self, offsets: Range<u64>) -> Option<u64> {
+        let at = self.marks.0.partition_point(|mark| *mark < offsets.start);
+        self.marks.0.get(at).copied().filter(|mark| *mark < offsets.end)
+    }
+
     pub(super) fn note(&mut self, note: ExpiryNote, next_offset: u64) {
         self.drop_outdated(next_offset);
         self.pending.retain(|earlier| earlier.first_offset != note.first_offset);
@@ -119,6 +143,21 @@ impl ExpiryMarks {
             None => self.unmarked_at = position,
         }
         self.pending.retain(|note| note.first_offset >= offsets.end);
+    }
+
+    /// The note of these events spans them from the first to the last.
+    pub(super) fn expire_ranges(&mut self, position: u64, offsets: &OffsetSet, next_offset: u64) {
+        self.drop_outdated(next_offset);
+        self.marks.remove_all(offsets);
+        let first_offset = offsets.ranges().next().map(|range| range.start);
+        let end_offset = offsets.last_within(0..u64::MAX).map(|range| range.end);
+        let describes = |note: &ExpiryNote| {
+            Some(note.first_offset) == first_offset && Some(note.end_offset) == end_offset
+        };
+        match self.pending.iter().position(describes) {
+            Some(index) => self.marks.add(self.pending.remove(index).survivors.0),
+            None => self.unmarked_at = position,
+        }
     }
 
     /// The marks of the erasure replace those of the events that it takes.

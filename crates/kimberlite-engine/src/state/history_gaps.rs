@@ -74,6 +74,8 @@ pub(crate) struct HistoryGaps {
     /// The marks of the erasure whose record comes next.
     next_marks: OffsetSet,
     pub(crate) expiry: ExpiryMarks,
+    /// Events after which their subject has lost one to expiry.
+    pub(crate) interruptions: ExpiryMarks,
     /// Each erasure covers the offsets from its first one on.
     erasures: Changes,
     /// The events that an erasure did not search for marks.
@@ -136,10 +138,12 @@ impl HistoryGaps {
     }
 
     /// A number that changes with every erasure that affects the subject whose newest event is at
-    /// this offset, or that could not search that event. It is 0 until then.
+    /// this offset, or that could not search that event. It is 0 until then. It also changes when
+    /// the subject's later events expire, because a state up to this offset lacks them.
     pub(super) fn erasure_stamp(&self, newest: u64) -> u64 {
         let unsearched_at = self.unsearched.newest(newest, 0).unwrap_or(0);
-        unsearched_at.rotate_left(32) ^ self.count(newest)
+        let is_interrupted = self.interruptions.contains(newest);
+        unsearched_at.rotate_left(32) ^ self.count(newest) ^ (u64::from(is_interrupted) << 30)
     }
 
     /// The position of the newest erasure or expiry; 0 for none.

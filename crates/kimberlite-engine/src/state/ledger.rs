@@ -56,6 +56,7 @@ impl RecordKey {
             LedgerEntry::Policy(_)
             | LedgerEntry::DeletingPolicy(_)
             | LedgerEntry::Restore(_)
+            | LedgerEntry::ExpireRanges(_)
             | LedgerEntry::Expire(_) => None,
         }
     }

@@ -295,6 +295,14 @@ impl EngineStateMachine {
                     }
                 }
             }
+            Command::MarkInterruptions { notes, .. } => {
+                for note in notes {
+                    let id = note.stream_id;
+                    if let Some(end) = catalogue.stream(id).map(|stream| stream.head().0) {
+                        catalogue.change_removed(id, |it| it.gaps.interruptions.note(note, end));
+                    }
+                }
+            }
             Command::RegisterSummaries { stream_id, types, .. } => {
                 if catalogue.stream(stream_id).is_some() {
                     catalogue.summaries.add(stream_id, &types, index);

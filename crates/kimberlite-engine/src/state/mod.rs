@@ -24,6 +24,7 @@ mod erasure_checkpoint;
 mod erasure_notes;
 mod erasure_request;
 mod erasure_requests;
+mod expired_ranges;
 mod expiry_marks;
 mod field_index;
 mod fields;
@@ -93,7 +94,7 @@ pub(crate) use self::erasure_request::{
     CallAudit, CallScope, ErasureRequest, OwnRecord, RequestEvent,
 };
 pub(crate) use self::erasure_requests::{DeletedGroup, LedgerRemoval, RequestList};
-pub(crate) use self::expiry_marks::ExpiryNote;
+pub(crate) use self::expiry_marks::{ExpiryNote, SortedOffsets};
 pub(crate) use self::field_index::{FieldIndex, Uniqueness};
 pub(crate) use self::filing::{Filing, Selection, Similar, Stage, Transition};
 pub(crate) use self::group_members::{Lapse, request_timeout};

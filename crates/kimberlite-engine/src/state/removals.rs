@@ -2,16 +2,18 @@
 //! repair still need it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use kimberlite_log::offset_set::OffsetSet;
-use kimberlite_proof::{Erase, Expire};
+use kimberlite_proof::{Erase, Expire, ExpireRanges};
 use kimberlite_wire::block::Hash;
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
 
 use super::backups::Backups;
 use super::erasure_notes::{ErasureNote, ErasureNotes};
 use super::erasure_requests::ErasureRequests;
+use super::expiry_marks::SortedOffsets;
 use super::history_gaps::HistoryGaps;
 use crate::sync::{Mutex, MutexGuard, lock};
 
@@ -22,6 +24,11 @@ pub(crate) struct RemovedEvents {
     pub(crate) first_offset: u64,
     /// The chain hash before that offset, unless it is 0.
     pub(crate) chain: Hash,
+    /// The whole blocks that have expired after that offset. Retained events separate the ranges,
+    /// so they bound their number. A running query shares the set that it has started with.
+    pub(crate) expired_ranges: Arc<OffsetSet>,
+    /// The position of the last record that has added to them; 0 for none.
+    pub(crate) ranges_expired_at: u64,
     /// Expiry does not shrink this, because running queries may still read expired blocks.
     pub(crate) erased: OffsetSet,
     /// The position of the newest erasure. Checkpoints omit it, so after loading one it is only an
@@ -29,7 +36,8 @@ pub(crate) struct RemovedEvents {
     erased_at: u64,
     /// By a shared block's first offset: its newest record's ledger index, and its body hash.
     pub(crate) shared: BTreeMap<u64, (u64, Hash)>,
-    /// In a compacted log, blocks precede their records. These offsets await an `erase` record.
+    /// In a compacted log, blocks precede their records. These offsets await an `erase` record,
+    /// or one of expired ranges.
     pub(super) unrecorded_erased: OffsetSet,
     /// These await an `expire` record.
     pub(super) unrecorded_expired: OffsetSet,
@@ -45,6 +53,7 @@ impl RemovedEvents {
         for range in &erase.ranges {
             self.gaps.unmark(range.first_offset..range.end_offset);
             self.gaps.expiry.erase(range.first_offset..range.end_offset);
+            self.gaps.interruptions.erase(range.first_offset..range.end_offset);
             self.erased.insert(range.first_offset..range.end_offset);
             self.unrecorded_erased.remove(range.first_offset..range.end_offset);
         }
@@ -55,11 +64,70 @@ impl RemovedEvents {
         self.gaps.expired_at = position;
         self.gaps.unmark(0..expire.end_offset);
         self.gaps.expiry.expire(position, expire.first_offset..expire.end_offset, next_offset);
+        self.gaps.interruptions.erase(0..expire.end_offset);
+        self.advance_prefix(expire);
+    }
+
+    pub(super) fn expire_ranges(&mut self, position: u64, expiry: &ExpireRanges, next_offset: u64) {
+        let ranges = expiry.ranges.iter().map(|range| range.first_offset..range.end_offset);
+        let offsets = OffsetSet::from_iter(ranges);
+        if !offsets.is_empty() {
+            self.ranges_expired_at = position;
+            self.gaps.expired_at = position;
+            self.gaps.expiry.expire_ranges(position, &offsets, next_offset);
+            self.gaps.interruptions.expire_ranges(position, &offsets, next_offset);
+        }
+        for range in offsets.ranges() {
+            self.gaps.unmark(range.clone());
+            self.unrecorded_erased.remove(range.clone());
+            Arc::make_mut(&mut self.expired_ranges).insert(range);
+        }
+        expiry.prefix.iter().for_each(|prefix| self.advance_prefix(prefix));
+    }
+
+    fn advance_prefix(&mut self, expire: &Expire) {
         if expire.end_offset > self.first_offset {
             (self.first_offset, self.chain) = (expire.end_offset, expire.chain);
         }
+        if !self.expired_ranges.is_empty() {
+            Arc::make_mut(&mut self.expired_ranges).remove(0..expire.end_offset);
+        }
         self.unrecorded_expired.remove(0..expire.end_offset);
         self.unrecorded_erased.remove(0..expire.end_offset);
+    }
+
+    /// The erased offsets and those of the expired ranges, as ascending, disjoint ranges.
+    pub(crate) fn redacted(&self, offsets: Range<u64>) -> Vec<Range<u64>> {
+        let erased = self.erased.within(offsets.clone());
+        if self.expired_ranges.is_empty() {
+            return erased.collect();
+        }
+        OffsetSet::from_iter(erased.chain(self.expired_ranges.within(offsets))).ranges().collect()
+    }
+
+    /// Whether it has any of the state that [`RemovedEvents::put_ranges`] writes.
+    pub(super) fn has_ranges(&self) -> bool {
+        self.ranges_expired_at > 0 || !self.gaps.interruptions.is_unknown(0)
+    }
+
+    /// Writes the state that only an expiry around retained events creates.
+    pub(super) fn put_ranges(&self, out: &mut Vec<u8>) {
+        let mut bounds = SortedOffsets::default();
+        bounds.add(self.expired_ranges.ranges().flat_map(|range| [range.start, range.end]));
+        bounds.put(out);
+        self.ranges_expired_at.put(out);
+        self.gaps.interruptions.put(out);
+    }
+
+    pub(super) fn take_ranges(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        let bounds = SortedOffsets::take(reader)?;
+        let (pairs, []) = bounds.as_slice().as_chunks::<2>() else {
+            return Err(DecodeError::new("has an expired range without an end"));
+        };
+        self.expired_ranges = Arc::new(pairs.iter().map(|[start, end]| *start..*end).collect());
+        self.ranges_expired_at = Field::take(reader)?;
+        self.gaps.interruptions = Field::take(reader)?;
+        Ok(())
     }
 
     /// Whether an erasure after a position may have affected the subject of the event at `offset`,
@@ -128,7 +196,7 @@ impl RemovalState {
                 let Some(removed) = self.streams.get(&stream.stream_id) else { continue };
                 let removed = lock(removed);
                 stream.kept.remove(0..removed.first_offset);
-                let erased = stream.kept.ranges().flat_map(|kept| removed.erased.within(kept));
+                let erased = stream.kept.ranges().flat_map(|kept| removed.redacted(kept));
                 Vec::from_iter(erased).into_iter().for_each(|range| stream.kept.remove(range));
             }
         }
@@ -181,6 +249,8 @@ impl Field for RemovedEvents {
             unrecorded_erased: Field::take(reader)?,
             unrecorded_expired: Field::take(reader)?,
             erased_at: 0,
+            expired_ranges: Arc::default(),
+            ranges_expired_at: 0,
             shared: BTreeMap::new(),
             gaps: HistoryGaps::default(),
         };

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock, PoisonError};
 use kimberlite_log::BlockLocation;
 use kimberlite_proof::{Deletion, Head};
 use kimberlite_wire::block::{self, BlockHeader, Hash};
-use kimberlite_wire::{DataClass, Error, ErrorCode, ErrorReason};
+use kimberlite_wire::{DataClass, Error, ErrorCode};
 
 use super::recent_blocks::RecentBlocks;
 use super::removals::RemovedEvents;
@@ -286,6 +286,14 @@ impl Stream {
         last.map_or(0, |range| range.end)
     }
 
+    /// Whether any of these offsets is in a block that compaction has emptied before its record.
+    pub(crate) fn awaits_record(&self, offsets: Range<u64>) -> bool {
+        self.removed().is_some_and(|removed| {
+            let mut sets = [&removed.unrecorded_expired, &removed.unrecorded_erased].into_iter();
+            sets.any(|set| set.within(offsets.clone()).next().is_some())
+        })
+    }
+
     /// The erased offsets within a range.
     #[inline]
     pub(crate) fn erased(&self, offsets: Range<u64>) -> Vec<Range<u64>> {
@@ -300,7 +308,9 @@ impl Stream {
     /// Whether any of these events was erased or has expired.
     pub(crate) fn has_removed(&self, offsets: Range<u64>) -> bool {
         self.removed().is_some_and(|removed| {
-            offsets.start < removed.first_offset || removed.erased.within(offsets).next().is_some()
+            offsets.start < removed.first_offset
+                || removed.erased.within(offsets.clone()).next().is_some()
+                || removed.expired_ranges.within(offsets).next().is_some()
         })
     }
 
@@ -312,23 +322,6 @@ impl Stream {
     /// A number that changes with every erasure and expiry in the stream.
     pub(crate) fn removal_stamp(&self) -> u64 {
         self.removed().map_or(0, |removed| removed.gaps.last_removal())
-    }
-
-    /// REMOVED if the event at this offset has expired.
-    #[inline]
-    pub(crate) fn check_retained(&self, offset: u64) -> Result<(), Error> {
-        if offset >= self.first_offset() { Ok(()) } else { Err(self.expired(offset)) }
-    }
-
-    #[cold]
-    fn expired(&self, offset: u64) -> Error {
-        let (first, name) = (self.first_offset(), &self.identity.name);
-        let detail = format!(
-            "offset {offset} of stream {name:?} has expired; the first retained offset is {first}"
-        );
-        Error::new(ErrorCode::Removed, detail)
-            .with_reason(ErrorReason::EventsExpired)
-            .with_value(first)
     }
 
     /// Sets the chain hash if the stream ends at this offset. Compacted blocks have lost theirs.

@@ -74,10 +74,12 @@ impl Plan {
     }
 
     /// A stream's removals must be added in the order of their first offsets.
-    fn add(&mut self, Removal { stream_id, offsets, is_expiry, .. }: Removal) {
+    fn add(&mut self, Removal { stream_id, offsets, is_expiry, keeps_hashes, .. }: Removal) {
         let stream = self.streams.entry(stream_id).or_default();
         match stream.erased.last_mut() {
-            _ if is_expiry => stream.expired_below = stream.expired_below.max(offsets.end),
+            _ if is_expiry && !keeps_hashes => {
+                stream.expired_below = stream.expired_below.max(offsets.end)
+            }
             Some(last) if offsets.start <= last.end => last.end = last.end.max(offsets.end),
             _ => stream.erased.push(offsets),
         }

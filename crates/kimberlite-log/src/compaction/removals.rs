@@ -13,10 +13,13 @@ pub struct Removal {
     pub tenant_id: u64,
     /// The stream.
     pub stream_id: u64,
-    /// The events. An expiry starts where the stream's previous one ended.
+    /// The events.
     pub offsets: Range<u64>,
     /// Whether they have expired.
     pub is_expiry: bool,
+    /// Whether they have expired after a retained event. Its proofs need their blocks' hashes, so
+    /// compaction treats them as erased. Any other expiry removes all events before its end.
+    pub keeps_hashes: bool,
 }
 
 /// The removed events of a stream.
@@ -24,7 +27,7 @@ pub struct Removal {
 pub struct StreamRemovals {
     /// The first retained offset.
     pub expired_below: u64,
-    /// The erased offsets, as ascending, disjoint ranges.
+    /// The offsets of the events whose blocks keep their hashes, as ascending, disjoint ranges.
     pub erased: Vec<Range<u64>>,
 }
 

@@ -42,6 +42,8 @@ pub(crate) struct FooterBuilder {
     /// Whether those entries have a redacted or expired block.
     is_open_compacted: bool,
     pub has_expired_blocks: bool,
+    /// The size of the redacted blocks. Those that expire after a retained event are among them.
+    redacted_bytes: usize,
     digests: Vec<EntryDigest>,
     /// Those of the segment's previous footer.
     known_digests: Vec<EntryDigest>,
@@ -69,6 +71,7 @@ impl FooterBuilder {
             open_bytes: 0,
             is_open_compacted: false,
             has_expired_blocks: false,
+            redacted_bytes: 0,
             digests: Vec::new(),
             known_digests: Vec::new(),
         }
@@ -107,7 +110,8 @@ impl FooterBuilder {
         let takes_effect = self.sequencer.admit_header(header) && header.kind == EntryKind::Append;
         for (at, block) in block_headers(view.blocks()) {
             self.is_open_compacted |= block.is_compacted();
-            self.has_expired_blocks |= block.is_expired();
+            self.redacted_bytes += if block.is_redacted() { block.block_len() } else { 0 };
+            self.has_expired_blocks |= block.is_expired() || self.redacted_bytes >= 1 << 20;
             if !takes_effect {
                 continue;
             }

@@ -49,6 +49,18 @@ pub trait Snapshot: Send + Sync {
         0
     }
 
+    /// How many of a stream's events before an offset have expired.
+    #[doc(hidden)]
+    fn expired_events(&self, _stream_id: u64, _end_offset: u64) -> u64 {
+        0
+    }
+
+    /// The event types that protect a stream's histories from expiry, as a JSON array.
+    #[doc(hidden)]
+    fn summary_types(&self, _stream_id: u64) -> Option<String> {
+        None
+    }
+
     /// What the engine's system tables read. Only they know its type.
     #[doc(hidden)]
     fn system_rows(self: Arc<Self>) -> Option<Box<dyn Any>> {
@@ -80,6 +92,13 @@ pub trait EventTable: Send + Sync {
     #[doc(hidden)]
     fn first_id(&self) -> u64 {
         0
+    }
+
+    /// Returns the first consecutive rows of `ids`, or if `backwards` the last ones, and leaves the
+    /// ids beyond them. Expired events after [`EventTable::first_id`] are not rows either.
+    #[doc(hidden)]
+    fn take_retained(&self, ids: &mut Range<u64>, _backwards: bool) -> Range<u64> {
+        std::mem::take(ids)
     }
 
     /// Whether any of these events has been removed by now.

@@ -131,6 +131,19 @@ pub fn without_events(header: &BlockHeader) -> Vec<u8> {
     assemble(BlockHeader { flags, ..*header }, 0, &vec![0; header.body_len as usize])
 }
 
+/// What a verifier receives for a block that has expired after a retained one: its hashes, and
+/// empty events without attributes.
+#[doc(hidden)]
+pub fn outline(header: &BlockHeader) -> Vec<u8> {
+    assemble(BlockHeader { flags: 0, ..*header }, 0, &vec![0; 4 * header.count as usize])
+}
+
+/// Whether a block that does not match its content hash is an [`outline`].
+#[doc(hidden)]
+pub fn is_outline(block: &BlockView<'_>) -> bool {
+    !block.header.has_attributes() && block.body().len() == 4 * block.header.count as usize
+}
+
 fn assemble(header: BlockHeader, writer_number: u32, body: &[u8]) -> Vec<u8> {
     let (body_len, body_crc) = (body.len() as u32, checksum::crc32c(body));
     let header = BlockHeader { body_len, body_crc, ..header };

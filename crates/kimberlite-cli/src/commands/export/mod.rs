@@ -173,7 +173,8 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let flushed = target.finish();
     let added = done.map_err(|failure| add_hint(failure, "--resume continues from there"))?;
     flushed?;
-    report(range.end - events.latest_start(), added + u64::from(resumed.completed_event))
+    let earlier = resumed.next.map_or(0, |next| next.saturating_sub(events.latest_start()));
+    report(earlier + added, added + u64::from(resumed.completed_event))
 }
 
 fn report(count: u64, added: u64) -> CliResult<()> {
@@ -248,18 +249,24 @@ async fn copy(
     if is_raw && next.is_none() {
         target.write(&raw::header(from))?;
     } else if is_raw {
-        // The offsets in a raw file are consecutive.
-        for offset in expected..from {
-            bytes.clear();
-            raw::push_placeholder(&mut bytes, offset);
-            target.write(&bytes)?;
-        }
+        write_placeholders(target, expected..from)?;
     }
     let bar = progress::events_bar("export", range.end - range.start);
     bar.set_position(from - range.start);
-    let mut pages = Pages::new(client, stream, from..range.end);
+    let mut pages = Pages::new(client, stream, from..range.end).skip_expired(events.skip_expired);
+    let mut next = from;
+    let mut added = 0;
     while let Some(page) = pages.next().await? {
-        for (event, attributes) in page.events_with_attributes() {
+        for (event, attributes) in
+            page.events_with_attributes().take_while(|it| it.0.offset < range.end)
+        {
+            if event.offset > next && is_raw {
+                write_placeholders(target, next..event.offset)?;
+            } else if event.offset > next {
+                encoder.stated_offset = Some(event.offset);
+            }
+            next = event.offset + 1;
+            added += 1;
             bytes.clear();
             encoder.push(&mut bytes, &event, &attributes)?;
             target.write(&bytes)?;
@@ -271,12 +278,24 @@ async fn copy(
         return target.finish().and(Err(failure));
     }
     if is_raw {
+        write_placeholders(target, next..range.end)?;
         bytes.clear();
         raw::push_end(&mut bytes, range.end);
         target.write(&bytes)?;
     }
     progress::end(&bar);
-    target.finish().map(|()| range.end - from)
+    target.finish().map(|()| added)
+}
+
+/// The offsets in a raw file are consecutive, so expired events get placeholders.
+fn write_placeholders(target: &mut ExportTarget, offsets: std::ops::Range<u64>) -> CliResult<()> {
+    let mut bytes = Vec::new();
+    for offset in offsets {
+        bytes.clear();
+        raw::push_placeholder(&mut bytes, offset);
+        target.write(&bytes)?;
+    }
+    Ok(())
 }
 
 /// An incomplete Parquet file is unreadable, so a failure leaves none.
@@ -295,9 +314,13 @@ async fn copy_to_parquet(
     };
     let mut file = export_parquet::create(unit, provenance)?;
     let bar = progress::events_bar("export", count);
-    let mut pages = Pages::new(client, stream, range.clone());
+    let mut pages = Pages::new(client, stream, range.clone()).skip_expired(events.skip_expired);
+    let mut added = 0;
     while let Some(page) = pages.next().await? {
-        for (event, attributes) in page.events_with_attributes() {
+        for (event, attributes) in
+            page.events_with_attributes().take_while(|it| it.0.offset < range.end)
+        {
+            added += 1;
             file.push(&mut out, &export_parquet::row(&event, &attributes, unit)?)?;
         }
         bar.set_position(page.resume_offset() - range.start);
@@ -308,7 +331,7 @@ async fn copy_to_parquet(
     file.finish(&mut out)?;
     out.finish()?;
     progress::end(&bar);
-    if path.is_some() { report(count, count) } else { Ok(()) }
+    if path.is_some() { report(added, added) } else { Ok(()) }
 }
 
 /// Fails if the stream may have more events than the database shows. A read-only database whose log

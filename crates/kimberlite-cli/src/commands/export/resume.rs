@@ -8,7 +8,7 @@ use std::path::Path;
 use kimberlite::system_event_type::ERASED;
 use kimberlite::{Client, Page, StreamId, StreamInfo};
 
-use crate::commands::read::{Pages, offset_at};
+use crate::commands::read::{offset_at, retained_event};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::cloud_events::without_commit;
 use crate::output::private_files;
@@ -25,7 +25,7 @@ pub(super) struct Selection<'a> {
     pub(super) info: &'a StreamInfo,
     /// The requested first offset.
     pub(super) from: u64,
-    /// The requested offsets that have not expired.
+    /// The requested offsets from the first retained one on. Later ones may have expired too.
     pub(super) retained: Range<u64>,
     pub(super) skip_expired: bool,
     pub(super) keep_erased: bool,
@@ -94,11 +94,14 @@ impl Selection<'_> {
         let mut completed = Vec::new();
         if !last.rest.is_empty() && offset >= self.retained.start {
             let page = self.read(offset).await?;
-            completed = encoder.encode(page.as_ref())?;
-            if !starts_with(&completed, &last.rest) && !page.as_ref().is_some_and(is_erased) {
-                return Err(conflict(path, encoder.format, offset));
+            // The start of an event that has expired since is dropped.
+            if page.is_some() || !self.retained.contains(&offset) {
+                completed = encoder.encode(page.as_ref())?;
+                if !starts_with(&completed, &last.rest) && !page.as_ref().is_some_and(is_erased) {
+                    return Err(conflict(path, encoder.format, offset));
+                }
+                next = Some(offset + 1);
             }
-            next = Some(offset + 1);
         }
         private_files::restrict(file).map_err(|e| Failure::file(path, &e))?;
         let cut = file.set_len(last.end).and_then(|()| file.seek(SeekFrom::Start(last.end)));
@@ -183,7 +186,7 @@ impl Selection<'_> {
         if !self.retained.contains(&offset) {
             return Ok(None);
         }
-        Pages::new(self.client, StreamId(self.info.stream_id), offset..offset + 1).next().await
+        retained_event(self.client, StreamId(self.info.stream_id), offset).await
     }
 }
 

@@ -131,7 +131,7 @@ impl<'a> Losses<'a> {
         }
         let was_received = |stream: &Stream, ids: &Range<u64>| {
             let is_late_enough = |removed_ns| precedes(coverage, removed_ns);
-            (ids.start < stream.first_offset() && is_late_enough(removed.last_expiry_ns))
+            (stream.first_expired(ids.clone()).is_some() && is_late_enough(removed.last_expiry_ns))
                 || erasures.may_have_taken(
                     (stream.identity.stream_id, ids),
                     oldest,

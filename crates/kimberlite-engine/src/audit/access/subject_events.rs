@@ -212,7 +212,11 @@ pub(super) fn visit_range(
     };
     let mut next = ids.start;
     while next < ids.end {
-        let (from, mut result) = (next, Ok(()));
+        let retained = table.take_retained(&mut (next..ids.end), false);
+        if retained.is_empty() {
+            break;
+        }
+        let (from, mut result) = (retained.start, Ok(()));
         let max_bytes = (ids.end - from).saturating_mul(EVENT_BYTES).min(MAX_LOAD_BYTES);
         table.visit(from, max_bytes as usize, false, &mut |view| {
             next = view.end_offset();

@@ -53,11 +53,16 @@ pub(super) fn written_events(
         let Some(table) = audited.directory.open(*stream_id)? else { continue };
         let start = table.first_id_at_or_after(*period.start())?.max(table.first_id());
         let ids = start..table.first_id_at_or_after(period.end().saturating_add(1))?;
+        let mut rest = ids.clone();
+        let rows = table.clone();
+        let runs = std::iter::from_fn(|| {
+            Some(rows.take_retained(&mut rest, false)).filter(|run| !run.is_empty())
+        });
         let (stream, mut reader) =
             (table.name().into(), BlockReader::new(table, Arc::clone(state)));
         let mut found = BTreeMap::<Vec<u8>, (Disclosure, Tally)>::new();
         reader.start(ids.end.saturating_sub(start), false);
-        for id in ids {
+        for id in runs.flatten() {
             check()?;
             let origin = reader.origin(id)?;
             if !(caller.allows(0, origin.written_by) && caller.allows(1, origin.acting_for))

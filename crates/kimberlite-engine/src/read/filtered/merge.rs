@@ -14,6 +14,7 @@ use kimberlite_wire::runs::write_progress_at;
 use kimberlite_wire::{DataClass, Error, EventFilter, Place};
 
 use super::density::{DensitySample, MANY_STREAMS};
+use super::expired::{Passed, missed};
 use super::notices::NoticeCursor;
 use super::runs::{MergedBlock, MergedBlocks, RunWriter, WrittenRuns};
 use super::scan::{LogScan, StreamOffset};
@@ -98,9 +99,7 @@ struct Round {
     upto: u64,
     /// Only a round with one stream can run backwards.
     backwards: bool,
-    skips_expired: bool,
-    /// Whether it passes the expired tombstones of erased events.
-    skips_erased: bool,
+    passed: Passed,
     cursors: Vec<StreamCursor>,
     /// The cursors whose next block is not known; until there are none, nor is the next of all.
     unknown: Vec<usize>,
@@ -125,6 +124,8 @@ pub(super) struct BlockMerge {
     /// The position at which a read ends.
     pub(super) ends_at: Option<u64>,
     pub(super) skips_expired: bool,
+    /// See [`Passed::ranges_at`].
+    pub(super) spared_ranges: Option<u64>,
     /// Tells a subscription which new entries may match.
     pub(super) subscriber: Option<Subscriber>,
     pub(super) notices: Option<NoticeCursor>,
@@ -146,6 +147,7 @@ impl BlockMerge {
             looked_upto: None,
             ends_at,
             skips_expired: false,
+            spared_ranges: None,
             subscriber: None,
             notices: None,
             round: None,
@@ -267,7 +269,11 @@ impl BlockMerge {
             Some(round) => round,
             None => self.begin_round(reads, filter)?,
         };
-        (round.skips_expired, round.skips_erased) = (self.skips_expired, self.stream().is_none());
+        round.passed = Passed {
+            all: self.skips_expired,
+            erased: self.stream().is_none(),
+            ranges_at: self.spared_ranges,
+        };
         let barrier = self.barrier();
         let stepped = round.step(reads, &self.attributes, limits, barrier, &mut found.queue);
         let is_through = round.unknown.is_empty() && round.order.is_empty() && round.scan.is_none();
@@ -349,7 +355,7 @@ impl Round {
         let oldest = streams.iter().map(|stream| stream.identity.created_at).min().unwrap_or(0);
         if streams.len() >= MANY_STREAMS
             && from.position <= oldest
-            && (skips_expired || streams.iter().all(|stream| stream.first_offset() == 0))
+            && (skips_expired || streams.iter().all(|stream| !stream.has_expiries()))
         {
             let streams = streams.into_iter().map(|stream| (stream, Some(0))).collect();
             let scan = LogScan::new(reads.loader.start_scan_before(oldest), (from, upto), streams);
@@ -436,8 +442,7 @@ impl Round {
     ) {
         let streams = self.cursors.drain(..).map(|StreamCursor { stream, from_offset, .. }| {
             // Searches leave out unmatched and expired blocks, but a scan meets them all.
-            let exact =
-                from_offset.filter(|at| filter.allows_all() && *at >= stream.first_offset());
+            let exact = from_offset.filter(|at| filter.allows_all() && !stream.has_expired(*at));
             (stream, exact)
         });
         let (log, from) = (reads.loader.start_scan(&previous, &next), Place::before(next.index));
@@ -472,35 +477,37 @@ impl Round {
                 *cursor.from_offset.insert(from)..cursor.stream.end_at(index, self.upto)?
             }
         };
-        let (wanted, skips_expired, skips_erased) =
-            (offsets, self.skips_expired, self.skips_erased);
+        let wanted = offsets;
         let offsets = wanted.start.max(cursor.stream.first_offset())..wanted.end;
-        // Compaction removes expired events from the index, so this check follows each search.
-        let check_retained = |stream: &Stream, offset| match skips_expired || wanted.is_empty() {
-            true => Ok(()),
-            false if skips_erased && stream.was_erased(offset..stream.first_offset()) => Ok(()),
-            false => stream.check_retained(offset),
-        };
         if self.backwards {
             let cache = reads.cached_loader.cache.as_deref();
-            let found = cursor.stream.candidates((index, cache), filter, offsets.clone(), true)?;
-            check_retained(&cursor.stream, wanted.end.saturating_sub(1))?;
+            let mut found =
+                cursor.stream.candidates((index, cache), filter, offsets.clone(), true)?;
             // The next search reports the expired offsets, after the retained events.
-            let end = found.rest.end.max(cursor.stream.first_offset()).min(wanted.end);
+            let mut end = found.rest.end.max(cursor.stream.first_offset()).min(wanted.end);
+            if !self.passed.all && !wanted.is_empty() {
+                let expired = cursor.stream.expired_ranges();
+                cursor.stream.check_retained(wanted.end - 1)?;
+                if let Some(last) = expired.and_then(|it| it.last_within(end..wanted.end)) {
+                    end = last.end;
+                    found.blocks.retain(|block| block.first_offset >= end);
+                }
+            }
             let rest = if offsets.is_empty() { 0..0 } else { wanted.start..end };
             (cursor.blocks, cursor.unsearched) = (found.blocks.into(), Some(rest));
             return Ok(());
         }
-        let searched = if filter.allows_all() {
+        let mut searched = if filter.allows_all() {
+            let retained = cursor.stream.first_retained(offsets.clone());
             let walked =
-                cursor.stream.walk(index, &mut None, offsets.start, offsets.end, |block| {
+                cursor.stream.walk(index, &mut None, retained.start, retained.end, |block| {
                     cursor.blocks.push_back(*block);
                     cursor.blocks.len() < most
                 });
             match cursor.blocks.back() {
                 // The blocks before a lost segment come first; the next search fails there.
                 Some(last) => last.end_offset(),
-                None => walked.map(|()| offsets.end)?,
+                None => walked.map(|()| retained.end)?,
             }
         } else {
             let mut search = BlockSearch::new(filter, offsets.clone());
@@ -512,7 +519,16 @@ impl Round {
             let left_out = cursor.blocks.remove(most);
             left_out.map_or(search.rest.start, |block| block.first_offset)
         };
-        check_retained(&cursor.stream, wanted.start).inspect_err(|_| cursor.blocks.clear())?;
+        // Compaction removes expired events from the index, so this check follows each search.
+        let passed = wanted.start..searched.max(wanted.start + 1).min(wanted.end);
+        if let Some(offset) = self.passed.first_missed(&cursor.stream, passed) {
+            cursor.blocks.retain(|block| block.first_offset < offset);
+            if offset == wanted.start {
+                return Err(missed(reads, &cursor.stream, filter, wanted));
+            }
+            // The next search fails there, after the events before it.
+            searched = offset;
+        }
         cursor.unsearched = Some(searched..offsets.end);
         Ok(())
     }

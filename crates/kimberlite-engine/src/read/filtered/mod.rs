@@ -6,6 +6,7 @@
 
 mod density;
 mod excerpts;
+mod expired;
 mod merge;
 mod notices;
 mod partition_set;
@@ -54,10 +55,15 @@ pub(crate) async fn read_filtered(
     let upto = last_position(&tags, position)?;
     let (followed, from, next_offset) =
         one_stream(&reads, &caller, request.stream_id, request.from_offset, upto)?;
-    followed.check_retained(from)?;
     let body = Response::ReadFiltered(ReadFilteredResponse { next_offset, position });
     let history = HistoryCheck::of(&tags, request.from_offset, position);
-    let merge = BlockMerge::new(followed, from, &request.filter, Some(upto));
+    let mut merge = BlockMerge::new(followed, from, &request.filter, Some(upto));
+    if let Some(stream) = merge.stream() {
+        stream.check_after_prefix(from.offset)?;
+        let is_history = history.is_some();
+        merge.spared_ranges =
+            expired::spared_ranges(&reads, stream, &request.filter, from.offset, is_history);
+    }
     // A search would report the stream's end at that position, which an expiry may have passed.
     if let Some(stream) = merge.stream().filter(|_| upto < position && from.offset == next_offset) {
         history
@@ -91,7 +97,7 @@ pub(crate) async fn read_backwards(
     if tags.or_default(tag::WHOLE_HISTORY) {
         HistoryCheck::run_backwards(&reads, &stream, &request.filter.subjects, end)?;
     }
-    let matches_all = request.filter == Default::default();
+    let matches_all = request.filter == Default::default() && stream.expired_ranges().is_none();
     let start = if matches_all { end.saturating_sub(bounds.events) } else { 0 };
     let mut merge = BlockMerge::backwards(stream, start..end, &request.filter, upto);
     merge.skips_expired = request.skip_expired;

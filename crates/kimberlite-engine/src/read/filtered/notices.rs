@@ -113,6 +113,7 @@ impl NoticeCursor {
             let (stream_id, reference) = match &removal.record {
                 LedgerEntry::Erase(e) if !e.is_closing() => (e.stream_id, Some(e.reference)),
                 LedgerEntry::Expire(e) if e.first_offset < e.end_offset => (e.stream_id, None),
+                LedgerEntry::ExpireRanges(e) if !e.ranges.is_empty() => (e.stream_id, None),
                 _ => (0, None),
             };
             let found = finder.find(stream_id, removal.position);

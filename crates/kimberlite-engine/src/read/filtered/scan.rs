@@ -131,7 +131,7 @@ impl LogScan {
             (block.location.first_offset == expected).then_some(())?;
             previous_offsets.push((block.slot, expected));
             *next = Some(block.location.end_offset());
-            match expected >= stream.first_offset() {
+            match !stream.has_expired(expected) {
                 true => retained.push(block),
                 false => writer.skips_expired.then_some(())?,
             }

@@ -125,7 +125,14 @@ impl RemovingLog {
 
     pub fn remove(&self, offsets: Range<u64>, is_expiry: bool) {
         let position = self.commit(vec![EntryDraft { epoch: 0, ..bare(EntryKind::Time, 0) }]);
-        let removal = Removal { position, tenant_id: 1, stream_id: STREAM, offsets, is_expiry };
+        let removal = Removal {
+            position,
+            tenant_id: 1,
+            stream_id: STREAM,
+            offsets,
+            is_expiry,
+            keeps_hashes: false,
+        };
         self.model.removals.lock().unwrap().push(removal);
     }
 

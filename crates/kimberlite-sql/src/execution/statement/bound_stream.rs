@@ -95,6 +95,13 @@ impl EventTable for BoundStream {
         self.lock().as_ref().map_or(0, |table| table.first_id())
     }
 
+    fn take_retained(&self, ids: &mut Range<u64>, backwards: bool) -> Range<u64> {
+        match self.lock().as_ref() {
+            Some(table) => table.take_retained(ids, backwards),
+            None => std::mem::take(ids),
+        }
+    }
+
     fn has_removed(&self, ids: Range<u64>) -> bool {
         self.lock().as_ref().is_some_and(|table| table.has_removed(ids))
     }

@@ -34,8 +34,10 @@ pub(super) struct AttributeScan {
     asked: Range<u64>,
     blocks: Peekable<std::vec::IntoIter<BlockLocation>>,
     rest: Range<u64>,
-    /// Events of candidate blocks whose subjects have not been compared yet.
+    /// Events of candidate blocks, some of which may have expired.
     candidates: Range<u64>,
+    /// The rows that precede them, whose subjects have not been compared yet.
+    rows: Range<u64>,
 }
 
 impl AttributeScan {
@@ -64,6 +66,7 @@ impl AttributeScan {
             blocks,
             rest,
             candidates,
+            rows: 0..0,
         }
     }
 
@@ -75,10 +78,13 @@ impl AttributeScan {
     ) -> Result<Option<Range<u64>>, Error> {
         let short_until = reader.state().is_short().then(|| Instant::now() + SHORT_SEARCH);
         loop {
-            if !self.candidates.is_empty() {
+            if self.rows.is_empty() && !self.candidates.is_empty() {
+                self.rows = reader.table().take_retained(&mut self.candidates, self.backwards);
+            }
+            if !self.rows.is_empty() {
                 let run = match &self.matcher.subjects {
-                    Some(wanted) => reader.take_matches(&mut self.candidates, wanted)?,
-                    None => std::mem::take(&mut self.candidates),
+                    Some(wanted) => reader.take_matches(&mut self.rows, wanted)?,
+                    None => std::mem::take(&mut self.rows),
                 };
                 if !run.is_empty() {
                     return Ok(Some(run));

@@ -31,8 +31,10 @@ pub(super) struct EventScan {
     state: Arc<QueryState>,
     /// The id of the current event.
     pub(super) at: u64,
-    /// How many events are left, including the current one; in a search, of the current run.
+    /// How many events are left, including the current one, of the current run.
     left: u64,
+    /// Without a search: the ids beyond that run, which expired events separate from it.
+    rest: Range<u64>,
     /// 1, or -1 as two's complement.
     step: u64,
     /// Set while the index may name further events.
@@ -42,12 +44,21 @@ pub(super) struct EventScan {
 impl EventScan {
     pub(super) fn new(table: Arc<dyn EventTable>, state: &Arc<QueryState>) -> EventScan {
         let reader = BlockReader::new(table, Arc::clone(state));
-        EventScan { reader, state: Arc::clone(state), at: 0, left: 0, step: 1, search: None }
+        EventScan {
+            reader,
+            state: Arc::clone(state),
+            at: 0,
+            left: 0,
+            rest: 0..0,
+            step: 1,
+            search: None,
+        }
     }
 
     /// Skips all remaining events.
     pub(super) fn stop(&mut self) {
         (self.left, self.search) = (0, None);
+        self.rest = 0..0;
     }
 
     /// Goes to the first of these events in the direction of the scan.
@@ -99,6 +110,8 @@ impl RowSource for EventScan {
         self.reader.start(self.left, backwards);
         let name = self.reader.table().name();
         self.search = matcher.map(|it| AttributeScan::new(it, name, ids.clone(), backwards));
+        self.rest = ids.clone();
+        self.left = 0;
         self.find_more(may_continue)
     }
 
@@ -116,7 +129,15 @@ impl RowSource for EventScan {
     }
 
     fn find_more(&mut self, may_continue: &dyn Fn() -> bool) -> Result<(), Error> {
-        let Some(search) = &mut self.search else { return Ok(()) };
+        let Some(search) = &mut self.search else {
+            if self.left == 0 && !self.rest.is_empty() {
+                let run = self.reader.table().take_retained(&mut self.rest, self.step != 1);
+                if !run.is_empty() {
+                    self.scan(&run);
+                }
+            }
+            return Ok(());
+        };
         self.left = 0;
         if let Some(run) = search.next_run(&mut self.reader, may_continue)? {
             self.scan(&run);

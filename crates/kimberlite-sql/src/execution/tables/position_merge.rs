@@ -113,13 +113,15 @@ impl PositionMerge {
         Ok(if self.backwards { (above, below) } else { (below, above) })
     }
 
-    /// Drops the first events, as far as one step of the index rules them out.
+    /// Drops the first events, as far as they have expired or one step of the index rules them out.
     fn skip_unmatched(
         &self,
         table: &dyn PositionedTable,
         filter: Option<&AttributeFilter>,
         ids: Range<u64>,
     ) -> Result<Range<u64>, Error> {
+        let first = table.take_retained(&mut ids.clone(), self.backwards);
+        let ids = if self.backwards { ids.start..first.end } else { first.start..ids.end };
         let Some(filter) = filter else { return Ok(ids) };
         let Some(found) = table.candidates(filter, ids.clone(), self.backwards)? else {
             return Ok(ids);

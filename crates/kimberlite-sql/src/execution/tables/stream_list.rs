@@ -15,7 +15,8 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 const SCHEMA: &CStr = c"CREATE TABLE x(id INTEGER, name TEXT, data_class TEXT, \
     next_offset INTEGER, created INTEGER, last_timestamp INTEGER, data_bytes INTEGER, \
     head BLOB, created_ns INTEGER HIDDEN, last_timestamp_ns INTEGER HIDDEN, \
-    kimberlite$first_offset INTEGER HIDDEN)";
+    kimberlite$first_offset INTEGER HIDDEN, expired_events INTEGER HIDDEN, \
+    summary_types TEXT HIDDEN)";
 
 /// The virtual table `_streams`.
 pub struct StreamListTable {
@@ -105,6 +106,14 @@ impl TableCursor for StreamListCursor {
                 let first_offset = self.state.snapshot()?.first_offset(row.stream_id);
                 output.integer(signed(first_offset.min(row.next_offset)));
             }
+            11 => {
+                let snapshot = self.state.snapshot()?;
+                output.integer(signed(snapshot.expired_events(row.stream_id, row.next_offset)));
+            }
+            12 => match self.state.snapshot()?.summary_types(row.stream_id) {
+                Some(types) => output.text(&types),
+                None => output.null(),
+            },
             _ => output.null(),
         }
         Ok(())
