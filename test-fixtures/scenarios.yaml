@@ -2298,7 +2298,7 @@ scenarios:
       - read: {stream: s, expected_events: [a, b]}
       - erase_stream: {reference: r, stream: s, expected_erased: 2}
       - give_up_block: {stream: s, offset: 1, expected_first_offset: 0, expected_end_offset: 2, expected_events: 0}
-      - verify_cluster: {stream: s, expected_count: 2, expected_given_up: 0}
+      - verify_cluster: {stream: s, expected_count: 2, expected_given_up: 0, expected_supplied_times: 0}
 
   - name: stream_names_in_groups
     setup:

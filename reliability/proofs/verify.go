@@ -17,6 +17,11 @@ import (
 	"golang.org/x/mod/sumdb/tlog"
 )
 
+const (
+	originField     = 127
+	migrationWriter = "kimberlite.migration"
+)
+
 var (
 	le           = binary.LittleEndian
 	errMalformed = errors.New("malformed input")
@@ -27,6 +32,8 @@ type Event struct {
 	Stream string
 	Offset uint64
 	Data   string
+	// HasSuppliedTime says that the commit time comes from a migration.
+	HasSuppliedTime bool
 }
 
 // OpenCheckpoint verifies a signed checkpoint.
@@ -112,7 +119,20 @@ func rebuildHead(extra []byte, origin string) (event Event, record []byte, err e
 
 	bounds := slices.Concat(make([]byte, 4), body[:4*count])[4*(offset-first):]
 	data := body[4*count:][le.Uint32(bounds):le.Uint32(bounds[4:])]
-	return Event{string(name), offset, string(data)}, record, nil
+	fields := body[4*count:][le.Uint32(body[4*count-4:]):]
+	return Event{string(name), offset, string(data), writer(fields) == migrationWriter}, record, nil
+}
+
+// writer returns the first text of the origin among a block's attribute fields.
+func writer(fields []byte) string {
+	for len(fields) > 0 {
+		number, field := fields[0], fields[5:][:le.Uint32(fields[1:])]
+		if number == originField && len(field) > 0 {
+			return string(field[2:][:le.Uint16(field)])
+		}
+		fields = fields[5+len(field):]
+	}
+	return ""
 }
 
 func hash(parts ...[]byte) []byte {

@@ -68,9 +68,29 @@ func TestAcceptsProofs(t *testing.T) {
 		db.ok("sign")
 		for _, offset := range []uint64{0, first + 1, first + 2} {
 			event, err := Verify(db.ok("prove", "visits", fmt.Sprint(offset)), db.key, db.origin)
-			if err != nil || event != (Event{"visits", offset, fmt.Sprint(offset)}) {
+			if err != nil || event != (Event{"visits", offset, fmt.Sprint(offset), false}) {
 				t.Fatalf("offset %d: %v, %v", offset, event, err)
 			}
+		}
+	}
+}
+
+// Go tells a commit time that a migration supplied from one that the database assigned.
+func TestShowsSuppliedTimes(t *testing.T) {
+	db := &database{t: t, directory: t.TempDir()}
+	db.key = strings.TrimSpace(db.ok("key", "new", "--signing", "clinic.example", "sign.key"))
+	check(t, os.WriteFile(db.path("db.toml"), []byte("data_dir = 'db'\n"), 0o600))
+	row := `{"at": "2015-03-01T08:00:00Z", "what": "old"}`
+	check(t, os.WriteFile(db.path("old.ndjson"), []byte(row+"\n"), 0o600))
+	db.ok("migrate", "import", "old.ndjson", "--config", "db.toml", "--create", "phi",
+		"--stream", "visits", "--data-from", "what", "--commit-time-from", "at")
+	db.ok("migrate", "seal", "--config", "db.toml")
+	db.ok("append", "visits", "new")
+	db.origin, _, _ = strings.Cut(db.ok("sign"), "\n")
+	for _, expected := range []Event{{"visits", 0, "old", true}, {"visits", 1, "new", false}} {
+		event, err := Verify(db.ok("prove", "visits", fmt.Sprint(expected.Offset)), db.key, db.origin)
+		if err != nil || event != expected {
+			t.Fatalf("got %v, expected %v: %v", event, expected, err)
 		}
 	}
 }

@@ -61,10 +61,11 @@ async function read(files: File[]): Promise<string> {
 
 function checkProof(text: string): Outcome {
   const event = verifyProof(text, keys.value, origin.value);
+  const committed = new Date(Number(event.timestampNs / 1_000_000n)).toISOString();
   const fields: Record<string, string> = {
     Stream: event.streamName,
     Offset: `${event.offset}`,
-    Committed: new Date(Number(event.timestampNs / 1_000_000n)).toISOString(),
+    Committed: committed,
     Type: event.eventType,
     Subject: event.subject,
     'Event id': event.eventId,
@@ -82,6 +83,9 @@ function checkProof(text: string): Outcome {
   if (event.otherEvents) {
     fields['Other events disclosed'] = `${event.otherEvents}`;
     fields['Other subjects disclosed'] = `${event.otherSubjects}`;
+  }
+  if (event.writtenBy === 'kimberlite.migration') {
+    fields['Committed'] = `${committed} (supplied by a migration, not observed by the database)`;
   }
   const note = event.rewritten
     ? 'An erasure rewrote this block. The proof shows the event as of then, not as of its commit.'

@@ -6,9 +6,9 @@ use clap::{Parser, Subcommand};
 
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
-    give_up, holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers,
-    removals, repair, restore, rules, sign, streams, subject_request, tail, tenants, transact,
-    verify, views,
+    give_up, holds, import, indexes, key, migrate, pages, policies, prove, query, quotas, read,
+    readers, removals, repair, restore, rules, sign, streams, subject_request, tail, tenants,
+    transact, verify, views,
 };
 use crate::failure::Failure;
 use crate::mcp;
@@ -69,6 +69,7 @@ pub(crate) enum Command {
     Clock(clock::Args),
     Import(import::Args),
     Export(export::Args),
+    Migrate(migrate::Args),
     Cluster(cluster::Args),
     Tenants(tenants::Args),
     Backup(backup::Args),

@@ -39,9 +39,9 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::args::{Arguments, Command};
 use crate::commands::{
     append, audit, backup, bench, clock, cluster, compress, dev, erase, expire, export, follow,
-    give_up, holds, import, indexes, key, pages, policies, prove, query, quotas, read, readers,
-    removals, repair, restore, rules, sign, streams, subject_request, tail, tenants, transact,
-    verify, views,
+    give_up, holds, import, indexes, key, migrate, pages, policies, prove, query, quotas, read,
+    readers, removals, repair, restore, rules, sign, streams, subject_request, tail, tenants,
+    transact, verify, views,
 };
 use crate::failure::{CliResult, Failure};
 use crate::output::print_error;
@@ -140,6 +140,7 @@ fn run_command(command: Command, runtime: &Runtime, signals: &Signals) -> CliRes
         Command::Expire(args) => runtime.block_on(expire::run(&args, signals)),
         Command::Removals(args) => runtime.block_on(removals::run(&args, signals)),
         Command::Import(args) => runtime.block_on(import::run(&args, signals)),
+        Command::Migrate(args) => migrate::run(&args, signals),
         Command::Export(args) => runtime.block_on(export::run(&args, signals)),
         Command::Clock(args) => runtime.block_on(clock::run(&args, signals)),
         Command::Cluster(args) => runtime.block_on(cluster::run(&args, signals)),

@@ -543,6 +543,15 @@ pub(crate) fn disk(options: &EngineOptions) -> Result<(Arc<dyn Disk>, LogOptions
 pub(crate) fn recover(
     options: &EngineOptions,
 ) -> Result<(EngineStateMachine, LogWriter, LogReader), Error> {
+    let (machine, writer, log) = recover_unsealed(options)?;
+    machine.applied.catalogue().check_sealed()?;
+    Ok((machine, writer, log))
+}
+
+/// Like [`recover`], but also opens the log of a migration that is not sealed.
+pub(crate) fn recover_unsealed(
+    options: &EngineOptions,
+) -> Result<(EngineStateMachine, LogWriter, LogReader), Error> {
     let (disk, log_options) = disk(options)?;
     // What is only read cannot diverge, so it may be the log of a cluster.
     let new =

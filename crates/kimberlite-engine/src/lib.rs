@@ -6,7 +6,7 @@
 //!
 //! Each folder uses only those after it: `query`, `removal`, `command`, `conditional`, `ledger`,
 //! `read`, `pool`, `commit`, `audit`, `queue`, `sql`, `blocks`, `state`. `engine.rs` stands above
-//! them all, and [`member`] above that.
+//! them all, and [`member`] and `migration.rs` above that.
 //!
 //! Items that are hidden from this documentation are internal, and may change in any release.
 #![deny(unsafe_code)]
@@ -34,6 +34,7 @@ mod grants;
 mod heap;
 mod ledger;
 pub mod member;
+mod migration;
 mod options;
 mod panics;
 mod permissions;
@@ -74,6 +75,8 @@ pub use kimberlite_crypto::{KeyRing, KeySource};
 #[doc(hidden)]
 pub use kimberlite_log::descriptors;
 pub use kimberlite_log::{JobKind, JobStatus, has_database_files};
+#[doc(hidden)]
+pub use migration::{MigrationOptions, MigrationStatus, MigrationWriter, RequestEventIds};
 pub use options::{EngineOptions, RecoveryProgress, Storage};
 pub use read::log_reads::BackupProgress;
 pub use removal::{MemberProgress, MemberReports, MemberSurvey, RemovalSettings, RemovalStats};

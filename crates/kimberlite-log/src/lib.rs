@@ -134,6 +134,8 @@ pub use format::entry::{
     ENTRY_HEADER_BYTES, EntryDraft, EntryHeader, EntryKind, EntryLocation, EntryView,
     REQUEST_ROW_BYTES, RequestRow,
 };
+#[doc(hidden)]
+pub use format::file_names::{SEALING_MIGRATION, UNSEALED_MIGRATION};
 pub use format::log_entry::LogEntry;
 pub use format::sequencer::SequencerPosition;
 #[doc(hidden)]
@@ -227,11 +229,11 @@ pub fn check_folder(disk: &dyn Disk, options: &LogOptions) -> Result<(), Error> 
     Ok(())
 }
 
-/// Whether a directory has files of a database, even a damaged or encrypted one. It is also true
-/// for a directory that cannot be listed, so that opening it reports the cause.
+/// Whether a directory has files of a database, even a damaged, encrypted or unsealed one. It is
+/// also true for a directory that cannot be listed, so that opening it reports the cause.
 pub fn has_database_files(directory: &std::path::Path) -> bool {
     match FsDisk::new(directory).list() {
-        Ok(names) => names.iter().any(|name| format::file_names::is_data(name)),
+        Ok(names) => names.iter().any(|it| file_names::is_data(it) || file_names::is_migration(it)),
         Err(_) => directory.is_dir(),
     }
 }

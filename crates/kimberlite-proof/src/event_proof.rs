@@ -16,7 +16,7 @@ use crate::disclosure::count_others;
 use crate::record::{LedgerEntry, SharedBlock, fields};
 use crate::text::{from_base64, hash_lines, invalid, normalize};
 use crate::text::{parse_decimal, parse_hash, to_base64};
-use crate::{tombstone, tree};
+use crate::{migration, tombstone, tree};
 
 /// The size limit of a proof: the largest block and ledger record in Base64, and a checkpoint.
 pub const MAX_PROOF_BYTES: usize = 2 * MAX_BLOCK_BODY_BYTES + (16 << 20);
@@ -80,6 +80,8 @@ pub struct ProvenEvent {
     pub offset: u64,
     /// The commit time, in nanoseconds since the Unix epoch.
     pub timestamp_ns: u64,
+    /// Whether a migration supplied the commit time. The database did not observe such a time.
+    pub has_supplied_time: bool,
     /// The event's data.
     pub data: Vec<u8>,
     /// The event type.
@@ -267,6 +269,7 @@ impl<'a> EventProof<'a> {
             }
             LedgerEntry::Policy(_)
             | LedgerEntry::Restore(_)
+            | LedgerEntry::Migration(_)
             | LedgerEntry::Expire(_)
             | LedgerEntry::ExpireRanges(_)
             | LedgerEntry::Delete(_)
@@ -312,6 +315,7 @@ impl<'a> EventProof<'a> {
             data_class: self.data_class.number(),
             offset: self.offset,
             timestamp_ns: block.header.timestamp_ns,
+            has_supplied_time: migration::is_marked(block) == Some(true),
             data,
             event_type: owned(attributes.event_type),
             subject: owned(attributes.subject),

@@ -8,8 +8,9 @@ use kimberlite_wire::sha256::Hash;
 use kimberlite_wire::{DataClass, Error};
 
 use crate::checkpoint::Checkpoint;
+use crate::migration::SuppliedTimes;
 use crate::policies::LockedPolicies;
-use crate::record::{Erase, Head, LedgerEntry};
+use crate::record::{Erase, Head, LedgerEntry, Migration};
 use crate::stream_history::{StreamHistory, UNKNOWN_END};
 use crate::tenant_move::Move;
 use crate::text::invalid;
@@ -54,6 +55,10 @@ pub struct HistoryReport {
     pub unhashed_writers: u64,
     /// The events of damaged blocks that were given up, ordered like `erased`, which omits them.
     pub given_up: Vec<EventRange>,
+    /// The migration that built the database, if any.
+    pub migration: Option<Migration>,
+    /// The number of covered, unremoved events whose commit times that migration supplied.
+    pub supplied_times: u64,
 }
 
 /// What a [`HistoryVerifier`] needs next.
@@ -90,6 +95,7 @@ pub struct HistoryVerifier {
     /// All records except heads, with their indexes.
     changes: Vec<(u64, LedgerEntry)>,
     unhashed_writers: u64,
+    supplied: SuppliedTimes,
 }
 
 impl HistoryVerifier {
@@ -115,6 +121,7 @@ impl HistoryVerifier {
             stream_indexes: HashMap::new(),
             changes: Vec::new(),
             unhashed_writers: 0,
+            supplied: SuppliedTimes::default(),
         })
     }
 
@@ -160,6 +167,7 @@ impl HistoryVerifier {
                 }
             }
             LedgerEntry::Head(_) => {}
+            LedgerEntry::Migration(migration) => self.supplied.add_record(index, migration)?,
             change => self.changes.push((index, change)),
         }
         self.check_head()
@@ -181,10 +189,12 @@ impl HistoryVerifier {
     pub fn add_block(&mut self, block: &BlockView<'_>) -> Result<(), Error> {
         let at = self.pending_stream().ok_or_else(unexpected_input)?;
         self.streams[at].add_block(self.tenant_id, block)?;
-        if self.next_index <= self.checkpoint.size
-            && matches!(self.needs(), HistoryInput::Blocks(_))
-        {
-            self.unhashed_writers += block.unhashed_writers();
+        if matches!(self.needs(), HistoryInput::Blocks(_)) {
+            let is_signed = self.next_index <= self.checkpoint.size;
+            self.supplied.add_block(block, is_signed)?;
+            if is_signed {
+                self.unhashed_writers += block.unhashed_writers();
+            }
         }
         self.check_head()
     }
@@ -237,6 +247,8 @@ impl HistoryVerifier {
         let (origin, checkpoint_size) = (self.checkpoint.origin.clone(), self.checkpoint.size);
         let mut report = HistoryReport { origin, checkpoint_size, ..HistoryReport::default() };
         report.unhashed_writers = self.unhashed_writers;
+        report.migration = self.supplied.migration;
+        report.supplied_times = self.supplied.events;
         let mut policies = LockedPolicies::default();
         // A heap sorts with much less WebAssembly code than a slice does.
         let (mut erased, mut expired) = (BinaryHeap::new(), BinaryHeap::new());
@@ -268,7 +280,7 @@ impl HistoryVerifier {
                     expired.extend(expiry.prefix.map(|it| [it.stream_id, 0, it.end_offset]));
                 }
                 LedgerEntry::Restore(_) => report.restores += u64::from(index >= checkpoint_size),
-                LedgerEntry::Head(_) | LedgerEntry::Delete(_) => {}
+                LedgerEntry::Head(_) | LedgerEntry::Delete(_) | LedgerEntry::Migration(_) => {}
             }
         }
         let lists = [&mut report.erased, &mut report.expired, &mut report.given_up];

@@ -9,6 +9,7 @@ mod disclosure;
 mod event_proof;
 mod history;
 mod keys;
+mod migration;
 mod note;
 mod policies;
 mod record;
@@ -28,7 +29,8 @@ pub use event_proof::{ProofSummary, inspect_proof, verify_proof};
 pub use history::{EventRange, HistoryInput, HistoryReport, HistoryVerifier};
 pub use keys::PublicKey;
 pub use kimberlite_wire::sha256::Hash;
-pub use record::{Deletion, ExpireRanges, GIVEN_UP_REFERENCE, REQUESTS_STREAM, reference_hash};
+pub use migration::MIGRATION_WRITER;
+pub use record::{Deletion, ExpireRanges, GIVEN_UP_REFERENCE, Migration, REQUESTS_STREAM, reference_hash};
 pub use record::{Erase, ErasedRange, Expire, Head, LedgerEntry, Policy, Restore, SharedBlock};
 #[cfg(not(target_family = "wasm"))]
 pub use signer::Signer;

@@ -15,6 +15,7 @@ const EXPIRE: u8 = 5;
 const DELETE: u8 = 6;
 const DELETING_POLICY: u8 = 7;
 pub(crate) const MOVE: u8 = 8;
+const MIGRATION: u8 = 9;
 const EXPIRE_RANGES: u8 = 10;
 
 /// One record of a ledger, other than a [`Move`](crate::Move).
@@ -28,6 +29,8 @@ pub enum LedgerEntry {
     Erase(Erase),
     /// A restore from a backup.
     Restore(Restore),
+    /// The end of the migration that built the database.
+    Migration(Migration),
     /// An expiry in one stream.
     Expire(Expire),
     /// The deletion of a stream.
@@ -259,6 +262,22 @@ pub struct Restore {
     pub tree_size: u64,
 }
 
+/// States that the commit times up to `last_ns` come from another system, and not from the
+/// database's clock. Times are in nanoseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Migration {
+    /// The number of migrated events.
+    pub events: u64,
+    /// The first supplied commit time.
+    pub first_ns: u64,
+    /// The last supplied commit time. Every event that was not migrated has a later one.
+    pub last_ns: u64,
+    /// The real time at which the migration wrote its first event.
+    pub started_ns: u64,
+    /// The real time at which it was sealed.
+    pub sealed_ns: u64,
+}
+
 /// Identifies an erasure request in the ledger, which every role can read.
 pub fn reference_hash(reference: &str) -> Hash {
     digest(&[b"kmb-reference-1", reference.as_bytes()])
@@ -289,6 +308,7 @@ fields!(Deletion:
 fields!(ErasedRange: first_offset, end_offset, chain);
 fields!(SharedBlock: first_offset, chain, body_hash);
 fields!(Restore: previous_log_id, tree_size);
+fields!(Migration: events, first_ns, last_ns, started_ns, sealed_ns);
 
 impl Field for ExpireRanges {
     fn put(&self, out: &mut Vec<u8>) {
@@ -381,6 +401,7 @@ impl LedgerEntry {
             LedgerEntry::Policy(policy) => tagged(POLICY, policy),
             LedgerEntry::Erase(erase) => tagged(ERASE, erase),
             LedgerEntry::Restore(restore) => tagged(RESTORE, restore),
+            LedgerEntry::Migration(migration) => tagged(MIGRATION, migration),
             LedgerEntry::Expire(expire) => tagged(EXPIRE, expire),
             LedgerEntry::Delete(deletion) => tagged(DELETE, deletion),
             LedgerEntry::DeletingPolicy(policy) => tagged(DELETING_POLICY, policy),
@@ -399,6 +420,7 @@ impl LedgerEntry {
             POLICY => Field::take(reader).map(LedgerEntry::Policy),
             ERASE => Field::take(reader).map(LedgerEntry::Erase),
             RESTORE => Field::take(reader).map(LedgerEntry::Restore),
+            MIGRATION => Field::take(reader).map(LedgerEntry::Migration),
             EXPIRE => Field::take(reader).map(LedgerEntry::Expire),
             DELETE => Field::take(reader).map(LedgerEntry::Delete),
             DELETING_POLICY => Field::take(reader).map(LedgerEntry::DeletingPolicy),
@@ -423,6 +445,9 @@ impl LedgerEntry {
                 let is_own = |it: Expire| it.stream_id == *stream_id && it.genesis == *genesis;
                 are_ascending(ranges)
                     && prefix.map_or(!ranges.is_empty(), |it| it.is_valid() && is_own(it))
+            }
+            LedgerEntry::Migration(Migration { first_ns, last_ns, sealed_ns, .. }) => {
+                first_ns <= last_ns && last_ns < sealed_ns
             }
             LedgerEntry::Delete(Deletion { name, data_class, .. }) => {
                 !name.starts_with('_') && DataClass::from_number(*data_class).is_some()

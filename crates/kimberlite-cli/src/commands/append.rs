@@ -42,6 +42,7 @@ const APPEND_BYTES: usize = 4 << 20;
     arg.value_name("TIME").help(TIME_HELP).help_heading("Attributes")
 }))]
 #[command(mut_arg("event_id", |arg| arg.conflicts_with("event_id_from")))]
+#[command(mut_arg("metadata", |arg| arg.conflicts_with("metadata_from")))]
 pub(crate) struct Args {
     /// The stream's name
     stream: String,

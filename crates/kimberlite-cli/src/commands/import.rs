@@ -111,7 +111,7 @@ impl Args {
 
 /// The format of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum FileFormat {
+pub(super) enum FileFormat {
     /// One JSON value per line; exported lines are converted back to their events
     Ndjson,
     /// Each row, as a JSON object keyed by the column names in the first row

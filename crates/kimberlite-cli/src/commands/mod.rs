@@ -27,6 +27,7 @@ pub(crate) mod holds;
 pub(crate) mod import;
 pub(crate) mod indexes;
 pub(crate) mod key;
+pub(crate) mod migrate;
 pub(crate) mod pages;
 pub(crate) mod policies;
 pub(crate) mod prove;

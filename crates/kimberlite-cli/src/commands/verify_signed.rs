@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use kimberlite::{
     Client, HistoryReport, ProvenEvent, VerifyHistoryOptions, verify_checkpoint, verify_proof,
 };
-use kimberlite_proof::Checkpoint;
+use kimberlite_proof::{Checkpoint, MIGRATION_WRITER, Migration};
 
 use super::attestations::{unsearchable_events, verify_manifest};
 use super::ranges::print_ranges;
@@ -175,6 +175,9 @@ fn print_event(mut out: Output, event: &ProvenEvent, comparison: Option<&str>) -
             "     other events in the proof: {other_events} (other subjects: {other_subjects})"
         ))?;
     }
+    if event.written_by == MIGRATION_WRITER {
+        out.line("     a migration supplied the commit time; the database did not observe it")?;
+    }
     if event.rewritten {
         out.line("     an erasure rewrote this block; the proof shows the event as of then")?;
     }
@@ -188,6 +191,13 @@ pub(super) fn print_unhashed_writers(out: &mut Output, count: u64) -> CliResult<
     }
 }
 
+pub(super) fn print_supplied_times(out: &mut Output, count: u64) -> CliResult<()> {
+    match count {
+        0 => Ok(()),
+        _ => out.line(&format!("     events whose commit time a migration supplied: {count}")),
+    }
+}
+
 async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str) -> CliResult<()> {
     let spinner = progress::spinner("verifying");
     // The ranges are printed before the command fails.
@@ -195,7 +205,7 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
     let call = Default::default();
     let report = client.as_core().verify_history_in_detail(text, keys, &listing, &call).await;
     spinner.finish_and_clear();
-    let (report, unhashed_writers, given_up) = report?;
+    let (report, details) = report?;
     let HistoryReport {
         events, streams, restores, erased, expired, rewritten, unverifiable, ..
     } = report;
@@ -203,12 +213,17 @@ async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str
     out.line(&format!(
         "{status} events that match the signed checkpoint: {events} (streams: {streams})"
     ))?;
-    print_unhashed_writers(&mut out, unhashed_writers)?;
+    print_unhashed_writers(&mut out, details.unhashed_writers)?;
+    print_supplied_times(&mut out, details.supplied_times)?;
+    if let Some(Migration { last_ns, sealed_ns, .. }) = details.migration {
+        let [last, sealed] = [last_ns, sealed_ns].map(time::short);
+        out.line(&format!("     supplied times end at {last}; sealed at {sealed}"))?;
+    }
     if restores > 0 {
         out.line(&format!("restores since the checkpoint: {restores}"))?;
     }
     print_ranges(&mut out, client, "erased", &erased).await?;
-    print_ranges(&mut out, client, "given up", &given_up).await?;
+    print_ranges(&mut out, client, "given up", &details.given_up).await?;
     print_ranges(&mut out, client, "expired", &expired).await?;
     print_ranges(&mut out, client, "rewritten", &rewritten).await?;
     print_ranges(&mut out, client, "UNVERIFIABLE", &unverifiable).await?;

@@ -35,6 +35,8 @@ pub(crate) struct CellSettings {
     /// The column, or the field, with the time of each event.
     pub(crate) time: Option<String>,
     pub(crate) times: TimeSettings,
+    /// Whether one cell becomes the data, so that the row is not converted.
+    pub(crate) skips_json: bool,
 }
 
 /// What is wrong with a cell, and a hint. Neither repeats its content.

@@ -284,6 +284,9 @@ impl TableReader {
                 }
                 return Err(self.unnamed(index));
             };
+            if self.settings.skips_json {
+                continue;
+            }
             if object.len() > 1 {
                 object.push(',');
             }

@@ -12,19 +12,53 @@ use super::numbering::Numbering;
 use super::record::Record;
 use super::subject_guard::{Confirmations, SubjectGuard};
 use super::template::{Field, Template, TemplatePart};
+use super::times::EventTime;
 use super::{fhir, hl7};
 use crate::failure::{CliResult, Failure};
 
-/// An attribute that can be taken from an event's data.
+/// A part of an event that can be taken from a field of its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum MappedAttribute {
     Subject,
     Type,
     EventId,
     Time,
+    Metadata,
+    Data,
+    RequestId,
+    // The value can never be missing, so `--allow-missing` does not offer these.
+    #[value(skip)]
+    Stream,
+    #[value(skip)]
+    CommitTime,
+}
+
+/// The values of a record that only a migration uses.
+#[derive(Debug, Default)]
+pub(crate) struct RowOrigin {
+    pub(crate) stream: Option<String>,
+    pub(crate) request_id: Option<String>,
+    pub(crate) commit_ns: Option<i64>,
 }
 
 impl MappedAttribute {
+    /// In the order of their numbers.
+    pub(super) const ALL: [MappedAttribute; 9] = [
+        MappedAttribute::Subject,
+        MappedAttribute::Type,
+        MappedAttribute::EventId,
+        MappedAttribute::Time,
+        MappedAttribute::Metadata,
+        MappedAttribute::Data,
+        MappedAttribute::RequestId,
+        MappedAttribute::Stream,
+        MappedAttribute::CommitTime,
+    ];
+
+    fn is_required(self) -> bool {
+        matches!(self, MappedAttribute::Stream | MappedAttribute::CommitTime)
+    }
+
     /// Its name in options.
     pub(super) fn name(self) -> &'static str {
         match self {
@@ -32,6 +66,11 @@ impl MappedAttribute {
             MappedAttribute::Type => "type",
             MappedAttribute::EventId => "event-id",
             MappedAttribute::Time => "time",
+            MappedAttribute::Metadata => "metadata",
+            MappedAttribute::Data => "data",
+            MappedAttribute::RequestId => "request-id",
+            MappedAttribute::Stream => "stream",
+            MappedAttribute::CommitTime => "commit-time",
         }
     }
 }
@@ -42,7 +81,7 @@ pub(crate) struct AttributeMapping {
     /// Has the attributes that every event gets.
     pub(crate) constants: NewEvent,
     /// For each attribute, the first template whose fields all have values applies.
-    pub(super) templates: [Vec<Template>; 4],
+    pub(super) templates: [Vec<Template>; MappedAttribute::ALL.len()],
     /// Strings that are values although they look like null markers.
     pub(super) not_nulls: Vec<String>,
     pub(super) may_be_missing: Vec<MappedAttribute>,
@@ -54,13 +93,13 @@ pub(crate) struct AttributeMapping {
 /// The events whose attributes need a note.
 #[derive(Debug, Default)]
 pub(super) struct MappingNotes {
-    missing: [LineList; 4],
+    missing: [LineList; MappedAttribute::ALL.len()],
     clock_changes: LineList,
     partial_dates: LineList,
     null_types: LineList,
     subjects: SubjectGuard,
     /// For each attribute, the index of the earliest template that any event has used.
-    first_used: [Option<usize>; 4],
+    first_used: [Option<usize>; MappedAttribute::ALL.len()],
 }
 
 impl MappingNotes {
@@ -89,7 +128,7 @@ impl MappingNotes {
             (self.first_used[*attribute as usize]? > 0)
                 .then(|| format!("{file}: no event has a value for the first --{option}-from"))
         };
-        let all = MappedAttribute::value_variants().iter();
+        let all = MappedAttribute::ALL.iter();
         all.clone().filter_map(missing).chain(all.filter_map(unused)).chain(others).collect()
     }
 }
@@ -97,6 +136,11 @@ impl MappingNotes {
 impl AttributeMapping {
     pub(crate) fn maps(&self, attribute: MappedAttribute) -> bool {
         !self.templates[attribute as usize].is_empty()
+    }
+
+    /// Sets the templates of an option that only one command has.
+    pub(crate) fn set(&mut self, attribute: MappedAttribute, templates: Vec<Template>) {
+        self.templates[attribute as usize] = templates;
     }
 
     /// The identifying attributes that options set, named like the fields of an export.
@@ -180,11 +224,12 @@ impl AttributeMapping {
         is_unended: bool,
         cells: &CellSettings,
         notes: &mut MappingNotes,
-    ) -> CliResult<()> {
+    ) -> CliResult<RowOrigin> {
         let (event, line) = (&mut found.event, found.line);
+        let mut origin = RowOrigin::default();
         attributes::set(event, self.constants.event_attributes());
         let record = match table {
-            _ if self.templates.iter().all(Vec::is_empty) => return Ok(()),
+            _ if self.templates.iter().all(Vec::is_empty) => return Ok(origin),
             Some(table) => Record::Row(table),
             None if hl7::has_second_header(&event.data) => {
                 return Err(Failure::usage("the message contains a second MSH header")
@@ -192,10 +237,16 @@ impl AttributeMapping {
             }
             None => Record::of(&event.data),
         };
-        for &attribute in MappedAttribute::value_variants().iter().filter(|a| self.maps(**a)) {
-            let Some(Rendered { index, text, values, marker }) =
-                self.render(attribute, &record, &cells.nulls)?
-            else {
+        // The record borrows the old data. A missing value leaves the event without any.
+        let mut data = self.maps(MappedAttribute::Data).then(String::new);
+        for attribute in MappedAttribute::ALL.into_iter().filter(|a| self.maps(*a)) {
+            let rendered = match attribute {
+                MappedAttribute::Metadata | MappedAttribute::Data => {
+                    self.take_whole(attribute, &record, &cells.nulls)?
+                }
+                _ => self.render(attribute, &record, &cells.nulls)?,
+            };
+            let Some(Rendered { index, text, values, marker }) = rendered else {
                 notes.missing[attribute as usize].push(line);
                 continue;
             };
@@ -220,15 +271,7 @@ impl AttributeMapping {
                 }
                 (MappedAttribute::EventId, None) => event.event_id = Some(text),
                 (MappedAttribute::Time, None) => {
-                    let time = match &record {
-                        Record::Hl7(message) => {
-                            cells.times.hl7_time(&text, message.offset_seconds())
-                        }
-                        _ => cells.times.event_time(&text),
-                    };
-                    let time = time.map_err(|(what, hint)| {
-                        Failure::usage(format!("{:?} {what}", template.text)).hint(hint)
-                    })?;
+                    let time = parse_time(&text, template, &record, cells)?;
                     event.time_ns = Some(time.ns);
                     if time.is_partial {
                         notes.partial_dates.push(line);
@@ -236,9 +279,44 @@ impl AttributeMapping {
                         notes.clock_changes.push(line);
                     }
                 }
+                (MappedAttribute::Metadata, None) => event.metadata = Some(text),
+                (MappedAttribute::Data, None) => data = Some(text),
+                (MappedAttribute::RequestId, None) => origin.request_id = Some(text),
+                (MappedAttribute::Stream, None) => origin.stream = Some(text),
+                (MappedAttribute::CommitTime, None) => {
+                    let time = parse_time(&text, template, &record, cells)?;
+                    origin.commit_ns = Some(exact_ns(&time, template)?);
+                }
             }
         }
-        Ok(())
+        drop(record);
+        if let Some(data) = data {
+            event.data = data.into_bytes();
+        }
+        Ok(origin)
+    }
+
+    /// The value of an option's only field, exactly as written; `None` if it may be missing.
+    fn take_whole(
+        &self,
+        attribute: MappedAttribute,
+        record: &Record<'_>,
+        nulls: &[String],
+    ) -> CliResult<Option<Rendered>> {
+        let mut fields = self.templates[attribute as usize].iter().flat_map(Template::fields);
+        let Some(field) = fields.next() else { return Ok(None) };
+        match record.whole_value(field)? {
+            Some(text) if !text.is_empty() && !nulls.contains(&text) => {
+                Ok(Some(Rendered { index: 0, text, values: Vec::new(), marker: None }))
+            }
+            _ if self.may_be_missing.contains(&attribute) => Ok(None),
+            _ => {
+                let option = attribute.name();
+                let message = format!("{:?} has no value for --{option}-from", field.name);
+                let hint = format!("--allow-missing {option} accepts such events without it");
+                Err(Failure::usage(message).hint(hint))
+            }
+        }
     }
 
     /// The attribute's first template that has all its values; `None` if it may be missing.
@@ -297,11 +375,39 @@ impl AttributeMapping {
         }
         let (option, verb) = (attribute.name(), if missing.len() == 1 { "has" } else { "have" });
         let message = format!("{} {verb} no value for --{option}-from", missing.join(" and "));
-        Err(Failure::usage(message).hint(format!(
-            "another --{option}-from adds a fallback; --allow-missing {option} accepts such events \
-             without it"
-        )))
+        let mut hint = format!("another --{option}-from adds a fallback");
+        if !attribute.is_required() {
+            hint += &format!("; --allow-missing {option} accepts such events without it");
+        }
+        Err(Failure::usage(message).hint(hint))
     }
+}
+
+fn parse_time(
+    text: &str,
+    template: &Template,
+    record: &Record<'_>,
+    cells: &CellSettings,
+) -> CliResult<EventTime> {
+    let time = match record {
+        Record::Hl7(message) => cells.times.hl7_time(text, message.offset_seconds()),
+        _ => cells.times.event_time(text),
+    };
+    time.map_err(|(what, hint)| Failure::usage(format!("{:?} {what}", template.text)).hint(hint))
+}
+
+/// Retention counts from a commit time, so a time that would need a guess is an error.
+fn exact_ns(time: &EventTime, template: &Template) -> CliResult<i64> {
+    let name = &template.text;
+    if time.is_partial {
+        return Err(Failure::usage(format!("{name:?} contains only a year or a month"))
+            .hint("a commit time needs at least a complete date"));
+    }
+    if !time.has_certain_offset {
+        let message = format!("{name:?} contains a time that a clock change repeats or skips");
+        return Err(Failure::usage(message).hint("export the times with their offsets, or in UTC"));
+    }
+    Ok(time.ns)
 }
 
 /// A template with the values of one event.
@@ -337,10 +443,12 @@ fn is_null_reference(value: &str, field: &Field) -> bool {
 
 fn undeclared_null(attribute: MappedAttribute, template: &Template, marker: &str) -> Failure {
     let (option, name) = (attribute.name(), &template.text);
-    Failure::usage(format!("{name:?} contains {marker}, which looks like a missing value")).hint(
-        format!(
-            "--null '{marker}' --allow-missing {option} accepts such events without it; --not-null \
-         '{marker}' confirms that it is a value"
-        ),
-    )
+    let mut hint = format!("--not-null '{marker}' confirms that it is a value");
+    if !attribute.is_required() {
+        hint = format!(
+            "--null '{marker}' --allow-missing {option} accepts such events without it; {hint}"
+        );
+    }
+    Failure::usage(format!("{name:?} contains {marker}, which looks like a missing value"))
+        .hint(hint)
 }

@@ -41,7 +41,7 @@ mod table_footer;
 mod table_header;
 mod table_rows;
 mod table_sample;
-mod template;
+pub(crate) mod template;
 mod text;
 mod times;
 pub(crate) mod transaction;

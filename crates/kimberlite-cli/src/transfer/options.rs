@@ -20,7 +20,8 @@ use super::template::Template;
 use super::times::{self, DateOrder, TimeSettings};
 
 /// The options that take attributes from the data.
-const MAPPINGS: [&str; 4] = ["subject_from", "type_from", "event_id_from", "time_from"];
+const MAPPINGS: [&str; 6] =
+    ["subject_from", "type_from", "event_id_from", "time_from", "metadata_from", "data_from"];
 
 /// The separator between events or cells.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +33,7 @@ struct Separator(Vec<u8>);
 #[command(group = ArgGroup::new("mappings").multiple(true).args(MAPPINGS))]
 #[command(group = ArgGroup::new("nullable").multiple(true).args(MAPPINGS).arg("number"))]
 #[command(group = ArgGroup::new("times").multiple(true).args(["time", "time_from"]))]
+#[command(group = ArgGroup::new("zoned").multiple(true).arg("time_from"))]
 pub(crate) struct FileOptions {
     /// Shows the first events and the total count, without writing anything
     #[arg(long)]
@@ -95,6 +97,16 @@ pub(crate) struct FileOptions {
     #[arg(long, value_name = "FIELD", value_parser = Template::parse, help_heading = "Attributes")]
     time_from: Vec<Template>,
 
+    /// Takes each event's metadata, a JSON object, from a column or a JSON path
+    #[arg(long, value_name = "FIELD", value_parser = Template::parse_field)]
+    #[arg(help_heading = "Attributes")]
+    metadata_from: Option<Template>,
+
+    /// Stores only this column or JSON path as each event's data, instead of the whole row
+    #[arg(long, value_name = "FIELD", value_parser = Template::parse_field)]
+    #[arg(conflicts_with_all = ["number", "decimal"])]
+    data_from: Option<Template>,
+
     /// Accepts events that have no value for this attribute; may be repeated
     #[arg(long, value_enum, value_name = "ATTRIBUTE", value_delimiter = ',')]
     #[arg(help_heading = "Attributes", requires = "mappings")]
@@ -111,9 +123,9 @@ pub(crate) struct FileOptions {
     #[arg(long, value_name = "NAME", help_heading = "Attributes", requires = "subject_from")]
     pub(crate) confirm_authority: Vec<String>,
 
-    /// The zone of --time-from values without an offset: UTC, +01:00 or Europe/Berlin
+    /// The zone of times without an offset: UTC, +01:00 or Europe/Berlin
     #[arg(long, value_name = "ZONE", value_parser = TimeZone::parse, allow_hyphen_values = true)]
-    #[arg(help_heading = "Attributes", requires = "time_from")]
+    #[arg(help_heading = "Attributes", requires = "zoned")]
     time_zone: Option<TimeZone>,
 
     /// The strftime pattern of times in a notation that is not detected, such as %d%m%Y, or the
@@ -155,8 +167,19 @@ pub(crate) struct FileOptions {
 
 impl FileOptions {
     /// In the order of [`MappedAttribute`].
-    fn templates(&self) -> [Vec<Template>; 4] {
-        [&self.subject_from, &self.type_from, &self.event_id_from, &self.time_from].map(Vec::clone)
+    fn templates(&self) -> [Vec<Template>; MappedAttribute::ALL.len()] {
+        MappedAttribute::ALL.map(|attribute| match attribute {
+            MappedAttribute::Subject => self.subject_from.clone(),
+            MappedAttribute::Type => self.type_from.clone(),
+            MappedAttribute::EventId => self.event_id_from.clone(),
+            MappedAttribute::Time => self.time_from.clone(),
+            MappedAttribute::Metadata => Vec::from_iter(self.metadata_from.clone()),
+            MappedAttribute::Data => Vec::from_iter(self.data_from.clone()),
+            // A migration sets these.
+            MappedAttribute::RequestId | MappedAttribute::Stream | MappedAttribute::CommitTime => {
+                Vec::new()
+            }
+        })
     }
 
     /// The settings for a given format, or for detecting it with `fallback` as the default.
@@ -178,6 +201,7 @@ impl FileOptions {
                 nulls: self.null.clone(),
                 decimal: self.decimal,
                 time: self.time.clone(),
+                skips_json: self.data_from.is_some() && self.time.is_none(),
                 times: TimeSettings {
                     date_order: self.date_order,
                     first_year: self.first_year,
@@ -236,8 +260,7 @@ impl fmt::Display for FileOptions {
         for (option, value) in options {
             write!(f, " --{option} {}", shell_word(&value))?;
         }
-        for (attribute, templates) in MappedAttribute::value_variants().iter().zip(self.templates())
-        {
+        for (attribute, templates) in MappedAttribute::ALL.iter().zip(self.templates()) {
             for template in templates {
                 write!(f, " --{}-from {}", attribute.name(), shell_word(&template.text))?;
             }

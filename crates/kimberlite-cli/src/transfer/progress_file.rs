@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use kimberlite_log::os;
 use kimberlite_wire::sha256::Sha256;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::reader::EventReader;
@@ -92,6 +93,35 @@ fn sync_folder_of(path: &Path) -> io::Result<()> {
     os::sync_folder(folder.unwrap_or(Path::new(".")))
 }
 
+/// Loads a progress file, if it exists. `hint` says what to do about an invalid one.
+pub(crate) fn load<T: DeserializeOwned>(path: &Path, hint: &str) -> CliResult<Option<T>> {
+    let text = match kimberlite_crypto::read_small_file(path, 16 << 20) {
+        Ok(text) => text,
+        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(e) => return Err(Failure::file(path, &e)),
+    };
+    serde_json::from_slice(&text).map(Some).map_err(|e| {
+        Failure::usage(format!("{} is not a progress file: {e}", path.display())).hint(hint)
+    })
+}
+
+/// Writes to a temporary file and renames it, so that a kill leaves the old or the new progress.
+pub(crate) fn save(progress: &impl Serialize, path: &Path) -> CliResult<()> {
+    let mut partial = path.as_os_str().to_owned();
+    partial.push(".partial");
+    let partial = PathBuf::from(partial);
+    let write = || {
+        let mut text = serde_json::to_vec(progress)?;
+        text.push(b'\n');
+        let mut file = private_files::replace(&partial)?;
+        file.write_all(&text)?;
+        os::sync_all(&file)?;
+        os::rename(&partial, path)?;
+        sync_folder_of(path)
+    };
+    write().map_err(|e| Failure::file(path, &e))
+}
+
 impl ImportProgress {
     /// The offset from which the stream may have events that are not counted here.
     pub(crate) fn next_offset(&self) -> u64 {
@@ -107,32 +137,11 @@ impl ImportProgress {
 
     /// Loads the progress of an earlier run, if any.
     pub(crate) fn load(path: &Path) -> CliResult<Option<ImportProgress>> {
-        let text = match kimberlite_crypto::read_small_file(path, 16 << 20) {
-            Ok(text) => text,
-            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(e) => return Err(Failure::file(path, &e)),
-        };
-        serde_json::from_slice(&text).map(Some).map_err(|e| {
-            let message = format!("{} is not a progress file: {e}", path.display());
-            Failure::usage(message).hint("choose another file with --progress")
-        })
+        load(path, "choose another file with --progress")
     }
 
-    /// Writes to a temporary file and renames it, so that a kill leaves the old or the new
-    /// progress.
     pub(crate) fn save(&self, path: &Path) -> CliResult<()> {
-        let mut partial = path.as_os_str().to_owned();
-        partial.push(".partial");
-        let partial = PathBuf::from(partial);
-        let write = || {
-            let mut file = private_files::replace(&partial)?;
-            serde_json::to_writer(&mut file, self)?;
-            file.write_all(b"\n")?;
-            os::sync_all(&file)?;
-            os::rename(&partial, path)?;
-            sync_folder_of(path)
-        };
-        write().map_err(|e| Failure::file(path, &e))
+        save(self, path)
     }
 
     /// A conflict if the progress belongs to another import.

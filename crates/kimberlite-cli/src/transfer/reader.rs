@@ -15,7 +15,7 @@ use super::encoding::Encoding;
 use super::export_file::{CLOUD_EVENT_START, LINE_START};
 use super::file_event::FileEvent;
 use super::hl7::{self, Hl7Messages};
-use super::mapping::MappingNotes;
+use super::mapping::{MappingNotes, RowOrigin};
 use super::numbering::Numbering;
 use super::settings::{EventFileFormat, ReadSettings};
 use super::source::{self, Source};
@@ -60,6 +60,8 @@ pub(crate) struct EventReader {
     pub(crate) last_line: Option<u64>,
     /// Its identity, if it was exported.
     pub(crate) last_exported: Option<ExportedEvent>,
+    /// Its stream, request id and commit time, if options name them.
+    pub(crate) last_origin: RowOrigin,
     /// Number of events read so far.
     events: u64,
     /// Whether the last line had no line end, so that it may still be incomplete.
@@ -129,6 +131,7 @@ impl EventReader {
             last_text_end: position,
             last_line: None,
             last_exported: None,
+            last_origin: RowOrigin::default(),
             events: 0,
             is_cut: false,
             has_line_ends: false,
@@ -196,6 +199,7 @@ impl EventReader {
     /// The next event with its position; `None` at the end.
     pub(crate) fn next_event(&mut self) -> CliResult<Option<FileEvent>> {
         self.last_exported = None;
+        self.last_origin = RowOrigin::default();
         let found = match &mut self.state {
             FormatState::Csv(table) => {
                 let found = table.next(&mut self.input);
@@ -249,7 +253,8 @@ impl EventReader {
         }
         let is_unended = matches!(&self.state, FormatState::Hl7(hl7) if hl7.ends_within_message());
         let result = mapping.apply(found, table, is_unended, cells, &mut self.mapping_notes);
-        result.map_err(|failure| failure.during(self.place_of(found)))
+        self.last_origin = result.map_err(|failure| failure.during(self.place_of(found)))?;
+        Ok(())
     }
 
     fn place_of(&self, found: &FileEvent) -> String {

@@ -1,16 +1,14 @@
 //! Reads the fields of one event, whether it is a table's row, JSON or an HL7 message.
 
-use serde_json::value::RawValue;
-
 use super::csv::TableReader;
 use super::hl7_fields::Hl7Message;
-use super::template::{Field, member};
+use super::template::{Field, JsonDocument};
 use crate::failure::{CliResult, Failure};
 
 /// What the fields of one event are read from.
 pub(super) enum Record<'a> {
     Row(&'a TableReader),
-    Json(&'a RawValue),
+    Json(JsonDocument<'a>),
     Hl7(Hl7Message),
     Other,
 }
@@ -20,20 +18,28 @@ impl<'a> Record<'a> {
     pub(super) fn of(data: &'a [u8]) -> Record<'a> {
         match Hl7Message::parse(data) {
             Some(message) => Record::Hl7(message),
-            None => serde_json::from_slice(data).map_or(Record::Other, Record::Json),
+            None => serde_json::from_slice(data)
+                .map_or(Record::Other, |json| Record::Json(JsonDocument::new(json))),
         }
     }
 
     /// Its type, if it is a FHIR resource.
     pub(super) fn resource_type(&self) -> Option<&str> {
         let Record::Json(json) = self else { return None };
-        Some(member(json, "resourceType").ok()??.get().trim_matches('"'))
+        Some(json.member("resourceType").ok()??.get().trim_matches('"'))
     }
 
     /// The system of the FHIR identifier whose value is in this field; empty if it has none.
     pub(super) fn identifier_system(&self, field: &Field) -> Option<String> {
         let system = field.identifier_system().filter(|_| self.resource_type().is_some())?;
         Some(self.value(&system).ok().flatten().unwrap_or_default())
+    }
+
+    /// Like [`Record::value`], but also returns a JSON object or array.
+    pub(super) fn whole_value(&self, field: &Field) -> CliResult<Option<String>> {
+        let Record::Json(json) = self else { return self.value(field) };
+        let invalid = |what| Failure::usage(format!("the field {:?} {what}", field.name));
+        field.whole_in_json(json).map_err(invalid)
     }
 
     pub(super) fn value(&self, field: &Field) -> CliResult<Option<String>> {

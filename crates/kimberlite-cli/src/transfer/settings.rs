@@ -59,7 +59,9 @@ impl ReadSettings {
         let has_rows = format == EventFileFormat::Csv;
         let has_fields =
             has_rows || matches!(format, EventFileFormat::Json | EventFileFormat::Exported);
-        let has_times = has_rows || self.mapping.maps(MappedAttribute::Time);
+        let has_times = has_rows
+            || self.mapping.maps(MappedAttribute::Time)
+            || self.mapping.maps(MappedAttribute::CommitTime);
         if self.records.is_some() && (has_rows || !has_fields) {
             let message =
                 format!("--records does not apply to {}, which is not read as JSON", input.name);

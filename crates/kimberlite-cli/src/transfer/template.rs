@@ -20,7 +20,7 @@ pub(super) enum TemplatePart {
 }
 
 impl Template {
-    pub(super) fn parse(text: &str) -> Result<Template, String> {
+    pub(crate) fn parse(text: &str) -> Result<Template, String> {
         let parts = match text.strip_prefix('=') {
             Some("") => return Err("the constant after = is empty".to_string()),
             Some(constant) => vec![TemplatePart::Text(constant.to_string())],
@@ -33,6 +33,12 @@ impl Template {
             return Err("it names no field; use single braces, as in patient/{ID}".to_string());
         }
         Ok(template)
+    }
+
+    /// Parses the name of a single field, whose value is taken whole.
+    pub(super) fn parse_field(text: &str) -> Result<Template, String> {
+        let parts = vec![TemplatePart::Field(Field::parse(text)?)];
+        Ok(Template { text: text.to_string(), parts })
     }
 
     pub(super) fn fields(&self) -> impl Iterator<Item = &Field> {
@@ -100,22 +106,35 @@ impl Field {
     }
 
     /// Its value in a JSON document; `None` if it is absent or null. Numbers keep their digits.
-    pub(super) fn in_json(&self, document: &RawValue) -> Result<Option<String>, &'static str> {
-        let mut found = member(document, &self.name)?;
-        if let (None, Some(path)) = (found, &self.path) {
-            found = Some(document);
-            for step in path {
-                found = match (found, step) {
-                    (None, _) => break,
-                    (Some(object), PathStep::Member(name)) => member(object, name)?,
-                    (Some(array), PathStep::Element(index)) => elements(array).get(*index).copied(),
-                    (Some(array), PathStep::Matching { name, value }) => {
-                        matching(array, name, value)?
-                    }
-                };
-            }
+    pub(super) fn in_json(&self, json: &JsonDocument<'_>) -> Result<Option<String>, &'static str> {
+        scalar(self.find(json)?)
+    }
+
+    /// Like [`Field::in_json`], but returns an object or an array as it is written.
+    pub(super) fn whole_in_json(
+        &self,
+        json: &JsonDocument<'_>,
+    ) -> Result<Option<String>, &'static str> {
+        match self.find(json)? {
+            Some(value) if value.get().starts_with(['{', '[']) => Ok(Some(value.get().to_string())),
+            other => scalar(other),
         }
-        scalar(found)
+    }
+
+    fn find<'a>(&self, json: &JsonDocument<'a>) -> Result<Option<&'a RawValue>, &'static str> {
+        let exact = json.member(&self.name)?;
+        let (None, Some(path)) = (exact, &self.path) else { return Ok(exact) };
+        let mut found = Some(json.whole);
+        for (depth, step) in path.iter().enumerate() {
+            found = match (found, step) {
+                (None, _) => break,
+                (Some(_), PathStep::Member(name)) if depth == 0 => json.member(name)?,
+                (Some(object), PathStep::Member(name)) => member(object, name)?,
+                (Some(array), PathStep::Element(index)) => elements(array).get(*index).copied(),
+                (Some(array), PathStep::Matching { name, value }) => matching(array, name, value)?,
+            };
+        }
+        Ok(found)
     }
 
     /// The field `system` next to this one, if this is named like the value of a FHIR identifier.
@@ -199,18 +218,31 @@ fn matching<'a>(
     Ok(found)
 }
 
-pub(super) fn member<'a>(
-    object: &'a RawValue,
-    name: &str,
-) -> Result<Option<&'a RawValue>, &'static str> {
-    if !object.get().starts_with('{') {
-        return Ok(None);
+fn member<'a>(object: &'a RawValue, name: &str) -> Result<Option<&'a RawValue>, &'static str> {
+    JsonDocument::new(object).member(name)
+}
+
+/// A JSON value whose members are parsed once, however many fields are taken from it.
+pub(super) struct JsonDocument<'a> {
+    whole: &'a RawValue,
+    /// `None` if a name is not valid Unicode.
+    members: Option<Vec<(String, &'a RawValue)>>,
+}
+
+impl<'a> JsonDocument<'a> {
+    pub(super) fn new(whole: &'a RawValue) -> JsonDocument<'a> {
+        let members = if whole.get().starts_with('{') { members(whole) } else { Some(Vec::new()) };
+        JsonDocument { whole, members }
     }
-    let all = members(object).ok_or("is in an object with a name that is not valid Unicode")?;
-    let mut values = all.into_iter().filter(|(key, _)| key == name).map(|(_, value)| value);
-    match (values.next(), values.next()) {
-        // JSON parsers disagree about which one counts.
-        (_, Some(_)) => Err("occurs more than once"),
-        (value, None) => Ok(value),
+
+    pub(super) fn member(&self, name: &str) -> Result<Option<&'a RawValue>, &'static str> {
+        let all = self.members.as_ref();
+        let all = all.ok_or("is in an object with a name that is not valid Unicode")?;
+        let mut values = all.iter().filter(|(key, _)| key == name).map(|(_, value)| *value);
+        match (values.next(), values.next()) {
+            // JSON parsers disagree about which one counts.
+            (_, Some(_)) => Err("occurs more than once"),
+            (value, None) => Ok(value),
+        }
     }
 }

@@ -24,5 +24,6 @@ mod views;
 
 pub use generated_methods::*;
 pub use generated_types::*;
+pub use proofs::HistoryDetails;
 #[doc(hidden)]
 pub use removal::{move_step, query_backup};

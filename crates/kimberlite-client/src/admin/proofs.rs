@@ -149,27 +149,40 @@ pub(super) async fn verify_history(
     options: &VerifyHistoryOptions,
     call: &CallOptions,
 ) -> Result<HistoryReport, Error> {
-    let (mut report, _, given_up) =
+    let (mut report, details) =
         client.verify_history_in_detail(checkpoint, public_key, options, call).await?;
     // The result has a fixed shape in some languages, and so no list of its own for these.
     let start = |range: &EventRange| (range.stream_id.0, range.first_offset);
-    for range in given_up {
+    for range in details.given_up {
         let at = report.erased.partition_point(|erased| start(erased) < start(&range));
         report.erased.insert(at, range);
     }
     Ok(report)
 }
 
+/// The findings for which [`HistoryReport`] has no field, because its shape is fixed.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct HistoryDetails {
+    /// The number of covered events whose writer the signature does not cover.
+    pub unhashed_writers: u64,
+    /// The events of damaged blocks that were given up. The report does not list them as erased.
+    pub given_up: Vec<EventRange>,
+    /// The migration that built the database, if any.
+    pub migration: Option<kimberlite_proof::Migration>,
+    /// The number of covered, unremoved events whose commit times that migration supplied.
+    pub supplied_times: u64,
+}
+
 impl Client {
-    /// Like [`Client::verify_history`], but also returns the number of covered events whose writer
-    /// the signature does not cover. It lists the events that were given up apart from the erased.
+    /// Like [`Client::verify_history`], with further findings.
     pub async fn verify_history_in_detail(
         &self,
         checkpoint: &str,
         public_key: &str,
         options: &VerifyHistoryOptions,
         call: &CallOptions,
-    ) -> Result<(HistoryReport, u64, Vec<EventRange>), Error> {
+    ) -> Result<(HistoryReport, HistoryDetails), Error> {
         let tenant_id = self.backend.tenant_id();
         let log_id = self.backend.connected_log_id(call).await?;
         let mut verifier = HistoryVerifier::new(checkpoint, public_key, log_id, tenant_id)?;
@@ -179,9 +192,13 @@ impl Client {
         if !options.allow_unverifiable {
             check_all_verified(&report.unverifiable)?;
         }
-        let unhashed_writers = report.unhashed_writers;
-        let given_up = ranges(&report.given_up);
-        Ok((history_report(report), unhashed_writers, given_up))
+        let details = HistoryDetails {
+            unhashed_writers: report.unhashed_writers,
+            given_up: ranges(&report.given_up),
+            migration: report.migration,
+            supplied_times: report.supplied_times,
+        };
+        Ok((history_report(report), details))
     }
 }
 

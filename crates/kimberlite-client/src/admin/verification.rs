@@ -42,5 +42,11 @@ pub(super) async fn verify_cluster(
     let missing = || Error::protocol("the response to verify omits unhashed_writers");
     let unhashed_writers = tags.get(tag::UNHASHED_WRITERS).ok_or_else(missing)?;
     let given_up = tags.or_default(tag::GIVEN_UP);
-    Ok(VerifiedStream { count: found.count, head: found.head.to_vec(), unhashed_writers, given_up })
+    Ok(VerifiedStream {
+        count: found.count,
+        head: found.head.to_vec(),
+        unhashed_writers,
+        given_up,
+        supplied_times: tags.or_default(tag::SUPPLIED_TIMES),
+    })
 }

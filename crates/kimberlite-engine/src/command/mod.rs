@@ -23,3 +23,4 @@ mod version;
 
 pub(crate) use self::commit::commit_command;
 pub(crate) use self::load::load_histories;
+pub(crate) use self::request_id::event_id_prefix;

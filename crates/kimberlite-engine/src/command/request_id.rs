@@ -20,7 +20,7 @@ use crate::state::Stream;
 
 /// What precedes the index in the ids of a part's events; `None` without a request id. Commands on
 /// different subjects may share a request id.
-pub(super) fn event_id_prefix(request_id: &str, subject: &str) -> Option<String> {
+pub(crate) fn event_id_prefix(request_id: &str, subject: &str) -> Option<String> {
     if request_id.is_empty() {
         return None;
     } else if subject.is_empty() {
@@ -162,10 +162,15 @@ impl RequestSearch<'_> {
     /// Without a digest, a part that lacks the id cannot be told from another party's, which would
     /// wrongly be told that its command has run.
     fn is_in_every_part(&self, position: u64) -> Result<bool, Error> {
+        let migration_end = self.reads.applied.catalogue().migration_end();
         for (index, stream) in self.streams.iter().enumerate() {
             let Some(stream) = stream else { return Ok(false) };
             let history = self.history(index, stream);
-            let offsets = history.end_at(position - 1)?..history.end_at(position)?;
+            let offsets = match migration_end {
+                // Another system may have given the events of one command different times.
+                Some(end) if position < end => 0..history.end_at(end)?,
+                _ => history.end_at(position - 1)?..history.end_at(position)?,
+            };
             if self.first_event(history, offsets)?.is_none() {
                 return Ok(false);
             }

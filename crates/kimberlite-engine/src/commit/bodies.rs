@@ -203,7 +203,7 @@ fn prepare_events(batch: EventBatch, writer: &BlockWriter) -> AppendEvents {
 }
 
 /// Makes each part the body of a block, with its own salt if the writer has a field for one.
-fn hashed(parts: Vec<EventBatch>, writer: &BlockWriter) -> AppendEvents {
+pub(super) fn hashed(parts: Vec<EventBatch>, writer: &BlockWriter) -> AppendEvents {
     let bodies = parts.into_iter().map(|events| {
         let writer = salts::salted(writer);
         let digests = writer.digests(events.payload(), events.crc());

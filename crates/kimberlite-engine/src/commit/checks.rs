@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kimberlite_proof::MIGRATION_WRITER;
 use kimberlite_wire::attributes::{ERASED_TYPE, check_name};
 use kimberlite_wire::system_event_type::REMOVAL;
 use kimberlite_wire::{
@@ -112,9 +113,14 @@ fn events(
         let what = "the length of the principal's name in bytes";
         return Err(Error::limit(what, name_bytes, MAX_WRITER_BYTES));
     }
+    if caller.principal() == MIGRATION_WRITER {
+        let detail = format!(
+            "the name {MIGRATION_WRITER} is reserved for migrated events; rename the token"
+        );
+        return Err(Error::new(ErrorCode::PermissionDenied, detail));
+    }
     let batch = EventBatch::from_wire(count, payload, payload_crc)?;
-    check_metadata(&batch)?;
-    check_types(&batch)?;
+    check_events(&batch)?;
     let request = EventsRequest {
         caller: caller.clone(),
         stream_id: 0,
@@ -126,6 +132,12 @@ fn events(
         payload_len: batch.stored_bytes(),
     };
     Ok((request, batch))
+}
+
+/// Validates what the format of a batch does not constrain.
+pub(crate) fn check_events(batch: &EventBatch) -> Result<(), Error> {
+    check_metadata(batch)?;
+    check_types(batch)
 }
 
 /// Readers recognize tombstones and removal notices by their type.

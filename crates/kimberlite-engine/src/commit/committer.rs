@@ -12,6 +12,7 @@ use kimberlite_wire::{Error, ErrorCode, Response};
 use super::decider::{DecidedJob, Decider, apply_entry};
 use super::failures::CommitFailures;
 use super::sequencer::{CommitGroup, NextEntry, SpaceLimit};
+use crate::clock::ClockReading;
 use crate::errors;
 use crate::queue::{CommitJob, CommitQueue, CommitResult, Wakeup};
 use crate::state::{EngineStateMachine, SINGLE_NODE_TERM};
@@ -99,7 +100,7 @@ impl Committer {
     }
 
     /// Commits what is left and closes the log.
-    fn close(mut self, mut waiting: VecDeque<CommitJob>) -> Result<(), Error> {
+    pub(crate) fn close(mut self, mut waiting: VecDeque<CommitJob>) -> Result<(), Error> {
         self.decider.queue.take_more(&mut waiting);
         waiting.extend(self.decider.audit.end_windows(true));
         while !waiting.is_empty() {
@@ -187,6 +188,28 @@ impl Committer {
                 self.commit_reserved(decided, &error, is_unknown);
             }
         }
+    }
+
+    /// Commits one group of a migration, which starts at a supplied time instead of the clock's.
+    pub(super) fn commit_supplied(
+        &mut self,
+        timestamp_ns: u64,
+        stage: impl FnOnce(&mut CommitGroup<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        if let Some(error) = &self.broken {
+            return Err(error.clone());
+        }
+        let next_entry = NextEntry {
+            index: self.writer.next_index(),
+            epoch: self.epoch,
+            ordinal: self.ordinal,
+            timestamp_ns,
+            clock: ClockReading::default(),
+        };
+        let mut group = CommitGroup::new(&self.decider.machine, next_entry, Vec::new());
+        stage(&mut group)?;
+        let (drafts, next_entry) = group.finish();
+        self.write(drafts, next_entry, false)
     }
 
     /// Logs that a failure is over, unless only jobs succeeded that a full disk does not stop.

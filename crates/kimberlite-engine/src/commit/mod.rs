@@ -22,6 +22,7 @@ mod group_settings;
 mod group_tests;
 mod ledger;
 pub(crate) mod member;
+mod migration;
 mod move_copies;
 mod moves;
 mod named_readers;
@@ -49,6 +50,7 @@ mod write_path;
 
 pub(crate) use self::committer::Committer;
 pub(crate) use self::decider::Decider;
+pub(crate) use self::migration::{PastEvent, PastHistory, PastStream};
 pub(crate) use self::moves::{frozen_state, released_ledger, streams_hash};
 pub(crate) use self::retention::change_retention;
 pub(crate) use self::salts::{discard_unused_salts, new_salt};

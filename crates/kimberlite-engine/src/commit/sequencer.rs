@@ -372,6 +372,16 @@ impl<'a> CommitGroup<'a> {
         self.push_draft(EntryKind::Time, Vec::new());
     }
 
+    /// Gives the following entries a time that a migration supplies, and lets the clock show it.
+    pub(super) fn supply_time(&mut self, timestamp_ns: u64) {
+        debug_assert!(timestamp_ns >= self.next_entry.timestamp_ns);
+        debug_assert!(self.catalogue.migration_end().is_none());
+        self.finish_append_entry();
+        self.next_entry.timestamp_ns = timestamp_ns;
+        self.next_entry.clock.wall_ns = timestamp_ns;
+        self.sink.timestamp_ns = timestamp_ns;
+    }
+
     /// Ends the current append entry, if it has events.
     pub(super) fn finish_append_entry(&mut self) {
         if self.streams.is_empty() {

@@ -54,12 +54,17 @@ pub(crate) async fn verify(
     }
     let loader = reads.loader.clone();
     let ledger = reads.applied.catalogue().ledger(stream.identity.tenant_id).cloned();
+    let migration_end = reads.applied.catalogue().migration_end().filter(|_| !stream.is_internal());
     let checked = reads.on(&reads.statements, &caller, move |work| {
         let checked = check_chain(&stream, &loader, (end_offset, position), work)?;
         let count = |ledger: Arc<Ledger>| count_given_up(&stream, &loader, &ledger, position);
-        Ok((checked, ledger.map_or(Ok(0), count)?))
+        let supplied_times = match migration_end.filter(|_| checked.first_bad_offset.is_none()) {
+            Some(end) => stream.end_at(loader.index(), end)?,
+            None => 0,
+        };
+        Ok((checked, ledger.map_or(Ok(0), count)?, supplied_times))
     });
-    let (checked, given_up) = deadline.bound("the verification", checked).await?;
+    let (checked, given_up, supplied_times) = deadline.bound("the verification", checked).await?;
     let found = checked.response(position);
     // Any stream may have had more events behind the damage.
     if let (true, Err(end)) = (found.valid, log.check_end(position)) {
@@ -70,6 +75,7 @@ pub(crate) async fn verify(
     response.tags.set(tag::UNHASHED_WRITERS, checked.unhashed_writers);
     response.tags.set_unless_default(tag::SIGNS, signs);
     response.tags.set_unless_default(tag::GIVEN_UP, given_up);
+    response.tags.set_unless_default(tag::SUPPLIED_TIMES, supplied_times);
     Ok(response)
 }
 

@@ -205,7 +205,7 @@ impl LaterChanges {
     fn add_record(&mut self, entry: &LogEntry, tenant_id: u64, record: LedgerEntry) {
         let (position, timestamp_ns) = (entry.index, entry.draft.timestamp_ns);
         match record {
-            LedgerEntry::Head(_) | LedgerEntry::Delete(_) => {}
+            LedgerEntry::Head(_) | LedgerEntry::Delete(_) | LedgerEntry::Migration(_) => {}
             LedgerEntry::Policy(policy) | LedgerEntry::DeletingPolicy(policy) => {
                 let scope = PolicyScope::new(policy.stream_id, &policy.prefix);
                 self.policies.insert((tenant_id, scope), (position, policy));

@@ -90,6 +90,7 @@ impl EngineStateMachine {
                     self.history_digest ^= stream.digest();
                     self.changed.push(stream);
                 }
+                LedgerEntry::Migration(_) => catalogue.seal_migration(position, timestamp_ns)?,
                 LedgerEntry::Restore(_) => {
                     // The copy of a frozen tenant cannot have lost a hold.
                     if catalogue.moves.check(tenant_id).is_ok() {

@@ -11,6 +11,7 @@ use super::field_index::FieldIndex;
 use super::former_streams::FormerStream;
 use super::group_changes::GroupChanges;
 use super::ledger::Ledger;
+use super::migration::MigrationState;
 use super::moves::Moves;
 use super::name_summary::NameSummary;
 use super::name_words::NameWords;
@@ -49,6 +50,7 @@ pub(crate) struct Catalogue {
     pub(crate) removals: RemovalState,
     pub(crate) summaries: RegisteredSummaries,
     pub(crate) moves: Moves,
+    pub(crate) migration: Option<MigrationState>,
     /// Whether the log has ever had a command of format 2. Stalls are noted only from then on.
     pub(crate) has_format_2: bool,
     /// Whether the log has ever had a worker group, or a reader with removal notices.

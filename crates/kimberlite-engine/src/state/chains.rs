@@ -142,6 +142,7 @@ impl ChainCheck {
             LedgerEntry::Head(_) | LedgerEntry::Policy(_) | LedgerEntry::DeletingPolicy(_) => {
                 return Ok(());
             }
+            LedgerEntry::Migration(_) => return Ok(()),
             LedgerEntry::Restore(restore) => {
                 note_ancestor(&mut self.ancestors, restore.previous_log_id, position);
                 return Ok(());

@@ -6,6 +6,7 @@ use kimberlite_wire::codec::{DecodeError, Field, Reader, put_bytes};
 use super::catalogue::Catalogue;
 use super::deletions;
 use super::erasure_checkpoint;
+use super::migration;
 use super::tenant_quotas;
 use super::time_doubts;
 use super::unique_index;
@@ -50,6 +51,7 @@ const SECTIONS: &[Section] = &[
     Section { tag: 49, encode: encode_gap_extensions, decode: decode_gap_extensions },
     Section { tag: 50, encode: encode_format_6, decode: decode_format_6 },
     Section { tag: 51, encode: unique_index::encode, decode: unique_index::decode },
+    Section { tag: 52, encode: migration::encode, decode: migration::decode },
     Section { tag: 53, encode: encode_summaries, decode: decode_summaries },
     Section { tag: 54, encode: encode_expired_ranges, decode: decode_expired_ranges },
 ];

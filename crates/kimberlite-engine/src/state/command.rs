@@ -55,6 +55,8 @@ pub(crate) enum Command {
     },
     /// Creates the ledger of an existing or deleted tenant.
     CreateLedger { tenant_id: u64, stream_id: u64 },
+    /// Begins a log whose times a migration supplies. `started_ns` is the real time.
+    StartMigration { tenant_id: u64, started_ns: u64 },
     /// Ends the suspension that follows a restore.
     ResumeExpiry { tenant_id: u64 },
     /// Lets the gaps up to this time count toward a tenant's periods. It needs format 3.
@@ -125,6 +127,10 @@ impl Command {
             Command::ConfirmClock { tenant_id, clock_ns } => {
                 15u8.put(out_ref);
                 [tenant_id, clock_ns].iter().for_each(|number| number.put(out_ref));
+            }
+            Command::StartMigration { tenant_id, started_ns } => {
+                49u8.put(out_ref);
+                [tenant_id, started_ns].iter().for_each(|number| number.put(out_ref));
             }
             Command::ResumeExpiry { tenant_id } => {
                 10u8.put(out_ref);
@@ -295,6 +301,7 @@ impl Command {
             | Command::SetHold { tenant_id, .. }
             | Command::CreateStream { tenant_id, .. }
             | Command::CreateLedger { tenant_id, .. }
+            | Command::StartMigration { tenant_id, .. }
             | Command::ResumeExpiry { tenant_id }
             | Command::ConfirmClock { tenant_id, .. }
             | Command::OpenProducer { tenant_id, .. }
@@ -378,6 +385,10 @@ impl Command {
             9 => Command::CreateLedger {
                 tenant_id: u64::take(reader)?,
                 stream_id: u64::take(reader)?,
+            },
+            49 => Command::StartMigration {
+                tenant_id: u64::take(reader)?,
+                started_ns: u64::take(reader)?,
             },
             10 => Command::ResumeExpiry { tenant_id: u64::take(reader)? },
             11 | 12 => Command::SetHold {
@@ -503,6 +514,7 @@ mod tests {
             },
             Command::MarkInterruptions { tenant_id: 7, notes: vec![ExpiryNote::default()] },
             Command::CreateLedger { tenant_id: 7, stream_id: 3 },
+            Command::StartMigration { tenant_id: 7, started_ns: 9 },
             Command::ConfirmClock { tenant_id: 7, clock_ns: 9 },
             Command::SetView { tenant_id: 7, view: View { version: 2, ..View::default() } },
             Command::SetReader { tenant_id: 7, name: "a".into(), record: Some(record.clone()) },

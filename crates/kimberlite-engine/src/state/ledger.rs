@@ -57,6 +57,7 @@ impl RecordKey {
             | LedgerEntry::DeletingPolicy(_)
             | LedgerEntry::Restore(_)
             | LedgerEntry::ExpireRanges(_)
+            | LedgerEntry::Migration(_)
             | LedgerEntry::Expire(_) => None,
         }
     }

@@ -267,6 +267,9 @@ impl EngineStateMachine {
             Command::SetHold { tenant_id, name, hold } => {
                 catalogue.retention_mut(tenant_id)?.set_hold(name, hold, index);
             }
+            Command::StartMigration { tenant_id, started_ns } => {
+                catalogue.start_migration(tenant_id, started_ns);
+            }
             Command::ResumeExpiry { tenant_id } => {
                 catalogue.retention_mut(tenant_id)?.pause = None;
             }

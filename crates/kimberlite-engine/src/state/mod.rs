@@ -37,6 +37,7 @@ mod history_gaps;
 mod ledger;
 mod ledger_tree;
 mod machine;
+mod migration;
 mod moves;
 mod name_summary;
 mod name_words;

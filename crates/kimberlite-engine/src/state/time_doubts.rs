@@ -17,7 +17,10 @@ pub(super) fn note_step(applied: &AppliedState, step: Range<u64>) {
     // stall still ends with a gap.
     let changes_stall = {
         let catalogue = applied.catalogue();
-        catalogue.has_format_2 && catalogue.stalls.is_changed_by(step_ns)
+        // Supplied times can differ by any step, which then says nothing about a clock.
+        catalogue.has_format_2
+            && !catalogue.is_migrating()
+            && catalogue.stalls.is_changed_by(step_ns)
     };
     if changes_stall {
         applied.catalogue_mut().stalls.toggle(step.end);

@@ -47,6 +47,11 @@ pub(crate) const REPLACING: &str = ".replacing";
 pub(crate) const PLACING: &str = ".placing";
 /// The scrub's progress and the known damage.
 pub(crate) const SCRUB: &str = ".scrub";
+/// The subdirectory in which a migration builds the database. Earlier releases refuse a directory
+/// with unknown files and list them, so the name is also their explanation.
+pub const UNSEALED_MIGRATION: &str = "migration-not-sealed";
+/// Its name while the files of the sealed database move out of it.
+pub const SEALING_MIGRATION: &str = "migration-being-sealed";
 /// The suffix of a file that is still being written.
 const UNFINISHED: &str = ".unfinished";
 
@@ -180,6 +185,11 @@ pub(crate) fn is_data(name: &str) -> bool {
         || is_merged_footer(name)
         || parity_number(name).is_some()
         || run_id(name).is_some()
+}
+
+/// Whether this is the subdirectory of an unfinished migration.
+pub(crate) fn is_migration(name: &str) -> bool {
+    name == UNSEALED_MIGRATION || name == SEALING_MIGRATION
 }
 
 /// Whether a file proves that the folder has had a database. An interrupted creation leaves no such

@@ -76,6 +76,7 @@ pub(crate) fn check(
         // Locking the folder reports what is wrong with it.
         Err(_) => return Ok(()),
     };
+    check_sealed(folder, listed)?;
     check_alone(folder, listed)?;
     if kind(listed) == FolderKind::Database {
         return Ok(());
@@ -98,6 +99,18 @@ pub(crate) fn check(
         return Err(Error::new(ErrorCode::Storage, detail));
     }
     Ok(())
+}
+
+/// Refuses a folder in which a migration is still building the database.
+fn check_sealed(folder: &str, listed: &[String]) -> Result<(), Error> {
+    if !listed.iter().any(|name| file_names::is_migration(name)) {
+        return Ok(());
+    }
+    let detail = format!(
+        "{folder} has a migration that is not sealed, so its history may be incomplete; import the \
+         last events, then run `kimberlite migrate seal`"
+    );
+    Err(Error::new(ErrorCode::Storage, detail))
 }
 
 /// Refuses a member's folder to a single node.
@@ -129,6 +142,7 @@ pub(crate) fn check_member(disk: &dyn Disk) -> Result<(), Error> {
 pub(crate) fn list_existing(disk: &dyn Disk) -> Result<Vec<String>, Error> {
     let folder = disk.description();
     let listed = disk.list().map_err(|e| storage(format_args!("list {folder}"), &e))?;
+    check_sealed(&folder, &listed)?;
     if listed.iter().any(|name| file_names::is_data(name)) {
         return Ok(listed);
     }

@@ -170,14 +170,14 @@ fn is_changing(directory: &Path) -> bool {
 
 /// Keeps root from creating files that the server's user could not open.
 #[cfg(unix)]
-fn check_owner(path: &Path) -> Result<(), Error> {
+pub(super) fn check_owner(path: &Path) -> Result<(), Error> {
     use std::os::unix::fs::MetadataExt;
     let path = std::path::absolute(path).map_err(|e| failed(path, &e))?;
     match path.ancestors().find_map(|at| Some((at.display(), at.metadata().ok()?.uid()))) {
         Some((at, owner)) if owner != 0 && rustix::process::geteuid().is_root() => {
             Err(Error::invalid(format!(
-                "{at} belongs to user {owner}, who could not open root's files; run init as that \
-                 user, for example with `runuser -u kimberlite --`"
+                "{at} belongs to user {owner}, who could not open root's files; run this command as \
+                 that user, for example with `runuser -u kimberlite --`"
             )))
         }
         _ => Ok(()),

@@ -17,6 +17,7 @@ mod founding;
 mod http;
 mod index;
 mod invalid_entry;
+mod migration;
 pub(crate) mod oidc;
 mod paths;
 mod preflight;
