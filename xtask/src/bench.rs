@@ -47,6 +47,8 @@ pub enum Experiment {
     SqlJoins,
     /// What a type, a subject and a time add to an event.
     Attributes,
+    /// A migration's CPU time and memory, versus an import of the same file.
+    Migration,
     /// The cost of encryption at rest and of key rotation.
     Encryption,
     /// The cost of erasable blocks and of compaction, and the space that expiry frees.
@@ -211,7 +213,16 @@ fn build(root: &Path, options: &Options) -> Result<(), String> {
         true => native::build(root),
         false => cargo(root, words!("build --profile {profile} {packages...}")),
     };
-    run(build.args(programs.iter().flat_map(|name| ["--bin", name])))
+    run(build.args(programs.iter().flat_map(|name| ["--bin", name])))?;
+    if options.baseline.is_some() || !options.includes(Experiment::Migration) {
+        return Ok(());
+    }
+    // Its own command keeps the CLI's features out of the other programs.
+    let mut cli = match profile == native::PROFILE {
+        true => native::build(root),
+        false => cargo(root, words!("build --profile {profile} --package kimberlite-cli")),
+    };
+    run(cli.args(["--bin", "kimberlite"]))
 }
 
 /// Builds the selected SDKs' packages unless `--packages` has them; returns their directory.

@@ -205,7 +205,9 @@ fn pytest(root: &Path, python: &mut Command) -> Result<(), String> {
 pub fn postgres(root: &Path) -> Result<(), String> {
     install_requirements(root, "requirements-dev.txt")?;
     native::build_all(root)?;
-    check(root, &mut plain(root)?, words!("pytest --verbose tests/check_postgres_model.py"))
+    let arguments =
+        words!("pytest --verbose tests/check_postgres_model.py tests/check_migration_guide.py");
+    check(root, &mut plain(root)?, arguments)
 }
 
 /// Compares the results of generated queries with PostgreSQL's.

@@ -22,6 +22,8 @@ mod index;
 mod join;
 mod load;
 mod logs;
+#[cfg(target_os = "linux")]
+mod migration;
 mod removal;
 mod sdks;
 mod sizes;
@@ -65,6 +67,8 @@ pub enum Experiment {
     SqlJoins,
     /// What a type, a subject and a time add to an event.
     Attributes,
+    /// A migration's CPU time and memory, versus an import of the same file.
+    Migration,
     /// The cost of encryption at rest and of key rotation.
     Encryption,
     /// The cost of erasable blocks and of compaction, and the space that expiry frees.
@@ -122,6 +126,7 @@ impl Experiment {
             | Experiment::ErasureScaling
             | Experiment::ExpiryMarks
             | Experiment::Http
+            | Experiment::Migration
             | Experiment::Years => Err("measuring CPU time requires Linux".into()),
             Experiment::Base => base::run(context),
             Experiment::Load => load::run(context),
@@ -132,6 +137,8 @@ impl Experiment {
             #[cfg(target_os = "linux")]
             Experiment::SqlJoins => sql_joins::run(context),
             Experiment::Attributes => attributes::run(context),
+            #[cfg(target_os = "linux")]
+            Experiment::Migration => migration::run(context),
             Experiment::Encryption => encryption::run(context),
             Experiment::Removal => removal::run(context),
             #[cfg(target_os = "linux")]

@@ -21,7 +21,7 @@ class Postgres:
         debian = sorted(map(str, Path("/usr/lib/postgresql").glob("*/bin")))
         initdb = shutil.which("initdb", path=os.pathsep.join([*debian, os.environ["PATH"]]))
         assert initdb, "PostgreSQL is not installed"
-        self._programs, self._directory = Path(initdb).parent, directory
+        self.programs, self._directory = Path(initdb).parent, directory
         # PostgreSQL refuses to run as root.
         self._user = "nobody" if os.geteuid() == 0 else None
         if self._user:
@@ -32,7 +32,7 @@ class Postgres:
         )
 
     def _run(self, program: str, *arguments: str) -> None:
-        command = [str(self._programs / program), "--pgdata=data", *arguments]
+        command = [str(self.programs / program), "--pgdata=data", *arguments]
         subprocess.run(command, cwd=self._directory, user=self._user, check=True)
 
     def start(self) -> None:

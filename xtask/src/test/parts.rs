@@ -137,7 +137,7 @@ pub static PARTS: &[Part] = {
             CPP_LINTERS,
         ]),
         part(Check, "docs", "Rust reference", docs).needing(&[CARGO]),
-        part(Check, "python-postgres", "a read model in PostgreSQL", python::postgres)
+        part(Check, "python-postgres", "guides that use PostgreSQL", python::postgres)
             .needing(&[PYTHON, POSTGRES]),
         part(Check, "postgresql", "the foreign data wrapper", postgresql::test)
             .needing(&[PYTHON, POSTGRES, PGXS, PGBOUNCER, OPENSSL, CURL]),

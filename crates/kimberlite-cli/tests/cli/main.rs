@@ -35,6 +35,7 @@ mod identities;
 mod index_copies;
 mod mapping;
 mod mcp;
+mod migration;
 #[cfg(unix)]
 mod mock_store;
 mod options;

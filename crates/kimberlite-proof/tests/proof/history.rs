@@ -1,7 +1,7 @@
 //! Whole histories.
 
 use kimberlite_proof::{
-    Deletion, EventRange, Expire, HistoryVerifier, LedgerEntry, Policy, Restore,
+    Deletion, EventRange, Expire, HistoryVerifier, LedgerEntry, Migration, Policy, Restore,
 };
 use kimberlite_wire::block::{BlockHeader, content_hash};
 use kimberlite_wire::{DataClass, ErrorCode};
@@ -264,4 +264,20 @@ fn given_up_blocks_are_listed() {
     model.record(LedgerEntry::Erase(erase));
     let report = model.verify(&signed).unwrap();
     assert_eq!((report.events, report.erased, report.given_up), (4, range(0, 2), range(2, 4)));
+}
+
+/// A ledger cannot call times supplied whose blocks are not marked, or claim a migration later.
+#[test]
+fn a_migration_must_match_the_blocks() {
+    let with_record = |index: usize, last_ns: u64| {
+        let sealed_ns = last_ns + 1;
+        let migration = Migration { events: 1, first_ns: 1, last_ns, started_ns: 1, sealed_ns };
+        let mut model = Model::visits();
+        model.ledger.insert(index, LedgerEntry::Migration(migration).encode());
+        model.verify(&model.sign())
+    };
+    let report = with_record(0, COMMITTED_NS - 1).unwrap();
+    assert_eq!((report.migration.map(|it| it.events), report.supplied_times), (Some(1), 0));
+    rejected(with_record(0, COMMITTED_NS), "offset 0: the block and the ledger disagree");
+    rejected(with_record(1, COMMITTED_NS - 1), "not the first");
 }

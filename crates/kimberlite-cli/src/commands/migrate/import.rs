@@ -121,7 +121,10 @@ impl<'a> FileImport<'a> {
             return Err(other_options(&file.name));
         }
         let RowStart { position, rows_before, lines_before } = file.restart;
-        let reader = EventReader::open_at(source, settings, position, rows_before, lines_before)?;
+        let reader = match file.stored_rows {
+            0 => EventReader::open(source, settings)?,
+            _ => EventReader::open_at(source, settings, position, rows_before, lines_before)?,
+        };
         Ok(FileImport {
             args,
             writer,

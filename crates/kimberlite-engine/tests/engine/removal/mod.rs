@@ -15,6 +15,7 @@ mod findings;
 mod full_disk;
 mod given_up;
 pub mod mentions;
+mod migration;
 mod model;
 mod notices;
 pub mod parity;
