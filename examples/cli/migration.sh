@@ -92,7 +92,7 @@ migrate() {
     kimberlite migrate import "$@" --config kimberlite.toml --create non-phi \
         --stream-from stream_type --subject-from stream_id --type-from message_type \
         --event-id-from message_id --data-from message_data --metadata-from message_metadata \
-        --request-id-from request_id --commit-time-from created
+        --request-id-from request_id --aggregate subject --commit-time-from created
 }
 migrate history.csv --dry-run || echo "exit code $?"
 # cut-end

@@ -13,7 +13,7 @@ use crate::common::{CommandResult, Home, TOKEN, failed, has_residue, json_lines,
 const HEADER: &str = "stream,subject,type,data,at,request\n";
 const OPTIONS: &str = "--config db.toml --create non-phi --stream-from stream --subject-from \
     subject --type-from type --data-from data --commit-time-from at --request-id-from request \
-    --allow-missing request-id";
+    --allow-missing request-id --aggregate subject";
 
 fn home() -> Home {
     let home = Home::new();
@@ -76,6 +76,8 @@ fn events_keep_their_values_and_times() {
         --stream-from s --subject-from who --type-from t --event-id-from id --data-from body \
         --metadata-from meta --commit-time-from at --request-id-from req --allow-missing \
         metadata,request-id";
+    failed(&home.run(&words(&format!("{command} --dry-run"))), 2, &["line 3", "--aggregate"]);
+    let command = &format!("{command} --aggregate subject");
     let dry_run = home.run(&words(&format!("{command} --dry-run")));
     assert_eq!(dry_run.out, "new events: 3; nothing was written\n", "{dry_run:?}");
     assert!(!home.path("db").exists());
@@ -101,6 +103,9 @@ fn events_keep_their_values_and_times() {
     assert_eq!(classes, "rooms,NonPHI visits,PHI");
     let count_at = |time| query(&home, "SELECT count(*) FROM visits", &["--at-time", time]);
     assert_eq!(["2015-03-02", "2024-05-31", "2024-06-02"].map(count_at), ["1", "1", "2"]);
+    // The audit trail does not know who read these events in the old system.
+    let gaps = "SELECT stream FROM _access WHERE subject = 'p/7' AND seen = 'incomplete'";
+    assert_eq!(query(&home, gaps, &[]), "_audit");
     // The seal leaves no progress, whose digests could confirm a guess.
     assert!(!home.path("db/.progress").exists() && !home.path("db/migration-not-sealed").exists());
 }
@@ -270,7 +275,7 @@ fn a_retry_of_a_migrated_request_is_a_repeat() {
         row("journal/3", 1, "2020-01-03", "whole"),
         row("cards/2", 5, "2020-01-04", "t2"),
     ];
-    added(&import_rows(&home, "a.csv", &history.concat(), &["--whole-stream", "journal"]), 6);
+    added(&import_rows(&home, "a.csv", &history.concat(), &["--aggregate", "journal=stream"]), 6);
     seal(&home);
     let (client, accounts) = (connect(&home), accounts());
     let transfer = |request: &str| {

@@ -42,8 +42,9 @@ pub(super) struct ImportArgs {
 
     /// The data class of the streams: phi, non-phi or deidentified. STREAMS is a name, or a prefix
     /// followed by *. May be repeated; the most specific one applies
-    #[arg(long, value_name = "[STREAMS=]CLASS", required = true, value_parser = parse_class)]
-    create: Vec<(String, Class)>,
+    #[arg(long, value_name = "[STREAMS=]CLASS", required = true)]
+    #[arg(value_parser = StreamRule::<Class>::parse)]
+    create: Vec<StreamRule<Class>>,
 
     /// The stream of every event
     #[arg(long, value_name = "NAME", required_unless_present = "stream_from")]
@@ -67,10 +68,11 @@ pub(super) struct ImportArgs {
     #[arg(long, value_name = "FIELD", value_parser = Template::parse)]
     request_id_from: Vec<Template>,
 
-    /// Streams that commands load whole, although their events have subjects: a name, or a prefix
-    /// followed by *; may be repeated
-    #[arg(long, value_name = "STREAMS", requires = "request_id_from")]
-    whole_stream: Vec<String>,
+    /// What a command loads, which decides where it looks for its request id: subject or stream.
+    /// Rows with a subject and a request id need it. May be repeated, like --create
+    #[arg(long, value_name = "[STREAMS=]UNIT", value_parser = StreamRule::<Unit>::parse)]
+    #[arg(requires = "request_id_from")]
+    aggregate: Vec<StreamRule<Unit>>,
 
     /// Continues although the import of the previous file did not reach its end
     #[arg(long)]
@@ -106,38 +108,74 @@ impl ImportArgs {
     }
 
     pub(super) fn class_of(&self, stream: &str) -> CliResult<DataClass> {
-        let rules = self.create.iter().filter(|(streams, _)| includes(streams, stream));
-        let specificity = |streams: &str| (!streams.ends_with('*'), streams.len());
-        let Some((chosen, class)) = rules.clone().max_by_key(|(streams, _)| specificity(streams))
-        else {
-            return Err(Failure::usage(format!("the stream {stream:?} has no data class"))
-                .hint("add --create STREAMS=CLASS, or --create CLASS for all other streams"));
+        let class = StreamRule::select(&self.create, "--create", stream)?.ok_or_else(|| {
+            Failure::usage(format!("the stream {stream:?} has no data class"))
+                .hint("add --create STREAMS=CLASS, or --create CLASS for all other streams")
+        })?;
+        Ok(DataClass::from(class))
+    }
+
+    /// There is no default, because a wrong one would let a retry run a second time.
+    pub(super) fn unit_of(&self, stream: &str) -> CliResult<Unit> {
+        StreamRule::select(&self.aggregate, "--aggregate", stream)?.ok_or_else(|| {
+            Failure::usage("its request id needs --aggregate, because the row has a subject").hint(
+                "use --aggregate subject if commands load one subject's events, or --aggregate \
+                 stream if they load the whole stream",
+            )
+        })
+    }
+}
+
+/// The events that make up one aggregate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Unit {
+    Subject,
+    Stream,
+}
+
+/// An option's value for some streams.
+#[derive(Clone, Debug)]
+struct StreamRule<T> {
+    /// A name, or a prefix followed by `*`.
+    streams: String,
+    value: T,
+}
+
+impl<T: ValueEnum + Copy + PartialEq> StreamRule<T> {
+    fn parse(text: &str) -> Result<StreamRule<T>, String> {
+        let (streams, value) = text.rsplit_once('=').unwrap_or(("*", text));
+        let Ok(value) = T::from_str(value, false) else {
+            let values = T::value_variants().iter().filter_map(T::to_possible_value);
+            let names = Vec::from_iter(values.map(|value| value.get_name().to_string()));
+            return Err(format!("the possible values are {}", names.join(", ")));
         };
-        let mut rivals = rules.filter(|(streams, _)| specificity(streams) == specificity(chosen));
-        if rivals.any(|(_, other)| other != class) {
-            return Err(Failure::usage(format!("--create gives {stream:?} two data classes")));
+        Ok(StreamRule { streams: streams.to_string(), value })
+    }
+
+    /// Names ignore ASCII case.
+    fn includes(&self, name: &str) -> bool {
+        let Some(prefix) = self.streams.strip_suffix('*') else {
+            return self.streams.eq_ignore_ascii_case(name);
+        };
+        name.get(..prefix.len()).is_some_and(|start| start.eq_ignore_ascii_case(prefix))
+    }
+
+    /// A name is more specific than any prefix.
+    fn specificity(&self) -> (bool, usize) {
+        (!self.streams.ends_with('*'), self.streams.len())
+    }
+
+    /// The value of the most specific rule that includes a stream.
+    fn select(rules: &[StreamRule<T>], option: &str, stream: &str) -> CliResult<Option<T>> {
+        let mut rules = rules.iter().filter(|rule| rule.includes(stream));
+        let Some(chosen) = rules.clone().max_by_key(|rule| rule.specificity()) else {
+            return Ok(None);
+        };
+        if rules.any(|it| it.specificity() == chosen.specificity() && it.value != chosen.value) {
+            return Err(Failure::usage(format!("{option} has two values for {stream:?}")));
         }
-        Ok(DataClass::from(*class))
+        Ok(Some(chosen.value))
     }
-
-    pub(super) fn is_whole_stream(&self, stream: &str) -> bool {
-        self.whole_stream.iter().any(|streams| includes(streams, stream))
-    }
-}
-
-/// Whether a name, or a prefix followed by `*`, includes a stream. Names ignore ASCII case.
-fn includes(streams: &str, name: &str) -> bool {
-    match streams.strip_suffix('*') {
-        Some(prefix) => name.get(..prefix.len()).is_some_and(|it| it.eq_ignore_ascii_case(prefix)),
-        None => streams.eq_ignore_ascii_case(name),
-    }
-}
-
-fn parse_class(text: &str) -> Result<(String, Class), String> {
-    let (streams, class) = text.rsplit_once('=').unwrap_or(("*", text));
-    let class = Class::from_str(class, false)
-        .map_err(|_| "the data class must be phi, non-phi or deidentified")?;
-    Ok((streams.to_string(), class))
 }
 
 fn parse_tolerance(text: &str) -> Result<Duration, String> {

@@ -5,7 +5,7 @@ use kimberlite_engine::RequestEventIds;
 use kimberlite_wire::Attribute;
 use kimberlite_wire::sha256::Sha256;
 
-use super::options::ImportArgs;
+use super::options::{ImportArgs, Unit};
 use super::progress::RowStart;
 use crate::commands::streams::hex;
 use crate::failure::{CliResult, Failure};
@@ -85,8 +85,11 @@ impl Row {
         args: &ImportArgs,
     ) -> CliResult<Option<String>> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
-        let subject = self.event.subject.as_deref().filter(|_| !args.is_whole_stream(&self.stream));
-        Ok(Some(ids.next(request_id, &self.stream, subject.unwrap_or_default())?))
+        let subject = match &self.event.subject {
+            Some(subject) if args.unit_of(&self.stream)? == Unit::Subject => subject,
+            _ => "",
+        };
+        Ok(Some(ids.next(request_id, &self.stream, subject)?))
     }
 }
 

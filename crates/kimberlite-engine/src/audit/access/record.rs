@@ -22,7 +22,7 @@ pub(super) enum RecordKind {
     LogReadEnded,
     TrailRead,
     /// Earlier records may be missing.
-    #[serde(alias = "log_truncated", alias = "loss_accepted")]
+    #[serde(alias = "log_truncated", alias = "loss_accepted", alias = "migration_sealed")]
     DatabaseRestored,
     #[default]
     #[serde(other)]
@@ -42,7 +42,8 @@ impl RecordKind {
     /// The name of [`RecordKind::TrailRead`].
     pub(super) const TRAIL_READ: &str = "trail_read";
     /// The names of [`RecordKind::DatabaseRestored`].
-    pub(super) const GAPS: [&str; 3] = ["database_restored", "log_truncated", "loss_accepted"];
+    pub(super) const GAPS: [&str; 4] =
+        ["database_restored", "log_truncated", "loss_accepted", "migration_sealed"];
 }
 
 /// Offsets, or positions of the log, that an open-ended access received.
