@@ -220,8 +220,8 @@ fn a_killed_import_resumes() {
     };
     home.write("a.ndjson", String::from_iter((0..ROWS).map(line)));
     let command = words(
-        "migrate import a.ndjson --config db.toml --create non-phi --stream s --commit-time-from at \
-         --request-id-from req",
+        "migrate import a.ndjson --config db.toml --create non-phi --stream s --commit-time-from \
+         at --request-id-from req",
     );
     let progress = || std::fs::read(home.path("db/migration-not-sealed/.progress")).ok();
     for saves in [2, 2, 3, 2] {

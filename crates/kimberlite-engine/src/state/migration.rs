@@ -10,7 +10,7 @@ pub(crate) struct MigrationState {
     pub(crate) tenant_id: u64,
     /// The real time of its first write.
     pub(crate) started_ns: u64,
-    /// The position of its ledger record; 0 until it is sealed. Earlier entries have supplied times.
+    /// The position of its ledger record; 0 until it is sealed.
     pub(super) sealed_at: u64,
 }
 

@@ -176,8 +176,8 @@ pub(super) fn check_owner(path: &Path) -> Result<(), Error> {
     match path.ancestors().find_map(|at| Some((at.display(), at.metadata().ok()?.uid()))) {
         Some((at, owner)) if owner != 0 && rustix::process::geteuid().is_root() => {
             Err(Error::invalid(format!(
-                "{at} belongs to user {owner}, who could not open root's files; run this command as \
-                 that user, for example with `runuser -u kimberlite --`"
+                "{at} belongs to user {owner}, who could not open root's files; run the command \
+                 as that user, for example with `runuser -u kimberlite --`"
             )))
         }
         _ => Ok(()),
