@@ -211,8 +211,8 @@ struct ArrowArrayStream {
 #define KMB_REASON_ERASED_EVENT_ID 16
 
 /**
- * INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
- * value is the event's index in its append.
+ * INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique index
+ * needs, so nothing was stored. The value is the event's index in its append.
  */
 #define KMB_REASON_RULE_VIOLATED 17
 
@@ -251,6 +251,17 @@ struct ArrowArrayStream {
  * effect.
  */
 #define KMB_REASON_NAME_CASE_MISMATCH 23
+
+/**
+ * INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was
+ * stored. The value is the event's index in its append.
+ */
+#define KMB_REASON_VALUE_TAKEN 24
+
+/**
+ * INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value.
+ */
+#define KMB_REASON_DUPLICATE_VALUES 25
 
 /**
  * The handler succeeded.
@@ -978,6 +989,11 @@ struct ArrowArrayStream {
  * that a restore caused.
  */
 #define KMB_INVOKE_EXPIRE 10
+
+/**
+ * Expires the tenant's due events as `expire` does, and also counts why the others stay.
+ */
+#define KMB_INVOKE_EXPIRE_WITH_REASONS 97
 
 /**
  * Reports whether every member has deleted removed events from disk.

@@ -100,8 +100,8 @@ const (
 	// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
 	// dropped.
 	ErrorReasonErasedEventID ErrorReason = 16
-	// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
-	// value is the event's index in its append.
+	// INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique
+	// index needs, so nothing was stored. The value is the event's index in its append.
 	ErrorReasonRuleViolated ErrorReason = 17
 	// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
 	// value is the position to rewind it to.
@@ -122,6 +122,11 @@ const (
 	// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
 	// effect.
 	ErrorReasonNameCaseMismatch ErrorReason = 23
+	// INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was
+	// stored. The value is the event's index in its append.
+	ErrorReasonValueTaken ErrorReason = 24
+	// INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value.
+	ErrorReasonDuplicateValues ErrorReason = 25
 )
 
 // String returns the value's name, which is the same in every language.
@@ -175,6 +180,10 @@ func (v ErrorReason) String() string {
 		return "UnverifiableEvents"
 	case ErrorReasonNameCaseMismatch:
 		return "NameCaseMismatch"
+	case ErrorReasonValueTaken:
+		return "ValueTaken"
+	case ErrorReasonDuplicateValues:
+		return "DuplicateValues"
 	}
 	return unknown("ErrorReason", uint64(v))
 }

@@ -34,6 +34,12 @@ type SetPolicyOptions struct {
 	DeleteEmpty bool
 	// Selects the stream by its name instead of its id. Set it with [Ptr].
 	StreamName *string
+	// Event types, separated by commas. An event expires only if its subject has a later event of
+	// one of them. Commands register their aggregates' types by themselves. Set it with [Ptr].
+	SummaryTypes *string
+	// Expires summaries and dormant histories too, which then load as empty. Requires an expiry
+	// period.
+	ExpireSummaries bool
 }
 
 // SetPolicy sets the retention policy of a stream, a name prefix or, if neither is given, the whole
@@ -75,6 +81,12 @@ func (c *Client) SetPolicy(
 	}
 	if options.StreamName != nil {
 		args.putText("stream_name", *options.StreamName)
+	}
+	if options.SummaryTypes != nil {
+		args.putText("summary_types", *options.SummaryTypes)
+	}
+	if options.ExpireSummaries {
+		args.putFlag("expire_summaries", options.ExpireSummaries)
 	}
 	traced := TracedCall{Operation: "set_policy"}
 	r, err := c.invoke(ctx, traced, 6, args, true)
@@ -472,6 +484,32 @@ func (c *Client) Expire(
 		return ExpireResult{}, err
 	}
 	return readExpireResult(r), nil
+}
+
+// ExpireWithReasonsOptions are the options of [Client.ExpireWithReasons].
+type ExpireWithReasonsOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Reports the result without removing anything.
+	DryRun bool
+}
+
+// ExpireWithReasons expires the tenant's due events as `expire` does, and also counts why the
+// others stay.
+func (c *Client) ExpireWithReasons(
+	ctx context.Context,
+	options ExpireWithReasonsOptions,
+) (ExpiryReport, error) {
+	var args record
+	if options.DryRun {
+		args.putFlag("dry_run", options.DryRun)
+	}
+	traced := TracedCall{Operation: "expire_with_reasons"}
+	r, err := c.invoke(ctx, traced, 97, args, true)
+	if err != nil {
+		return ExpiryReport{}, err
+	}
+	return readExpiryReport(r), nil
 }
 
 // RemovalStatusOptions are the options of [Client.RemovalStatus].
@@ -1062,6 +1100,15 @@ func (c *Client) ListViews(
 	return readViewList(r), nil
 }
 
+// CreateIndexOptions are the options of [Client.CreateIndex].
+type CreateIndexOptions struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// Rejects an append with the reason `ValueTaken` if another subject has its value of the field.
+	// It needs one stream, which the call reads to check for duplicates.
+	Unique bool
+}
+
 // CreateIndex indexes a JSON field, so that queries find its values without a scan. Existing events
 // are indexed in the background; the table `_indexes` shows when that is done.
 //
@@ -1072,10 +1119,18 @@ func (c *Client) CreateIndex(
 	ctx context.Context,
 	streams string,
 	path string,
+	optional ...CreateIndexOptions,
 ) (IndexChange, error) {
+	options, err := atMostOne(optional)
+	if err != nil {
+		return IndexChange{}, err
+	}
 	var args record
 	args.putText("streams", streams)
 	args.putText("path", path)
+	if options.Unique {
+		args.putFlag("unique", options.Unique)
+	}
 	traced := TracedCall{Operation: "create_index"}
 	r, err := c.invoke(ctx, traced, 75, args, true)
 	if err != nil {
@@ -1468,7 +1523,8 @@ type ProvenEvent struct {
 	EventTime string
 	// The metadata, a JSON object.
 	Metadata string
-	// The principal that wrote the event, if the block's hash covers it.
+	// The principal that wrote the event, if the block's hash covers it. `kimberlite.migration`
+	// means that a migration supplied the commit time.
 	WrittenBy string
 	// The person for whom the writer acted.
 	ActingFor string
@@ -1540,6 +1596,9 @@ type VerifiedStream struct {
 	UnhashedWriters uint64
 	// The number of events that were lost to damage, and that `give_up_block` has erased.
 	GivenUp uint64
+	// The number of events whose commit times a migration supplied, including removed ones. They
+	// are the stream's first.
+	SuppliedTimes uint64
 }
 
 func readVerifiedStream(r record) (result VerifiedStream) {
@@ -1547,6 +1606,7 @@ func readVerifiedStream(r record) (result VerifiedStream) {
 	result.Head = r.data()
 	result.UnhashedWriters = r.number()
 	result.GivenUp = r.number()
+	result.SuppliedTimes = r.number()
 	return result
 }
 
@@ -1716,9 +1776,10 @@ type ExpireResult struct {
 	Expired uint64
 	// The size of their data and attributes.
 	Bytes uint64
-	// The number of events that were due, but that a hold or retention period keeps.
+	// The number of events that were due, but that stay, for example because of a hold or a missing
+	// summary.
 	Kept uint64
-	// The expired events, one range per stream.
+	// The expired events, by stream and offset.
 	Ranges []EventRange
 	// Whether the list omits ranges because of the `removal_ranges` limit. The counts are complete.
 	Truncated bool
@@ -1744,6 +1805,35 @@ func readExpireResult(r record) (result ExpireResult) {
 	})
 	result.Position = Position(r.number())
 	result.DeletedStreams = r.number()
+	return result
+}
+
+// ExpiryReport is the result of an expiry, and why due events stay. Each counts under the first
+// reason that applies. A server of version 0.1.1 states no reasons.
+type ExpiryReport struct {
+	_ keyed
+	_ [0]func() // Prevents ==, so that a later version can add a slice.
+	// What `expire` returns. Its `kept` is the sum of the following counts.
+	Expiry ExpireResult
+	// The due events that `keep_for` protects.
+	KeptByPeriod uint64
+	// The due events that a legal hold protects.
+	KeptByHold uint64
+	// The due events whose history has no later summary.
+	KeptForSummary uint64
+	// The due events that share a block with a protected one.
+	KeptInSharedBlocks uint64
+	// The due events after one that stays, while a cluster member runs version 0.1.1.
+	KeptUntilUpgrade uint64
+}
+
+func readExpiryReport(r record) (result ExpiryReport) {
+	result.Expiry = readExpireResult(r.data())
+	result.KeptByPeriod = r.number()
+	result.KeptByHold = r.number()
+	result.KeptForSummary = r.number()
+	result.KeptInSharedBlocks = r.number()
+	result.KeptUntilUpgrade = r.number()
 	return result
 }
 
@@ -2089,7 +2179,7 @@ func readRewindResult(r record) (result RewindResult) {
 type IndexChange struct {
 	_ keyed
 	_ [0]func() // Prevents ==, so that a later version can add a slice.
-	// Whether this call created or dropped the index.
+	// Whether this call created or dropped the index, or made it unique.
 	Changed bool
 	// The position that the result reflects.
 	Position Position

@@ -13,9 +13,9 @@ export const TABLES = {
   _erasures: 'reference state requested erased kept blocker name stream events until detail requested_ns until_ns reference_hash unnotified request_stage',
   _events: 'stream position id timestamp data type subject event_id time metadata written_by acting_for purpose timestamp_ns text time_ns',
   _holds: 'name stream subject placed_by placed placed_ns',
-  _indexes: 'streams path ready created_by created created_ns',
-  _policies: 'stream prefix keep_for_ms locked expire_after_ms whole_stream pack_blocks delete_empty',
+  _indexes: 'streams path ready created_by created created_ns is_unique',
+  _policies: 'stream prefix keep_for_ms locked expire_after_ms whole_stream pack_blocks delete_empty summary_types expire_summaries',
   _removals: 'position timestamp kind stream stream_id first_offset end_offset reference_hash timestamp_ns',
-  _streams: 'id name data_class next_offset created last_timestamp data_bytes head created_ns last_timestamp_ns first_offset',
+  _streams: 'id name data_class next_offset created last_timestamp data_bytes head created_ns last_timestamp_ns first_offset expired_events summary_types',
   _views: 'name sql columns version created_by created created_ns',
 };

@@ -281,7 +281,7 @@ impl Client {
         public_key: &str,
         options: &VerifyHistoryOptions,
         call: &CallOptions,
-    ) -> Result<(HistoryReport, u64, Vec<EventRange>), Error> {
+    ) -> Result<(HistoryReport, HistoryDetails), Error> {
         block_on(self.inner.verify_history_in_detail(checkpoint, public_key, options, call))
     }
 

@@ -209,8 +209,8 @@ pub const KMB_REASON_QUOTA_EXCEEDED: u32 = 15;
 /// dropped.
 pub const KMB_REASON_ERASED_EVENT_ID: u32 = 16;
 
-/// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
-/// value is the event's index in its append.
+/// INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique index
+/// needs, so nothing was stored. The value is the event's index in its append.
 pub const KMB_REASON_RULE_VIOLATED: u32 = 17;
 
 /// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
@@ -236,6 +236,13 @@ pub const KMB_REASON_UNVERIFIABLE_EVENTS: u32 = 22;
 /// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
 /// effect.
 pub const KMB_REASON_NAME_CASE_MISMATCH: u32 = 23;
+
+/// INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was
+/// stored. The value is the event's index in its append.
+pub const KMB_REASON_VALUE_TAKEN: u32 = 24;
+
+/// INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value.
+pub const KMB_REASON_DUPLICATE_VALUES: u32 = 25;
 
 /// The handler succeeded.
 pub const KMB_HANDLER_HANDLED: u32 = 0;
@@ -712,6 +719,9 @@ pub const KMB_INVOKE_ERASE_STREAM: u32 = 18;
 /// Permanently removes the events that are due under the tenant's policies, and ends a suspension
 /// that a restore caused.
 pub const KMB_INVOKE_EXPIRE: u32 = 10;
+
+/// Expires the tenant's due events as `expire` does, and also counts why the others stay.
+pub const KMB_INVOKE_EXPIRE_WITH_REASONS: u32 = 97;
 
 /// Reports whether every member has deleted removed events from disk.
 pub const KMB_INVOKE_REMOVAL_STATUS: u32 = 11;

@@ -47,6 +47,12 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             if a.get("stream_name").is_some() {
                 options = options.stream_name(a["stream_name"].text());
             }
+            if a.get("summary_types").is_some() {
+                options = options.summary_types(a["summary_types"].text());
+            }
+            if a.get("expire_summaries").is_some() {
+                options = options.expire_summaries(a["expire_summaries"] == true);
+            }
             let result = client.set_policy(&options, &call_options(a))?;
             Ok(result.to_json())
         }
@@ -183,6 +189,14 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
                 options = options.dry_run(a["dry_run"] == true);
             }
             let result = client.expire(&options, &call_options(a))?;
+            Ok(result.to_json())
+        }
+        "expire_with_reasons" => {
+            let mut options = kimberlite_client::ExpireWithReasonsOptions::default();
+            if a.get("dry_run").is_some() {
+                options = options.dry_run(a["dry_run"] == true);
+            }
+            let result = client.expire_with_reasons(&options, &call_options(a))?;
             Ok(result.to_json())
         }
         "removal_status" => {
@@ -391,8 +405,16 @@ pub fn call(client: &Client, op: &str, a: &Json) -> Result<Json, Error> {
             Ok(result.to_json())
         }
         "create_index" => {
-            let result =
-                client.create_index(a["streams"].text(), a["path"].text(), &call_options(a))?;
+            let mut options = kimberlite_client::CreateIndexOptions::default();
+            if a.get("unique").is_some() {
+                options = options.unique(a["unique"] == true);
+            }
+            let result = client.create_index_with(
+                a["streams"].text(),
+                a["path"].text(),
+                &options,
+                &call_options(a),
+            )?;
             Ok(result.to_json())
         }
         "drop_index" => {
@@ -624,6 +646,7 @@ impl ToJson for kimberlite_client::VerifiedStream {
             self.head.to_json(),
             self.unhashed_writers.to_json(),
             self.given_up.to_json(),
+            self.supplied_times.to_json(),
         ])
     }
 }
@@ -703,6 +726,19 @@ impl ToJson for kimberlite_client::ExpireResult {
             self.readers.to_json(),
             self.position.to_json(),
             self.deleted_streams.to_json(),
+        ])
+    }
+}
+
+impl ToJson for kimberlite_client::ExpiryReport {
+    fn to_json(&self) -> Json {
+        Json::from([
+            self.expiry.to_json(),
+            self.kept_by_period.to_json(),
+            self.kept_by_hold.to_json(),
+            self.kept_for_summary.to_json(),
+            self.kept_in_shared_blocks.to_json(),
+            self.kept_until_upgrade.to_json(),
         ])
     }
 }

@@ -349,7 +349,10 @@ pub mod sql_table {
             ],
         ),
         ("_holds", &["name", "stream", "subject", "placed_by", "placed", "placed_ns"]),
-        ("_indexes", &["streams", "path", "ready", "created_by", "created", "created_ns"]),
+        (
+            "_indexes",
+            &["streams", "path", "ready", "created_by", "created", "created_ns", "is_unique"],
+        ),
         (
             "_policies",
             &[
@@ -361,6 +364,8 @@ pub mod sql_table {
                 "whole_stream",
                 "pack_blocks",
                 "delete_empty",
+                "summary_types",
+                "expire_summaries",
             ],
         ),
         (
@@ -391,6 +396,8 @@ pub mod sql_table {
                 "created_ns",
                 "last_timestamp_ns",
                 "first_offset",
+                "expired_events",
+                "summary_types",
             ],
         ),
         ("_views", &["name", "sql", "columns", "version", "created_by", "created", "created_ns"]),
@@ -730,7 +737,7 @@ pub enum ErrorReason {
     QuotaExceeded = 15,
     /// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped.
     ErasedEventId = 16,
-    /// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The value is the event's index in its append.
+    /// INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique index needs, so nothing was stored. The value is the event's index in its append.
     RuleViolated = 17,
     /// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The value is the position to rewind it to.
     ScopeWidened = 18,
@@ -744,11 +751,15 @@ pub enum ErrorReason {
     UnverifiableEvents = 22,
     /// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no effect.
     NameCaseMismatch = 23,
+    /// INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was stored. The value is the event's index in its append.
+    ValueTaken = 24,
+    /// INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value.
+    DuplicateValues = 25,
 }
 
 impl ErrorReason {
     /// Every value, by number.
-    pub const ALL: [ErrorReason; 24] = [
+    pub const ALL: [ErrorReason; 26] = [
         ErrorReason::Unspecified,
         ErrorReason::ActorRequired,
         ErrorReason::ReadOnly,
@@ -773,6 +784,8 @@ impl ErrorReason {
         ErrorReason::OtherSubjects,
         ErrorReason::UnverifiableEvents,
         ErrorReason::NameCaseMismatch,
+        ErrorReason::ValueTaken,
+        ErrorReason::DuplicateValues,
     ];
 
     /// The value with this number, if there is one.
@@ -802,6 +815,8 @@ impl ErrorReason {
             21 => Some(ErrorReason::OtherSubjects),
             22 => Some(ErrorReason::UnverifiableEvents),
             23 => Some(ErrorReason::NameCaseMismatch),
+            24 => Some(ErrorReason::ValueTaken),
+            25 => Some(ErrorReason::DuplicateValues),
             _ => None,
         }
     }
@@ -838,6 +853,8 @@ impl ErrorReason {
             ErrorReason::OtherSubjects => "OtherSubjects",
             ErrorReason::UnverifiableEvents => "UnverifiableEvents",
             ErrorReason::NameCaseMismatch => "NameCaseMismatch",
+            ErrorReason::ValueTaken => "ValueTaken",
+            ErrorReason::DuplicateValues => "DuplicateValues",
         }
     }
 }

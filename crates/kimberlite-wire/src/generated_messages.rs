@@ -1293,6 +1293,58 @@ impl Field for ErasureFindings {
     }
 }
 
+/// The due events that an expiry keeps. Each counts under the first reason that applies.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct KeptEvents {
+    /// A retention period protects them.
+    pub period: u64,
+    /// A legal hold protects them.
+    pub hold: u64,
+    /// Their history has no later summary.
+    pub summary: u64,
+    /// They share a block with a protected event.
+    pub shared_block: u64,
+    /// They follow an event that stays, and a cluster member runs version 0.1.1.
+    pub upgrade: u64,
+}
+
+impl KeptEvents {
+    /// Appends the body's bytes to `out`.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        self.period.put(out);
+        self.hold.put(out);
+        self.summary.put(out);
+        self.shared_block.put(out);
+        self.upgrade.put(out);
+    }
+
+    /// Reads a body. Every field must be there; bytes
+    /// after the last field are ignored.
+    pub fn decode(body: &[u8]) -> Result<KeptEvents, DecodeError> {
+        KeptEvents::read(&mut Reader::new(body))
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<KeptEvents, DecodeError> {
+        Ok(KeptEvents {
+            period: reader.required("period")?,
+            hold: reader.required("hold")?,
+            summary: reader.required("summary")?,
+            shared_block: reader.required("shared_block")?,
+            upgrade: reader.required("upgrade")?,
+        })
+    }
+}
+
+impl Field for KeptEvents {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_nested(out, |out| self.encode(out));
+    }
+
+    fn take(reader: &mut Reader<'_>) -> Result<KeptEvents, DecodeError> {
+        KeptEvents::decode(reader.take_bytes()?)
+    }
+}
+
 /// The state of one partition of a worker group.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PartitionProgress {
@@ -3278,7 +3330,7 @@ pub struct ReadBackwardsRequest {
     pub min_position: u64,
     /// Allows any member to respond, possibly with stale data.
     pub stale: bool,
-    /// Ends at the first retained event instead of failing with REMOVED.
+    /// Skips expired events instead of failing with REMOVED.
     pub skip_expired: bool,
 }
 
@@ -4091,9 +4143,9 @@ pub struct ExpireResponse {
     pub expired: u64,
     /// The size of their data and attributes.
     pub bytes: u64,
-    /// The number of events that were due, but that a hold or retention period keeps.
+    /// The number of events that were due, but that stay, for example because of a hold or a missing summary.
     pub kept: u64,
-    /// The expired events, one range per stream.
+    /// The expired events, by stream and offset.
     pub ranges: Vec<OffsetRange>,
     /// Whether the list omits ranges because of the `removal_ranges` limit. The counts are complete.
     pub truncated: bool,

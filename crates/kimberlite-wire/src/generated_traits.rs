@@ -456,6 +456,14 @@ pub mod tag {
     pub const REPEATED: Tag<bool> = Tag::new(14, false);
     /// The members whose copies were not verified, each as `address: reason`.
     pub const SKIPPED_MEMBERS: Tag<Vec<String>> = Tag::new(15, false);
+    /// An event expires only if its subject has a later event of one of these types. They replace the scope's types and `expire_summaries`.
+    pub const SUMMARY_TYPES: Tag<Vec<String>> = Tag::new(69, true);
+    /// The policy's period also applies to summaries, and to the events that no summary replaces.
+    pub const EXPIRE_SUMMARIES: Tag<bool> = Tag::new(70, true);
+    /// The count `kept`, by reason.
+    pub const KEPT_EVENTS: Tag<KeptEvents> = Tag::new(71, false);
+    /// For a block that has expired after a retained one, sends its hashes with empty events and no attributes, instead of failing with REMOVED.
+    pub const EXPIRED_OUTLINES: Tag<bool> = Tag::new(72, false);
     /// The number of streams that were deleted.
     pub const DELETED_STREAMS: Tag<u64> = Tag::new(16, false);
     /// Whether the server encrypts its data directory. The entries are returned decrypted.
@@ -506,6 +514,8 @@ pub mod tag {
     pub const UNHASHED_WRITERS: Tag<u64> = Tag::new(46, false);
     /// The number of the stream's events that were lost to damage, and that `give_up_block` has erased.
     pub const GIVEN_UP: Tag<u64> = Tag::new(64, false);
+    /// The number of the stream's first events whose commit times a migration supplied, including removed ones.
+    pub const SUPPLIED_TIMES: Tag<u64> = Tag::new(68, false);
     /// Whether the server has a signing key.
     pub const SIGNS: Tag<bool> = Tag::new(47, false);
     /// A `last_removal` from `group_state`. No handler of the worker has an event that was read before that removal.
@@ -542,6 +552,8 @@ pub mod tag {
     pub const NEEDS_EVENTS: Tag<bool> = Tag::new(60, false);
     /// Returns the block even if its other events have another subject or none.
     pub const ALLOW_OTHER_SUBJECTS: Tag<bool> = Tag::new(65, false);
+    /// No two subjects of the stream may have the same value of the field.
+    pub const UNIQUE: Tag<bool> = Tag::new(73, true);
 }
 
 pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
@@ -634,6 +646,30 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::SKIPPED_MEMBERS.number,
         requests: &[],
         is_valid: |bytes| is_valid(tag::SKIPPED_MEMBERS, bytes),
+    },
+    TaggedField {
+        name: "summary_types",
+        number: tag::SUMMARY_TYPES.number,
+        requests: &[Operation::SetPolicy],
+        is_valid: |bytes| is_valid(tag::SUMMARY_TYPES, bytes),
+    },
+    TaggedField {
+        name: "expire_summaries",
+        number: tag::EXPIRE_SUMMARIES.number,
+        requests: &[Operation::SetPolicy],
+        is_valid: |bytes| is_valid(tag::EXPIRE_SUMMARIES, bytes),
+    },
+    TaggedField {
+        name: "kept_events",
+        number: tag::KEPT_EVENTS.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::KEPT_EVENTS, bytes),
+    },
+    TaggedField {
+        name: "expired_outlines",
+        number: tag::EXPIRED_OUTLINES.number,
+        requests: &[Operation::Read],
+        is_valid: |bytes| is_valid(tag::EXPIRED_OUTLINES, bytes),
     },
     TaggedField {
         name: "deleted_streams",
@@ -786,6 +822,12 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         is_valid: |bytes| is_valid(tag::GIVEN_UP, bytes),
     },
     TaggedField {
+        name: "supplied_times",
+        number: tag::SUPPLIED_TIMES.number,
+        requests: &[],
+        is_valid: |bytes| is_valid(tag::SUPPLIED_TIMES, bytes),
+    },
+    TaggedField {
         name: "signs",
         number: tag::SIGNS.number,
         requests: &[],
@@ -892,5 +934,11 @@ pub(crate) const TAGGED_FIELDS: &[TaggedField] = &[
         number: tag::ALLOW_OTHER_SUBJECTS.number,
         requests: &[Operation::Prove],
         is_valid: |bytes| is_valid(tag::ALLOW_OTHER_SUBJECTS, bytes),
+    },
+    TaggedField {
+        name: "unique",
+        number: tag::UNIQUE.number,
+        requests: &[Operation::SetIndex],
+        is_valid: |bytes| is_valid(tag::UNIQUE, bytes),
     },
 ];

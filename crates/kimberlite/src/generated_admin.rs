@@ -5,17 +5,18 @@
 use kimberlite_client::Error;
 pub use kimberlite_client::{
     AppendRuleChange, BlockingEvent, BlockingEvents, ClockConfirmation, ClockStatus,
-    CreateViewOptions, CreateViewResult, DeleteStreamOptions, DeleteStreamResult,
-    DiscardParkedOptions, DropViewResult, EraseOffsetsOptions, EraseStreamOptions,
-    EraseSubjectOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReaders, ErasureReceipt,
-    ErasureSettlement, EventRange, ExpireOptions, ExpireResult, GiveUpBlockOptions, GivenUpBlock,
-    GroupStatus, HistoryReport, IndexChange, MemberRemoval, ParkedEvent, ParkedResult,
-    PartitionStatus, PlaceHoldOptions, PlaceHoldResult, ProveOptions, ProvenEvent,
-    ReleaseHoldResult, RemovalNotice, RemovalStatus, RemovalStatusOptions, ReplayParkedOptions,
-    ResolveErasureOptions, RewindReaderOptions, RewindResult, SetAppendRuleOptions,
-    SetPolicyOptions, SetPolicyResult, SignedCheckpointOptions, SubjectMatch, TenantUsage,
-    TokenIdentity, VerifiedCheckpoint, VerifiedStream, VerifyHistoryOptions, ViewInfo, ViewList,
-    WaitResult, parse_removal_notice, verify_checkpoint, verify_proof,
+    CreateIndexOptions, CreateViewOptions, CreateViewResult, DeleteStreamOptions,
+    DeleteStreamResult, DiscardParkedOptions, DropViewResult, EraseOffsetsOptions,
+    EraseStreamOptions, EraseSubjectOptions, EraseSubjectsOptions, ErasureOutcome, ErasureReaders,
+    ErasureReceipt, ErasureSettlement, EventRange, ExpireOptions, ExpireResult,
+    ExpireWithReasonsOptions, ExpiryReport, GiveUpBlockOptions, GivenUpBlock, GroupStatus,
+    HistoryReport, IndexChange, MemberRemoval, ParkedEvent, ParkedResult, PartitionStatus,
+    PlaceHoldOptions, PlaceHoldResult, ProveOptions, ProvenEvent, ReleaseHoldResult, RemovalNotice,
+    RemovalStatus, RemovalStatusOptions, ReplayParkedOptions, ResolveErasureOptions,
+    RewindReaderOptions, RewindResult, SetAppendRuleOptions, SetPolicyOptions, SetPolicyResult,
+    SignedCheckpointOptions, SubjectMatch, TenantUsage, TokenIdentity, VerifiedCheckpoint,
+    VerifiedStream, VerifyHistoryOptions, ViewInfo, ViewList, WaitResult, parse_removal_notice,
+    verify_checkpoint, verify_proof,
 };
 
 use crate::client::Client;
@@ -170,6 +171,14 @@ impl Client {
     /// suspension that a restore caused.
     pub async fn expire(&self, options: &ExpireOptions) -> Result<ExpireResult, Error> {
         self.as_core().expire(options, &self.options).await
+    }
+
+    /// Expires the tenant's due events as `expire` does, and also counts why the others stay.
+    pub async fn expire_with_reasons(
+        &self,
+        options: &ExpireWithReasonsOptions,
+    ) -> Result<ExpiryReport, Error> {
+        self.as_core().expire_with_reasons(options, &self.options).await
     }
 
     /// Reports whether every member has deleted removed events from disk.
@@ -398,7 +407,17 @@ impl Client {
     ///
     /// `path`: The field, as in `mrn` or `$.patient.mrn`.
     pub async fn create_index(&self, streams: &str, path: &str) -> Result<IndexChange, Error> {
-        self.as_core().create_index(streams, path, &self.options).await
+        self.create_index_with(streams, path, &CreateIndexOptions::default()).await
+    }
+
+    /// [`Client::create_index`] with options.
+    pub async fn create_index_with(
+        &self,
+        streams: &str,
+        path: &str,
+        options: &CreateIndexOptions,
+    ) -> Result<IndexChange, Error> {
+        self.as_core().create_index_with(streams, path, options, &self.options).await
     }
 
     /// Drops the index on a JSON field, if it exists.
@@ -554,6 +573,14 @@ mod blocking {
             block_on(self.to_async().expire(options))
         }
 
+        /// See [`crate::Client::expire_with_reasons`].
+        pub fn expire_with_reasons(
+            &self,
+            options: &ExpireWithReasonsOptions,
+        ) -> Result<ExpiryReport, Error> {
+            block_on(self.to_async().expire_with_reasons(options))
+        }
+
         /// See [`crate::Client::removal_status`].
         pub fn removal_status(
             &self,
@@ -703,7 +730,17 @@ mod blocking {
 
         /// See [`crate::Client::create_index`].
         pub fn create_index(&self, streams: &str, path: &str) -> Result<IndexChange, Error> {
-            block_on(self.to_async().create_index(streams, path))
+            self.create_index_with(streams, path, &CreateIndexOptions::default())
+        }
+
+        /// See [`crate::Client::create_index_with`].
+        pub fn create_index_with(
+            &self,
+            streams: &str,
+            path: &str,
+            options: &CreateIndexOptions,
+        ) -> Result<IndexChange, Error> {
+            block_on(self.to_async().create_index_with(streams, path, options))
         }
 
         /// See [`crate::Client::drop_index`].

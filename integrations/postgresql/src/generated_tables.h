@@ -76,10 +76,13 @@ static const struct {
      ", placed_ns"},
     {"_indexes",
      "*"
-     ", created_ns"},
+     ", created_ns"
+     ", is_unique"},
     {"_policies",
      "*"
-     ", delete_empty"},
+     ", delete_empty"
+     ", summary_types"
+     ", expire_summaries"},
     {"_removals",
      "*"
      ", timestamp_ns"},
@@ -87,7 +90,9 @@ static const struct {
      "*"
      ", created_ns"
      ", last_timestamp_ns"
-     ", first_offset"},
+     ", first_offset"
+     ", expired_events"
+     ", summary_types"},
     {"_views",
      "*"
      ", created_ns"},

@@ -89,7 +89,8 @@ inline Json fields_of(const kimberlite::VerifiedStream &r) {
       r.count,
       hex(r.head),
       r.unhashed_writers,
-      r.given_up);
+      r.given_up,
+      r.supplied_times);
 }
 
 inline Json fields_of(const kimberlite::ErasureSettlement &r) {
@@ -154,6 +155,16 @@ inline Json fields_of(const kimberlite::ExpireResult &r) {
       each(r.readers, [](const auto &e) { return e; }),
       r.position,
       r.deleted_streams);
+}
+
+inline Json fields_of(const kimberlite::ExpiryReport &r) {
+  return row(
+      fields_of(r.expiry),
+      r.kept_by_period,
+      r.kept_by_hold,
+      r.kept_for_summary,
+      r.kept_in_shared_blocks,
+      r.kept_until_upgrade);
 }
 
 inline Json fields_of(const kimberlite::MemberRemoval &r) {
@@ -337,6 +348,8 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("replace")) options.replace = a["replace"].get<bool>();
     if (a.contains("delete_empty")) options.delete_empty = a["delete_empty"].get<bool>();
     if (a.contains("stream_name")) options.stream_name = text(a["stream_name"]);
+    if (a.contains("summary_types")) options.summary_types = text(a["summary_types"]);
+    if (a.contains("expire_summaries")) options.expire_summaries = a["expire_summaries"].get<bool>();
     const auto result = client.set_policy(options);
     return fields_of(result);
   }
@@ -429,6 +442,13 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     if (a.contains("deleted_tenant")) options.deleted_tenant = number(a["deleted_tenant"]);
     if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
     const auto result = client.expire(options);
+    return fields_of(result);
+  }
+  if (op == "expire_with_reasons") {
+    kimberlite::ExpireWithReasonsOptions options;
+    options.timeout = timeout(a);
+    if (a.contains("dry_run")) options.dry_run = a["dry_run"].get<bool>();
+    const auto result = client.expire_with_reasons(options);
     return fields_of(result);
   }
   if (op == "removal_status") {
@@ -586,8 +606,9 @@ inline Json call_admin(kimberlite::Client &client, const std::string &op, const 
     return fields_of(result);
   }
   if (op == "create_index") {
-    kimberlite::CallOptions options;
+    kimberlite::CreateIndexOptions options;
     options.timeout = timeout(a);
+    if (a.contains("unique")) options.unique = a["unique"].get<bool>();
     const auto result = client.create_index(text(a["streams"]), text(a["path"]), options);
     return fields_of(result);
   }

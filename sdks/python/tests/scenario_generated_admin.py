@@ -12,7 +12,7 @@ import kimberlite
 CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     "set_policy": (
         "set_policy",
-        {"stream": "stream", "stream_name": "stream", "prefix": "prefix", "keep_for_ms": "keep_for", "locked": "locked", "dry_run": "dry_run", "expire_after_ms": "expire_after", "whole_stream": "whole_stream", "pack_blocks": "pack_blocks", "replace": "replace", "delete_empty": "delete_empty", "timeout_ms": "timeout_ms"},
+        {"stream": "stream", "stream_name": "stream", "prefix": "prefix", "keep_for_ms": "keep_for", "locked": "locked", "dry_run": "dry_run", "expire_after_ms": "expire_after", "whole_stream": "whole_stream", "pack_blocks": "pack_blocks", "replace": "replace", "delete_empty": "delete_empty", "summary_types": "summary_types", "expire_summaries": "expire_summaries", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "place_hold": (
@@ -73,6 +73,11 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     "expire": (
         "expire",
         {"deleted_tenant": "deleted_tenant", "dry_run": "dry_run", "timeout_ms": "timeout_ms"},
+        lambda result: result,
+    ),
+    "expire_with_reasons": (
+        "expire_with_reasons",
+        {"dry_run": "dry_run", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "removal_status": (
@@ -182,7 +187,7 @@ CALLS: dict[str, tuple[str, dict[str, str], Callable[[Any], Any]]] = {
     ),
     "create_index": (
         "create_index",
-        {"streams": "streams", "path": "path", "timeout_ms": "timeout_ms"},
+        {"streams": "streams", "path": "path", "unique": "unique", "timeout_ms": "timeout_ms"},
         lambda result: result,
     ),
     "drop_index": (

@@ -57,6 +57,16 @@ export interface SetPolicyOptions<Stream extends StreamId | string = StreamId> e
    * Deletes a stream once all of its events have expired. Requires an expiry period.
    */
   deleteEmpty?: boolean | undefined;
+  /**
+   * Event types, separated by commas. An event expires only if its subject has a later event of one
+   * of them. Commands register their aggregates' types by themselves.
+   */
+  summaryTypes?: string | undefined;
+  /**
+   * Expires summaries and dormant histories too, which then load as empty. Requires an expiry
+   * period.
+   */
+  expireSummaries?: boolean | undefined;
 }
 
 /**
@@ -147,6 +157,14 @@ export interface ExpireOptions extends CallOptions {
    * but not `undefined`.
    */
   deletedTenant?: number;
+  /**
+   * Reports the result without removing anything.
+   */
+  dryRun?: boolean | undefined;
+}
+
+/** The options of {@link Client.expireWithReasons}. */
+export interface ExpireWithReasonsOptions extends CallOptions {
   /**
    * Reports the result without removing anything.
    */
@@ -288,6 +306,15 @@ export interface CreateViewOptions extends CallOptions {
    * Replaces a different view of the same name.
    */
   replace?: boolean | undefined;
+}
+
+/** The options of {@link Client.createIndex}. */
+export interface CreateIndexOptions extends CallOptions {
+  /**
+   * Rejects an append with the reason `ValueTaken` if another subject has its value of the field.
+   * It needs one stream, which the call reads to check for duplicates.
+   */
+  unique?: boolean | undefined;
 }
 
 /** The options of {@link Client.setAppendRule}. */
@@ -520,7 +547,8 @@ export interface ProvenEvent {
    */
   readonly metadata: string;
   /**
-   * The principal that wrote the event, if the block's hash covers it.
+   * The principal that wrote the event, if the block's hash covers it. `kimberlite.migration` means
+   * that a migration supplied the commit time.
    */
   readonly writtenBy: string;
   /**
@@ -625,6 +653,11 @@ export interface VerifiedStream {
    * always sets it.
    */
   readonly givenUp?: number;
+  /**
+   * The number of events whose commit times a migration supplied, including removed ones. They are
+   * the stream's first. The SDK always sets it.
+   */
+  readonly suppliedTimes?: number;
 }
 
 function readVerifiedStream(r: RecordReader): VerifiedStream {
@@ -633,6 +666,7 @@ function readVerifiedStream(r: RecordReader): VerifiedStream {
     head: r.data(),
     unhashedWriters: r.number(),
     givenUp: r.number(),
+    suppliedTimes: r.number(),
   });
 }
 
@@ -863,11 +897,12 @@ export interface ExpireResult {
    */
   readonly bytes: number;
   /**
-   * The number of events that were due, but that a hold or retention period keeps.
+   * The number of events that were due, but that stay, for example because of a hold or a missing
+   * summary.
    */
   readonly kept: number;
   /**
-   * The expired events, one range per stream.
+   * The expired events, by stream and offset.
    */
   readonly ranges: readonly EventRange[];
   /**
@@ -898,6 +933,48 @@ function readExpireResult(r: RecordReader): ExpireResult {
     readers: r.nested().elements((r) => r.text()),
     position: r.number(),
     deletedStreams: r.number(),
+  });
+}
+
+/**
+ * The result of an expiry, and why due events stay. Each counts under the first reason that
+ * applies. A server of version 0.1.1 states no reasons.
+ */
+export interface ExpiryReport {
+  /**
+   * What `expire` returns. Its `kept` is the sum of the following counts.
+   */
+  readonly expiry: ExpireResult;
+  /**
+   * The due events that `keep_for` protects.
+   */
+  readonly keptByPeriod: number;
+  /**
+   * The due events that a legal hold protects.
+   */
+  readonly keptByHold: number;
+  /**
+   * The due events whose history has no later summary.
+   */
+  readonly keptForSummary: number;
+  /**
+   * The due events that share a block with a protected one.
+   */
+  readonly keptInSharedBlocks: number;
+  /**
+   * The due events after one that stays, while a cluster member runs version 0.1.1.
+   */
+  readonly keptUntilUpgrade: number;
+}
+
+function readExpiryReport(r: RecordReader): ExpiryReport {
+  return withJson({
+    expiry: readExpireResult(r.nested()),
+    keptByPeriod: r.number(),
+    keptByHold: r.number(),
+    keptForSummary: r.number(),
+    keptInSharedBlocks: r.number(),
+    keptUntilUpgrade: r.number(),
   });
 }
 
@@ -1376,7 +1453,7 @@ function readRewindResult(r: RecordReader): RewindResult {
  */
 export interface IndexChange {
   /**
-   * Whether this call created or dropped the index.
+   * Whether this call created or dropped the index, or made it unique.
    */
   readonly changed: boolean;
   /**
@@ -1606,7 +1683,7 @@ export abstract class AdminMethods {
   async setPolicy(
     options: SetPolicyOptions<StreamId | string> = {},
   ): Promise<SetPolicyResult> {
-    checkKnown(options, 'options', ['stream', 'prefix', 'keepForMs', 'locked', 'dryRun', 'expireAfterMs', 'wholeStream', 'packBlocks', 'replace', 'deleteEmpty', ...OPTIONS.call]);
+    checkKnown(options, 'options', ['stream', 'prefix', 'keepForMs', 'locked', 'dryRun', 'expireAfterMs', 'wholeStream', 'packBlocks', 'replace', 'deleteEmpty', 'summaryTypes', 'expireSummaries', ...OPTIONS.call]);
     const call = new Invocation(6);
     if ('stream' in options) {
       call.stream('stream', options.stream);
@@ -1637,6 +1714,12 @@ export abstract class AdminMethods {
     }
     if (options.deleteEmpty !== undefined) {
       call.flag('delete_empty', options.deleteEmpty, 'deleteEmpty');
+    }
+    if (options.summaryTypes !== undefined) {
+      call.text('summary_types', options.summaryTypes, 'summaryTypes');
+    }
+    if (options.expireSummaries !== undefined) {
+      call.flag('expire_summaries', options.expireSummaries, 'expireSummaries');
     }
     const r = await this[INVOKE]('set_policy', call, options);
     return readSetPolicyResult(r);
@@ -1857,6 +1940,21 @@ export abstract class AdminMethods {
     }
     const r = await this[INVOKE]('expire', call, options);
     return readExpireResult(r);
+  }
+
+  /**
+   * Expires the tenant's due events as `expire` does, and also counts why the others stay.
+   */
+  async expireWithReasons(
+    options: ExpireWithReasonsOptions = {},
+  ): Promise<ExpiryReport> {
+    checkKnown(options, 'options', ['dryRun', ...OPTIONS.call]);
+    const call = new Invocation(97);
+    if (options.dryRun !== undefined) {
+      call.flag('dry_run', options.dryRun, 'dryRun');
+    }
+    const r = await this[INVOKE]('expire_with_reasons', call, options);
+    return readExpiryReport(r);
   }
 
   /**
@@ -2265,12 +2363,15 @@ export abstract class AdminMethods {
   async createIndex(
     streams: string,
     path: string,
-    options: CallOptions = {},
+    options: CreateIndexOptions = {},
   ): Promise<IndexChange> {
-    checkKnown(options, 'options', OPTIONS.call);
+    checkKnown(options, 'options', ['unique', ...OPTIONS.call]);
     const call = new Invocation(75);
     call.text('streams', streams);
     call.text('path', path);
+    if (options.unique !== undefined) {
+      call.flag('unique', options.unique);
+    }
     const r = await this[INVOKE]('create_index', call, options);
     return readIndexChange(r);
   }

@@ -36,7 +36,7 @@ export const ErrorReason = {
   QuotaExceeded: 15,
   /** EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be dropped. */
   ErasedEventId: 16,
-  /** INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The value is the event's index in its append. */
+  /** INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique index needs, so nothing was stored. The value is the event's index in its append. */
   RuleViolated: 17,
   /** OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The value is the position to rewind it to. */
   ScopeWidened: 18,
@@ -50,6 +50,10 @@ export const ErrorReason = {
   UnverifiableEvents: 22,
   /** STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no effect. */
   NameCaseMismatch: 23,
+  /** INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was stored. The value is the event's index in its append. */
+  ValueTaken: 24,
+  /** INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value. */
+  DuplicateValues: 25,
 } as const;
 
 /** The cause of an error whose code has several. Later versions may add reasons. */

@@ -31,6 +31,7 @@ pub async fn invoke(
         17 => Box::pin(erase_offsets(client, record, call)).await,
         18 => Box::pin(erase_stream(client, record, call)).await,
         10 => Box::pin(expire(client, record, call)).await,
+        97 => Box::pin(expire_with_reasons(client, record, call)).await,
         11 => Box::pin(removal_status(client, record, call)).await,
         19 => Box::pin(settle_erasure(client, record, call)).await,
         82 => Box::pin(erase_subjects(client, record, call)).await,
@@ -76,8 +77,9 @@ pub fn invoke_offline(number: u32, record: &[u8]) -> Result<Vec<u8>, Error> {
         5 => verify_checkpoint(record),
         40 => parse_removal_notice(record),
         _ if [
-            6, 7, 8, 1, 2, 3, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 12, 13, 14, 32, 33,
-            34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+            6, 7, 8, 1, 2, 3, 81, 16, 17, 18, 10, 97, 11, 19, 82, 83, 80, 96, 41, 12, 13, 14, 32,
+            33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57,
+            58,
         ]
         .contains(&number) =>
         {
@@ -104,6 +106,8 @@ async fn set_policy(client: &Client, record: &[u8], call: &CallOptions) -> Resul
             "replace",
             "delete_empty",
             "stream_name",
+            "summary_types",
+            "expire_summaries",
         ],
     )?;
     let options = SetPolicyOptions {
@@ -118,6 +122,8 @@ async fn set_policy(client: &Client, record: &[u8], call: &CallOptions) -> Resul
         replace: given.optional("replace")?.unwrap_or(false),
         delete_empty: given.optional("delete_empty")?.unwrap_or(false),
         stream_name: given.optional("stream_name")?,
+        summary_types: given.optional("summary_types")?,
+        expire_summaries: given.optional("expire_summaries")?.unwrap_or(false),
     };
     let result = client.set_policy(&options, call).await?;
     result.to_record()
@@ -279,6 +285,17 @@ async fn expire(client: &Client, record: &[u8], call: &CallOptions) -> Result<Ve
         dry_run: given.optional("dry_run")?.unwrap_or(false),
     };
     let result = client.expire(&options, call).await?;
+    result.to_record()
+}
+
+async fn expire_with_reasons(
+    client: &Client,
+    record: &[u8],
+    call: &CallOptions,
+) -> Result<Vec<u8>, Error> {
+    let given = Arguments::parse(record, &["dry_run"])?;
+    let options = ExpireWithReasonsOptions { dry_run: given.optional("dry_run")?.unwrap_or(false) };
+    let result = client.expire_with_reasons(&options, call).await?;
     result.to_record()
 }
 
@@ -554,10 +571,11 @@ async fn create_index(
     record: &[u8],
     call: &CallOptions,
 ) -> Result<Vec<u8>, Error> {
-    let given = Arguments::parse(record, &["streams", "path"])?;
+    let given = Arguments::parse(record, &["streams", "path", "unique"])?;
     let streams: String = given.required("streams")?;
     let path: String = given.required("path")?;
-    let result = client.create_index(&streams, &path, call).await?;
+    let options = CreateIndexOptions { unique: given.optional("unique")?.unwrap_or(false) };
+    let result = client.create_index_with(&streams, &path, &options, call).await?;
     result.to_record()
 }
 
@@ -797,6 +815,7 @@ impl ToRecord for VerifiedStream {
             ("head", &self.head),
             ("unhashed_writers", &self.unhashed_writers),
             ("given_up", &self.given_up),
+            ("supplied_times", &self.supplied_times),
         ])
     }
 }
@@ -876,6 +895,19 @@ impl ToRecord for ExpireResult {
             ("readers", &self.readers),
             ("position", &self.position),
             ("deleted_streams", &self.deleted_streams),
+        ])
+    }
+}
+
+impl ToRecord for ExpiryReport {
+    fn to_record(&self) -> Result<Vec<u8>, Error> {
+        record_of(&[
+            ("expiry", &self.expiry),
+            ("kept_by_period", &self.kept_by_period),
+            ("kept_by_hold", &self.kept_by_hold),
+            ("kept_for_summary", &self.kept_for_summary),
+            ("kept_in_shared_blocks", &self.kept_in_shared_blocks),
+            ("kept_until_upgrade", &self.kept_until_upgrade),
         ])
     }
 }

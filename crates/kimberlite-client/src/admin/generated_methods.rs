@@ -69,6 +69,9 @@ impl Client {
         if let Some(value) = &options.stream_name {
             value.check("stream_name")?;
         }
+        if let Some(value) = &options.summary_types {
+            value.check("summary_types")?;
+        }
         let Target { client, stream, call } =
             Target::find(self, options.stream, options.stream_name.as_deref(), call).await?;
         let options = &SetPolicyOptions { stream, stream_name: None, ..options.clone() };
@@ -280,6 +283,15 @@ impl Client {
         call: &CallOptions,
     ) -> Result<ExpireResult, Error> {
         super::removal::expire(self, options, call).await
+    }
+
+    /// Expires the tenant's due events as `expire` does, and also counts why the others stay.
+    pub async fn expire_with_reasons(
+        &self,
+        options: &ExpireWithReasonsOptions,
+        call: &CallOptions,
+    ) -> Result<ExpiryReport, Error> {
+        super::removal::expire_with_reasons(self, options, call).await
     }
 
     /// Reports whether every member has deleted removed events from disk.
@@ -608,9 +620,20 @@ impl Client {
         path: &str,
         call: &CallOptions,
     ) -> Result<IndexChange, Error> {
+        self.create_index_with(streams, path, &CreateIndexOptions::default(), call).await
+    }
+
+    /// [`Client::create_index`] with options.
+    pub async fn create_index_with(
+        &self,
+        streams: &str,
+        path: &str,
+        options: &CreateIndexOptions,
+        call: &CallOptions,
+    ) -> Result<IndexChange, Error> {
         streams.check("streams")?;
         path.check("path")?;
-        super::indexes::create_index(self, streams, path, call).await
+        super::indexes::create_index(self, streams, path, options, call).await
     }
 
     /// Drops the index on a JSON field, if it exists.
@@ -809,6 +832,15 @@ mod blocking {
             block_on(self.to_async().expire(options, call))
         }
 
+        /// See [`crate::Client::expire_with_reasons`].
+        pub fn expire_with_reasons(
+            &self,
+            options: &ExpireWithReasonsOptions,
+            call: &CallOptions,
+        ) -> Result<ExpiryReport, Error> {
+            block_on(self.to_async().expire_with_reasons(options, call))
+        }
+
         /// See [`crate::Client::removal_status`].
         pub fn removal_status(
             &self,
@@ -991,7 +1023,18 @@ mod blocking {
             path: &str,
             call: &CallOptions,
         ) -> Result<IndexChange, Error> {
-            block_on(self.to_async().create_index(streams, path, call))
+            self.create_index_with(streams, path, &CreateIndexOptions::default(), call)
+        }
+
+        /// See [`crate::Client::create_index_with`].
+        pub fn create_index_with(
+            &self,
+            streams: &str,
+            path: &str,
+            options: &CreateIndexOptions,
+            call: &CallOptions,
+        ) -> Result<IndexChange, Error> {
+            block_on(self.to_async().create_index_with(streams, path, options, call))
         }
 
         /// See [`crate::Client::drop_index`].

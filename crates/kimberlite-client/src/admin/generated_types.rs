@@ -30,6 +30,12 @@ pub struct SetPolicyOptions {
     pub delete_empty: bool,
     /// Selects the stream by its name instead of its id.
     pub stream_name: Option<String>,
+    /// Event types, separated by commas. An event expires only if its subject has a later event of
+    /// one of them. Commands register their aggregates' types by themselves.
+    pub summary_types: Option<String>,
+    /// Expires summaries and dormant histories too, which then load as empty. Requires an expiry
+    /// period.
+    pub expire_summaries: bool,
 }
 
 impl SetPolicyOptions {
@@ -109,6 +115,22 @@ impl SetPolicyOptions {
     #[must_use]
     pub fn stream_name(mut self, stream_name: impl Into<String>) -> Self {
         self.stream_name = Some(stream_name.into());
+        self
+    }
+
+    /// Event types, separated by commas. An event expires only if its subject has a later event of
+    /// one of them. Commands register their aggregates' types by themselves.
+    #[must_use]
+    pub fn summary_types(mut self, summary_types: impl Into<String>) -> Self {
+        self.summary_types = Some(summary_types.into());
+        self
+    }
+
+    /// Expires summaries and dormant histories too, which then load as empty. Requires an expiry
+    /// period.
+    #[must_use]
+    pub fn expire_summaries(mut self, expire_summaries: bool) -> Self {
+        self.expire_summaries = expire_summaries;
         self
     }
 }
@@ -304,6 +326,23 @@ impl ExpireOptions {
         self
     }
 
+    /// Reports the result without removing anything.
+    #[must_use]
+    pub fn dry_run(mut self, dry_run: bool) -> Self {
+        self.dry_run = dry_run;
+        self
+    }
+}
+
+/// The options of [`Client::expire_with_reasons`](crate::Client::expire_with_reasons).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExpireWithReasonsOptions {
+    /// Reports the result without removing anything.
+    pub dry_run: bool,
+}
+
+impl ExpireWithReasonsOptions {
     /// Reports the result without removing anything.
     #[must_use]
     pub fn dry_run(mut self, dry_run: bool) -> Self {
@@ -602,6 +641,25 @@ impl CreateViewOptions {
     }
 }
 
+/// The options of [`Client::create_index_with`](crate::Client::create_index_with).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CreateIndexOptions {
+    /// Rejects an append with the reason `ValueTaken` if another subject has its value of the
+    /// field. It needs one stream, which the call reads to check for duplicates.
+    pub unique: bool,
+}
+
+impl CreateIndexOptions {
+    /// Rejects an append with the reason `ValueTaken` if another subject has its value of the
+    /// field. It needs one stream, which the call reads to check for duplicates.
+    #[must_use]
+    pub fn unique(mut self, unique: bool) -> Self {
+        self.unique = unique;
+        self
+    }
+}
+
 /// The options of [`Client::set_append_rule`](crate::Client::set_append_rule).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -732,7 +790,8 @@ pub struct ProvenEvent {
     pub event_time: String,
     /// The metadata, a JSON object.
     pub metadata: String,
-    /// The principal that wrote the event, if the block's hash covers it.
+    /// The principal that wrote the event, if the block's hash covers it. `kimberlite.migration`
+    /// means that a migration supplied the commit time.
     pub written_by: String,
     /// The person for whom the writer acted.
     pub acting_for: String,
@@ -813,6 +872,9 @@ pub struct VerifiedStream {
     pub unhashed_writers: u64,
     /// The number of events that were lost to damage, and that `give_up_block` has erased.
     pub given_up: u64,
+    /// The number of events whose commit times a migration supplied, including removed ones. They
+    /// are the stream's first.
+    pub supplied_times: u64,
 }
 
 // Only the length of bytes is shown, so that no log contains event data.
@@ -823,6 +885,7 @@ impl std::fmt::Debug for VerifiedStream {
             .field("head", &self.head.len())
             .field("unhashed_writers", &self.unhashed_writers)
             .field("given_up", &self.given_up)
+            .field("supplied_times", &self.supplied_times)
             .finish()
     }
 }
@@ -935,9 +998,10 @@ pub struct ExpireResult {
     pub expired: u64,
     /// The size of their data and attributes.
     pub bytes: u64,
-    /// The number of events that were due, but that a hold or retention period keeps.
+    /// The number of events that were due, but that stay, for example because of a hold or a
+    /// missing summary.
     pub kept: u64,
-    /// The expired events, one range per stream.
+    /// The expired events, by stream and offset.
     pub ranges: Vec<EventRange>,
     /// Whether the list omits ranges because of the `removal_ranges` limit. The counts are
     /// complete.
@@ -949,6 +1013,25 @@ pub struct ExpireResult {
     /// The number of streams that `delete_empty` deleted. A resent call counts only its last
     /// attempt.
     pub deleted_streams: u64,
+}
+
+/// The result of an expiry, and why due events stay. Each counts under the first reason that
+/// applies. A server of version 0.1.1 states no reasons.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExpiryReport {
+    /// What `expire` returns. Its `kept` is the sum of the following counts.
+    pub expiry: ExpireResult,
+    /// The due events that `keep_for` protects.
+    pub kept_by_period: u64,
+    /// The due events that a legal hold protects.
+    pub kept_by_hold: u64,
+    /// The due events whose history has no later summary.
+    pub kept_for_summary: u64,
+    /// The due events that share a block with a protected one.
+    pub kept_in_shared_blocks: u64,
+    /// The due events after one that stays, while a cluster member runs version 0.1.1.
+    pub kept_until_upgrade: u64,
 }
 
 /// The compaction status of one member.
@@ -1172,7 +1255,7 @@ pub struct RewindResult {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct IndexChange {
-    /// Whether this call created or dropped the index.
+    /// Whether this call created or dropped the index, or made it unique.
     pub changed: bool,
     /// The position that the result reflects.
     pub position: u64,

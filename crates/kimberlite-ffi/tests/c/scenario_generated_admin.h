@@ -90,6 +90,7 @@ static void put_VerifiedStream_fields(cJSON *list, KmbField record) {
   convert_bytes(list, field_of(record, "head", NULL));
   convert_number(list, field_of(record, "unhashed_writers", NULL));
   convert_number(list, field_of(record, "given_up", NULL));
+  convert_number(list, field_of(record, "supplied_times", NULL));
 }
 
 __attribute__((unused)) static void convert_VerifiedStream(cJSON *list, KmbField record) { put_VerifiedStream_fields(put_list(list), record); }
@@ -164,6 +165,17 @@ static void put_ExpireResult_fields(cJSON *list, KmbField record) {
 }
 
 __attribute__((unused)) static void convert_ExpireResult(cJSON *list, KmbField record) { put_ExpireResult_fields(put_list(list), record); }
+
+static void put_ExpiryReport_fields(cJSON *list, KmbField record) {
+  convert_ExpireResult(list, field_of(record, "expiry", NULL));
+  convert_number(list, field_of(record, "kept_by_period", NULL));
+  convert_number(list, field_of(record, "kept_by_hold", NULL));
+  convert_number(list, field_of(record, "kept_for_summary", NULL));
+  convert_number(list, field_of(record, "kept_in_shared_blocks", NULL));
+  convert_number(list, field_of(record, "kept_until_upgrade", NULL));
+}
+
+__attribute__((unused)) static void convert_ExpiryReport(cJSON *list, KmbField record) { put_ExpiryReport_fields(put_list(list), record); }
 
 static void put_MemberRemoval_fields(cJSON *list, KmbField record) {
   convert_string(list, field_of(record, "name", NULL));
@@ -356,7 +368,7 @@ __attribute__((unused)) static void convert_TenantUsage(cJSON *list, KmbField re
 static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
   KmbField out;
   if (strcmp(op, "set_policy") == 0) {
-    const char *const names[] = { "stream", "stream", "prefix", "prefix", "keep_for_ms", "keep_for_ms", "locked", "locked", "dry_run", "dry_run", "expire_after_ms", "expire_after_ms", "whole_stream", "whole_stream", "pack_blocks", "pack_blocks", "replace", "replace", "delete_empty", "delete_empty", "stream_name", "stream_name", NULL };
+    const char *const names[] = { "stream", "stream", "prefix", "prefix", "keep_for_ms", "keep_for_ms", "locked", "locked", "dry_run", "dry_run", "expire_after_ms", "expire_after_ms", "whole_stream", "whole_stream", "pack_blocks", "pack_blocks", "replace", "replace", "delete_empty", "delete_empty", "stream_name", "stream_name", "summary_types", "summary_types", "expire_summaries", "expire_summaries", NULL };
     TRY(invoke(KMB_INVOKE_SET_POLICY, false, names, a, &out));
     put_SetPolicyResult_fields(result, out);
     return KMB_OK;
@@ -431,6 +443,12 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     const char *const names[] = { "deleted_tenant", "deleted_tenant", "dry_run", "dry_run", NULL };
     TRY(invoke(KMB_INVOKE_EXPIRE, false, names, a, &out));
     put_ExpireResult_fields(result, out);
+    return KMB_OK;
+  }
+  if (strcmp(op, "expire_with_reasons") == 0) {
+    const char *const names[] = { "dry_run", "dry_run", NULL };
+    TRY(invoke(KMB_INVOKE_EXPIRE_WITH_REASONS, false, names, a, &out));
+    put_ExpiryReport_fields(result, out);
     return KMB_OK;
   }
   if (strcmp(op, "removal_status") == 0) {
@@ -560,7 +578,7 @@ static KmbError call_admin(const char *op, const cJSON *a, cJSON *result) {
     return KMB_OK;
   }
   if (strcmp(op, "create_index") == 0) {
-    const char *const names[] = { "streams", "streams", "path", "path", NULL };
+    const char *const names[] = { "streams", "streams", "path", "path", "unique", "unique", NULL };
     TRY(invoke(KMB_INVOKE_CREATE_INDEX, false, names, a, &out));
     put_IndexChange_fields(result, out);
     return KMB_OK;

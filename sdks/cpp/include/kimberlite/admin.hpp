@@ -45,6 +45,12 @@ struct SetPolicyOptions {
   Timeout timeout = std::nullopt;
   /// Selects the stream by its name instead of its id.
   std::optional<std::string> stream_name = std::nullopt;
+  /// Event types, separated by commas. An event expires only if its subject has a later event of
+  /// one of them. Commands register their aggregates' types by themselves.
+  std::optional<std::string> summary_types = std::nullopt;
+  /// Expires summaries and dormant histories too, which then load as empty. Requires an expiry
+  /// period.
+  bool expire_summaries = false;
 };
 
 /// The options of `place_hold`. Set them by name, because later versions may add more.
@@ -119,6 +125,14 @@ struct EraseStreamOptions {
 struct ExpireOptions {
   /// Removes all events of this deleted tenant instead, except its audit trail.
   std::optional<std::uint64_t> deleted_tenant = std::nullopt;
+  /// Reports the result without removing anything.
+  bool dry_run = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
+/// The options of `expire_with_reasons`. Set them by name, because later versions may add more.
+struct ExpireWithReasonsOptions : private internal::Extensible {
   /// Reports the result without removing anything.
   bool dry_run = false;
   /// The call's deadline.
@@ -228,6 +242,15 @@ struct CreateViewOptions {
   Timeout timeout = std::nullopt;
 };
 
+/// The options of `create_index`. Set them by name, because later versions may add more.
+struct CreateIndexOptions : private internal::Extensible {
+  /// Rejects an append with the reason `ValueTaken` if another subject has its value of the field.
+  /// It needs one stream, which the call reads to check for duplicates.
+  bool unique = false;
+  /// The call's deadline.
+  Timeout timeout = std::nullopt;
+};
+
 /// The options of `set_append_rule`. Set them by name, because later versions may add more.
 struct SetAppendRuleOptions : private internal::Extensible {
   /// Rejects events whose data is not valid JSON.
@@ -330,7 +353,8 @@ struct ProvenEvent {
   std::string event_time{};
   /// The metadata, a JSON object.
   std::string metadata{};
-  /// The principal that wrote the event, if the block's hash covers it.
+  /// The principal that wrote the event, if the block's hash covers it. `kimberlite.migration`
+  /// means that a migration supplied the commit time.
   std::string written_by{};
   /// The person for whom the writer acted.
   std::string acting_for{};
@@ -369,6 +393,9 @@ struct VerifiedStream : private internal::Extensible {
   std::uint64_t unhashed_writers{};
   /// The number of events that were lost to damage, and that `give_up_block` has erased.
   std::uint64_t given_up{};
+  /// The number of events whose commit times a migration supplied, including removed ones. They are
+  /// the stream's first.
+  std::uint64_t supplied_times{};
 };
 
 /// The result of settling an erasure request.
@@ -465,9 +492,10 @@ struct ExpireResult {
   std::uint64_t expired{};
   /// The size of their data and attributes.
   std::uint64_t bytes{};
-  /// The number of events that were due, but that a hold or retention period keeps.
+  /// The number of events that were due, but that stay, for example because of a hold or a missing
+  /// summary.
   std::uint64_t kept{};
-  /// The expired events, one range per stream.
+  /// The expired events, by stream and offset.
   std::vector<EventRange> ranges{};
   /// Whether the list omits ranges because of the `removal_ranges` limit. The counts are complete.
   bool truncated{};
@@ -477,6 +505,23 @@ struct ExpireResult {
   Position position{};
   /// The number of streams that `delete_empty` deleted. A resent call counts only its last attempt.
   std::uint64_t deleted_streams{};
+};
+
+/// The result of an expiry, and why due events stay. Each counts under the first reason that
+/// applies. A server of version 0.1.1 states no reasons.
+struct ExpiryReport : private internal::Extensible {
+  /// What `expire` returns. Its `kept` is the sum of the following counts.
+  ExpireResult expiry{};
+  /// The due events that `keep_for` protects.
+  std::uint64_t kept_by_period{};
+  /// The due events that a legal hold protects.
+  std::uint64_t kept_by_hold{};
+  /// The due events whose history has no later summary.
+  std::uint64_t kept_for_summary{};
+  /// The due events that share a block with a protected one.
+  std::uint64_t kept_in_shared_blocks{};
+  /// The due events after one that stays, while a cluster member runs version 0.1.1.
+  std::uint64_t kept_until_upgrade{};
 };
 
 /// The compaction status of one member.
@@ -667,7 +712,7 @@ struct RewindResult {
 
 /// The result of creating or dropping an index.
 struct IndexChange : private internal::Extensible {
-  /// Whether this call created or dropped the index.
+  /// Whether this call created or dropped the index, or made it unique.
   bool changed{};
   /// The position that the result reflects.
   Position position{};
@@ -816,6 +861,7 @@ inline VerifiedStream read_verified_stream(RecordReader r) {
   result.head = std::string(r.data());
   result.unhashed_writers = r.number();
   result.given_up = r.number();
+  result.supplied_times = r.number();
   return result;
 }
 
@@ -887,6 +933,17 @@ inline ExpireResult read_expire_result(RecordReader r) {
   result.readers = r.nested().elements([](RecordReader &e) { return std::string(e.data()); });
   result.position = r.number();
   result.deleted_streams = r.number();
+  return result;
+}
+
+inline ExpiryReport read_expiry_report(RecordReader r) {
+  ExpiryReport result;
+  result.expiry = read_expire_result(r.nested());
+  result.kept_by_period = r.number();
+  result.kept_by_hold = r.number();
+  result.kept_for_summary = r.number();
+  result.kept_in_shared_blocks = r.number();
+  result.kept_until_upgrade = r.number();
   return result;
 }
 
@@ -1148,6 +1205,8 @@ class AdminCalls {
     if (options.replace) arguments.add("replace", 1U);
     if (options.delete_empty) arguments.add("delete_empty", 1U);
     if (options.stream_name) arguments.add("stream_name", *options.stream_name);
+    if (options.summary_types) arguments.add("summary_types", *options.summary_types);
+    if (options.expire_summaries) arguments.add("expire_summaries", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_SET_POLICY, arguments, options.timeout, internal::read_set_policy_result);
   }
@@ -1299,6 +1358,16 @@ class AdminCalls {
     if (options.dry_run) arguments.add("dry_run", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_EXPIRE, arguments, options.timeout, internal::read_expire_result);
+  }
+
+  /// Expires the tenant's due events as `expire` does, and also counts why the others stay.
+  /// @param options The options.
+  /// @return `ExpiryReport`
+  auto expire_with_reasons(const ExpireWithReasonsOptions &options = {}) {
+    internal::RecordWriter arguments;
+    if (options.dry_run) arguments.add("dry_run", 1U);
+    return static_cast<Derived &>(*this).invoke(
+        KMB_INVOKE_EXPIRE_WITH_REASONS, arguments, options.timeout, internal::read_expiry_report);
   }
 
   /// Reports whether every member has deleted removed events from disk.
@@ -1582,10 +1651,11 @@ class AdminCalls {
   /// @param path The field, as in `mrn` or `$.patient.mrn`.
   /// @param options The options.
   /// @return `IndexChange`
-  auto create_index(std::string_view streams, std::string_view path, const CallOptions &options = {}) {
+  auto create_index(std::string_view streams, std::string_view path, const CreateIndexOptions &options = {}) {
     internal::RecordWriter arguments;
     arguments.add("streams", streams);
     arguments.add("path", path);
+    if (options.unique) arguments.add("unique", 1U);
     return static_cast<Derived &>(*this).invoke(
         KMB_INVOKE_CREATE_INDEX, arguments, options.timeout, internal::read_index_change);
   }

@@ -132,8 +132,8 @@ enum class ErrorReason : std::uint32_t {
   /// EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a redelivery can be
   /// dropped.
   ErasedEventId = 16,
-  /// INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
-  /// value is the event's index in its append.
+  /// INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique index
+  /// needs, so nothing was stored. The value is the event's index in its append.
   RuleViolated = 17,
   /// OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
   /// value is the position to rewind it to.
@@ -154,6 +154,11 @@ enum class ErrorReason : std::uint32_t {
   /// STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
   /// effect.
   NameCaseMismatch = 23,
+  /// INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was
+  /// stored. The value is the event's index in its append.
+  ValueTaken = 24,
+  /// INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value.
+  DuplicateValues = 25,
 };
 
 /// The name in the contract, the same in every language.
@@ -183,6 +188,8 @@ constexpr const char *name(ErrorReason value) noexcept {
     case ErrorReason::OtherSubjects: return "OtherSubjects";
     case ErrorReason::UnverifiableEvents: return "UnverifiableEvents";
     case ErrorReason::NameCaseMismatch: return "NameCaseMismatch";
+    case ErrorReason::ValueTaken: return "ValueTaken";
+    case ErrorReason::DuplicateValues: return "DuplicateValues";
   }
   return "unknown";
 }

@@ -396,6 +396,24 @@ namespace Kimberlite.Client
                 r => ExpireResult.Read(r),
                 cancellationToken);
 
+        /// <summary>Expires the tenant's due events as <c>expire</c> does, and also counts why the
+        /// others stay.</summary>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<ExpiryReport> ExpireWithReasonsAsync(
+            ExpireWithReasonsOptions? options = null,
+            CancellationToken cancellationToken = default) =>
+            InvokeAsync(
+                connection.Trace("expire_with_reasons"),
+                97,
+                call =>
+                {
+                    options?.AddTo(call);
+                },
+                r => ExpiryReport.Read(r),
+                cancellationToken);
+
         /// <summary>Reports whether every member has deleted removed events from disk.</summary>
         /// <param name="options">The options.</param>
         /// <param name="cancellationToken">Cancels the call.</param>
@@ -891,6 +909,21 @@ namespace Kimberlite.Client
             string streams,
             string path,
             CancellationToken cancellationToken = default) =>
+            CreateIndexAsync(streams, path, null, cancellationToken);
+
+        /// <summary>Indexes a JSON field, so that queries find its values without a scan. Existing
+        /// events are indexed in the background; the table <c>_indexes</c> shows when that is
+        /// done.</summary>
+        /// <param name="streams">A stream's name, or a prefix followed by <c>*</c>.</param>
+        /// <param name="path">The field, as in <c>mrn</c> or <c>$.patient.mrn</c>.</param>
+        /// <param name="options">The options.</param>
+        /// <param name="cancellationToken">Cancels the call.</param>
+        /// <returns>The result.</returns>
+        public Task<IndexChange> CreateIndexAsync(
+            string streams,
+            string path,
+            CreateIndexOptions? options,
+            CancellationToken cancellationToken = default) =>
             InvokeAsync(
                 connection.Trace("create_index"),
                 75,
@@ -898,6 +931,7 @@ namespace Kimberlite.Client
                 {
                     call.Add("streams", streams);
                     call.Add("path", path);
+                    options?.AddTo(call);
                 },
                 r => IndexChange.Read(r),
                 cancellationToken);
@@ -1297,6 +1331,15 @@ namespace Kimberlite.Client
             set => streamName = value ?? throw new InvalidArgumentException("StreamName is null");
         }
 
+        /// <summary>Event types, separated by commas. An event expires only if its subject has a
+        /// later event of one of them. Commands register their aggregates' types by
+        /// themselves.</summary>
+        public string? SummaryTypes { get; set; }
+
+        /// <summary>Expires summaries and dormant histories too, which then load as empty. Requires
+        /// an expiry period.</summary>
+        public bool ExpireSummaries { get; set; }
+
         internal void AddTo(Invocation call)
         {
             if (Stream is { } givenStream)
@@ -1342,6 +1385,14 @@ namespace Kimberlite.Client
             if (StreamName is { } givenStreamName)
             {
                 call.Add("stream_name", givenStreamName);
+            }
+            if (SummaryTypes is { } givenSummaryTypes)
+            {
+                call.Add("summary_types", givenSummaryTypes);
+            }
+            if (ExpireSummaries)
+            {
+                call.Add("expire_summaries", true);
             }
         }
     }
@@ -1565,6 +1616,21 @@ namespace Kimberlite.Client
             {
                 call.Add("deleted_tenant", givenDeletedTenant);
             }
+            if (DryRun)
+            {
+                call.Add("dry_run", true);
+            }
+        }
+    }
+
+    /// <summary>The options of <see cref="KimberliteClient.ExpireWithReasonsAsync"/>.</summary>
+    public sealed class ExpireWithReasonsOptions
+    {
+        /// <summary>Reports the result without removing anything.</summary>
+        public bool DryRun { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
             if (DryRun)
             {
                 call.Add("dry_run", true);
@@ -1902,6 +1968,23 @@ namespace Kimberlite.Client
         }
     }
 
+    /// <summary>The options of <c>KimberliteClient.CreateIndexAsync</c>.</summary>
+    public sealed class CreateIndexOptions
+    {
+        /// <summary>Rejects an append with the reason <c>ValueTaken</c> if another subject has its
+        /// value of the field. It needs one stream, which the call reads to check for
+        /// duplicates.</summary>
+        public bool Unique { get; set; }
+
+        internal void AddTo(Invocation call)
+        {
+            if (Unique)
+            {
+                call.Add("unique", true);
+            }
+        }
+    }
+
     /// <summary>The options of <see cref="KimberliteClient.SetAppendRuleAsync"/>.</summary>
     public sealed class SetAppendRuleOptions
     {
@@ -2101,7 +2184,8 @@ namespace Kimberlite.Client
         /// <summary>The metadata, a JSON object.</summary>
         public string Metadata { get; init; } = "";
 
-        /// <summary>The principal that wrote the event, if the block's hash covers it.</summary>
+        /// <summary>The principal that wrote the event, if the block's hash covers it.
+        /// <c>kimberlite.migration</c> means that a migration supplied the commit time.</summary>
         public string WrittenBy { get; init; } = "";
 
         /// <summary>The person for whom the writer acted.</summary>
@@ -2189,12 +2273,17 @@ namespace Kimberlite.Client
         /// has erased.</summary>
         public long GivenUp { get; init; }
 
+        /// <summary>The number of events whose commit times a migration supplied, including removed
+        /// ones. They are the stream's first.</summary>
+        public long SuppliedTimes { get; init; }
+
         internal static VerifiedStream Read(RecordReader r) => new VerifiedStream
         {
             Count = r.Number(),
             Head = r.Data().ToArray(),
             UnhashedWriters = r.Number(),
             GivenUp = r.Number(),
+            SuppliedTimes = r.Number(),
         };
     }
 
@@ -2384,11 +2473,11 @@ namespace Kimberlite.Client
         /// <summary>The size of their data and attributes.</summary>
         public long Bytes { get; init; }
 
-        /// <summary>The number of events that were due, but that a hold or retention period
-        /// keeps.</summary>
+        /// <summary>The number of events that were due, but that stay, for example because of a
+        /// hold or a missing summary.</summary>
         public long Kept { get; init; }
 
-        /// <summary>The expired events, one range per stream.</summary>
+        /// <summary>The expired events, by stream and offset.</summary>
         public IReadOnlyList<EventRange> Ranges { get; init; } = Array.Empty<EventRange>();
 
         /// <summary>Whether the list omits ranges because of the <c>removal_ranges</c> limit. The
@@ -2416,6 +2505,41 @@ namespace Kimberlite.Client
             Readers = r.Nested().Elements(r => r.Text()),
             Position = r.Number(),
             DeletedStreams = r.Number(),
+        };
+    }
+
+    /// <summary>The result of an expiry, and why due events stay. Each counts under the first
+    /// reason that applies. A server of version 0.1.1 states no reasons.</summary>
+    public sealed class ExpiryReport
+    {
+        /// <summary>What <c>expire</c> returns. Its <c>kept</c> is the sum of the following
+        /// counts.</summary>
+        public ExpireResult Expiry { get; init; } = new();
+
+        /// <summary>The due events that <c>keep_for</c> protects.</summary>
+        public long KeptByPeriod { get; init; }
+
+        /// <summary>The due events that a legal hold protects.</summary>
+        public long KeptByHold { get; init; }
+
+        /// <summary>The due events whose history has no later summary.</summary>
+        public long KeptForSummary { get; init; }
+
+        /// <summary>The due events that share a block with a protected one.</summary>
+        public long KeptInSharedBlocks { get; init; }
+
+        /// <summary>The due events after one that stays, while a cluster member runs version
+        /// 0.1.1.</summary>
+        public long KeptUntilUpgrade { get; init; }
+
+        internal static ExpiryReport Read(RecordReader r) => new ExpiryReport
+        {
+            Expiry = ExpireResult.Read(r.Nested()),
+            KeptByPeriod = r.Number(),
+            KeptByHold = r.Number(),
+            KeptForSummary = r.Number(),
+            KeptInSharedBlocks = r.Number(),
+            KeptUntilUpgrade = r.Number(),
         };
     }
 
@@ -2808,7 +2932,7 @@ namespace Kimberlite.Client
     /// <summary>The result of creating or dropping an index.</summary>
     public sealed class IndexChange
     {
-        /// <summary>Whether this call created or dropped the index.</summary>
+        /// <summary>Whether this call created or dropped the index, or made it unique.</summary>
         public bool Changed { get; init; }
 
         /// <summary>The position that the result reflects.</summary>

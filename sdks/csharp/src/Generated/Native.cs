@@ -437,8 +437,9 @@ namespace Kimberlite.Client
         /// redelivery can be dropped.</summary>
         internal const uint ReasonErasedEventId = 16;
 
-        /// <summary>INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing
-        /// was stored. The value is the event's index in its append.</summary>
+        /// <summary>INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what
+        /// a unique index needs, so nothing was stored. The value is the event's index in its
+        /// append.</summary>
         internal const uint ReasonRuleViolated = 17;
 
         /// <summary>OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has
@@ -466,6 +467,14 @@ namespace Kimberlite.Client
         /// <summary>STREAM_EXISTS: the name differs only in case from that of an existing stream.
         /// The call had no effect.</summary>
         internal const uint ReasonNameCaseMismatch = 23;
+
+        /// <summary>INVALID_ARGUMENT: another subject has the event's value of a unique field, so
+        /// nothing was stored. The value is the event's index in its append.</summary>
+        internal const uint ReasonValueTaken = 24;
+
+        /// <summary>INVALID_ARGUMENT: an index was not made unique, because two subjects have the
+        /// same value.</summary>
+        internal const uint ReasonDuplicateValues = 25;
 
         /// <summary>The handler succeeded.</summary>
         internal const uint HandlerHandled = 0;

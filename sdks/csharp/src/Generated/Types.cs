@@ -72,8 +72,9 @@ namespace Kimberlite.Client
         /// <summary>EVENT_ID_CONFLICT: an erased event had the id. Nothing was stored, and a
         /// redelivery can be dropped.</summary>
         ErasedEventId = 16,
-        /// <summary>INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing
-        /// was stored. The value is the event's index in its append.</summary>
+        /// <summary>INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what
+        /// a unique index needs, so nothing was stored. The value is the event's index in its
+        /// append.</summary>
         RuleViolated = 17,
         /// <summary>OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has
         /// passed. The value is the position to rewind it to.</summary>
@@ -95,6 +96,12 @@ namespace Kimberlite.Client
         /// <summary>STREAM_EXISTS: the name differs only in case from that of an existing stream.
         /// The call had no effect.</summary>
         NameCaseMismatch = 23,
+        /// <summary>INVALID_ARGUMENT: another subject has the event's value of a unique field, so
+        /// nothing was stored. The value is the event's index in its append.</summary>
+        ValueTaken = 24,
+        /// <summary>INVALID_ARGUMENT: an index was not made unique, because two subjects have the
+        /// same value.</summary>
+        DuplicateValues = 25,
     }
 
     /// <summary>The severity of a log message.</summary>

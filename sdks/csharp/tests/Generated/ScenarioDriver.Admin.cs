@@ -23,6 +23,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             "EraseOffsetsAsync",
             "EraseStreamAsync",
             "ExpireAsync",
+            "ExpireWithReasonsAsync",
             "RemovalStatusAsync",
             "SettleErasureAsync",
             "EraseSubjectsAsync",
@@ -66,6 +67,8 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("replace")) options.Replace = a.Flag("replace");
                 if (a.Has("delete_empty")) options.DeleteEmpty = a.Flag("delete_empty");
                 if (a.Has("stream_name")) options.StreamName = a.Text("stream_name");
+                if (a.Has("summary_types")) options.SummaryTypes = a.Text("summary_types");
+                if (a.Has("expire_summaries")) options.ExpireSummaries = a.Flag("expire_summaries");
                 var result = await client.SetPolicyAsync(options);
                 return result;
             }
@@ -158,6 +161,13 @@ namespace Kimberlite.Client.Tests.Scenarios
                 if (a.Has("deleted_tenant")) options.DeletedTenant = a.Number("deleted_tenant");
                 if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
                 var result = await client.ExpireAsync(options);
+                return result;
+            }
+            if (op == "expire_with_reasons")
+            {
+                var options = new ExpireWithReasonsOptions();
+                if (a.Has("dry_run")) options.DryRun = a.Flag("dry_run");
+                var result = await client.ExpireWithReasonsAsync(options);
                 return result;
             }
             if (op == "removal_status")
@@ -306,7 +316,9 @@ namespace Kimberlite.Client.Tests.Scenarios
             }
             if (op == "create_index")
             {
-                var result = await client.CreateIndexAsync(a.Text("streams"), a.Text("path"));
+                var options = new CreateIndexOptions();
+                if (a.Has("unique")) options.Unique = a.Flag("unique");
+                var result = await client.CreateIndexAsync(a.Text("streams"), a.Text("path"), options);
                 return result;
             }
             if (op == "drop_index")
@@ -394,7 +406,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             HistoryReport r => new object[] { r.Origin, r.CheckpointSize, r.Streams, r.Events, r.Restores, r.Erased, r.Rewritten, r.Unverifiable, r.Expired },
             ProvenEvent r => new object[] { r.TenantId, r.StreamId, r.StreamName, r.Offset, r.TimestampNs, r.Data, r.EventType, r.Subject, r.EventId, r.EventTime, r.Metadata, r.WrittenBy, r.ActingFor, r.Purpose, r.Rewritten, r.CheckpointSize, r.OtherEvents, r.OtherSubjects },
             VerifiedCheckpoint r => new object[] { r.Origin, r.Size, r.Root, r.Witnesses },
-            VerifiedStream r => new object[] { r.Count, r.Head, r.UnhashedWriters, r.GivenUp },
+            VerifiedStream r => new object[] { r.Count, r.Head, r.UnhashedWriters, r.GivenUp, r.SuppliedTimes },
             ErasureSettlement r => new object[] { r.Calls, r.Kept },
             ErasureReceipt r => new object[] { r.Erased, r.ErasedEarlier, r.Kept, r.Shared, r.Unsalted, r.AuditRecords, r.Ranges, r.KeptRanges, r.Truncated, r.Position, r.Proof },
             SubjectMatch r => new object[] { r.Subject, r.Events, r.IsUnmatched, r.Similar },
@@ -402,6 +414,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             DeleteStreamResult r => new object[] { r.Deleted, r.Position },
             GivenUpBlock r => new object[] { r.FirstOffset, r.EndOffset, r.Events, r.Position },
             ExpireResult r => new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position, r.DeletedStreams },
+            ExpiryReport r => new object[] { r.Expiry, r.KeptByPeriod, r.KeptByHold, r.KeptForSummary, r.KeptInSharedBlocks, r.KeptUntilUpgrade },
             MemberRemoval r => new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes },
             RemovalStatus r => new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept },
             ErasureReaders r => new object[] { r.Readers },

@@ -45,6 +45,12 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		if a.has("stream_name") {
 			options.StreamName = kimberlite.Ptr(a.text("stream_name"))
 		}
+		if a.has("summary_types") {
+			options.SummaryTypes = kimberlite.Ptr(a.text("summary_types"))
+		}
+		if a.has("expire_summaries") {
+			options.ExpireSummaries = a["expire_summaries"] == true
+		}
 		result, err := client.SetPolicy(ctx, options)
 		return result, err
 	case "place_hold":
@@ -135,6 +141,13 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 			options.DryRun = a["dry_run"] == true
 		}
 		result, err := client.Expire(ctx, options)
+		return result, err
+	case "expire_with_reasons":
+		var options kimberlite.ExpireWithReasonsOptions
+		if a.has("dry_run") {
+			options.DryRun = a["dry_run"] == true
+		}
+		result, err := client.ExpireWithReasons(ctx, options)
 		return result, err
 	case "removal_status":
 		var options kimberlite.RemovalStatusOptions
@@ -281,7 +294,11 @@ func callAdmin(ctx context.Context, client *kimberlite.Client, op string, a argu
 		result, err := client.ListViews(ctx)
 		return result, err
 	case "create_index":
-		result, err := client.CreateIndex(ctx, a.text("streams"), a.text("path"))
+		var options kimberlite.CreateIndexOptions
+		if a.has("unique") {
+			options.Unique = a["unique"] == true
+		}
+		result, err := client.CreateIndex(ctx, a.text("streams"), a.text("path"), options)
 		return result, err
 	case "drop_index":
 		result, err := client.DropIndex(ctx, a.text("streams"), a.text("path"))

@@ -106,6 +106,7 @@ if TYPE_CHECKING:
         ErasureSettlement,
         EventRange,
         ExpireResult,
+        ExpiryReport,
         GivenUpBlock,
         GroupStatus,
         HistoryReport,
@@ -152,11 +153,12 @@ else:
         "admin": """
             AppendRuleChange BlockingEvent BlockingEvents ClockConfirmation ClockStatus
             CreateViewResult DeleteStreamResult DropViewResult ErasureOutcome ErasureReaders
-            ErasureReceipt ErasureSettlement EventRange ExpireResult GivenUpBlock GroupStatus
-            HistoryReport IndexChange MemberRemoval ParkedEvent ParkedResult PartitionStatus
-            PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice RemovalStatus RewindResult
-            SetPolicyResult SubjectMatch TenantUsage TokenIdentity VerifiedCheckpoint VerifiedStream
-            ViewInfo ViewList WaitResult parse_removal_notice verify_checkpoint verify_proof
+            ErasureReceipt ErasureSettlement EventRange ExpireResult ExpiryReport GivenUpBlock
+            GroupStatus HistoryReport IndexChange MemberRemoval ParkedEvent ParkedResult
+            PartitionStatus PlaceHoldResult ProvenEvent ReleaseHoldResult RemovalNotice
+            RemovalStatus RewindResult SetPolicyResult SubjectMatch TenantUsage TokenIdentity
+            VerifiedCheckpoint VerifiedStream ViewInfo ViewList WaitResult parse_removal_notice
+            verify_checkpoint verify_proof
         """,
         "aio": "AsyncClient AsyncCursor AsyncFollower AsyncNamedReader AsyncSubscription",
         "errors": "",
@@ -220,6 +222,7 @@ __all__ = [
     "EventRange",
     "EventTable",
     "ExpireResult",
+    "ExpiryReport",
     "Follower",
     "ForkedError",
     "GivenUpBlock",

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         ErasureReceipt,
         ErasureSettlement,
         ExpireResult,
+        ExpiryReport,
         GivenUpBlock,
         GroupStatus,
         HistoryReport,
@@ -61,6 +62,8 @@ class AsyncAdminMethods:
         pack_blocks: bool = False,
         replace: bool = False,
         delete_empty: bool = False,
+        summary_types: str | None = None,
+        expire_summaries: bool = False,
         timeout_ms: int | None = None,
     ) -> SetPolicyResult:
         """Sets the retention policy of a stream, a name prefix or, if neither is given, the whole
@@ -88,6 +91,12 @@ class AsyncAdminMethods:
             Clears the settings that this call omits. Without any setting, removes the policy.
         :param delete_empty:
             Deletes a stream once all of its events have expired. Requires an expiry period.
+        :param summary_types:
+            Event types, separated by commas. An event expires only if its subject has a later event
+            of one of them. Commands register their aggregates' types by themselves.
+        :param expire_summaries:
+            Expires summaries and dormant histories too, which then load as empty. Requires an
+            expiry period.
         """
         from kimberlite._records import Invocation
         from kimberlite.admin import read_set_policy_result
@@ -113,6 +122,10 @@ class AsyncAdminMethods:
             call.flag("replace", replace)
         if delete_empty is not False:
             call.flag("delete_empty", delete_empty)
+        if summary_types is not None:
+            call.text("summary_types", summary_types)
+        if expire_summaries is not False:
+            call.flag("expire_summaries", expire_summaries)
         operation = call.operation("set_policy", self._handle, timeout_ms)
         return read_set_policy_result(await self._queue.run(operation))
 
@@ -402,6 +415,26 @@ class AsyncAdminMethods:
             call.flag("dry_run", dry_run)
         operation = call.operation("expire", self._handle, timeout_ms)
         return read_expire_result(await self._queue.run(operation))
+
+    async def expire_with_reasons(
+        self: Any,
+        *,
+        dry_run: bool = False,
+        timeout_ms: int | None = None,
+    ) -> ExpiryReport:
+        """Expires the tenant's due events as `expire` does, and also counts why the others stay.
+
+        :param dry_run:
+            Reports the result without removing anything.
+        """
+        from kimberlite._records import Invocation
+        from kimberlite.admin import read_expiry_report
+
+        call = Invocation(97)
+        if dry_run is not False:
+            call.flag("dry_run", dry_run)
+        operation = call.operation("expire_with_reasons", self._handle, timeout_ms)
+        return read_expiry_report(await self._queue.run(operation))
 
     async def removal_status(
         self: Any,
@@ -929,6 +962,7 @@ class AsyncAdminMethods:
         streams: str,
         path: str,
         *,
+        unique: bool = False,
         timeout_ms: int | None = None,
     ) -> IndexChange:
         """Indexes a JSON field, so that queries find its values without a scan. Existing events are
@@ -938,6 +972,9 @@ class AsyncAdminMethods:
             A stream's name, or a prefix followed by `*`.
         :param path:
             The field, as in `mrn` or `$.patient.mrn`.
+        :param unique:
+            Rejects an append with the reason `ValueTaken` if another subject has its value of the
+            field. It needs one stream, which the call reads to check for duplicates.
         """
         from kimberlite._records import Invocation
         from kimberlite.admin import read_index_change
@@ -945,6 +982,8 @@ class AsyncAdminMethods:
         call = Invocation(75)
         call.text("streams", streams)
         call.text("path", path)
+        if unique is not False:
+            call.flag("unique", unique)
         operation = call.operation("create_index", self._handle, timeout_ms)
         return read_index_change(await self._queue.run(operation))
 

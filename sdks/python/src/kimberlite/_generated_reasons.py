@@ -60,8 +60,8 @@ class ErrorReason(enum.IntEnum):
     dropped."""
 
     RULE_VIOLATED = 17
-    """INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
-    value is the event's index in its append."""
+    """INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique
+    index needs, so nothing was stored. The value is the event's index in its append."""
 
     SCOPE_WIDENED = 18
     """OFFSET_OUT_OF_RANGE: a reader's filter or grants now include events that it has passed. The
@@ -87,6 +87,13 @@ class ErrorReason(enum.IntEnum):
     NAME_CASE_MISMATCH = 23
     """STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
     effect."""
+
+    VALUE_TAKEN = 24
+    """INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was
+    stored. The value is the event's index in its append."""
+
+    DUPLICATE_VALUES = 25
+    """INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value."""
 
     @classmethod
     def _missing_(cls, value: object) -> "ErrorReason":

@@ -104,6 +104,7 @@ SYSTEM_TABLES: Final[dict[str, tuple[list[str], list[str]]]] = {
         [
             "*",
             "created_ns",
+            "is_unique",
         ],
         ["streams", "path"],
     ),
@@ -111,6 +112,8 @@ SYSTEM_TABLES: Final[dict[str, tuple[list[str], list[str]]]] = {
         [
             "*",
             "delete_empty",
+            "summary_types",
+            "expire_summaries",
         ],
         [],
     ),
@@ -127,6 +130,8 @@ SYSTEM_TABLES: Final[dict[str, tuple[list[str], list[str]]]] = {
             "created_ns",
             "last_timestamp_ns",
             "first_offset",
+            "expired_events",
+            "summary_types",
         ],
         ["id"],
     ),

@@ -165,7 +165,8 @@ class ProvenEvent:
     metadata: str
     """The metadata, a JSON object."""
     written_by: str
-    """The principal that wrote the event, if the block's hash covers it."""
+    """The principal that wrote the event, if the block's hash covers it. `kimberlite.migration`
+    means that a migration supplied the commit time."""
     acting_for: str
     """The person for whom the writer acted."""
     purpose: str
@@ -244,6 +245,9 @@ class VerifiedStream:
     """The number of stored events whose writer the hash chain does not cover."""
     given_up: int = 0
     """The number of events that were lost to damage, and that `give_up_block` has erased."""
+    supplied_times: int = 0
+    """The number of events whose commit times a migration supplied, including removed ones. They
+    are the stream's first."""
 
     __match_args__ = ()
 
@@ -254,6 +258,7 @@ def read_verified_stream(r: Reader) -> VerifiedStream:
         head=r.data(),
         unhashed_writers=r.number(),
         given_up=r.number(),
+        supplied_times=r.number(),
     )
 
 
@@ -431,9 +436,10 @@ class ExpireResult:
     bytes: int
     """The size of their data and attributes."""
     kept: int
-    """The number of events that were due, but that a hold or retention period keeps."""
+    """The number of events that were due, but that stay, for example because of a hold or a missing
+    summary."""
     ranges: tuple[EventRange, ...]
-    """The expired events, one range per stream."""
+    """The expired events, by stream and offset."""
     truncated: bool
     """Whether the list omits ranges because of the `removal_ranges` limit. The counts are
     complete."""
@@ -456,6 +462,38 @@ def read_expire_result(r: Reader) -> ExpireResult:
         readers=r.nested().elements(lambda r: r.text()),
         position=Position(r.number()),
         deleted_streams=r.number(),
+    )
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class ExpiryReport:
+    """The result of an expiry, and why due events stay. Each counts under the first reason that
+    applies. A server of version 0.1.1 states no reasons."""
+
+    expiry: ExpireResult
+    """What `expire` returns. Its `kept` is the sum of the following counts."""
+    kept_by_period: int
+    """The due events that `keep_for` protects."""
+    kept_by_hold: int
+    """The due events that a legal hold protects."""
+    kept_for_summary: int
+    """The due events whose history has no later summary."""
+    kept_in_shared_blocks: int
+    """The due events that share a block with a protected one."""
+    kept_until_upgrade: int
+    """The due events after one that stays, while a cluster member runs version 0.1.1."""
+
+    __match_args__ = ()
+
+
+def read_expiry_report(r: Reader) -> ExpiryReport:
+    return ExpiryReport(
+        expiry=read_expire_result(r.nested()),
+        kept_by_period=r.number(),
+        kept_by_hold=r.number(),
+        kept_for_summary=r.number(),
+        kept_in_shared_blocks=r.number(),
+        kept_until_upgrade=r.number(),
     )
 
 
@@ -837,7 +875,7 @@ class IndexChange:
     """The result of creating or dropping an index."""
 
     changed: bool
-    """Whether this call created or dropped the index."""
+    """Whether this call created or dropped the index, or made it unique."""
     position: Position
     """The position that the result reflects."""
 
@@ -1044,6 +1082,7 @@ __all__ = [
     "ErasureSettlement",
     "EventRange",
     "ExpireResult",
+    "ExpiryReport",
     "GivenUpBlock",
     "GroupStatus",
     "HistoryReport",

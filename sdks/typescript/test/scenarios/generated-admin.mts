@@ -21,6 +21,8 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
           ...(a.has('replace') && { replace: a.flag('replace') }),
           ...(a.has('delete_empty') && { deleteEmpty: a.flag('delete_empty') }),
           ...(a.has('stream_name') && { stream: a.nameOrId() }),
+          ...(a.has('summary_types') && { summaryTypes: a.text('summary_types') }),
+          ...(a.has('expire_summaries') && { expireSummaries: a.flag('expire_summaries') }),
         },
       );
       return result;
@@ -145,6 +147,15 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         {
           ...a.call,
           ...(a.has('deleted_tenant') && { deletedTenant: a.number('deleted_tenant') }),
+          ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
+        },
+      );
+      return result;
+    }
+    case 'expire_with_reasons': {
+      const result = await client.expireWithReasons(
+        {
+          ...a.call,
           ...(a.has('dry_run') && { dryRun: a.flag('dry_run') }),
         },
       );
@@ -370,6 +381,7 @@ export async function callAdmin(client: Client, op: string, a: Arguments): Promi
         a.text('path'),
         {
           ...a.call,
+          ...(a.has('unique') && { unique: a.flag('unique') }),
         },
       );
       return result;

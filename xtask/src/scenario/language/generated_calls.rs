@@ -21,6 +21,8 @@ pub const CALLS: &[Shape] = &[
             ("pack_blocks", Bool),
             ("replace", Bool),
             ("delete_empty", Bool),
+            ("summary_types", Text),
+            ("expire_summaries", Bool),
         ],
         results: &[
             ("streams", Number),
@@ -122,6 +124,7 @@ pub const CALLS: &[Shape] = &[
             ("head", Data),
             ("unhashed_writers", Number),
             ("given_up", Number),
+            ("supplied_times", Number),
         ],
     },
     Shape {
@@ -206,6 +209,20 @@ pub const CALLS: &[Shape] = &[
             ("readers", List(&Text)),
             ("position", Number),
             ("deleted_streams", Number),
+        ],
+    },
+    Shape {
+        name: "expire_with_reasons",
+        shows: "",
+        required: 0,
+        arguments: &[("dry_run", Bool)],
+        results: &[
+            ("expiry", Record),
+            ("kept_by_period", Number),
+            ("kept_by_hold", Number),
+            ("kept_for_summary", Number),
+            ("kept_in_shared_blocks", Number),
+            ("kept_until_upgrade", Number),
         ],
     },
     Shape {
@@ -420,7 +437,7 @@ pub const CALLS: &[Shape] = &[
         name: "create_index",
         shows: "",
         required: 2,
-        arguments: &[("streams", Text), ("path", Text)],
+        arguments: &[("streams", Text), ("path", Text), ("unique", Bool)],
         results: &[("changed", Bool), ("position", Number)],
     },
     Shape {

@@ -53,6 +53,18 @@ pub fn of_friendly(t: &mut Table) {
     );
     rejects(
         t,
+        "Client::set_policy",
+        "summary_types",
+        block_on(client.set_policy(&SetPolicyOptions::default().summary_types(""))),
+    );
+    rejects(
+        t,
+        "blocking::Client::set_policy",
+        "summary_types",
+        blocking.set_policy(&SetPolicyOptions::default().summary_types("")),
+    );
+    rejects(
+        t,
         "Client::place_hold",
         "name",
         block_on(client.place_hold("", &PlaceHoldOptions::default())),
@@ -641,8 +653,32 @@ pub fn of_friendly(t: &mut Table) {
     rejects(t, "blocking::Client::drop_view", "name", blocking.drop_view(""));
     rejects(t, "Client::create_index", "streams", block_on(client.create_index("", "x")));
     rejects(t, "blocking::Client::create_index", "streams", blocking.create_index("", "x"));
+    rejects(
+        t,
+        "Client::create_index_with",
+        "streams",
+        block_on(client.create_index_with("", "x", &CreateIndexOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::create_index_with",
+        "streams",
+        blocking.create_index_with("", "x", &CreateIndexOptions::default()),
+    );
     rejects(t, "Client::create_index", "path", block_on(client.create_index("x", "")));
     rejects(t, "blocking::Client::create_index", "path", blocking.create_index("x", ""));
+    rejects(
+        t,
+        "Client::create_index_with",
+        "path",
+        block_on(client.create_index_with("x", "", &CreateIndexOptions::default())),
+    );
+    rejects(
+        t,
+        "blocking::Client::create_index_with",
+        "path",
+        blocking.create_index_with("x", "", &CreateIndexOptions::default()),
+    );
     rejects(t, "Client::drop_index", "streams", block_on(client.drop_index("", "x")));
     rejects(t, "blocking::Client::drop_index", "streams", blocking.drop_index("", "x"));
     rejects(t, "Client::drop_index", "path", block_on(client.drop_index("x", "")));
@@ -699,6 +735,18 @@ pub fn of_client(t: &mut Table) {
         "blocking::Client::set_policy",
         "stream_name",
         blocking.set_policy(&SetPolicyOptions::default().stream_name(""), &call),
+    );
+    rejects(
+        t,
+        "Client::set_policy",
+        "summary_types",
+        block_on(client.set_policy(&SetPolicyOptions::default().summary_types(""), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::set_policy",
+        "summary_types",
+        blocking.set_policy(&SetPolicyOptions::default().summary_types(""), &call),
     );
     rejects(
         t,
@@ -1423,8 +1471,32 @@ pub fn of_client(t: &mut Table) {
     rejects(t, "blocking::Client::drop_view", "name", blocking.drop_view("", &call));
     rejects(t, "Client::create_index", "streams", block_on(client.create_index("", "x", &call)));
     rejects(t, "blocking::Client::create_index", "streams", blocking.create_index("", "x", &call));
+    rejects(
+        t,
+        "Client::create_index_with",
+        "streams",
+        block_on(client.create_index_with("", "x", &CreateIndexOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::create_index_with",
+        "streams",
+        blocking.create_index_with("", "x", &CreateIndexOptions::default(), &call),
+    );
     rejects(t, "Client::create_index", "path", block_on(client.create_index("x", "", &call)));
     rejects(t, "blocking::Client::create_index", "path", blocking.create_index("x", "", &call));
+    rejects(
+        t,
+        "Client::create_index_with",
+        "path",
+        block_on(client.create_index_with("x", "", &CreateIndexOptions::default(), &call)),
+    );
+    rejects(
+        t,
+        "blocking::Client::create_index_with",
+        "path",
+        blocking.create_index_with("x", "", &CreateIndexOptions::default(), &call),
+    );
     rejects(t, "Client::drop_index", "streams", block_on(client.drop_index("", "x", &call)));
     rejects(t, "blocking::Client::drop_index", "streams", blocking.drop_index("", "x", &call));
     rejects(t, "Client::drop_index", "path", block_on(client.drop_index("x", "", &call)));
@@ -1488,6 +1560,12 @@ fn builders(t: &mut Table) {
     t.holds("SetPolicyOptions::stream_name", "any value", || {
         SetPolicyOptions::default().stream_name("").stream_name.is_some()
     });
+    t.holds("SetPolicyOptions::summary_types", "any value", || {
+        SetPolicyOptions::default().summary_types("").summary_types.is_some()
+    });
+    t.holds("SetPolicyOptions::expire_summaries", "any value", || {
+        SetPolicyOptions::default().expire_summaries(true).expire_summaries
+    });
     t.holds("PlaceHoldOptions::stream", "any value", || {
         PlaceHoldOptions::default().stream(StreamId(0)).stream.is_some()
     });
@@ -1532,6 +1610,9 @@ fn builders(t: &mut Table) {
     });
     t.holds("ExpireOptions::dry_run", "any value", || {
         ExpireOptions::default().dry_run(true).dry_run
+    });
+    t.holds("ExpireWithReasonsOptions::dry_run", "any value", || {
+        ExpireWithReasonsOptions::default().dry_run(true).dry_run
     });
     t.holds("RemovalStatusOptions::reference", "any value", || {
         RemovalStatusOptions::default().reference("").reference.is_some()
@@ -1605,6 +1686,9 @@ fn builders(t: &mut Table) {
     t.holds("CreateViewOptions::replace", "any value", || {
         CreateViewOptions::default().replace(true).replace
     });
+    t.holds("CreateIndexOptions::unique", "any value", || {
+        CreateIndexOptions::default().unique(true).unique
+    });
     t.holds("SetAppendRuleOptions::require_json", "any value", || {
         SetAppendRuleOptions::default().require_json(true).require_json
     });
@@ -1625,8 +1709,9 @@ fn records(t: &mut Table, client: &Client) {
         });
     }
     for number in [
-        6, 7, 8, 1, 2, 3, 4, 5, 81, 16, 17, 18, 10, 11, 19, 82, 83, 80, 96, 41, 40, 12, 13, 14, 32,
-        33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57, 58,
+        6, 7, 8, 1, 2, 3, 4, 5, 81, 16, 17, 18, 10, 97, 11, 19, 82, 83, 80, 96, 41, 40, 12, 13, 14,
+        32, 33, 34, 35, 36, 37, 38, 70, 71, 72, 75, 76, 77, 73, 74, 50, 51, 52, 53, 54, 55, 56, 57,
+        58,
     ] {
         t.refused("invoke", "an unknown argument", invalid, &["subjcet"], || {
             block_on(invoke(client, number, &record, &CallOptions::default()))

@@ -621,8 +621,8 @@ final class Abi {
     static final int REASON_ERASED_EVENT_ID = 16;
 
     /**
-     * INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
-     * value is the event's index in its append.
+     * INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique
+     * index needs, so nothing was stored. The value is the event's index in its append.
      */
     static final int REASON_RULE_VIOLATED = 17;
 
@@ -663,6 +663,17 @@ final class Abi {
      * effect.
      */
     static final int REASON_NAME_CASE_MISMATCH = 23;
+
+    /**
+     * INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was
+     * stored. The value is the event's index in its append.
+     */
+    static final int REASON_VALUE_TAKEN = 24;
+
+    /**
+     * INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value.
+     */
+    static final int REASON_DUPLICATE_VALUES = 25;
 
     /**
      * The handler succeeded.

@@ -446,6 +446,34 @@ abstract class AsyncAdminMethods {
     }
 
     /**
+     * Expires the tenant's due events as {@code expire} does, and also counts why the others stay.
+     *
+     * @return the result
+     */
+    public CompletableFuture<ExpiryReport> expireWithReasons() {
+        return expireWithReasons(ExpireWithReasonsOptions.DEFAULT);
+    }
+
+    /**
+     * Expires the tenant's due events as {@code expire} does, and also counts why the others stay.
+     *
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<ExpiryReport> expireWithReasons(ExpireWithReasonsOptions options) {
+        Invocation call = new Invocation(97);
+        options.addTo(call);
+        var read = new java.util.function.Function<Invocation.Reader, ExpiryReport>() {
+            @Override
+            public ExpiryReport apply(Invocation.Reader r) {
+                return ExpiryReport.read(r);
+            }
+        };
+        return start(
+                call.operation("expire_with_reasons", 0, operations(), read));
+    }
+
+    /**
      * Reports whether every member has deleted removed events from disk.
      *
      * @return the result
@@ -1019,9 +1047,23 @@ abstract class AsyncAdminMethods {
      * @return the result
      */
     public CompletableFuture<IndexChange> createIndex(String streams, String path) {
+        return createIndex(streams, path, CreateIndexOptions.DEFAULT);
+    }
+
+    /**
+     * Indexes a JSON field, so that queries find its values without a scan. Existing events are
+     * indexed in the background; the table {@code _indexes} shows when that is done.
+     *
+     * @param streams A stream's name, or a prefix followed by {@code *}.
+     * @param path The field, as in {@code mrn} or {@code $.patient.mrn}.
+     * @param options the options
+     * @return the result
+     */
+    public CompletableFuture<IndexChange> createIndex(String streams, String path, CreateIndexOptions options) {
         Invocation call = new Invocation(75);
         call.add("streams", streams);
         call.add("path", path);
+        options.addTo(call);
         var read = new java.util.function.Function<Invocation.Reader, IndexChange>() {
             @Override
             public IndexChange apply(Invocation.Reader r) {

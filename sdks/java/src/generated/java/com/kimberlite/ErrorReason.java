@@ -92,8 +92,8 @@ public enum ErrorReason {
     ERASED_EVENT_ID,
 
     /**
-     * INVALID_ARGUMENT: an event violates an append rule of its stream, so nothing was stored. The
-     * value is the event's index in its append.
+     * INVALID_ARGUMENT: an event violates an append rule of its stream, or lacks what a unique
+     * index needs, so nothing was stored. The value is the event's index in its append.
      */
     RULE_VIOLATED,
 
@@ -133,7 +133,18 @@ public enum ErrorReason {
      * STREAM_EXISTS: the name differs only in case from that of an existing stream. The call had no
      * effect.
      */
-    NAME_CASE_MISMATCH;
+    NAME_CASE_MISMATCH,
+
+    /**
+     * INVALID_ARGUMENT: another subject has the event's value of a unique field, so nothing was
+     * stored. The value is the event's index in its append.
+     */
+    VALUE_TAKEN,
+
+    /**
+     * INVALID_ARGUMENT: an index was not made unique, because two subjects have the same value.
+     */
+    DUPLICATE_VALUES;
 
     static ErrorReason of(int number) {
         return switch (number) {
@@ -160,6 +171,8 @@ public enum ErrorReason {
             case 21 -> OTHER_SUBJECTS;
             case 22 -> UNVERIFIABLE_EVENTS;
             case 23 -> NAME_CASE_MISMATCH;
+            case 24 -> VALUE_TAKEN;
+            case 25 -> DUPLICATE_VALUES;
             default -> UNSPECIFIED;
         };
     }

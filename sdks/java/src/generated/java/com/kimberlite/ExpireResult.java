@@ -7,8 +7,9 @@ package com.kimberlite;
  *
  * @param expired The number of events that expired.
  * @param bytes The size of their data and attributes.
- * @param kept The number of events that were due, but that a hold or retention period keeps.
- * @param ranges The expired events, one range per stream.
+ * @param kept The number of events that were due, but that stay, for example because of a hold or a
+ * missing summary.
+ * @param ranges The expired events, by stream and offset.
  * @param truncated Whether the list omits ranges because of the {@code removal_ranges} limit. The
  * counts are complete.
  * @param readers The named readers that have not reached the end of the expired events.

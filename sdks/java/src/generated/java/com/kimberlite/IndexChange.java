@@ -36,7 +36,7 @@ public final class IndexChange {
     }
 
     /**
-     * Whether this call created or dropped the index.
+     * Whether this call created or dropped the index, or made it unique.
      *
      * @return the value
      */

@@ -118,12 +118,15 @@ final class JdbcContract {
             Map.entry("_indexes", new Table(
                     List.of(
                             "*",
-                            "created_ns"),
+                            "created_ns",
+                            "is_unique"),
                     List.of("streams", "path"))),
             Map.entry("_policies", new Table(
                     List.of(
                             "*",
-                            "delete_empty"),
+                            "delete_empty",
+                            "summary_types",
+                            "expire_summaries"),
                     List.of())),
             Map.entry("_removals", new Table(
                     List.of(
@@ -135,7 +138,9 @@ final class JdbcContract {
                             "*",
                             "created_ns",
                             "last_timestamp_ns",
-                            "first_offset"),
+                            "first_offset",
+                            "expired_events",
+                            "summary_types"),
                     List.of("id"))),
             Map.entry("_views", new Table(
                     List.of(

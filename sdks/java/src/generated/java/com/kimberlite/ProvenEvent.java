@@ -16,7 +16,8 @@ package com.kimberlite;
  * @param eventId The writer's id for the event.
  * @param eventTime The event time that the writer gave, in RFC 3339 format.
  * @param metadata The metadata, a JSON object.
- * @param writtenBy The principal that wrote the event, if the block's hash covers it.
+ * @param writtenBy The principal that wrote the event, if the block's hash covers it. {@code
+ * kimberlite.migration} means that a migration supplied the commit time.
  * @param actingFor The person for whom the writer acted.
  * @param purpose The purpose that the writer gave.
  * @param rewritten Whether other events of its block were erased. If so, the proof shows the event

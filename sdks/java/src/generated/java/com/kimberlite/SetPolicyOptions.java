@@ -6,7 +6,7 @@ package com.kimberlite;
 public final class SetPolicyOptions {
     /** Sets no option. */
     public static final SetPolicyOptions DEFAULT =
-            new SetPolicyOptions(null, null, null, null, null, null, null, null, null, null, null);
+            new SetPolicyOptions(null, null, null, null, null, null, null, null, null, null, null, null, null);
 
     private final StreamId stream;
     private final String prefix;
@@ -19,6 +19,8 @@ public final class SetPolicyOptions {
     private final Boolean replace;
     private final Boolean deleteEmpty;
     private final String streamName;
+    private final String summaryTypes;
+    private final Boolean expireSummaries;
 
     private SetPolicyOptions(
             StreamId stream,
@@ -31,7 +33,9 @@ public final class SetPolicyOptions {
             Boolean packBlocks,
             Boolean replace,
             Boolean deleteEmpty,
-            String streamName) {
+            String streamName,
+            String summaryTypes,
+            Boolean expireSummaries) {
         this.stream = stream;
         this.prefix = prefix;
         this.keepFor = keepFor;
@@ -43,6 +47,8 @@ public final class SetPolicyOptions {
         this.replace = replace;
         this.deleteEmpty = deleteEmpty;
         this.streamName = streamName;
+        this.summaryTypes = summaryTypes;
+        this.expireSummaries = expireSummaries;
     }
 
     /**
@@ -53,7 +59,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withStream(StreamId stream) {
         java.util.Objects.requireNonNull(stream, "stream");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, null);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, null, summaryTypes, expireSummaries);
     }
 
     /**
@@ -65,7 +71,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withPrefix(String prefix) {
         java.util.Objects.requireNonNull(prefix, "prefix");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -76,7 +82,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withKeepFor(java.time.Duration keepFor) {
         java.util.Objects.requireNonNull(keepFor, "keepFor");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -86,7 +92,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withLocked(boolean locked) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -96,7 +102,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withDryRun(boolean dryRun) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -107,7 +113,7 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withExpireAfter(java.time.Duration expireAfter) {
         java.util.Objects.requireNonNull(expireAfter, "expireAfter");
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -117,7 +123,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withWholeStream(boolean wholeStream) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -128,7 +134,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withPackBlocks(boolean packBlocks) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -138,7 +144,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withReplace(boolean replace) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -148,7 +154,7 @@ public final class SetPolicyOptions {
      * @return a copy with this option
      */
     public SetPolicyOptions withDeleteEmpty(boolean deleteEmpty) {
-        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     /**
@@ -159,7 +165,30 @@ public final class SetPolicyOptions {
      */
     public SetPolicyOptions withStreamName(String streamName) {
         java.util.Objects.requireNonNull(streamName, "streamName");
-        return new SetPolicyOptions(null, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName);
+        return new SetPolicyOptions(null, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
+    }
+
+    /**
+     * Event types, separated by commas. An event expires only if its subject has a later event of
+     * one of them. Commands register their aggregates' types by themselves.
+     *
+     * @param summaryTypes the option's value
+     * @return a copy with this option
+     */
+    public SetPolicyOptions withSummaryTypes(String summaryTypes) {
+        java.util.Objects.requireNonNull(summaryTypes, "summaryTypes");
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
+    }
+
+    /**
+     * Expires summaries and dormant histories too, which then load as empty. Requires an expiry
+     * period.
+     *
+     * @param expireSummaries the option's value
+     * @return a copy with this option
+     */
+    public SetPolicyOptions withExpireSummaries(boolean expireSummaries) {
+        return new SetPolicyOptions(stream, prefix, keepFor, locked, dryRun, expireAfter, wholeStream, packBlocks, replace, deleteEmpty, streamName, summaryTypes, expireSummaries);
     }
 
     void addTo(Invocation call) {
@@ -195,6 +224,12 @@ public final class SetPolicyOptions {
         }
         if (streamName != null) {
             call.add("stream_name", streamName);
+        }
+        if (summaryTypes != null) {
+            call.add("summary_types", summaryTypes);
+        }
+        if (expireSummaries != null) {
+            call.add("expire_summaries", expireSummaries);
         }
     }
 }

@@ -14,6 +14,7 @@ public final class VerifiedStream {
     private final byte[] head;
     private final long unhashedWriters;
     private final long givenUp;
+    private final long suppliedTimes;
 
     @JsonCreator(mode = JsonCreator.Mode.DELEGATING)
     private VerifiedStream(Builder builder) {
@@ -21,6 +22,7 @@ public final class VerifiedStream {
         head = java.util.Objects.requireNonNull(builder.head, "head");
         unhashedWriters = builder.unhashedWriters;
         givenUp = builder.givenUp;
+        suppliedTimes = builder.suppliedTimes;
     }
 
     /**
@@ -38,6 +40,7 @@ public final class VerifiedStream {
                 .head(r.data())
                 .unhashedWriters(r.number())
                 .givenUp(r.number())
+                .suppliedTimes(r.number())
                 .build();
     }
 
@@ -81,9 +84,20 @@ public final class VerifiedStream {
         return givenUp;
     }
 
+    /**
+     * The number of events whose commit times a migration supplied, including removed ones. They
+     * are the stream's first.
+     *
+     * @return the value
+     */
+    @JsonProperty
+    public long suppliedTimes() {
+        return suppliedTimes;
+    }
+
     private Object[] components() {
         return new Object[] {
-            count, head, unhashedWriters, givenUp
+            count, head, unhashedWriters, givenUp, suppliedTimes
         };
     }
 
@@ -105,6 +119,7 @@ public final class VerifiedStream {
                 + ", head=" + head.length + " bytes"
                 + ", unhashedWriters=" + unhashedWriters
                 + ", givenUp=" + givenUp
+                + ", suppliedTimes=" + suppliedTimes
                 + "]";
     }
 
@@ -115,6 +130,7 @@ public final class VerifiedStream {
         private byte[] head = new byte[0];
         private long unhashedWriters;
         private long givenUp;
+        private long suppliedTimes;
 
         private Builder() {}
 
@@ -159,6 +175,17 @@ public final class VerifiedStream {
          */
         public Builder givenUp(long givenUp) {
             this.givenUp = givenUp;
+            return this;
+        }
+
+        /**
+         * Sets {@link VerifiedStream#suppliedTimes()}.
+         *
+         * @param suppliedTimes the value
+         * @return this builder
+         */
+        public Builder suppliedTimes(long suppliedTimes) {
+            this.suppliedTimes = suppliedTimes;
             return this;
         }
 

@@ -45,6 +45,12 @@ final class ScenarioGeneratedAdmin {
                 if (a.has("stream_name")) {
                     chosen = chosen.withStreamName(a.text("stream_name"));
                 }
+                if (a.has("summary_types")) {
+                    chosen = chosen.withSummaryTypes(a.text("summary_types"));
+                }
+                if (a.has("expire_summaries")) {
+                    chosen = chosen.withExpireSummaries(a.flag("expire_summaries"));
+                }
                 var options = chosen;
                 var result = scenario.of(c -> c.setPolicy(options), c -> c.setPolicy(options));
                 return result;
@@ -184,6 +190,15 @@ final class ScenarioGeneratedAdmin {
                 }
                 var options = chosen;
                 var result = scenario.of(c -> c.expire(options), c -> c.expire(options));
+                return result;
+            }
+            case "expire_with_reasons" -> {
+                var chosen = ExpireWithReasonsOptions.DEFAULT;
+                if (a.has("dry_run")) {
+                    chosen = chosen.withDryRun(a.flag("dry_run"));
+                }
+                var options = chosen;
+                var result = scenario.of(c -> c.expireWithReasons(options), c -> c.expireWithReasons(options));
                 return result;
             }
             case "removal_status" -> {
@@ -394,7 +409,12 @@ final class ScenarioGeneratedAdmin {
             case "create_index" -> {
                 var streams = a.text("streams");
                 var path = a.text("path");
-                var result = scenario.of(c -> c.createIndex(streams, path), c -> c.createIndex(streams, path));
+                var chosen = CreateIndexOptions.DEFAULT;
+                if (a.has("unique")) {
+                    chosen = chosen.withUnique(a.flag("unique"));
+                }
+                var options = chosen;
+                var result = scenario.of(c -> c.createIndex(streams, path, options), c -> c.createIndex(streams, path, options));
                 return result;
             }
             case "drop_index" -> {
@@ -500,7 +520,7 @@ final class ScenarioGeneratedAdmin {
             return List.<Object>of(r.origin(), r.size(), r.root(), r.witnesses());
         }
         if (value instanceof VerifiedStream r) {
-            return List.<Object>of(r.count(), r.head(), r.unhashedWriters(), r.givenUp());
+            return List.<Object>of(r.count(), r.head(), r.unhashedWriters(), r.givenUp(), r.suppliedTimes());
         }
         if (value instanceof ErasureSettlement r) {
             return List.<Object>of(r.calls(), r.kept());
@@ -522,6 +542,9 @@ final class ScenarioGeneratedAdmin {
         }
         if (value instanceof ExpireResult r) {
             return List.<Object>of(r.expired(), r.bytes(), r.kept(), r.ranges(), r.truncated(), r.readers(), r.position(), r.deletedStreams());
+        }
+        if (value instanceof ExpiryReport r) {
+            return List.<Object>of(r.expiry(), r.keptByPeriod(), r.keptByHold(), r.keptForSummary(), r.keptInSharedBlocks(), r.keptUntilUpgrade());
         }
         if (value instanceof MemberRemoval r) {
             return List.<Object>of(r.name(), r.isRemoved(), r.obstacle(), r.doneBytes(), r.totalBytes());
