@@ -1821,6 +1821,8 @@ type ExpiryReport struct {
 	KeptByHold uint64
 	// The due events whose history has no later summary.
 	KeptForSummary uint64
+	// The due events that give a subject that stays its value of a unique field.
+	KeptForUniqueValue uint64
 	// The due events that share a block with a protected one.
 	KeptInSharedBlocks uint64
 	// The due events after one that stays, while a cluster member runs version 0.1.1.
@@ -1832,6 +1834,7 @@ func readExpiryReport(r record) (result ExpiryReport) {
 	result.KeptByPeriod = r.number()
 	result.KeptByHold = r.number()
 	result.KeptForSummary = r.number()
+	result.KeptForUniqueValue = r.number()
 	result.KeptInSharedBlocks = r.number()
 	result.KeptUntilUpgrade = r.number()
 	return result

@@ -116,11 +116,12 @@ async fn remove_again(
         let engine = directory.open_engine(RecoveryClock::new(None, (log_ns, 0), &later))?;
         // The copy supplies only the records of the later entries.
         let unread = 0..=u64::MAX;
-        let removed = engine.reapply_erasures(&later, &[unread]).and_then(|_| {
+        let changes = LaterChanges::default();
+        let removed = engine.reapply_erasures(&later, &changes, &[unread]).and_then(|_| {
             if engine.is_complete() {
                 // Removals that only the copy has show that the directory has lost entries.
                 if may_lack_entries || !later.is_empty() {
-                    engine.record_gap(TrailGap::Truncated, position, &LaterChanges::default())?;
+                    engine.record_gap(TrailGap::Truncated, position, &changes)?;
                 }
                 if has_new_id || !later.is_empty() {
                     known_backups::record(&engine, Vec::new(), None, position, None)?;

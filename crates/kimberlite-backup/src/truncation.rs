@@ -119,6 +119,8 @@ impl TruncatedPart {
         })?;
         unreadable.extend((last_read < position).then(|| last_read + 1..=position));
         let mut changes = later.unwrap_or_default();
+        // A repair that failed here could never be finished.
+        changes.accepts_loss = true;
         let mut removals = changes.take_removals();
         removals.retain(|record| record.position > end);
         // Earlier damage may hide records whose effects a checkpoint has.
@@ -142,7 +144,8 @@ impl TruncatedPart {
         engine.begin_recovery();
         let notes = self.changes.erasure_notes();
         let remaining = notes.partition_point(|note| note.index <= end);
-        let reapplied = reapply(engine, &notes[remaining..], &self.removals, &self.unreadable)?;
+        let reapplied =
+            reapply(engine, &notes[remaining..], &self.removals, &self.changes, &self.unreadable)?;
         let later_rules = engine.carry_over(&self.changes)?;
         // A directory that only needs a new id is a copy, which may be older than its original.
         let gap = if self.end.is_some() { TrailGap::Truncated } else { TrailGap::Restored };

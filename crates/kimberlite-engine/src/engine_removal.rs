@@ -191,6 +191,7 @@ impl Engine {
     /// and policies. Blocks, and returns how many events each record removed.
     ///
     /// An expiry is repeated only if an erasure relies on it, or its events are already compacted.
+    /// It leaves the events that a history needs, if `later` shows that their subject was not erased.
     /// CORRUPTION if a record belongs to another history.
     ///
     /// `unread` has the positions whose entries [`Engine::reapply_erasure_notes`] did not get. A
@@ -198,9 +199,10 @@ impl Engine {
     pub fn reapply_erasures(
         &self,
         records: &[RemovalRecord],
+        later: &LaterChanges,
         unread: &[RangeInclusive<u64>],
     ) -> Result<Vec<u64>, Error> {
-        block_on(restore::reapply(self.removals(), records, unread))
+        block_on(restore::reapply(self.removals(), records, later, unread))
     }
 
     /// Gives a restored database the subjects of the later requests that are still open. Call it

@@ -30,7 +30,9 @@ pub use history::{EventRange, HistoryInput, HistoryReport, HistoryVerifier};
 pub use keys::PublicKey;
 pub use kimberlite_wire::sha256::Hash;
 pub use migration::MIGRATION_WRITER;
-pub use record::{Deletion, ExpireRanges, GIVEN_UP_REFERENCE, Migration, REQUESTS_STREAM, reference_hash};
+pub use record::{
+    Deletion, ExpireRanges, GIVEN_UP_REFERENCE, Migration, REQUESTS_STREAM, reference_hash,
+};
 pub use record::{Erase, ErasedRange, Expire, Head, LedgerEntry, Policy, Restore, SharedBlock};
 #[cfg(not(target_family = "wasm"))]
 pub use signer::Signer;

@@ -737,6 +737,7 @@ impl ToJson for kimberlite_client::ExpiryReport {
             self.kept_by_period.to_json(),
             self.kept_by_hold.to_json(),
             self.kept_for_summary.to_json(),
+            self.kept_for_unique_value.to_json(),
             self.kept_in_shared_blocks.to_json(),
             self.kept_until_upgrade.to_json(),
         ])

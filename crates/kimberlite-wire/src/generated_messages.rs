@@ -1302,6 +1302,8 @@ pub struct KeptEvents {
     pub hold: u64,
     /// Their history has no later summary.
     pub summary: u64,
+    /// They give a subject that stays its value of a unique field.
+    pub unique_value: u64,
     /// They share a block with a protected event.
     pub shared_block: u64,
     /// They follow an event that stays, and a cluster member runs version 0.1.1.
@@ -1314,6 +1316,7 @@ impl KeptEvents {
         self.period.put(out);
         self.hold.put(out);
         self.summary.put(out);
+        self.unique_value.put(out);
         self.shared_block.put(out);
         self.upgrade.put(out);
     }
@@ -1329,6 +1332,7 @@ impl KeptEvents {
             period: reader.required("period")?,
             hold: reader.required("hold")?,
             summary: reader.required("summary")?,
+            unique_value: reader.required("unique_value")?,
             shared_block: reader.required("shared_block")?,
             upgrade: reader.required("upgrade")?,
         })

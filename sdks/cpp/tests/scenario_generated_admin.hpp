@@ -163,6 +163,7 @@ inline Json fields_of(const kimberlite::ExpiryReport &r) {
       r.kept_by_period,
       r.kept_by_hold,
       r.kept_for_summary,
+      r.kept_for_unique_value,
       r.kept_in_shared_blocks,
       r.kept_until_upgrade);
 }

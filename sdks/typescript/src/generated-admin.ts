@@ -958,6 +958,10 @@ export interface ExpiryReport {
    */
   readonly keptForSummary: number;
   /**
+   * The due events that give a subject that stays its value of a unique field.
+   */
+  readonly keptForUniqueValue: number;
+  /**
    * The due events that share a block with a protected one.
    */
   readonly keptInSharedBlocks: number;
@@ -973,6 +977,7 @@ function readExpiryReport(r: RecordReader): ExpiryReport {
     keptByPeriod: r.number(),
     keptByHold: r.number(),
     keptForSummary: r.number(),
+    keptForUniqueValue: r.number(),
     keptInSharedBlocks: r.number(),
     keptUntilUpgrade: r.number(),
   });

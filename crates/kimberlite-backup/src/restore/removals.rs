@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use kimberlite_engine::{ChainCheck, Engine, LaterRule, TrailGap};
+use kimberlite_engine::{ChainCheck, Engine, LaterChanges, LaterRule, TrailGap};
 use kimberlite_log::LogEntry;
 use kimberlite_proof::LedgerEntry;
 use kimberlite_wire::{Error, ErrorCode, RemovalRecord};
@@ -273,7 +273,8 @@ impl LaterRemovals {
         let notes = log.changes.erasure_notes();
         let unskipped = notes.partition_point(|note| note.index <= self.skip_after);
         self.records.retain(|record| record.position <= self.skip_after || is_of_requests(record));
-        let reapplied = reapply(engine, &notes[..unskipped], &self.records, &log.unread())?;
+        let notes = &notes[..unskipped];
+        let reapplied = reapply(engine, notes, &self.records, &log.changes, &log.unread())?;
         for tenant_id in engine.tenant_ids().into_iter().filter(|_| self.skipped_unreadable) {
             self.skipped.entry(tenant_id).or_default();
         }
@@ -306,10 +307,11 @@ pub(crate) fn reapply(
     engine: &Engine,
     notes: &[LogEntry],
     records: &[RemovalRecord],
+    later: &LaterChanges,
     unread: &[RangeInclusive<u64>],
 ) -> Result<Vec<ReappliedRemoval>, Error> {
     engine.reapply_erasure_notes(notes)?;
-    let counts = engine.reapply_erasures(records, unread)?;
+    let counts = engine.reapply_erasures(records, later, unread)?;
     engine.restore_erasure_subjects(notes)?;
     let effective = records.iter().zip(counts).filter(|(_, events)| *events > 0);
     let reapplied = effective.map(|(record, events)| {

@@ -83,6 +83,7 @@ async fn call(
         ("by a retention period", report.kept_by_period),
         ("by a legal hold", report.kept_by_hold),
         ("until a later summary", report.kept_for_summary),
+        ("for a unique value", report.kept_for_unique_value),
         ("in blocks with protected events", report.kept_in_shared_blocks),
         ("until every member is upgraded", report.kept_until_upgrade),
     ];

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use kimberlite::blocking::Client;
 use kimberlite::typed::{Aggregate, CommandOptions, EventCodec, execute_all_blocking};
-use kimberlite::{Config, Error, ErrorCode};
+use kimberlite::{Config, Error, ErrorCode, StreamId};
 use kimberlite_server::{Server, ServerConfig};
 use serde::{Deserialize, Serialize};
 
@@ -381,10 +381,10 @@ fn a_sealed_database_founds_a_cluster() {
     let _cluster = crate::cluster::DevCluster::start_with(&mut home, "127.0.0.1:0", &[]);
     let client = Client::connect(Config::new([home.address.clone()]).token(TOKEN)).unwrap();
     let stream = client.stream_by_name("accounts").unwrap().stream_id;
-    client.append(stream, ["new"]).unwrap();
+    client.append(StreamId(stream), ["new"]).unwrap();
     let verified = kimberlite_testbed::wait_for("every member has the stream", || {
         let has_joined = client.cluster_status().ok()?.members.len() == 3;
-        client.verify_cluster(stream).ok().filter(|_| has_joined)
+        client.verify_cluster(StreamId(stream)).ok().filter(|_| has_joined)
     });
     assert_eq!((verified.count, verified.supplied_times), (4, 3));
 }

@@ -906,6 +906,7 @@ impl ToRecord for ExpiryReport {
             ("kept_by_period", &self.kept_by_period),
             ("kept_by_hold", &self.kept_by_hold),
             ("kept_for_summary", &self.kept_for_summary),
+            ("kept_for_unique_value", &self.kept_for_unique_value),
             ("kept_in_shared_blocks", &self.kept_in_shared_blocks),
             ("kept_until_upgrade", &self.kept_until_upgrade),
         ])

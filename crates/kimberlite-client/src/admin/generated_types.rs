@@ -1028,6 +1028,8 @@ pub struct ExpiryReport {
     pub kept_by_hold: u64,
     /// The due events whose history has no later summary.
     pub kept_for_summary: u64,
+    /// The due events that give a subject that stays its value of a unique field.
+    pub kept_for_unique_value: u64,
     /// The due events that share a block with a protected one.
     pub kept_in_shared_blocks: u64,
     /// The due events after one that stays, while a cluster member runs version 0.1.1.

@@ -189,6 +189,7 @@ async fn report_expiry(
         kept_by_period: kept.period,
         kept_by_hold: kept.hold,
         kept_for_summary: kept.summary,
+        kept_for_unique_value: kept.unique_value,
         kept_in_shared_blocks: kept.shared_block,
         kept_until_upgrade: kept.upgrade,
     })

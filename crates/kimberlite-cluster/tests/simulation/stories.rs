@@ -28,7 +28,7 @@ use crate::world::World;
 /// It gets the numbers of the leader and of the two followers.
 type Story = fn(&mut World, [usize; 3]);
 
-pub const ALL: [(&str, Story); 57] = [
+pub const ALL: [(&str, Story); 58] = [
     ("a deposed leader commits no command", command_stories::a_deposed_leader_commits_no_command),
     ("a replacement copies files", join_stories::a_replacement_copies_files),
     ("a copy resumes", join_stories::a_copy_resumes),

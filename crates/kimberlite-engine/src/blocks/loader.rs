@@ -79,6 +79,17 @@ impl BlockLoader {
         self.log.index()
     }
 
+    /// The number of events in the transaction at a position; `None` if the entry is none. It reads
+    /// the entry's segment up to it.
+    pub(crate) fn transaction_events(&self, position: u64) -> Result<Option<u64>, Error> {
+        let Some((entry, _)) = self.log.entries(position..position + 1)?.next().transpose()? else {
+            return Ok(None);
+        };
+        let mut rows = entry.draft.rows.iter();
+        let transaction = rows.find(|row| row.stream_id == 0 && row.count > 0);
+        Ok(transaction.map(|row| u64::from(row.count)))
+    }
+
     /// Starts a scan of the log at the entry of `first`, which closely follows that of `earlier`.
     pub(crate) fn start_scan(&self, earlier: &BlockLocation, first: &BlockLocation) -> BlockScan {
         self.log.scan_blocks(earlier, first)

@@ -182,9 +182,8 @@ impl Command {
         is_outdated: bool,
     ) -> Result<Vec<PartEvents<'a>>, Error> {
         let command = self.described();
-        // The event ids alone identify a command that has one part and no fingerprint.
-        let needs_digest = !command.request_id.is_empty()
-            && (command.parts.len() > 1 || !command.fingerprint.is_empty());
+        // Even a single part gets one, because a retry without it must read the log entry.
+        let needs_digest = !command.request_id.is_empty();
         let mut keys = Vec::new();
         for (part, history) in command.parts.iter().zip(histories).filter(|_| needs_digest) {
             let key = match part.count {

@@ -136,7 +136,7 @@ impl RequestSearch<'_> {
         if !is_own && !permissions::allows(self.caller.grants(), Action::Read, history.stream) {
             return Ok(false);
         }
-        let Some((stored, _)) = stored else { return self.is_in_every_part(position) };
+        let Some((stored, _)) = stored else { return self.has_same_parts(position) };
         let mut keys = Vec::with_capacity(self.streams.len());
         for (index, stream) in self.streams.iter().enumerate() {
             // A commit creates the streams of all its parts.
@@ -159,23 +159,36 @@ impl RequestSearch<'_> {
         Ok(findings_keys::texts(loader, &requests, 0..requests.end_at(loader.index(), position)?))
     }
 
-    /// Without a digest, a part that lacks the id cannot be told from another party's, which would
-    /// wrongly be told that its command has run.
-    fn is_in_every_part(&self, position: u64) -> Result<bool, Error> {
+    /// Compares the parts with those of a command that has no digest. A part that lacks the id
+    /// cannot be told from another party's, which would wrongly be told that its command has run.
+    fn has_same_parts(&self, position: u64) -> Result<bool, Error> {
         let migration_end = self.reads.applied.catalogue().migration_end();
+        let migration_end = migration_end.filter(|end| position < *end);
+        let mut events = 0;
         for (index, stream) in self.streams.iter().enumerate() {
             let Some(stream) = stream else { return Ok(false) };
             let history = self.history(index, stream);
             let offsets = match migration_end {
                 // Another system may have given the events of one command different times.
-                Some(end) if position < end => 0..history.end_at(end)?,
-                _ => history.end_at(position - 1)?..history.end_at(position)?,
+                Some(end) => 0..history.end_at(end)?,
+                None => history.end_at(position - 1)?..history.end_at(position)?,
             };
-            if self.first_event(history, offsets)?.is_none() {
+            if self.first_event(history, offsets.clone())?.is_none() {
                 return Ok(false);
             }
+            if migration_end.is_none() {
+                history.scan(offsets, Order::OldestFirst, |found| {
+                    events += found.indexes.len() as u64;
+                    Ok(ControlFlow::<()>::Continue(()))
+                })?;
+            }
         }
-        Ok(true)
+        if migration_end.is_some() {
+            return Ok(true);
+        }
+        // A command with several parts was a transaction. Any other event in it had another part.
+        self.budget.require_own_thread()?;
+        Ok(self.reads.loader.transaction_events(position)?.is_none_or(|all| all == events))
     }
 
     /// The key that a part had in the command with this digest, if it was one of its parts.

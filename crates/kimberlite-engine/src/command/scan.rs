@@ -40,6 +40,11 @@ impl Budget<'_> {
         }
     }
 
+    /// Fails on a connection's thread, so that the request moves to another one.
+    pub(super) fn require_own_thread(&self) -> Result<(), Error> {
+        self.spend(INLINE_BYTES)
+    }
+
     fn spend(&self, bytes: usize) -> Result<(), Error> {
         if let Budget::Inline(left) = self {
             left.set(left.get().saturating_sub(bytes));

@@ -12,9 +12,9 @@ use kimberlite_wire::{Error, ErrorCode, KeptEvents, Place, StreamOffset};
 
 use super::expiry_survivors::{StepBudget, end_of, find_survivors};
 use super::rules::Rules;
-use super::staying::{Staying, find_staying};
+use super::staying::{Staying, find_protected, find_staying, summary_types};
 use crate::blocks::BlockLoader;
-use crate::queue::ExpirySurvivors;
+use crate::queue::{ExpirySurvivors, LapsingOwners};
 use crate::read::ReadPath;
 use crate::state::{NANOS_PER_MILLI, Policy, PolicyScope, Stream, SummaryTypes, stream_names};
 
@@ -28,6 +28,7 @@ pub(crate) struct ExpiryBatch {
     /// The events that the records expire, each range with its stream.
     pub(crate) expired: Vec<(u64, Range<u64>)>,
     pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
+    pub(crate) lapsing_owners: Vec<Arc<LapsingOwners>>,
     /// The streams that expire as a whole, and so must not grow first.
     pub(crate) unchanged: Vec<StreamOffset>,
     /// The streams to delete after these records.
@@ -171,7 +172,7 @@ impl ExpireSearch {
         };
         let Some(mut due) = due else { return Ok(Taken::All) };
         if due.staying.window.end <= due.rest.start {
-            let types = self.summary_types(reads, stream);
+            let types = summary_types(reads, &self.rules.retention, stream);
             due.staying = find_staying(reads, &self.rules, stream, &types, due.rest.clone())?;
         }
         let start = due.rest.start;
@@ -207,9 +208,9 @@ impl ExpireSearch {
         if policy.whole_stream && rest.end < end {
             rest.end = first;
         } else if policy.whole_stream {
-            // No history is left in part, so summaries protect nothing.
+            // No history is left in part, so summaries and unique values protect nothing.
             let types = SummaryTypes::default();
-            staying = find_staying(reads, &self.rules, stream, &types, rest.clone())?;
+            staying = find_protected(reads, &self.rules, stream, &types, rest.clone())?;
             if !staying.blocks.is_empty() {
                 kept.hold += stream.count_retained(first..end);
                 return Ok(None);
@@ -227,16 +228,6 @@ impl ExpireSearch {
         }))
     }
 
-    fn summary_types(&self, reads: &ReadPath, stream: &Stream) -> SummaryTypes {
-        if stream.is_internal() {
-            return SummaryTypes::default();
-        }
-        let identity = &stream.identity;
-        let registered = reads.applied.catalogue().summaries.of(identity.stream_id).cloned();
-        let rule = self.rules.retention.summary_rule_of(identity.stream_id, &identity.name);
-        registered.unwrap_or_default().under(&rule)
-    }
-
     /// Adds the record for the next events of the window. Returns the offset that it has reached.
     fn add_window(
         &self,
@@ -248,8 +239,11 @@ impl ExpireSearch {
         batch: &mut ExpiryBatch,
     ) -> Result<u64, Error> {
         let window = due.rest.start..due.staying.window.end;
-        let mut expiring = stream.retained(window.clone());
-        due.staying.blocks.within(window.clone()).for_each(|block| expiring.remove(block));
+        let mut step_end = due.staying.step_end(stream, window.start, budget.ranges);
+        while due.staying.keep_owners(&reads.loader, stream, &(window.start..step_end))? {
+            step_end = due.staying.step_end(stream, window.start, budget.ranges).min(step_end);
+        }
+        let mut expiring = due.staying.expiring(stream, window.start..step_end);
         let mut waiting = OffsetSet::default();
         if reads.applied.check_format_6("an expiry around retained events").is_err() {
             let first_staying = due.staying.blocks.within(window.clone()).next();
@@ -258,9 +252,7 @@ impl ExpireSearch {
             waiting = expiring.within(end..window.end).collect();
             expiring.remove(end..window.end);
         }
-        let mut step_end =
-            expiring.ranges().nth(budget.ranges).map_or(window.end, |next| next.start);
-        expiring.remove(step_end..window.end);
+        let lapsing_owners = due.staying.lapsing_owners(&(window.start..step_end));
         let stream_id = stream.identity.stream_id;
         // Nobody loads histories from internal streams.
         let needs_marks = self.finds_survivors && !stream.is_internal() && !expiring.is_empty();
@@ -269,6 +261,9 @@ impl ExpireSearch {
         let mut survivors = None;
         // If nothing survives unless the stream grows first, its events need not be read.
         if needs_marks && !takes_all {
+            // A shorter step could take a subject's value and leave its other events.
+            let unlimited = &mut StepBudget::unlimited();
+            let budget = if lapsing_owners.is_some() { unlimited } else { &mut *budget };
             survivors = find_survivors(reads, stream, &expiring, budget)?;
         }
         if let Some(found) = &survivors
@@ -282,6 +277,7 @@ impl ExpireSearch {
             self.add_effects(reads, stream, &expiring, batch)?;
             batch.records.push(record);
             batch.survivors.extend(survivors.map(Arc::new));
+            batch.lapsing_owners.extend(lapsing_owners);
             if takes_all || policy.whole_stream {
                 let offset = if policy.whole_stream { due.end } else { head };
                 batch.unchanged.push(StreamOffset { stream_id, offset });

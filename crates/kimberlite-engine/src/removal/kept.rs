@@ -3,11 +3,12 @@
 use kimberlite_wire::KeptEvents;
 
 /// Each reason's name and count.
-fn kept_counts(kept: &mut KeptEvents) -> [(&'static str, &mut u64); 5] {
+fn kept_counts(kept: &mut KeptEvents) -> [(&'static str, &mut u64); 6] {
     [
         ("period", &mut kept.period),
         ("hold", &mut kept.hold),
         ("summary", &mut kept.summary),
+        ("unique_value", &mut kept.unique_value),
         ("shared_block", &mut kept.shared_block),
         ("upgrade", &mut kept.upgrade),
     ]

@@ -23,7 +23,7 @@ pub(crate) mod rules;
 pub(crate) mod scope_streams;
 mod set_policy;
 pub(crate) mod stalled;
-mod staying;
+pub(crate) mod staying;
 pub(crate) mod subject_matches;
 pub(crate) mod survivors;
 pub(crate) mod task;

@@ -1,8 +1,9 @@
-//! Finds the due events of a stream that must stay: those of held subjects, and those that an
-//! aggregate still needs.
+//! Finds the due events of a stream that must stay: those of held subjects, those that an aggregate
+//! still needs, and those that own a unique value.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
+use std::sync::Arc;
 
 use kimberlite_log::AttributeFilter;
 use kimberlite_log::offset_set::OffsetSet;
@@ -12,8 +13,10 @@ use kimberlite_wire::{Attribute, Error, KeptEvents};
 use super::rules::Rules;
 use super::survivors::{Survivors, has_type, scan_blocks};
 use crate::blocks::{BlockLoader, BlockSearch};
+use crate::queue::LapsingOwners;
 use crate::read::ReadPath;
-use crate::state::{Stream, SummaryTypes, column_values};
+use crate::state::{Retention, Stream, SummaryTypes, column_values};
+use crate::unique::DueOwners;
 
 /// The limits of one search for summaries, which bound its memory and its time.
 const WINDOW_EVENTS: usize = 1 << 20;
@@ -27,17 +30,20 @@ const ERASED: u32 = u32::MAX;
 enum Reason {
     Hold,
     Summary,
+    UniqueValue,
 }
 
 /// The events that stay among some due ones.
 #[derive(Default)]
-pub(super) struct Staying {
+pub(crate) struct Staying {
     /// The offsets that were examined.
-    pub(super) window: Range<u64>,
+    pub(crate) window: Range<u64>,
     /// The offsets of the blocks that have a protected event.
-    pub(super) blocks: OffsetSet,
+    pub(crate) blocks: OffsetSet,
     /// By [`Reason`]: the events that no earlier reason protects.
-    events: [OffsetSet; 2],
+    events: [OffsetSet; 3],
+    /// `None` without a unique index.
+    owners: Option<DueOwners>,
 }
 
 impl Staying {
@@ -53,15 +59,81 @@ impl Staying {
         let count = |set: &OffsetSet| -> u64 {
             set.within(offsets.clone()).map(|range| range.end - range.start).sum()
         };
-        let [held, needed] = self.events.each_ref().map(count);
+        let [held, needed, owning] = self.events.each_ref().map(count);
         kept.hold += held;
         kept.summary += needed;
-        kept.shared_block += count(&self.blocks) - held - needed;
+        kept.unique_value += owning;
+        kept.shared_block += count(&self.blocks) - held - needed - owning;
+    }
+
+    /// Keeps the owning events that a step, which takes a part of the window, must leave. Returns
+    /// whether it has found more of them.
+    pub(super) fn keep_owners(
+        &mut self,
+        loader: &BlockLoader,
+        stream: &Stream,
+        step: &Range<u64>,
+    ) -> Result<bool, Error> {
+        let Some(owners) = &self.owners else { return Ok(false) };
+        let outlived = owners.outlived(step, &self.blocks);
+        for &offset in &outlived {
+            let block = loader.block_at(stream, offset)?;
+            self.keep(Reason::UniqueValue, block.first_offset..block.end_offset(), offset);
+        }
+        Ok(!outlived.is_empty())
+    }
+
+    /// The subjects that lose a unique value in a step, if there are any.
+    pub(super) fn lapsing_owners(&self, step: &Range<u64>) -> Option<Arc<LapsingOwners>> {
+        self.owners.as_ref()?.lapsing(step, &self.blocks)
+    }
+
+    /// The end of a step that expires at most so many ranges of the window.
+    pub(crate) fn step_end(&self, stream: &Stream, start: u64, max_ranges: usize) -> u64 {
+        let mut rest = start..self.window.end;
+        let mut ranges = 0;
+        while !rest.is_empty() {
+            let mut unprotected = self.blocks.take_outside(&mut rest, false);
+            loop {
+                let range = stream.first_retained(unprotected.clone());
+                if range.is_empty() {
+                    break;
+                } else if ranges == max_ranges {
+                    return range.start;
+                }
+                ranges += 1;
+                unprotected.start = range.end;
+            }
+        }
+        self.window.end
+    }
+
+    /// The due events of a step that expire.
+    pub(crate) fn expiring(&self, stream: &Stream, step: Range<u64>) -> OffsetSet {
+        let mut expiring = stream.retained(step.clone());
+        self.blocks.within(step).for_each(|block| expiring.remove(block));
+        expiring
     }
 }
 
 /// Examines the first of these due blocks, or all of them. `types` protect the stream's histories.
-pub(super) fn find_staying(
+pub(crate) fn find_staying(
+    reads: &ReadPath,
+    rules: &Rules,
+    stream: &Stream,
+    types: &SummaryTypes,
+    due: Range<u64>,
+) -> Result<Staying, Error> {
+    let mut staying = find_protected(reads, rules, stream, types, due)?;
+    let window = staying.window.clone();
+    staying.owners = DueOwners::find(reads, stream, &staying.expiring(stream, window.clone()))?;
+    // A block that stays can keep other subjects alive, and so more blocks.
+    while staying.keep_owners(&reads.loader, stream, &window)? {}
+    Ok(staying)
+}
+
+/// Like [`find_staying`], regardless of unique values.
+pub(super) fn find_protected(
     reads: &ReadPath,
     rules: &Rules,
     stream: &Stream,
@@ -234,4 +306,19 @@ fn newest_summary(
         Ok(index.map(|index| block.first_offset + index as u64))
     })?;
     Ok(newest.unwrap_or(0))
+}
+
+/// The summary types that protect a stream's histories under these policies.
+pub(crate) fn summary_types(
+    reads: &ReadPath,
+    retention: &Retention,
+    stream: &Stream,
+) -> SummaryTypes {
+    if stream.is_internal() {
+        return SummaryTypes::default();
+    }
+    let identity = &stream.identity;
+    let registered = reads.applied.catalogue().summaries.of(identity.stream_id).cloned();
+    let rule = retention.summary_rule_of(identity.stream_id, &identity.name);
+    registered.unwrap_or_default().under(&rule)
 }

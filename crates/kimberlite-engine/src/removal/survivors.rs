@@ -149,7 +149,7 @@ pub(super) fn scan_subjects(
 
 /// Passes each retained block that has any of these offsets to `visit` as readers get it, until
 /// that returns `false`.
-pub(super) fn scan_blocks(
+pub(crate) fn scan_blocks(
     loader: &BlockLoader,
     stream: &Stream,
     mut offsets: Range<u64>,

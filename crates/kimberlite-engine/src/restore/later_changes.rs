@@ -6,6 +6,7 @@ use kimberlite_log::{Ancestor, EntryDraft, EntryKind, LogEntry, SequencerPositio
 use kimberlite_proof::{LedgerEntry, Move, MoveStep, Policy};
 use kimberlite_wire::{BackupGeneration, BackupState, Error, RemovalRecord};
 
+use super::later_subjects::LaterSubjects;
 use super::notes::is_erasure_note;
 use crate::audit::LaterAccesses;
 use crate::state::chains::{ChainCheck, LedgerPrefixes, each_block, note_ancestor};
@@ -43,6 +44,10 @@ pub struct LaterChanges {
     pub(super) summary_rules: BTreeMap<(u64, PolicyScope), (u64, SummaryRule)>,
     /// By tenant and stream: the summary types that commands have registered.
     pub(super) summaries: BTreeMap<(u64, u64), SummaryTypes>,
+    pub(super) subjects: LaterSubjects,
+    /// Whether a repeated expiry may take events that a history needs, instead of failing.
+    #[doc(hidden)]
+    pub accepts_loss: bool,
     /// By tenant: the newest step of a move.
     pub(super) moves: BTreeMap<u64, Move>,
     /// The names of writers that the restored log has left blank, by number.
@@ -113,6 +118,8 @@ impl LaterChanges {
                 block.verify_content()?;
                 let origin = (header.tenant_id, header.timestamp_ns);
                 block.events().for_each(|record| self.accesses.add(origin, *index, record));
+            } else {
+                self.subjects.add_block(*index, header, bytes)?;
             }
             Ok(true)
         })
@@ -121,6 +128,7 @@ impl LaterChanges {
     /// States that some entries before the next one cannot be read.
     pub fn skip(&mut self) {
         self.sequencer = None;
+        self.subjects.skip();
         self.filed_since_gap = Some(HashSet::new());
     }
 
@@ -175,7 +183,17 @@ impl LaterChanges {
                 }
                 self.streams.insert(stream_id, name);
             }
-            Command::SetFiling { filing, .. } => _ = self.subject_streams.insert(filing.stored_in),
+            Command::SetFiling { reference, filing, .. } => {
+                self.subject_streams.insert(filing.stored_in);
+                self.subjects.add_filing(reference, &filing);
+            }
+            Command::NoteErasure { note, .. } if !note.call.selection.is_by_offset() => {
+                for stream in &note.streams {
+                    for offsets in stream.kept.ranges() {
+                        self.subjects.add_kept(position, stream.stream_id, offsets);
+                    }
+                }
+            }
             Command::SetHold { tenant_id, name, hold: Some(hold) } => {
                 self.holds
                     .insert((tenant_id, name), LaterHold { position, hold, released_at: None });
@@ -204,6 +222,7 @@ impl LaterChanges {
 
     fn add_record(&mut self, entry: &LogEntry, tenant_id: u64, record: LedgerEntry) {
         let (position, timestamp_ns) = (entry.index, entry.draft.timestamp_ns);
+        self.subjects.add_record(position, &record);
         match record {
             LedgerEntry::Head(_) | LedgerEntry::Delete(_) | LedgerEntry::Migration(_) => {}
             LedgerEntry::Policy(policy) | LedgerEntry::DeletingPolicy(policy) => {

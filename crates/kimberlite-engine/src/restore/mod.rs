@@ -2,8 +2,10 @@
 
 mod carry_over;
 mod later_changes;
+mod later_subjects;
 mod notes;
 mod removals;
+mod spared;
 
 pub use self::carry_over::LaterRule;
 pub(crate) use self::carry_over::carry_over;

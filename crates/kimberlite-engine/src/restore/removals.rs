@@ -12,6 +12,8 @@ use kimberlite_proof::{
 use kimberlite_wire::{CopyRemovalsResponse, Error, ErrorCode, Operation, RemovalRecord, Response};
 use serde_json::json;
 
+use super::later_changes::LaterChanges;
+use super::spared::RepeatedExpiry;
 use crate::caller::Caller;
 use crate::erasure::{records, stored_subjects};
 use crate::queue::Deadline;
@@ -79,6 +81,7 @@ pub(crate) fn removal_records(reads: &ReadPath, after: u64) -> Result<Vec<Remova
 pub(crate) async fn reapply(
     path: &Arc<RemovalPath>,
     records: &[RemovalRecord],
+    later: &LaterChanges,
     unread: &[RangeInclusive<u64>],
 ) -> Result<Vec<u64>, Error> {
     let decode = |stored: &RemovalRecord| {
@@ -105,41 +108,56 @@ pub(crate) async fn reapply(
     }
     let (hashes, mut counts) = (Arc::new(hashes), Vec::new());
     let mut kept = HashMap::new();
+    let last_position = records.last().map_or(0, |last| last.position);
+    // Unread entries may hide what an erasure has selected.
+    let has_all_entries = unread.iter().all(|gap| *gap.start() > last_position);
     // The records of one position concern different streams, so they commit together again.
     for entry in records.chunk_by(|a, b| (a.tenant_id, a.position) == (b.tenant_id, b.position)) {
         let (tenant_id, position) = (entry[0].tenant_id, entry[0].position);
         let is_closed_later = |scope| closed.get(&(tenant_id, scope)) > Some(&position);
         let mut batch = Reapplied { task: Task::local(path, tenant_id), records: Vec::new() };
-        let before = counts.len();
+        let mut events = 0;
         for stored in entry {
-            counts.push(match decode(stored)? {
-                LedgerEntry::Erase(erase) => batch.erase(erase, &hashes)?,
+            let record = decode(stored)?;
+            let is_repeated = match &record {
                 // A later erasure could not search the expired events.
-                LedgerEntry::Expire(e)
-                    if is_closed_later(0)
-                        || is_closed_later(e.stream_id)
-                        || batch.is_needed(
-                            (e.stream_id, &e.genesis),
-                            0..e.end_offset,
-                            &mut kept,
-                        )? =>
-                {
-                    batch.expire(&e)?
+                _ if is_closed_later(0) || record.expired_stream().is_some_and(is_closed_later) => {
+                    true
                 }
-                LedgerEntry::ExpireRanges(e)
-                    if is_closed_later(0)
-                        || is_closed_later(e.stream_id)
-                        || batch.are_needed(&e, &mut kept)? =>
-                {
-                    batch.expire_ranges(&e)?
+                LedgerEntry::Expire(expiry) => {
+                    let stream = (expiry.stream_id, &expiry.genesis);
+                    batch.is_needed(stream, 0..expiry.end_offset, &mut kept)?
                 }
+                LedgerEntry::ExpireRanges(expiry) => batch.are_needed(expiry, &mut kept)?,
+                _ => false,
+            };
+            if is_repeated
+                && has_all_entries
+                && let Some((stream, expiring)) = batch.expiring(&record)?
+                && later.subjects.has_stream(stream.identity.stream_id)
+            {
+                let awaited = KeptEvents::cached(&mut kept, &path.reads, tenant_id)?;
+                let awaited = awaited.by_stream.get(&stream.identity.stream_id).cloned();
+                let mut expiry =
+                    RepeatedExpiry { later, stream, position, last_position, expiring };
+                if expiry.spare(&path.reads, &awaited.unwrap_or_default())? {
+                    counts.push(expiry.commit(path).await?);
+                    continue;
+                }
+            }
+            let count = match record {
+                LedgerEntry::Erase(erase) => batch.erase(erase, &hashes)?,
+                LedgerEntry::Expire(expiry) if is_repeated => batch.expire(&expiry)?,
+                LedgerEntry::ExpireRanges(expiry) if is_repeated => batch.expire_ranges(&expiry)?,
                 _ => 0,
-            });
+            };
+            counts.push(count);
+            events += count;
         }
         if batch.records.iter().any(|record| matches!(record, LedgerEntry::Erase(_))) {
             kept.remove(&tenant_id);
         }
-        batch.commit(position, counts[before..].iter().sum()).await?;
+        batch.commit(position, events).await?;
     }
     for (tenant_id, reference) in unknown {
         interrupt(path, tenant_id, reference).await?;
@@ -173,6 +191,17 @@ struct KeptEvents {
 }
 
 impl KeptEvents {
+    fn cached<'a>(
+        by_tenant: &'a mut HashMap<u64, KeptEvents>,
+        reads: &ReadPath,
+        tenant_id: u64,
+    ) -> Result<&'a KeptEvents, Error> {
+        Ok(match by_tenant.entry(tenant_id) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(vacant) => vacant.insert(KeptEvents::load(reads, tenant_id)?),
+        })
+    }
+
     fn load(reads: &ReadPath, tenant_id: u64) -> Result<KeptEvents, Error> {
         let mut kept = KeptEvents::default();
         let mut requests = records::load_all(reads, tenant_id)?;
@@ -210,6 +239,28 @@ impl Reapplied {
             Ok(stream) if stream.identity.genesis() != *genesis => Err(foreign(stream)),
             found => Ok(found.ok().cloned()),
         }
+    }
+
+    /// The stream of an expiry, and the retained events that its record covers.
+    fn expiring(&self, record: &LedgerEntry) -> Result<Option<(Arc<Stream>, OffsetSet)>, Error> {
+        let (stream, ranges) = match record {
+            LedgerEntry::Expire(it) => (self.stream(it.stream_id, &it.genesis)?, &[][..]),
+            LedgerEntry::ExpireRanges(it) => {
+                (self.stream(it.stream_id, &it.genesis)?, &it.ranges[..])
+            }
+            _ => return Ok(None),
+        };
+        let Some(stream) = stream else { return Ok(None) };
+        let mut covered = Vec::from_iter(ranges.iter().map(|it| it.first_offset..it.end_offset));
+        if let LedgerEntry::Expire(expiry) = record {
+            covered.push(0..expiry.end_offset);
+        }
+        let mut expiring = OffsetSet::default();
+        for offsets in covered {
+            let retained = stream.retained(offsets.start..offsets.end.min(stream.head().0));
+            retained.ranges().for_each(|range| expiring.insert(range));
+        }
+        Ok(Some((stream, expiring)))
     }
 
     fn erase(&mut self, mut erase: Erase, hashes: &Arc<HashSet<Hash>>) -> Result<u64, Error> {
@@ -276,10 +327,7 @@ impl Reapplied {
             return Ok(false);
         };
         let (reads, tenant_id) = (&self.task.path.reads, self.task.tenant_id);
-        let kept = match kept.entry(tenant_id) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(vacant) => vacant.insert(KeptEvents::load(reads, tenant_id)?),
-        };
+        let kept = KeptEvents::cached(kept, reads, tenant_id)?;
         let offsets = stream.first_offset().max(offsets.start)..offsets.end;
         let listed = kept.by_stream.get(&stream_id);
         Ok(stream.emptied_below() > stream.first_offset()

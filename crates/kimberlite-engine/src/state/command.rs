@@ -18,9 +18,9 @@ use super::group_changes::{GroupAdvance, GroupChanges};
 use super::history_gaps::GapMarks;
 use super::named_reader::ReaderRecord;
 use super::quota::QuotaChange;
-use super::unique_index::ValueReleases;
 use super::retention::{Hold, PolicyScope};
 use super::summaries::{SummaryRule, SummaryTypes};
+use super::unique_index::ValueReleases;
 use super::views::View;
 
 const VERSION: u8 = 1;
@@ -345,7 +345,10 @@ impl Command {
     }
 
     pub(crate) fn is_erasure_note(body: &[u8]) -> bool {
-        matches!(body.get(1), Some(&(NOTE_ERASURE | SET_FILING | MARK_GAPS | RELEASE_VALUES | MARK_INTERRUPTIONS)))
+        matches!(
+            body.get(1),
+            Some(&(NOTE_ERASURE | SET_FILING | MARK_GAPS | RELEASE_VALUES | MARK_INTERRUPTIONS))
+        )
     }
 
     /// `None` for an unknown number.

@@ -59,12 +59,12 @@ impl StreamReader<'_> {
         offsets: &mut Range<u64>,
         visit: EventVisitor<'_>,
     ) -> Result<(), Error> {
-        offsets.start = offsets.start.max(self.stream.first_offset()).min(offsets.end);
-        if offsets.is_empty() {
+        let retained = self.stream.first_retained(offsets.clone());
+        if retained.is_empty() {
+            offsets.start = offsets.end;
             return Ok(());
         }
-        let blocks =
-            self.loader.find_blocks(self.stream, &mut None, offsets.clone(), SCAN_BYTES)?;
+        let blocks = self.loader.find_blocks(self.stream, &mut None, retained, SCAN_BYTES)?;
         self.visit(&blocks, offsets, visit)?;
         offsets.start = blocks.last().map_or(offsets.end, BlockLocation::end_offset);
         Ok(())

@@ -1,6 +1,5 @@
 //! Finds the events that an expiry must keep, so that it neither frees nor revives a unique value.
 
-use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,7 +9,6 @@ use kimberlite_sql::execution::field_keys::FieldPath;
 use kimberlite_wire::Error;
 
 use super::events::StreamReader;
-use crate::blocks::BlockLoader;
 use crate::queue::{LapsingOwners, SubjectWatch};
 use crate::read::ReadPath;
 use crate::state::{Claim, FieldIndex, Stream, ValueHash};
@@ -18,7 +16,7 @@ use crate::state::{Claim, FieldIndex, Stream, ValueHash};
 /// The subjects whose newest claims are among a stream's due events.
 pub(crate) struct DueOwners {
     stream_id: u64,
-    /// One for each subject and index, those with the newest claims first.
+    /// One for each subject and index, by the offset of its claim.
     subjects: Vec<DueOwner>,
     watch: Arc<SubjectWatch>,
 }
@@ -66,37 +64,34 @@ impl DueOwners {
             let stream_id = stream.identity.stream_id;
             subjects.extend(histories.filter_map(|it| DueOwner::of(it, index, stream_id, due)));
         }
-        subjects.sort_unstable_by_key(|owner| Reverse(owner.offset));
+        subjects.sort_unstable_by_key(|owner| owner.offset);
         Ok(Some(DueOwners { stream_id: stream.identity.stream_id, subjects, watch }))
     }
 
-    /// Removes the blocks that must stay from `expiring`, which is a part of the due events.
-    /// `kept_with` returns the offsets that stay if a block does. They can keep other subjects
-    /// alive, and so more blocks.
-    pub(crate) fn keep_owners(
-        &self,
-        loader: &BlockLoader,
-        stream: &Stream,
-        expiring: &mut OffsetSet,
-        kept_with: impl Fn(Range<u64>) -> Range<u64>,
-    ) -> Result<(), Error> {
-        let mut is_changed = true;
-        while std::mem::take(&mut is_changed) {
-            for owner in &self.subjects {
-                if expiring.contains(owner.offset) && owner.is_outlived(expiring) {
-                    let block = loader.block_at(stream, owner.offset)?;
-                    expiring.remove(kept_with(block.first_offset..block.end_offset()));
-                    is_changed = true;
-                }
-            }
-        }
-        Ok(())
+    /// The claims among `step` that must stay, because an event that depends on them does. The due
+    /// events in `staying` stay, and so do those after the step, which may never follow.
+    pub(crate) fn outlived(&self, step: &Range<u64>, staying: &OffsetSet) -> Vec<u64> {
+        let stays = |offset: &u64| *offset >= step.end || staying.contains(*offset);
+        let is_outlived =
+            |owner: &&DueOwner| owner.has_lasting_dependent || owner.dependents.iter().any(stays);
+        let expiring = self.within(step).iter().filter(|owner| !staying.contains(owner.offset));
+        expiring.filter(is_outlived).map(|owner| owner.offset).collect()
     }
 
-    /// What the committer must check before these events expire.
-    pub(crate) fn lapsing(&self, expiring: &OffsetSet) -> Option<Arc<LapsingOwners>> {
-        let owners =
-            self.subjects.iter().filter(|it| it.owns_value && expiring.contains(it.offset));
+    fn within(&self, step: &Range<u64>) -> &[DueOwner] {
+        let start = self.subjects.partition_point(|owner| owner.offset < step.start);
+        let end = self.subjects.partition_point(|owner| owner.offset < step.end);
+        &self.subjects[start..end]
+    }
+
+    /// What the committer must check before the events of a step expire.
+    pub(crate) fn lapsing(
+        &self,
+        step: &Range<u64>,
+        staying: &OffsetSet,
+    ) -> Option<Arc<LapsingOwners>> {
+        let owners = self.within(step).iter();
+        let owners = owners.filter(|it| it.owns_value && !staying.contains(it.offset));
         let subjects = HashSet::from_iter(owners.map(|owner| owner.subject));
         if subjects.is_empty() {
             return None;
@@ -120,10 +115,6 @@ impl DueOwner {
                 || (owns_value && history.has_lasting_event),
             owns_value,
         })
-    }
-
-    fn is_outlived(&self, expiring: &OffsetSet) -> bool {
-        self.has_lasting_dependent || self.dependents.iter().any(|at| !expiring.contains(*at))
     }
 }
 

@@ -171,6 +171,7 @@ static void put_ExpiryReport_fields(cJSON *list, KmbField record) {
   convert_number(list, field_of(record, "kept_by_period", NULL));
   convert_number(list, field_of(record, "kept_by_hold", NULL));
   convert_number(list, field_of(record, "kept_for_summary", NULL));
+  convert_number(list, field_of(record, "kept_for_unique_value", NULL));
   convert_number(list, field_of(record, "kept_in_shared_blocks", NULL));
   convert_number(list, field_of(record, "kept_until_upgrade", NULL));
 }

@@ -518,6 +518,8 @@ struct ExpiryReport : private internal::Extensible {
   std::uint64_t kept_by_hold{};
   /// The due events whose history has no later summary.
   std::uint64_t kept_for_summary{};
+  /// The due events that give a subject that stays its value of a unique field.
+  std::uint64_t kept_for_unique_value{};
   /// The due events that share a block with a protected one.
   std::uint64_t kept_in_shared_blocks{};
   /// The due events after one that stays, while a cluster member runs version 0.1.1.
@@ -942,6 +944,7 @@ inline ExpiryReport read_expiry_report(RecordReader r) {
   result.kept_by_period = r.number();
   result.kept_by_hold = r.number();
   result.kept_for_summary = r.number();
+  result.kept_for_unique_value = r.number();
   result.kept_in_shared_blocks = r.number();
   result.kept_until_upgrade = r.number();
   return result;

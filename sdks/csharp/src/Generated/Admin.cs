@@ -2525,6 +2525,10 @@ namespace Kimberlite.Client
         /// <summary>The due events whose history has no later summary.</summary>
         public long KeptForSummary { get; init; }
 
+        /// <summary>The due events that give a subject that stays its value of a unique
+        /// field.</summary>
+        public long KeptForUniqueValue { get; init; }
+
         /// <summary>The due events that share a block with a protected one.</summary>
         public long KeptInSharedBlocks { get; init; }
 
@@ -2538,6 +2542,7 @@ namespace Kimberlite.Client
             KeptByPeriod = r.Number(),
             KeptByHold = r.Number(),
             KeptForSummary = r.Number(),
+            KeptForUniqueValue = r.Number(),
             KeptInSharedBlocks = r.Number(),
             KeptUntilUpgrade = r.Number(),
         };

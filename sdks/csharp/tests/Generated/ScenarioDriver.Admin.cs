@@ -414,7 +414,7 @@ namespace Kimberlite.Client.Tests.Scenarios
             DeleteStreamResult r => new object[] { r.Deleted, r.Position },
             GivenUpBlock r => new object[] { r.FirstOffset, r.EndOffset, r.Events, r.Position },
             ExpireResult r => new object[] { r.Expired, r.Bytes, r.Kept, r.Ranges, r.Truncated, r.Readers, r.Position, r.DeletedStreams },
-            ExpiryReport r => new object[] { r.Expiry, r.KeptByPeriod, r.KeptByHold, r.KeptForSummary, r.KeptInSharedBlocks, r.KeptUntilUpgrade },
+            ExpiryReport r => new object[] { r.Expiry, r.KeptByPeriod, r.KeptByHold, r.KeptForSummary, r.KeptForUniqueValue, r.KeptInSharedBlocks, r.KeptUntilUpgrade },
             MemberRemoval r => new object[] { r.Name, r.IsRemoved, r.Obstacle, r.DoneBytes, r.TotalBytes },
             RemovalStatus r => new object[] { r.IsRemoved, r.Members, r.IsBackedUp, r.IsExpirySuspended, r.Position, r.Erased, r.Kept },
             ErasureReaders r => new object[] { r.Readers },

@@ -478,6 +478,8 @@ class ExpiryReport:
     """The due events that a legal hold protects."""
     kept_for_summary: int
     """The due events whose history has no later summary."""
+    kept_for_unique_value: int
+    """The due events that give a subject that stays its value of a unique field."""
     kept_in_shared_blocks: int
     """The due events that share a block with a protected one."""
     kept_until_upgrade: int
@@ -492,6 +494,7 @@ def read_expiry_report(r: Reader) -> ExpiryReport:
         kept_by_period=r.number(),
         kept_by_hold=r.number(),
         kept_for_summary=r.number(),
+        kept_for_unique_value=r.number(),
         kept_in_shared_blocks=r.number(),
         kept_until_upgrade=r.number(),
     )

@@ -221,6 +221,7 @@ pub const CALLS: &[Shape] = &[
             ("kept_by_period", Number),
             ("kept_by_hold", Number),
             ("kept_for_summary", Number),
+            ("kept_for_unique_value", Number),
             ("kept_in_shared_blocks", Number),
             ("kept_until_upgrade", Number),
         ],

@@ -54,9 +54,9 @@ pub(super) fn written_events(
         let start = table.first_id_at_or_after(*period.start())?.max(table.first_id());
         let ids = start..table.first_id_at_or_after(period.end().saturating_add(1))?;
         let mut rest = ids.clone();
-        let rows = table.clone();
+        let retained = table.clone();
         let runs = std::iter::from_fn(|| {
-            Some(rows.take_retained(&mut rest, false)).filter(|run| !run.is_empty())
+            Some(retained.take_retained(&mut rest, false)).filter(|run| !run.is_empty())
         });
         let (stream, mut reader) =
             (table.name().into(), BlockReader::new(table, Arc::clone(state)));

@@ -389,7 +389,7 @@ fn a_restore_keeps_the_subjects() {
             assert!(statement(&site).is_ok());
             let records = site.engine.removal_records(restored.engine.position()).unwrap();
             let unread = 0..=u64::MAX;
-            restored.engine.reapply_erasures(&records, &[unread]).unwrap();
+            restored.engine.reapply_erasures(&records, &Default::default(), &[unread]).unwrap();
             restored.pass_hours(1);
             worker(&restored, true);
             assert_eq!(blockers(&restored), "interrupted, member");
@@ -425,7 +425,7 @@ fn a_restore_with_only_the_records_leaves_the_request_open() {
         file(&site, &["person/b", "persno/c"]);
         let records = site.engine.removal_records(restored.engine.position()).unwrap();
         let unread = 0..=u64::MAX;
-        restored.engine.reapply_erasures(&records, &[unread]).unwrap();
+        restored.engine.reapply_erasures(&records, &Default::default(), &[unread]).unwrap();
         restored.compact();
         let restored = restored.on(restored.disk.duplicate());
         assert!(!restored.stores("person/b"));

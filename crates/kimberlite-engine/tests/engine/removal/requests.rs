@@ -50,7 +50,9 @@ pub fn reapply(from: &Site, to: &Site, with_notes: bool) {
     }
     let notes = if with_notes { &later[..] } else { &[] };
     to.engine.reapply_erasure_notes(notes).unwrap();
-    to.engine.reapply_erasures(&from.engine.removal_records(position).unwrap(), &[]).unwrap();
+    to.engine
+        .reapply_erasures(&from.engine.removal_records(position).unwrap(), &Default::default(), &[])
+        .unwrap();
     to.engine.restore_erasure_subjects(notes).unwrap();
     to.compact();
 }
@@ -167,7 +169,13 @@ fn an_interruption_without_notes_needs_a_settlement() {
     let (original, _) = protected();
     let site = original.on(original.disk.duplicate());
     original.erase(as_r(of_subject("a"))).unwrap();
-    site.engine.reapply_erasures(&original.engine.removal_records(0).unwrap()[..1], &[]).unwrap();
+    site.engine
+        .reapply_erasures(
+            &original.engine.removal_records(0).unwrap()[..1],
+            &Default::default(),
+            &[],
+        )
+        .unwrap();
     site.erase(as_r(of_subject("nobody"))).unwrap();
     decide(&site, ACCEPT);
     assert_eq!(blockers(&site), "interrupted, member");

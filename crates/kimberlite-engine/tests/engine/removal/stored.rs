@@ -92,13 +92,22 @@ fn a_restore_reapplies_erasures() {
     site.expire().unwrap();
     let records = site.engine.removal_records(restored.engine.position()).unwrap();
     restored.hold(0, "");
-    assert_eq!(restored.engine.reapply_erasures(&records, &[]).unwrap(), [2, 1, 1, 0, 0, 0, 0]);
+    assert_eq!(
+        restored.engine.reapply_erasures(&records, &Default::default(), &[]).unwrap(),
+        [2, 1, 1, 0, 0, 0, 0]
+    );
     let position = restored.engine.position();
-    assert_eq!(restored.engine.reapply_erasures(&records, &[]).unwrap(), [0; 7]);
+    assert_eq!(
+        restored.engine.reapply_erasures(&records, &Default::default(), &[]).unwrap(),
+        [0; 7]
+    );
     assert_eq!(restored.engine.position(), position);
     restored.compact();
     assert_eq!((restored.texts("_events"), restored.stores("<a>")), ("<b>-<b>-".into(), false));
-    assert_eq!(code(prepare("c a").engine.reapply_erasures(&records, &[])), ErrorCode::Corruption);
+    assert_eq!(
+        code(prepare("c a").engine.reapply_erasures(&records, &Default::default(), &[])),
+        ErrorCode::Corruption
+    );
 }
 
 /// A directory with redacted blocks and packed segments keeps its events and its proof. With

@@ -508,7 +508,7 @@ fn removal(table: &mut Table, engine: &Engine) {
         "an empty record",
         ErrorCode::Corruption,
         &["malformed"],
-        || engine.reapply_erasures(&[Default::default()], &[]),
+        || engine.reapply_erasures(&[Default::default()], &Default::default(), &[]),
     );
     table.refused(
         "Engine::record_skipped_erasures",

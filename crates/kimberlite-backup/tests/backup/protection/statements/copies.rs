@@ -109,7 +109,7 @@ impl World {
         }
         self.node = self.node.on(disk).unwrap();
         let unread = position + 1..=u64::MAX;
-        self.node.engine.reapply_erasures(&records, &[unread]).unwrap();
+        self.node.engine.reapply_erasures(&records, &Default::default(), &[unread]).unwrap();
         let known = self.node.column("SELECT lower(hex(reference_hash)) FROM _erasures").unwrap();
         let hex = |reference: &str| -> String {
             kimberlite_proof::reference_hash(reference).map(|byte| format!("{byte:02x}")).concat()

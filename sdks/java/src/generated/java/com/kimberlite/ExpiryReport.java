@@ -15,6 +15,7 @@ public final class ExpiryReport {
     private final long keptByPeriod;
     private final long keptByHold;
     private final long keptForSummary;
+    private final long keptForUniqueValue;
     private final long keptInSharedBlocks;
     private final long keptUntilUpgrade;
 
@@ -24,6 +25,7 @@ public final class ExpiryReport {
         keptByPeriod = builder.keptByPeriod;
         keptByHold = builder.keptByHold;
         keptForSummary = builder.keptForSummary;
+        keptForUniqueValue = builder.keptForUniqueValue;
         keptInSharedBlocks = builder.keptInSharedBlocks;
         keptUntilUpgrade = builder.keptUntilUpgrade;
     }
@@ -43,6 +45,7 @@ public final class ExpiryReport {
                 .keptByPeriod(r.number())
                 .keptByHold(r.number())
                 .keptForSummary(r.number())
+                .keptForUniqueValue(r.number())
                 .keptInSharedBlocks(r.number())
                 .keptUntilUpgrade(r.number())
                 .build();
@@ -89,6 +92,16 @@ public final class ExpiryReport {
     }
 
     /**
+     * The due events that give a subject that stays its value of a unique field.
+     *
+     * @return the value
+     */
+    @JsonProperty
+    public long keptForUniqueValue() {
+        return keptForUniqueValue;
+    }
+
+    /**
      * The due events that share a block with a protected one.
      *
      * @return the value
@@ -110,7 +123,8 @@ public final class ExpiryReport {
 
     private Object[] components() {
         return new Object[] {
-            expiry, keptByPeriod, keptByHold, keptForSummary, keptInSharedBlocks, keptUntilUpgrade
+            expiry, keptByPeriod, keptByHold, keptForSummary, keptForUniqueValue,
+            keptInSharedBlocks, keptUntilUpgrade
         };
     }
 
@@ -132,6 +146,7 @@ public final class ExpiryReport {
                 + ", keptByPeriod=" + keptByPeriod
                 + ", keptByHold=" + keptByHold
                 + ", keptForSummary=" + keptForSummary
+                + ", keptForUniqueValue=" + keptForUniqueValue
                 + ", keptInSharedBlocks=" + keptInSharedBlocks
                 + ", keptUntilUpgrade=" + keptUntilUpgrade
                 + "]";
@@ -144,6 +159,7 @@ public final class ExpiryReport {
         private long keptByPeriod;
         private long keptByHold;
         private long keptForSummary;
+        private long keptForUniqueValue;
         private long keptInSharedBlocks;
         private long keptUntilUpgrade;
 
@@ -190,6 +206,17 @@ public final class ExpiryReport {
          */
         public Builder keptForSummary(long keptForSummary) {
             this.keptForSummary = keptForSummary;
+            return this;
+        }
+
+        /**
+         * Sets {@link ExpiryReport#keptForUniqueValue()}.
+         *
+         * @param keptForUniqueValue the value
+         * @return this builder
+         */
+        public Builder keptForUniqueValue(long keptForUniqueValue) {
+            this.keptForUniqueValue = keptForUniqueValue;
             return this;
         }
 

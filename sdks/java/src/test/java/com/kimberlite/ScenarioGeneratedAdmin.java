@@ -544,7 +544,7 @@ final class ScenarioGeneratedAdmin {
             return List.<Object>of(r.expired(), r.bytes(), r.kept(), r.ranges(), r.truncated(), r.readers(), r.position(), r.deletedStreams());
         }
         if (value instanceof ExpiryReport r) {
-            return List.<Object>of(r.expiry(), r.keptByPeriod(), r.keptByHold(), r.keptForSummary(), r.keptInSharedBlocks(), r.keptUntilUpgrade());
+            return List.<Object>of(r.expiry(), r.keptByPeriod(), r.keptByHold(), r.keptForSummary(), r.keptForUniqueValue(), r.keptInSharedBlocks(), r.keptUntilUpgrade());
         }
         if (value instanceof MemberRemoval r) {
             return List.<Object>of(r.name(), r.isRemoved(), r.obstacle(), r.doneBytes(), r.totalBytes());
