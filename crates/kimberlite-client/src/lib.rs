@@ -83,6 +83,8 @@ pub use kimberlite_wire::{
 pub use portable_json::is_portable_json;
 pub use query::cursor::RowCursor;
 pub use query::from_row::{ColumnRef, FromCell, FromRow, Parsed};
+#[doc(hidden)]
+pub use query::labels::{BoundStatement, LabeledParam, bind_labeled};
 pub use query::mask::mask_sql;
 pub use query::packed_cells::PackedCells;
 pub use query::params::{bind_params, param_names};

@@ -48,6 +48,18 @@ impl TextEncoding {
         can_mix.then_some(TextEncoding { encoding, is_mixed: true })
     }
 
+    /// Whether this is UTF-16, but a text without a mark starts with UTF-8 or ASCII. Any two of its
+    /// bytes would decode as a character. Real UTF-16 has a zero byte in each separator.
+    pub fn is_utf16_for_utf8(self, head: &[u8]) -> bool {
+        // The head may end within a character.
+        let is_utf8 =
+            str::from_utf8(head).map_or_else(|error| error.error_len().is_none(), |_| true);
+        [UTF_16LE, UTF_16BE].contains(&self.encoding)
+            && is_utf8
+            && !head.is_empty()
+            && !head.contains(&0)
+    }
+
     /// Returns the encoding of a text that starts with `head`, and the length of its byte order
     /// mark. A mark takes precedence over `self`, but a mixture may start in UTF-8.
     pub fn or_marked(self, head: &[u8]) -> (TextEncoding, usize) {

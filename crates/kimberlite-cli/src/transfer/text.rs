@@ -107,6 +107,10 @@ impl PreparedInput {
             if let Encoding::Text(encoding) = encoding {
                 let mark_bytes;
                 (*encoding, mark_bytes) = encoding.or_marked(peeked.head());
+                if mark_bytes == 0 && encoding.is_utf16_for_utf8(peeked.head()) {
+                    let error = TextError::HasUtf8(*encoding);
+                    return Err(Failure::usage(format!("{name}: line 1 {error}; omit --encoding")));
+                }
                 peeked.skip(mark_bytes);
                 if *encoding == TextEncoding::UTF_8 {
                     position = mark_bytes as u64;

@@ -142,7 +142,13 @@ fn encodings_are_checked() {
                 MSH|^~\\&|A||||||||||||||UNICODE UTF-8\rPID|1||J\xc3\xbcrgen\r";
     let windows = ["--encoding", "windows-1252"];
     let unmarked = utf16("name\nMüller\n", false, false);
-    let rows: [(&[u8], &[&str], &[&str]); 10] = [
+    let rows: [(&[u8], &[&str], &[&str]); 12] = [
+        (
+            b"name\nAnn\nB\n\n",
+            &["--encoding", "utf-16le"],
+            &["line 1 has UTF-8", "omit --encoding"],
+        ),
+        (b"name\nZo\xc3\xab\n", &["--encoding", "utf-16be"], &["has UTF-8, not UTF-16BE"]),
         (mixed, &[], &["line 4 is not valid UTF-8", "--encoding"]),
         (late, &[], &["line 2 is not valid UTF-8", "--encoding"]),
         (mixed, &windows, &["line 2 has UTF-8, not windows-1252", "--encoding utf-8,NAME"]),

@@ -5,6 +5,7 @@
 
 pub(crate) mod cursor;
 pub(crate) mod from_row;
+pub(crate) mod labels;
 pub(crate) mod mask;
 pub(crate) mod packed_cells;
 pub(crate) mod params;

@@ -202,7 +202,7 @@ fn times_are_read_whole() {
     assert_eq!(rows(&admin, "SELECT time('10:30'), time('10:30:05+01:00')"), "10:30:00 09:30:05");
 }
 
-/// A field gets PostgreSQL's answer. Behind a view, a boolean cannot be told from a number.
+/// A field gets PostgreSQL's answer. So does one behind a view or a function.
 #[test]
 fn booleans_equal_their_words() {
     let admin = with_values(&["false", "true", r#""true""#, "1", r#""no""#]);
@@ -226,8 +226,8 @@ fn booleans_equal_their_words() {
             let found = run(&admin, "SELECT id FROM t WHERE data ->> 'x' = ?", &[word]);
             assert_eq!(found.join(","), expected, "{word}");
         }
-        fails(&admin, "SELECT id FROM v WHERE x = 'true'", "without quotes", 1);
-        fails(&admin, "SELECT id FROM t WHERE lower(@) <> 'false'", "without quotes", 0);
+        assert_eq!(rows(&admin, "SELECT id FROM v WHERE x = 'true'"), "1,2");
+        assert_eq!(rows(&admin, "SELECT id FROM t WHERE lower(@) <> 'false'"), "1,2,3,4");
     }
 }
 
@@ -288,8 +288,65 @@ fn booleans_equal_computed_words() {
             "upper(@) = upper('true')",
             "CAST(@ AS TEXT) = lower('TRUE')",
         ] {
-            fails(&admin, &format!("SELECT id FROM t WHERE {test}"), "without quotes", 1);
+            let found = rows(&admin, &format!("SELECT id FROM t WHERE id < 5 AND {test}"));
+            assert_eq!(found, "1,2", "{test}");
         }
+    }
+}
+
+/// `->>` returns both `true` and 1 as 1, but only one of them equals each string.
+#[test]
+fn booleans_differ_from_numbers() {
+    let admin = with_values(&["true", "1", r#""true""#, r#""1""#, "false", "0"]);
+    let labels = ["true", "1", "false"].map(|subject| NewEvent::new("{}").subject(subject));
+    crate::sql_index::append(&admin, admin.stream("labels"), &labels);
+    admin.set_view("w", "SELECT id, data ->> 'x' AS x FROM t", "x text").unwrap();
+    assert_eq!(rows(&admin, "SELECT x FROM w"), "true,1,true,1,false,0");
+    let word = |id| format!("(SELECT CAST(@ AS TEXT) FROM t WHERE id = {id})");
+    for is_indexed in [false, true] {
+        if is_indexed {
+            admin.set_index("t", "x", false).unwrap();
+            admin.wait_for_indexes();
+        }
+        for (test, expected) in [
+            ("{x} = lower('TRUE')".to_string(), "0,2"),
+            ("{x} = lower('FALSE')".to_string(), "4"),
+            (r#"{x} IN (SELECT value FROM json_each('["true"]'))"#.to_string(), "0,2"),
+            (format!("{{x}} = {}", word(2)), "0,2"),
+            (format!("lower({{x}}) = {}", word(2)), "0,2"),
+            (format!("{{x}} LIKE {}", word(2)), "0,2"),
+            (format!("nullif({{x}}, {}) IS NULL", word(2)), "0,2"),
+        ] {
+            for (table, field) in [("t", "@"), ("v", "x")] {
+                let test = test.replace("{x}", field);
+                let sql = format!("SELECT id FROM {table} WHERE {test} ORDER BY id");
+                assert_eq!(rows(&admin, &sql), expected, "{sql}");
+            }
+        }
+        let joined = "SELECT a.id FROM v a JOIN v b ON a.x = b.x WHERE b.id = 2 ORDER BY 1";
+        assert_eq!(rows(&admin, joined), "0,2");
+        for (id, expected) in [(0, "0,2"), (1, "1,3"), (2, "4")] {
+            let sql = format!(
+                "SELECT v.id FROM v JOIN labels l ON v.x = l.subject WHERE l.id = {id} ORDER BY 1"
+            );
+            assert_eq!(rows(&admin, &sql), expected, "{sql}");
+        }
+    }
+}
+
+/// A real equals an attribute only as it was written.
+#[test]
+fn reals_keep_their_digits_versus_attributes() {
+    let admin = with_values(&["250.10"]);
+    let codes = ["250.1", "250.10"].map(|subject| NewEvent::new("{}").subject(subject));
+    crate::sql_index::append(&admin, admin.stream("codes"), &codes);
+    for (test, expected) in [
+        ("subject = 250.10", "1"),
+        ("subject = 250.1", "0"),
+        ("subject IN (250.10, 7)", "1"),
+        ("subject IN (SELECT @ FROM t)", "1"),
+    ] {
+        assert_eq!(rows(&admin, &format!("SELECT id FROM codes WHERE {test}")), expected, "{test}");
     }
 }
 

@@ -8,14 +8,14 @@ mod times;
 
 use std::ffi::c_char;
 
-use kimberlite_client::At;
+use kimberlite_client::{At, BoundStatement, LabeledParam, bind_labeled};
 use kimberlite_wire::{CompletionKind, Error, Value, limit};
 
 pub use cursor::*;
 pub use mask::*;
 pub use times::*;
 
-use self::labels::{Bound, Labeled};
+use self::labels::labeled;
 use crate::boundary::arguments::{OutParam, bounded, c_text, slice, text};
 use crate::boundary::boundary;
 use crate::calls::{Call, KmbCallOptions};
@@ -114,7 +114,11 @@ unsafe fn value(index: usize, param: &KmbQueryParam) -> Result<Value, Error> {
 ///
 /// # Safety
 /// As [`value`], for each of them.
-unsafe fn bind(sql: &str, params: *const KmbQueryParam, count: usize) -> Result<Bound, Error> {
+unsafe fn bind(
+    sql: &str,
+    params: *const KmbQueryParam,
+    count: usize,
+) -> Result<BoundStatement, Error> {
     // SAFETY: the caller's promise.
     let is_named = count as u64 <= 2 * limit::QUERY_PARAMS
         && unsafe { slice("params", params, count.min(1)) }
@@ -130,9 +134,9 @@ unsafe fn bind(sql: &str, params: *const KmbQueryParam, count: usize) -> Result<
             let value = unsafe { value(index, param)? };
             match values.last_mut() {
                 _ if param.r#type != KMB_PARAM_LABEL => {
-                    values.push(Labeled::new(index, param.r#type, value)?)
+                    values.push(labeled(index, param.r#type, value)?)
                 }
-                Some(Labeled { labels, .. }) => labels.push(value),
+                Some(LabeledParam { labels, .. }) => labels.push(value),
                 None => return Err(Error::invalid("params[0] is a label, but follows no value")),
             }
             continue;
@@ -146,7 +150,7 @@ unsafe fn bind(sql: &str, params: *const KmbQueryParam, count: usize) -> Result<
         let name = unsafe { text(&entry, param.value.bytes.data.cast(), param.value.bytes.len)? };
         names.push(name.to_string());
     }
-    Bound::new(sql, &names, values)
+    bind_labeled(sql, &names, values)
 }
 
 /// The state that a statement sees.
@@ -161,7 +165,7 @@ fn at_of(at_kind: u8, at: u64) -> Result<At, Error> {
 
 /// A statement with its parameters, copied out of the caller's memory.
 pub(crate) struct Statement {
-    bound: Bound,
+    bound: BoundStatement,
     at: At,
 }
 

@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::DateTime;
+use kimberlite_client::LabeledParam;
 use kimberlite_wire::{DataClass, Error, Value, limit};
 
 use super::json::split;
@@ -21,7 +22,7 @@ pub(super) enum Parsed {
     Class(DataClass),
     Bytes(Vec<u8>),
     /// The values, and their names unless they are positional.
-    Params((Vec<String>, Vec<Value>)),
+    Params((Vec<String>, Vec<LabeledParam>)),
     List(Vec<Parsed>),
     Object(Fields),
 }
@@ -53,7 +54,7 @@ impl Fields {
         flag: Flag(bool),
         class and classes: Class(DataClass),
         bytes: Bytes(Vec<u8>),
-        params: Params((Vec<String>, Vec<Value>)),
+        params: Params((Vec<String>, Vec<LabeledParam>)),
         list: List(Vec<Parsed>),
     }
 
@@ -193,10 +194,10 @@ fn expected(kind: Kind) -> &'static str {
     }
 }
 
-fn params(json: &str) -> Result<(Vec<String>, Vec<Value>), Error> {
+fn params(json: &str) -> Result<(Vec<String>, Vec<LabeledParam>), Error> {
     let is_named = json.starts_with('{');
     let parts = split("params", json, if is_named { '{' } else { '[' }, limit::QUERY_PARAMS)?;
-    let values = parts.iter().map(|(_, json)| sql_value(json)).collect::<Result<_, _>>()?;
+    let values = parts.iter().map(|(_, json)| sql_param(json)).collect::<Result<_, _>>()?;
     Ok((parts.into_iter().filter(|_| is_named).map(|(name, _)| name).collect(), values))
 }
 
@@ -212,6 +213,19 @@ fn keeps_digits(real: f64, json: &str) -> bool {
     let precision = digits.len().saturating_sub(1).min(usize::from(u8::MAX));
     digits == significant(&format!("{real:e}"))
         || digits == significant(&format!("{real:.precision$e}"))
+}
+
+/// A real keeps its digits as a label, because the subjects `250.10` and `250.1` differ.
+fn sql_param(json: &str) -> Result<LabeledParam, Error> {
+    let value = sql_value(json)?;
+    let mut labels = Vec::new();
+    if let Value::Float64(real) = value
+        && !json.starts_with('{')
+        && format!("{real:?}") != json
+    {
+        labels.push(Value::String(json.to_string()));
+    }
+    Ok(LabeledParam { value, labels })
 }
 
 fn sql_value(json: &str) -> Result<Value, Error> {

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use hyper::StatusCode;
 use kimberlite_client::{
-    AppendOptions, At, CallOptions, Client, Event, EventFilter, EventSource, Executor, Page,
-    ReadOptions, Stop, ValueRef, bind_params,
+    AppendOptions, At, BoundStatement, CallOptions, Client, Event, EventFilter, EventSource,
+    Executor, Page, ReadOptions, Stop, ValueRef, bind_labeled,
 };
 use kimberlite_wire::{
     Attributes, DataClass, Error, EventBatch, ListStreamsRequest, NewEvent, Request, Response,
@@ -242,7 +242,7 @@ pub(super) fn write_event(
 pub(super) fn query(mut call: Call, fields: &mut Fields) -> Result<Work, Error> {
     let sql = fields.text("sql").unwrap_or_default();
     let (names, values) = fields.params("params").unwrap_or_default();
-    let params = bind_params(&sql, &names, values)?;
+    let BoundStatement { sql, params } = bind_labeled(&sql, &names, values)?;
     take_freshness(&mut call.options, fields);
     let at = fields.timestamp("as_of_time")?.map(At::TimestampNs);
     let at = at.or_else(|| fields.number("as_of_position").map(At::Position)).unwrap_or_default();

@@ -11,7 +11,7 @@ use kimberlite_value::{
 use super::arithmetic::unless_date;
 use super::decimals;
 use super::operand::Operand;
-use super::strict::{is_boolean_word, with_boolean_words, with_computed_word};
+use super::strict::{for_equality, is_boolean_word};
 use super::types::{Role, Type, Unit};
 use crate::errors::Result;
 use crate::interface::Comparison;
@@ -56,10 +56,8 @@ fn precedence(operand: &Operand) -> u8 {
 }
 
 pub(super) fn coerce(left: &Operand, comparison: Comparison, right: &Operand) -> Result<Pair> {
-    let with_words = |value, word| {
-        let prepared = with_boolean_words(value, word).or_else(|| with_computed_word(value, word));
-        prepared.filter(|_| comparison.is_equality())
-    };
+    let with_words =
+        |value, other| comparison.is_equality().then(|| for_equality(value, other)).flatten();
     let [left_words, right_words] = [with_words(left, right), with_words(right, left)];
     let left = left_words.as_ref().unwrap_or(left);
     let right = right_words.as_ref().unwrap_or(right);
@@ -154,7 +152,9 @@ fn convert(typed: &Operand, comparison: Comparison, other: &Operand) -> Result<P
                 unchanged()
             }
         }
-        (Type::Label, _) => direct(&typed.sql, cast(other, "TEXT")),
+        (Type::Label, _) => {
+            direct(&typed.sql, other.spelling.clone().unwrap_or_else(|| cast(other, "TEXT")))
+        }
         (Type::Text, _) if string.is_some() => unchanged(),
         (Type::Text, _) if its.is_open() => direct(&typed.sql, cast(other, "TEXT")),
         (Type::Text, _) if is_text_column && its.is_plain_number() && !comparison.is_equality() => {

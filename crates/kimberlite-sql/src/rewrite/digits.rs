@@ -1,8 +1,9 @@
 //! Keeps the digits with which a JSON number was written, where they become text or a decimal.
 //!
 //! A real has only about 15 digits, and does not tell the codes 250.10 and 250.1 apart. In the
-//! *written form* of a JSON value, a real is a blob with its digits, and all else is unchanged.
-//! Tables return that form, and subqueries pass it on in place of the value, in the same column.
+//! *written form* of a JSON value, a real is a blob with its digits. So is a boolean with its word,
+//! which `->>` would return as 1 or 0. Tables return that form, and subqueries pass it on in place
+//! of the value, in the same column.
 //!
 //! The first walk over a statement finds the expressions whose digits are needed, from each
 //! conversion back to its fields. Only those have a written form in the second walk.
@@ -108,7 +109,9 @@ impl Marks {
 pub(super) fn extracted(json: &Sql, path: &Sql) -> Sql {
     let value = json.infix("->>", path);
     let is_real = call!("typeof", &value).infix("=", "'real'");
-    call!("iif", is_real, json.infix("->", path).cast("BLOB"), value)
+    let text = json.infix("->", path);
+    let is_boolean = text.infix("IN", "('true', 'false')");
+    call!("iif", is_real.infix("OR", is_boolean), text.cast("BLOB"), value)
 }
 
 /// The value that a written form stands for.

@@ -261,7 +261,14 @@ impl<'a> Rewriter<'a> {
         let exact = digits.and_then(|digits| Decimal::of(Scalar::Text(digits.as_bytes()), 0).ok());
         let utc_offset = self.statement.utc_offsets.get(&token.parameter).copied();
         let labels = self.statement.labels.get(&token.parameter).cloned();
-        let labels = labels.filter(|_| value_type != Type::Null);
+        let mut labels = labels.filter(|_| value_type != Type::Null);
+        let spelling = match token.constant().value(self.params) {
+            Value::Float64(_) if token.parameter == 0 => {
+                Some(written(format!("'{}'", token.text.replace('_', ""))))
+            }
+            Value::Float64(real) => self.take_spelling(*real, &mut labels),
+            _ => None,
+        };
         // Only a UTC offset can follow the clock.
         let is_ordered = |text: &String| text.get(..8).and_then(time_of_day).is_some();
         let labeled = Vec::from_iter(labels.map(|labels| Labeled {
@@ -270,7 +277,7 @@ impl<'a> Rewriter<'a> {
             is_ordered: string.as_ref().is_some_and(is_ordered),
         }));
         let sources = Sources { has_json: false, has_bytes: value_type == Type::Blob };
-        let mut constant = Operand::new(sql, value_type);
+        let mut constant = Operand { spelling, ..Operand::new(sql, value_type) };
         constant.is_boolean_parameter =
             matches!(token.constant().value(self.params), Value::Bool(_));
         Operand { is_constant: true, string, exact, utc_offset, labeled, sources, ..constant }

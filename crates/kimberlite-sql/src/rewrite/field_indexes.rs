@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::operand::Operand;
 use super::state::Rewriter;
+use super::strict::{DISTINGUISHED, WORDED};
 use crate::tree::{ColumnInfo, IndexedField, Seek, Shape, Sought, Sql, sql};
 
 impl Rewriter<'_> {
@@ -65,20 +66,12 @@ impl Rewriter<'_> {
 /// Whether a comparison uses an operand as it is, or converts it in a way that keeps its key.
 pub(super) fn keeps_key(operand: &Operand, compared: &Sql) -> bool {
     let sql = &operand.sql;
-    // The check for booleans is inside a CAST, and fails only for keys that a search includes.
-    let is_checked = |inner: &Sql| {
-        inner.function() == Some("kimberlite_not_boolean")
-            && sql.children() == &inner.children()[..1]
-    };
-    if *compared.shape() == Shape::Cast("TEXT")
-        && sql.shape() == compared.shape()
-        && is_checked(&compared.children()[0])
-    {
-        return true;
-    }
-    let is_harmless = compared.function() == Some("kimberlite_certain")
-        || *compared.shape() == Shape::Cast("TEXT");
-    compared == sql || is_harmless && compared.children()[0] == *sql
+    let is_harmless =
+        matches!(compared.function(), Some("kimberlite_certain" | WORDED | DISTINGUISHED))
+            || *compared.shape() == Shape::Cast("TEXT");
+    // A boolean has the key of its word, and a real that of its digits.
+    let is_own = |it: &Sql| it == sql || Some(it) == operand.digits.written.as_ref();
+    is_own(compared) || is_harmless && is_own(&compared.children()[0])
 }
 
 /// The column in which the table of `data` returns the JSON path with this number.

@@ -229,7 +229,7 @@ impl<'a> Rewriter<'a> {
         Ok((Piece { source, arguments, on: None, selections }, table.columns))
     }
 
-    /// Gives the numbers that `json_each` and `json_tree` return their written form, if needed.
+    /// Gives the values that `json_each` and `json_tree` return their written form, if needed.
     fn keep_element_digits(&mut self, site: Site, alias: &str, columns: &mut [Column]) {
         let [json, path] = ["json", "fullkey"].map(|it| Sql::column(alias, it, ColumnInfo::PLAIN));
         let values = columns.iter_mut().filter(|it| matches!(it.stored, "value" | "atom"));
@@ -238,6 +238,9 @@ impl<'a> Rewriter<'a> {
             let is_real = call!("typeof", &value.sql).infix("=", "'real'");
             let is_found = is_real.infix("AND", json.infix("->>", &path).infix("=", &value.sql));
             let written = call!("iif", is_found, json.infix("->", &path).cast("BLOB"), &value.sql);
+            let json_type = Sql::column(alias, "type", ColumnInfo::PLAIN);
+            let is_boolean = json_type.infix("IN", "('true', 'false')");
+            let written = call!("iif", is_boolean, json_type.cast("BLOB"), written);
             value.digits = Digits::of_field(Some(written));
             self.marks.visit(site, &mut value.digits);
         }

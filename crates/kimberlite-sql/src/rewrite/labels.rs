@@ -3,6 +3,10 @@
 //! Events hold an enum as a number or as a name, depending on who wrote them. A parameter has the
 //! number, and equals a string only if that is exactly one of its labels.
 
+use std::ops::RangeInclusive;
+
+use kimberlite_wire::Value;
+
 use super::operand::{Labeled, Operand};
 use super::state::Rewriter;
 use super::types::Type;
@@ -51,6 +55,20 @@ pub(super) fn resolved(operand: &Operand, comparison: Comparison, all: &[Labeled
 }
 
 impl Rewriter<'_> {
+    /// If a real's only label is that number, it is no name, but the digits as they were written.
+    pub(super) fn take_spelling(
+        &mut self,
+        real: f64,
+        labels: &mut Option<RangeInclusive<u16>>,
+    ) -> Option<Sql> {
+        let number = *labels.as_ref().filter(|labels| labels.len() == 1)?.start();
+        self.plan.interpreted_strings += 1;
+        let Some(Value::String(label)) = self.params.get(usize::from(number) - 1) else {
+            return None;
+        };
+        labels.take_if(|_| label.parse() == Ok(real)).map(|_| parameter(number))
+    }
+
     /// A test for equality of which one side is a labeled parameter itself.
     pub(super) fn equals_labeled(
         &mut self,

@@ -35,6 +35,8 @@ pub(super) struct Operand {
     pub(super) string: Option<String>,
     /// The value of a numeric literal, or of arithmetic on such literals.
     pub(super) exact: Option<Decimal>,
+    /// The digits with which a constant real was written, because the codes 250.10 and 250.1 differ.
+    pub(super) spelling: Option<Sql>,
     /// The seconds east of UTC that the statement gives a parameter, in case it is used as a time.
     pub(super) utc_offset: Option<i32>,
     /// The parameters with labels whose value it has, at least in some rows.
@@ -49,7 +51,7 @@ pub(super) struct Operand {
     pub(super) paths_of: Option<Sql>,
     /// For the `data` of tables, also through subqueries, their names in lower case.
     pub(super) data_of: Option<Rc<[String]>>,
-    /// For `x ->> path`, the same field as JSON text, in which booleans differ from numbers.
+    /// For `x ->> path`, the same field as JSON text.
     pub(super) json: Option<Sql>,
     /// Set if it has the key of an indexed JSON field.
     pub(super) field: Option<IndexedField>,

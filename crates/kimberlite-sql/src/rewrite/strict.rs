@@ -7,13 +7,16 @@
 use kimberlite_value::{Scalar, is_one_of};
 
 use super::call::{Call, scaled};
+use super::digits::Need;
 use super::operand::Operand;
 use super::types::Type;
 use crate::errors::Result;
 use crate::interface::RankChecks;
-use crate::tree::{Shape, Sql, call, sql};
+use crate::tree::{Sql, call};
 
 const NUMERIC: &str = "kimberlite_numeric";
+pub(super) const WORDED: &str = "kimberlite_worded";
+pub(super) const DISTINGUISHED: &str = "kimberlite_distinguished";
 
 impl Operand {
     /// Whether some row could hold a string or bytes that are no number.
@@ -149,55 +152,34 @@ pub(super) fn is_boolean_word(text: &str) -> bool {
     is_one_of(text, "true false")
 }
 
-/// Prepares a JSON value that is compared with 'true' or 'false'. `->>` returns a boolean as 1 or
-/// 0, so the field's JSON text decides. Where that is out of reach, the ambiguous integer fails.
-pub(super) fn with_boolean_words(value: &Operand, word: &Operand) -> Option<Operand> {
-    let is_json_value = value.sources.has_json && value.value_type.is_open();
-    if !is_json_value || !word.string.as_deref().is_some_and(is_boolean_word) {
+/// The SQL of a JSON value whose booleans are words, for a test against a string that may be one.
+/// `->>` returns a boolean as 1 or 0, so only its written form can tell it from a number.
+pub(super) fn with_boolean_words(value: &Operand, other: &Operand) -> Option<Operand> {
+    let may_be_word = match &other.string {
+        Some(text) => is_boolean_word(text),
+        None => !other.is_constant && (other.is_text() || other.value_type.is_open()),
+    };
+    if !may_be_word || !value.sources.has_json || !value.value_type.is_open() {
         return None;
     }
-    let sql = match &value.json {
-        Some(json) => value.collated(sql!(
-            "CASE {} WHEN 'true' THEN 'true' WHEN 'false' THEN 'false' ELSE {} END",
-            json,
-            &value.sql
-        )),
-        None => without_boolean(&value.sql, &word.sql),
-    };
-    Some(Operand { sql, ..value.clone() })
+    let written = value.digits.require(Need::Value(0))?;
+    let sql = if value.is_text() { written.clone() } else { call!(WORDED, written) };
+    Some(Operand { sql: value.collated(sql), ..value.clone() })
 }
 
-/// Prepares `lower(x) = lower(?)`, where a boolean has become the string `1` or `0` before the
-/// comparison can see it.
-pub(super) fn with_computed_word(value: &Operand, word: &Operand) -> Option<Operand> {
-    let is_untyped = |it: &Operand| it.value_type == Type::Untyped;
-    let is_converted = value.sources.has_json && is_untyped(value) && converts_to_text(&value.sql);
-    // The check repeats the word next to the value, where a subquery's column is out of scope.
-    let is_constant_call = word.has_constant_arguments
-        && word.sql.function().is_some()
-        && !word.is_exported
-        && !word.is_volatile();
-    (is_converted && is_constant_call && is_untyped(word))
-        .then(|| Operand { sql: without_boolean(&value.sql, &word.sql), ..value.clone() })
-}
-
-fn converts_to_text(sql: &Sql) -> bool {
-    match sql.shape() {
-        Shape::Call(name) => is_one_of(name, "lower upper trim ltrim rtrim replace substr concat"),
-        Shape::Infix(symbol) => symbol == "||",
-        shape => *shape == Shape::Cast("TEXT"),
+/// Prepares a JSON value for a test for equality with another operand.
+pub(super) fn for_equality(value: &Operand, other: &Operand) -> Option<Operand> {
+    let mut prepared = with_boolean_words(value, other)?;
+    if value.is_text() || other.string.is_some() {
+        return Some(prepared);
     }
-}
-
-/// Adds the check inside the conversions to text, where a boolean is still an integer.
-fn without_boolean(sql: &Sql, word: &Sql) -> Sql {
-    let mut children = sql.children().to_vec();
-    let is_wrapper = matches!(sql.shape(), Shape::Collate(_) | Shape::Row)
-        && matches!(&children[..], [inner] if *inner.shape() != Shape::Query);
-    if children.is_empty() || !is_wrapper && !converts_to_text(sql) {
-        return call!("kimberlite_not_boolean", sql, word);
+    let written = value.written();
+    if matches!(other.value_type, Type::Label | Type::Text) {
+        prepared.sql = value.collated(written.cast("TEXT"));
+        prepared.declared_type = "TEXT";
+    } else {
+        // The other operand may be a boolean too, which the comparison gets as 1 or 0.
+        prepared.sql = value.collated(call!(DISTINGUISHED, written));
     }
-    let at = children.iter().position(Sql::has_mentions).unwrap_or(0);
-    children[at] = without_boolean(&children[at], word);
-    Sql::new(sql.shape().clone(), children)
+    Some(prepared)
 }

@@ -9,7 +9,7 @@ use crate::interface::{Comparison, Index, SortType};
 pub(crate) const TRIED: &str = "kimberlite_tried";
 
 /// The functions that fail for some values.
-const FALLIBLE: [&str; 17] = [
+const FALLIBLE: [&str; 16] = [
     "kimberlite_boolean",
     "kimberlite_certain",
     "kimberlite_convert",
@@ -17,7 +17,6 @@ const FALLIBLE: [&str; 17] = [
     "kimberlite_decimal",
     "kimberlite_decimal_key",
     "kimberlite_extreme",
-    "kimberlite_not_boolean",
     "kimberlite_not_date",
     "kimberlite_number",
     "kimberlite_ordinal",

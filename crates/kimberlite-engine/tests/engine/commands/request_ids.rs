@@ -150,6 +150,37 @@ fn commands_of_the_last_release_are_found() {
     }
 }
 
+/// A transaction without a digest is repeated only by a command with all of its parts.
+#[test]
+fn some_parts_of_an_old_command_are_no_repeat() {
+    let site = Site::new(1);
+    let streams = [site.stream("s"), site.stream("t")];
+    let event = |subject: &str| {
+        let hash = block::content_hash(format!("order-1\0{subject}").as_bytes());
+        let hash = u64::from_be_bytes(hash.as_chunks().0[0]);
+        decided("1").subject(subject).event_id(format!("order-1/{hash:016x}/0"))
+    };
+    let batch = EventBatch::from_events(["ann", "shop", "fee"].map(event)).unwrap();
+    let append = |(stream_id, count)| StreamAppend { stream_id, expected_offset: ANY, count };
+    let request = TransactRequest {
+        appends: streams.into_iter().zip([2, 1]).map(append).collect(),
+        count: 3,
+        payload_crc: batch.crc(),
+        ..TransactRequest::default()
+    };
+    block_on(site.start(Request::Transact(request), batch.payload().clone())).unwrap();
+    let position = site.engine.position();
+    let fee = CommandPart { stream: "t".into(), ..part("fee") };
+    let whole = command([part("ann"), part("shop"), fee]).id("order-1");
+    assert_eq!(repeats(&site, &whole, &["1", "1", "1"]), Ok(position));
+    let two = command([part("ann"), part("shop")]).id("order-1");
+    assert_eq!(repeats(&site, &two, &["1", "1"]), Err(EventIdConflict));
+    assert_eq!(
+        repeats(&site, &command([part("shop")]).id("order-1"), &["1"]),
+        Err(EventIdConflict)
+    );
+}
+
 /// Payers may share a request id and a fee account, and no retry pays twice.
 #[test]
 fn ids_of_append_only_parts_count_alone() {

@@ -49,10 +49,15 @@ pub fn reapply(from: &Site, to: &Site, with_notes: bool) {
         later.extend(reader.read(next..log.last_index + 1, 1 << 20).unwrap());
     }
     let notes = if with_notes { &later[..] } else { &[] };
+    let mut chains = kimberlite_engine::ChainCheck::default();
+    for entry in log.reader.entries(1..position + 1).unwrap() {
+        chains.check_links(&entry.unwrap().0).unwrap();
+    }
+    let mut changes = kimberlite_engine::LaterChanges::from(&chains);
+    notes.iter().for_each(|entry| changes.add(entry).unwrap());
     to.engine.reapply_erasure_notes(notes).unwrap();
-    to.engine
-        .reapply_erasures(&from.engine.removal_records(position).unwrap(), &Default::default(), &[])
-        .unwrap();
+    let records = from.engine.removal_records(position).unwrap();
+    to.engine.reapply_erasures(&records, &changes, &[]).unwrap();
     to.engine.restore_erasure_subjects(notes).unwrap();
     to.compact();
 }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use kimberlite_wire::*;
 
-use super::requests::reopened;
+use super::requests::{reapply, reopened};
 use super::rule_races;
 use super::site::*;
 use crate::commands::{command, decided, emit, part, state};
@@ -19,7 +19,12 @@ pub fn expire(client: &Client, dry_run: bool) -> (u64, KeptEvents) {
     let kept = done.tags.or_default(tag::KEPT_EVENTS);
     assert_eq!(
         body.kept,
-        kept.period + kept.hold + kept.summary + kept.shared_block + kept.upgrade
+        kept.period
+            + kept.hold
+            + kept.summary
+            + kept.unique_value
+            + kept.shared_block
+            + kept.upgrade
     );
     (body.expired, kept)
 }
@@ -203,4 +208,34 @@ fn a_registration_during_the_search_protects() {
         raced += usize::from(was_in_time);
     }
     assert!(raced > 0);
+}
+
+/// A restore repeats the expiries before an erasure. The summary that has allowed one may follow the
+/// target, so the events stay unless their subject was erased.
+#[test]
+fn a_repeated_expiry_leaves_what_a_history_needs() {
+    let site = Site::new(1);
+    for subject in ["kept", "erased", "returned", "held"] {
+        emit(&site, subject, "1");
+    }
+    emit(&site, "closed", "1");
+    emit(&site, "closed", "S");
+    site.policy(expiring("s", 1));
+    site.pass_hours(2);
+    let copy = site.disk.duplicate();
+    for subject in ["kept", "erased", "returned", "held"] {
+        emit(&site, subject, "S");
+    }
+    assert_eq!(expire(&site, false).0, 5);
+    site.erase(of_subject("erased")).unwrap();
+    site.erase(of_subject("returned")).unwrap();
+    emit(&site, "returned", "2");
+    site.hold(0, "held");
+    assert_eq!(site.erase(of_subject("held")).unwrap().kept, 1);
+    let restored = site.on(copy);
+    reapply(&site, &restored, true);
+    for restored in reopened(&restored) {
+        let subjects = ["kept", "erased", "returned", "held", "closed"];
+        assert_eq!(subjects.map(|it| state(&restored, part(it))), ["1", "", "", "", "S"]);
+    }
 }

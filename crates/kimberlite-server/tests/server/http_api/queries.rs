@@ -99,3 +99,23 @@ fn a_failure_midway_is_unmistakable() {
         http.post("query", json!({ "sql": endless, "timeout_ms": 20 })).problem(504, "TIMEOUT");
     assert_eq!(late["outcome_unknown"], false);
 }
+
+/// A number finds a subject only as it was written, and is still a number everywhere else.
+#[test]
+fn a_real_keeps_its_digits_versus_a_subject() {
+    let (_server, mut http) = start("");
+    for subject in ["250.1", "250.10"] {
+        let event = json!({ "subject": subject, "data": { "n": 250.1 }, "create_stream": "PHI" });
+        http.post(EVENTS, event).ok();
+    }
+    for (test, number, expected) in [
+        ("subject = :n", "250.10", json!([[1]])),
+        ("subject = :n", "250.1", json!([[0]])),
+        ("data ->> 'n' = :n", "250.10", json!([[0], [1]])),
+        ("data ->> 'n' >= :n", "250.10", json!([[0], [1]])),
+    ] {
+        let query =
+            format!(r#"{{"sql":"SELECT id FROM visits WHERE {test}","params":{{"n":{number}}}}}"#);
+        assert_eq!(http.post("query", query).ok()["rows"], expected, "{test} {number}");
+    }
+}

@@ -21,7 +21,7 @@ const MAX_STATEMENTS: usize = 64;
 /// SQLite's subtype of texts that are JSON.
 pub(crate) const JSON_SUBTYPE: u32 = b'J' as u32;
 
-/// Stands for `->>` that returns a real as a blob with its digits.
+/// Stands for `->>` that returns a real or a boolean as a blob with its JSON text.
 pub(super) const WRITTEN: &str = "written";
 
 /// An argument of a call.
@@ -87,9 +87,13 @@ fn statement_of(name: &str, arguments: &[BuiltinArgument<'_>]) -> String {
     if matches!((name, &arguments[..]), ("->>" | "json_extract" | WRITTEN, ["?", "?"])) {
         let value = if name == WRITTEN { "?1->>?2".into() } else { format!("\"{name}\"(?1,?2)") };
         let real = if name == WRITTEN { "CAST(?1->?2 AS BLOB)" } else { &value };
+        let boolean = match name {
+            WRITTEN => "WHEN ?1->?2 IN ('true','false') THEN CAST(?1->?2 AS BLOB) ",
+            _ => "",
+        };
         // SQLite rounds integers beyond 64 bits, which keep their digits here.
         return format!(
-            "SELECT CASE WHEN typeof({value})<>'real' THEN {value} \
+            "SELECT CASE {boolean}WHEN typeof({value})<>'real' THEN {value} \
              WHEN ?1->?2 GLOB '*[.eE]*' THEN {real} ELSE (?1->?2)||'' END"
         );
     }

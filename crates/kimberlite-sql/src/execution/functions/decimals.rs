@@ -8,6 +8,7 @@ use rusqlite::ffi;
 use super::aggregate::{Aggregate, AggregateDefinition, aggregate};
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::compare::scalar;
+use super::written::without_words;
 
 /// An error is the result of the whole call.
 type Result<T> = std::result::Result<T, FunctionResult>;
@@ -18,7 +19,7 @@ pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
     // Like the last, but a non-number stays as it is, or becomes the fourth argument.
     function(c"kimberlite_if_number", -1, |call| {
         let to = DecimalType::new(call.integer(1) as u8, call.integer(2) as u8);
-        match scalar(call, 0).zip(to).map(|(value, to)| to.convert(value, true)) {
+        match without_words(call, 0).zip(to).map(|(value, to)| to.convert(value, true)) {
             Some(Err(DecimalError::NotANumber)) => {
                 call.return_argument(if call.values.len() > 3 { 3 } else { 0 })
             }
@@ -69,7 +70,7 @@ fn returned(
 }
 
 fn operand(call: &FunctionCall<'_>, at: usize, scale: u8) -> Result<Decimal> {
-    Decimal::of(scalar(call, at).ok_or(FunctionResult::Null)?, scale).map_err(failure)
+    Decimal::of(without_words(call, at).ok_or(FunctionResult::Null)?, scale).map_err(failure)
 }
 
 /// The digits of a JSON number or string, or the reliable ones of a computed real if they reach
@@ -90,7 +91,7 @@ fn digits(call: &FunctionCall<'_>) -> FunctionResult {
 /// value that is not a number becomes NULL. A fifth argument makes the column strict.
 fn convert(call: &FunctionCall<'_>) -> FunctionResult {
     let to = DecimalType::new(call.integer(1) as u8, call.integer(2) as u8);
-    let Some((value, to)) = scalar(call, 0).zip(to) else { return FunctionResult::Null };
+    let Some((value, to)) = without_words(call, 0).zip(to) else { return FunctionResult::Null };
     let is_column = call.values.len() > 3;
     let strict = || Notation { is_strict: true, ..Notation::default() };
     if call.values.len() > 4
@@ -125,7 +126,7 @@ struct Sum<const IS_AVERAGE: bool>(DecimalSum);
 
 impl<const IS_AVERAGE: bool> Sum<IS_AVERAGE> {
     fn update(&mut self, call: &FunctionCall<'_>, sign: i8) -> Result<()> {
-        if let Some(value) = scalar(call, 0) {
+        if let Some(value) = without_words(call, 0) {
             self.0.update(Decimal::of(value, 0).map_err(failure)?, sign);
         }
         Ok(())

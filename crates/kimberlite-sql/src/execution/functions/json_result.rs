@@ -19,7 +19,7 @@ pub(super) enum ValueFormat {
     SqlOrJson,
     /// As a SQL value; objects and arrays as texts.
     Sql,
-    /// The same, but a real as a blob with its digits.
+    /// The same, but a real or a boolean as a blob with its JSON text.
     Written,
 }
 
@@ -41,6 +41,7 @@ pub(super) fn return_value(
     }
     match value.first() {
         Some(b'"') => return_string(call, value),
+        Some(b't' | b'f') if format == ValueFormat::Written => call.return_blob(value),
         Some(b't') => FunctionResult::Integer(1),
         Some(b'f') => FunctionResult::Integer(0),
         Some(b'n') | None => FunctionResult::Null,

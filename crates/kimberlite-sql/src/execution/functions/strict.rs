@@ -4,13 +4,12 @@
 use kimberlite_value::{Scalar, TimeError, boolean, parse_stored_duration};
 
 use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
-use super::compare::{not_a_time, scalar, time_value};
+use super::compare::{not_a_time, time_value};
 
 pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
     function(c"kimberlite_numeric", -1, numeric),
     function(c"kimberlite_dated", 1, dated),
     function(c"kimberlite_boolean", 1, to_boolean),
-    function(c"kimberlite_not_boolean", 2, not_boolean),
     function(c"try_number", 1, |call| match time_value(call, 0).and_then(number_in) {
         Some(Scalar::Integer(number)) => FunctionResult::Integer(number),
         Some(Scalar::Real(number)) => call.return_real(number),
@@ -86,21 +85,6 @@ fn to_boolean(call: &FunctionCall<'_>) -> FunctionResult {
             "a string that is not a boolean is cast to one (compare it with = or IN)",
             value,
         ),
-    }
-}
-
-/// `kimberlite_not_boolean(value, word)` returns a JSON value that is compared with 'true' or
-/// 'false'. It fails for the integer that stands for that boolean, which may also be a number.
-fn not_boolean(call: &FunctionCall<'_>) -> FunctionResult {
-    let is_word = |word: &[u8]| call.text(1).is_some_and(|own| own.eq_ignore_ascii_case(word));
-    let spells = |number| number == 1 && is_word(b"true") || number == 0 && is_word(b"false");
-    match scalar(call, 0) {
-        Some(Scalar::Integer(number)) if spells(number) => FunctionResult::rejected(
-            "a value that may be a JSON boolean is compared with a string (write true or false \
-             without quotes, or declare the column as boolean)",
-            Scalar::Text(if number == 1 { b"true" } else { b"false" }),
-        ),
-        _ => call.return_argument(0),
     }
 }
 

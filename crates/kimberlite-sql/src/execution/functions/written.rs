@@ -1,4 +1,5 @@
-//! The functions for the written form of a JSON value, in which a real is a blob with its digits.
+//! The functions for the written form of a JSON value, in which a real or a boolean is a blob with
+//! its JSON text.
 
 use kimberlite_value::{Decimal, Scalar};
 
@@ -6,9 +7,15 @@ use super::call::{FunctionCall, FunctionDefinition, FunctionResult, function};
 use super::compare::scalar;
 
 pub(super) const FUNCTIONS: &[FunctionDefinition] = &[
-    function(c"kimberlite_from_written", 1, |call| match written_real(call) {
-        Some((real, _)) => call.return_real(real),
-        None => call.return_argument(0),
+    function(c"kimberlite_from_written", 1, opened),
+    function(c"kimberlite_worded", 1, |call| match written_boolean(call) {
+        Some(_) => call.return_text(call.blob(0)),
+        None => opened(call),
+    }),
+    // Only integers equal the words `true` and `false`, so the numbers 1 and 0 become reals.
+    function(c"kimberlite_distinguished", 1, |call| match scalar(call, 0) {
+        Some(Scalar::Integer(number @ (0 | 1))) => call.return_real(number as f64),
+        _ => opened(call),
     }),
     function(c"kimberlite_shortest", 2, shortest),
     function(c"kimberlite_ranked", 1, ranked),
@@ -20,6 +27,32 @@ const NUMBER: u8 = 0;
 const TEXT: u8 = 1;
 /// In a number's key, its digits follow the first byte, a real and a decimal.
 const DIGITS_AT: usize = 1 + 8 + 32;
+
+fn opened(call: &FunctionCall<'_>) -> FunctionResult {
+    match (written_boolean(call), written_real(call)) {
+        (Some(number), _) => FunctionResult::Integer(number),
+        (_, Some((real, _))) => call.return_real(real),
+        _ => call.return_argument(0),
+    }
+}
+
+/// An argument that may be a written form, with a boolean as 1 or 0.
+pub(super) fn without_words<'a>(call: &FunctionCall<'a>, at: usize) -> Option<Scalar<'a>> {
+    match scalar(call, at)? {
+        Scalar::Bytes(b"true") => Some(Scalar::Integer(1)),
+        Scalar::Bytes(b"false") => Some(Scalar::Integer(0)),
+        other => Some(other),
+    }
+}
+
+/// The value of an argument that is a written boolean.
+fn written_boolean(call: &FunctionCall<'_>) -> Option<i64> {
+    match scalar(call, 0)? {
+        Scalar::Bytes(b"true") => Some(1),
+        Scalar::Bytes(b"false") => Some(0),
+        _ => None,
+    }
+}
 
 /// The value and the digits of an argument that is a written real.
 fn written_real<'a>(call: &FunctionCall<'a>) -> Option<(f64, &'a [u8])> {
@@ -45,7 +78,8 @@ fn shortest(call: &FunctionCall<'_>) -> FunctionResult {
 
 /// Returns a blob that sorts like the argument's value, and from which [`unranked`] restores it.
 fn ranked(call: &FunctionCall<'_>) -> FunctionResult {
-    let (real, kind, digits) = match (scalar(call, 0), written_real(call)) {
+    let boolean = written_boolean(call).map(|number| (number as f64, call.blob(0)));
+    let (real, kind, digits) = match (scalar(call, 0), boolean.or_else(|| written_real(call))) {
         (_, Some((real, digits))) => (real, b'w', digits.to_vec()),
         (Some(Scalar::Integer(number)), _) => (number as f64, b'i', number.to_string().into()),
         (Some(Scalar::Real(real)), _) => (real, b'r', format!("{real:e}").into()),
@@ -55,7 +89,8 @@ fn ranked(call: &FunctionCall<'_>) -> FunctionResult {
         (None, _) => return FunctionResult::Null,
     };
     let bits = real.to_bits() ^ if real.is_sign_negative() { u64::MAX } else { 1 << 63 };
-    let exact = Decimal::of(Scalar::Text(&digits), 0).map_or([0; 32], Decimal::key);
+    let exact = written_boolean(call).map_or(Scalar::Text(&digits), Scalar::Integer);
+    let exact = Decimal::of(exact, 0).map_or([0; 32], Decimal::key);
     call.return_blob(&[&[NUMBER][..], &bits.to_be_bytes(), &exact, &[kind], &digits].concat())
 }
 
