@@ -185,7 +185,7 @@ fn print_table(streams: &[(StreamInfo, u64)]) -> CliResult<()> {
 fn describe(info: &StreamInfo, expired_events: u64) -> String {
     let expired = match expired_events {
         0 => String::new(),
-        count => format!("expired   {count} earlier events, which the bytes still include\n"),
+        count => format!("expired   {count} events, which the bytes still include\n"),
     };
     let last = match info.last_timestamp_ns {
         0 => "-".to_string(),

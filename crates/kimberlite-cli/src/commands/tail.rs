@@ -73,28 +73,38 @@ async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliR
     let provenance = args.format.provenance(client).await?;
     let info = find_stream(client, &args.stream).await?;
     let id = StreamId(info.stream_id);
-    let retained = match args.skip_expired {
-        true => first_retained(client, &info).await?,
-        false => expired_end(client, &info).await?,
-    };
-    let first = match (args.since, &filter) {
-        (Some(since), _) => offset_at(client, &info, since).await?.max(retained),
-        (None, Some(filter)) if args.limit > 0 => {
-            first_of_last(client, &info, filter, args.limit).await?.unwrap_or(0).max(retained)
+    let retained = first_retained(client, &info).await?;
+    let whole_from = expired_end(client, &info).await?;
+    let last_offsets = info.next_offset.saturating_sub(args.limit);
+    let has_gaps = filter.is_some() || (retained < whole_from && last_offsets < whole_from);
+    let first = match args.since {
+        Some(since) => offset_at(client, &info, since).await?,
+        None if has_gaps && args.limit > 0 => {
+            let filter = filter.clone().unwrap_or_default();
+            first_of_last(client, &info, &filter, args.limit).await?.unwrap_or(0)
         }
-        (None, _) => info.next_offset.saturating_sub(args.limit).max(retained),
+        None => last_offsets,
     };
-    if first == retained && retained > 0 && args.limit > 0 && !args.skip_expired {
-        output::note(&match first_retained(client, &info).await? == retained {
-            true => format!("the events before offset {retained} have expired"),
-            false => format!(
-                "some events before offset {retained} have expired; --skip-expired shows the rest"
-            ),
-        });
+    let first = first.max(retained);
+    if args.limit > 0 && !args.skip_expired {
+        if first < whole_from {
+            output::note(&format!("some events before offset {whole_from} have expired"));
+        } else if first == retained && retained > 0 {
+            output::note(&format!("the events before offset {retained} have expired"));
+        }
     }
     let source = args.source.of(args.connection.tenant()?, &info.name);
     let mut writer = EventWriter::new(args.format, args.raw, source, false, provenance);
+    let mut out = Output::stdout();
+    // Events that had expired before the command are never an error.
+    let mut earlier = Pages::new(client, id, first..whole_from).filter(filter.clone()).skip_expired(true);
+    while let Some(page) = earlier.next().await? {
+        writer.page(&mut out, &page, whole_from)?;
+    }
+    out.flush()?;
+    let first = first.max(whole_from);
     if !args.follow {
+        drop(out);
         let pages = Pages::new(client, id, first..info.next_offset).filter(filter);
         return print(pages.skip_expired(args.skip_expired), writer).await;
     }
@@ -103,7 +113,6 @@ async fn tail(args: &Args, filter: Option<EventFilter>, client: &Client) -> CliR
         options = options.filter(filter);
     }
     let subscription = client.subscribe_with(options).await?;
-    let mut out = Output::stdout();
     let follow = async {
         loop {
             let Some(page) = subscription.next(None).await? else { continue };
