@@ -4,7 +4,7 @@ import re
 import shutil
 from pathlib import Path
 
-from . import errors, markdown
+from . import errors, examples, markdown
 from .addresses import ERRORS, QUICKSTARTS, TROUBLESHOOTING, Links, address, error_address
 from .languages import LANGUAGES
 
@@ -78,6 +78,8 @@ class Pages:
         self._place(page).write_text(text, "utf-8")
 
     def _translate(self, text: str, source: str, page: str) -> str:
+        if source.startswith("docs/guides/") and source not in QUICKSTARTS:
+            text = examples.with_other_languages(self._links.root, text)
         text = markdown.with_links(text, lambda target: self._links.resolve(target, source, page))
         if source in QUICKSTARTS:
             language = QUICKSTARTS[source]

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from generator import check, markdown, navigation, repository_links
+from generator import check, examples, markdown, navigation, repository_links
 from generator.addresses import Links
 
 
@@ -92,6 +92,24 @@ def test_a_column_for_each_language_becomes_a_tab() -> None:
     assert len(tabs) == 5
     assert tabs[0].startswith('"Python"')
     assert "| b | `p | q` |" in tabs[0]
+
+
+def test_a_python_cut_gets_a_tab_for_each_language_with_that_section(tmp_path: Path) -> None:
+    programs = {
+        "python/read_models.py": "# cut-begin a\np\n# cut-end\n# cut-begin b\nq\n# cut-end\n",
+        "go/read_models.go": "// cut-begin another\ng\n// cut-end\n",
+        "java/ReadModels.java": "no\n  // cut-begin a\n  j\n    k\n  // cut-end\nno\n",
+        "c/read_models.c": "/* cut-begin a */\nc\n/* cut-end */\n",
+    }
+    write(tmp_path / "examples", programs)
+    cut = "<!-- cut:examples/python/read_models.py#{} -->\n```python\n{}\n```\n<!-- /cut -->\n"
+    shared = examples.with_other_languages(tmp_path, cut.format("a", "p"))
+    assert markdown.in_dialect(shared).split("=== ")[1:] == [
+        '"Python"\n\n    ```python\n    p\n    ```\n\n',
+        '"Java"\n\n    ```java\n    j\n      k\n    ```\n\n',
+        '"C"\n\n    ```c\n    c\n    ```\n\n\n',
+    ]
+    assert examples.with_other_languages(tmp_path, cut.format("b", "q")) == cut.format("b", "q")
 
 
 def test_a_new_page_finds_a_section(tmp_path: Path) -> None:
