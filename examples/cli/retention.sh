@@ -60,6 +60,23 @@ kimberlite expire --yes
 kimberlite read trial || echo "exit code $?"
 # cut-end
 
+# cut-begin summaries
+kimberlite append accounts '{"amount": 70}' --subject account/1 --type Deposited --quiet \
+  --create phi
+kimberlite append accounts '{"amount": 20}' --subject account/2 --type Deposited --quiet
+kimberlite append accounts '{"balance": 20}' --subject account/2 --type BalanceClosed --quiet
+kimberlite policies set --stream accounts --expire-after 1s --summary-types BalanceClosed --yes
+# cut-end
+
+until grep -q 'kept: 2' due.txt; do
+    sleep 0.2
+    kimberlite expire --dry-run > due.txt
+done
+
+# cut-begin around
+kimberlite expire --yes
+# cut-end
+
 # cut-begin hold
 kimberlite holds place case-12 --subject patient/7
 kimberlite holds
