@@ -189,7 +189,9 @@ impl HistoryVerifier {
     pub fn add_block(&mut self, block: &BlockView<'_>) -> Result<(), Error> {
         let at = self.pending_stream().ok_or_else(unexpected_input)?;
         self.streams[at].add_block(self.tenant_id, block)?;
-        if matches!(self.needs(), HistoryInput::Blocks(_)) {
+        // An outline names no writer, and its events are not among the verified ones.
+        if matches!(self.needs(), HistoryInput::Blocks(_)) && !self.streams[at].ends_with_outline()
+        {
             let is_signed = self.next_index <= self.checkpoint.size;
             self.supplied.add_block(block, is_signed)?;
             if is_signed {
