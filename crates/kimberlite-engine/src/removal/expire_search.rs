@@ -307,8 +307,7 @@ impl ExpireSearch {
         let position = reads.loader.block_at(stream, end - 1)?.index;
         let mut bytes = 0;
         for range in expiring.ranges() {
-            let before = stream.data_bytes_before(index, range.start)?;
-            bytes += stream.data_bytes_before(index, range.end)?.saturating_sub(before);
+            bytes += stream.data_bytes_in(index, range)?;
         }
         batch.bytes += bytes;
         batch.expired.extend(expiring.ranges().map(|range| (stream_id, range)));

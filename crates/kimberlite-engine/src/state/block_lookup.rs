@@ -1,6 +1,7 @@
 //! Finds a stream's blocks: in memory for the newest segments, in the log's index for all others.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use kimberlite_log::{BlockLocation, BlockPage, LogIndex};
 use kimberlite_wire::{Error, ErrorCode, Place};
@@ -104,6 +105,25 @@ impl Stream {
         };
         let indexed = index.data_bytes_before(self.identity.stream_id, first.min(offset))?;
         Ok(indexed + in_memory)
+    }
+
+    /// The bytes of the events in a range of whole blocks.
+    pub(crate) fn data_bytes_in(
+        &self,
+        index: &LogIndex,
+        offsets: Range<u64>,
+    ) -> Result<u64, Error> {
+        {
+            // Memory has no running totals, so a difference would add up all earlier blocks twice.
+            let blocks = self.blocks();
+            if blocks.recent.first().is_some_and(|first| first.first_offset <= offsets.start) {
+                let later = blocks.recent.from(offsets.start);
+                let within = later.take_while(|block| block.first_offset < offsets.end);
+                return Ok(within.map(|block| block.data_bytes()).sum());
+            }
+        }
+        let before = self.data_bytes_before(index, offsets.start)?;
+        Ok(self.data_bytes_before(index, offsets.end)?.saturating_sub(before))
     }
 
     /// Passes the blocks that hold the offsets from `from` to `end` to `take`, in order, until it
