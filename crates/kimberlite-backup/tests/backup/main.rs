@@ -17,6 +17,7 @@ mod repair;
 mod resume;
 mod round_trip;
 mod servers;
+mod ten_years;
 mod tenants;
 mod truncation;
 mod unique;
