@@ -4,6 +4,7 @@
 mod carry_over;
 mod common;
 mod encrypted;
+mod expired_ranges;
 mod generations;
 mod hostile;
 mod later_accesses;

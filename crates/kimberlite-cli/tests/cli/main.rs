@@ -23,6 +23,7 @@ mod copies;
 mod encryption;
 mod erased_imports;
 mod erasure_decisions;
+mod expired_ranges;
 mod exports;
 mod files;
 mod filters;

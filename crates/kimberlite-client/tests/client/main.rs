@@ -10,6 +10,7 @@ mod conditional;
 mod consumers;
 mod credentials;
 mod embedded;
+mod expired_ranges;
 mod first_use;
 mod following;
 mod forked;

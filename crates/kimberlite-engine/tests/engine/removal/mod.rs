@@ -8,6 +8,8 @@ mod costs;
 mod crashes;
 mod damage;
 mod deletion;
+mod expired_proofs;
+pub mod expired_ranges;
 mod expiry;
 mod expiry_marks;
 mod filings;

@@ -2,6 +2,7 @@
 
 mod appends;
 mod creation;
+mod expired_ranges;
 mod model;
 mod removals;
 
