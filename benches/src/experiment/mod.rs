@@ -75,7 +75,7 @@ pub enum Experiment {
     Removal,
     /// An erasure and its reports after ten times the erasures, or among ten times the streams.
     ErasureScaling,
-    /// Marking the survivors of an expiry among a million subjects.
+    /// Daily expiry among a million subjects, of which a tenth are dormant.
     ExpiryMarks,
     /// The space that compression saves, and what reading compressed segments costs.
     Compression,
