@@ -4,6 +4,7 @@
 mod carry_over;
 mod common;
 mod encrypted;
+mod expired_ranges;
 mod generations;
 mod hostile;
 mod later_accesses;
@@ -17,6 +18,7 @@ mod repair;
 mod resume;
 mod round_trip;
 mod servers;
+mod ten_years;
 mod tenants;
 mod truncation;
 mod unique;
