@@ -7,6 +7,7 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 
+use kimberlite_log::offset_set::OffsetSet;
 use kimberlite_proof::{Hash, LedgerEntry};
 use kimberlite_wire::block::BlockHeader;
 use kimberlite_wire::{Attribute, Error};
@@ -34,6 +35,21 @@ struct StreamSubjects {
     numbers: HashMap<ValueHash, u32>,
     /// By number.
     subjects: Vec<LaterSubject>,
+    /// The blocks that were compacted before they were copied, and so show no subjects.
+    unseen: OffsetSet,
+    /// Whether one of those has expired. It may have been any subject's first later event.
+    has_unseen_expiry: bool,
+}
+
+/// What the later entries show about a subject.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// No erasure has concerned it.
+    Spared,
+    /// It was erased, or has ended without events.
+    Lost,
+    /// It has later events, but may have been erased before them.
+    Unknown,
 }
 
 #[derive(Debug)]
@@ -56,14 +72,20 @@ impl LaterSubjects {
         header: &BlockHeader,
         bytes: &[u8],
     ) -> Result<(), Error> {
-        if self.has_gap || header.is_compacted() {
+        if self.has_gap {
+            return Ok(());
+        }
+        let first_offset = header.first_offset;
+        let new = || StreamSubjects { first_offset, ..StreamSubjects::default() };
+        if header.is_compacted() {
+            let stream = self.streams.entry(header.stream_id).or_insert_with(new);
+            stream.unseen.insert(first_offset..first_offset + u64::from(header.count));
             return Ok(());
         }
         let block = parse_block(bytes)?;
         let subjects = column_values(block.attributes(), Attribute::Subject, header.count)?;
         for (offset, subject) in (header.first_offset..).zip(subjects) {
             if !subject.is_empty() {
-                let new = || StreamSubjects { first_offset: offset, ..StreamSubjects::default() };
                 let stream = self.streams.entry(header.stream_id).or_insert_with(new);
                 stream.add(position, offset, ValueHash::of(subject));
             }
@@ -99,15 +121,27 @@ impl LaterSubjects {
         let Some(stream) = self.streams.get_mut(&stream_id) else { return };
         let ranges = ranges.iter().map(|range| range.first_offset..range.end_offset);
         let prefix = record.expired_prefix().map(|prefix| prefix.first_offset..prefix.end_offset);
-        ranges.chain(prefix).for_each(|offsets| stream.remove(position, offsets, takes_subjects));
+        for offsets in ranges.chain(prefix) {
+            let is_unseen = stream.unseen.within(offsets.clone()).next().is_some();
+            stream.has_unseen_expiry |= is_unseen && record.is_expiry();
+            stream.remove(position, offsets, takes_subjects);
+        }
     }
 
-    /// Whether a subject was not erased from the first of these positions to the last.
-    pub(super) fn is_spared(&self, stream_id: u64, subject: &[u8], from: u64, to: u64) -> bool {
-        let Some(stream) = self.streams.get(&stream_id) else { return false };
-        let Some(number) = stream.numbers.get(&ValueHash::of(subject)) else { return false };
+    /// What has happened to a subject from the first of these positions to the last.
+    pub(super) fn fate(&self, stream_id: u64, subject: &[u8], from: u64, to: u64) -> Fate {
+        let Some(stream) = self.streams.get(&stream_id) else { return Fate::Lost };
+        let Some(number) = stream.numbers.get(&ValueHash::of(subject)) else { return Fate::Lost };
         let subject = &stream.subjects[*number as usize];
-        subject.first_position < from && subject.lost_at.is_none_or(|position| position > to)
+        if subject.lost_at.is_some_and(|position| position <= to) {
+            Fate::Lost
+        } else if subject.first_position < from {
+            Fate::Spared
+        } else if stream.has_unseen_expiry {
+            Fate::Unknown
+        } else {
+            Fate::Lost
+        }
     }
 
     pub(super) fn has_stream(&self, stream_id: u64) -> bool {

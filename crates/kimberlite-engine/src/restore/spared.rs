@@ -10,6 +10,7 @@ use kimberlite_wire::{Attribute, Error, ErrorCode};
 use serde_json::json;
 
 use super::later_changes::LaterChanges;
+use super::later_subjects::Fate;
 use crate::read::ReadPath;
 use crate::removal::expire_search::expiry_record;
 use crate::removal::expiry_survivors::{STEP_RANGES, StepBudget, end_of, find_survivors};
@@ -88,19 +89,23 @@ impl RepeatedExpiry<'_> {
     fn can_stay(&self, subjects: &[&[u8]]) -> Result<bool, Error> {
         let identity = &self.stream.identity;
         let RepeatedExpiry { later, position, last_position, .. } = *self;
-        let is_spared = |subject: &&[u8]| {
-            later.subjects.is_spared(identity.stream_id, subject, position, last_position)
-        };
         // An erased event has no subject.
-        let named = || subjects.iter().copied().filter(|subject| !subject.is_empty());
-        let spared = named().filter(is_spared).count();
-        if spared == 0 || spared == named().count() || later.accepts_loss {
-            return Ok(spared > 0 && spared == named().count());
+        let named = subjects.iter().filter(|subject| !subject.is_empty());
+        let fate = |subject: &&[u8]| {
+            later.subjects.fate(identity.stream_id, subject, position, last_position)
+        };
+        let fates = Vec::from_iter(named.map(fate));
+        if fates.iter().all(|fate| *fate == Fate::Lost) {
+            return Ok(false);
+        } else if fates.iter().all(|fate| *fate == Fate::Spared) {
+            return Ok(true);
+        } else if later.accepts_loss {
+            return Ok(false);
         }
         let detail = format!(
             "a later erasure makes the restore repeat the expiry at position {position}, but \
-             stream {:?} still needs events that share their blocks with other subjects. Use a \
-             position of at least {position}, or --skip-erasures-after",
+             stream {:?} still needs some of those events, and they cannot be told apart from \
+             erased ones. Use a position of at least {position}, or --skip-erasures-after",
             identity.name
         );
         Err(Error::new(ErrorCode::Removed, detail))

@@ -40,6 +40,10 @@ pub fn reopened(site: &Site) -> [Site; 2] {
 
 /// Carries the later erasures of a database over to an earlier copy, as a restore does.
 pub fn reapply(from: &Site, to: &Site, with_notes: bool) {
+    try_reapply(from, to, with_notes).unwrap();
+}
+
+pub fn try_reapply(from: &Site, to: &Site, with_notes: bool) -> Result<(), Error> {
     let position = to.engine.position();
     let log = ReadOnlyLog::open(std::sync::Arc::new(from.disk.duplicate())).unwrap();
     let (reader, mut later) = (CommittedEntries::from(log.reader.clone()), Vec::new());
@@ -57,9 +61,10 @@ pub fn reapply(from: &Site, to: &Site, with_notes: bool) {
     notes.iter().for_each(|entry| changes.add(entry).unwrap());
     to.engine.reapply_erasure_notes(notes).unwrap();
     let records = from.engine.removal_records(position).unwrap();
-    to.engine.reapply_erasures(&records, &changes, &[]).unwrap();
+    to.engine.reapply_erasures(&records, &changes, &[])?;
     to.engine.restore_erasure_subjects(notes).unwrap();
     to.compact();
+    Ok(())
 }
 
 /// `bills` has a period of two hours, and a hold protects the subject `a` in `visits`.

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use kimberlite_wire::*;
 
-use super::requests::{reapply, reopened};
+use super::requests::{reapply, reopened, try_reapply};
 use super::rule_races;
 use super::site::*;
 use crate::commands::{command, decided, emit, part, state};
@@ -237,5 +237,31 @@ fn a_repeated_expiry_leaves_what_a_history_needs() {
     for restored in reopened(&restored) {
         let subjects = ["kept", "erased", "returned", "held", "closed"];
         assert_eq!(subjects.map(|it| state(&restored, part(it))), ["1", "", "", "", "S"]);
+    }
+}
+
+/// A restore fails instead of emptying a history that it cannot tell apart from an erased one.
+#[test]
+fn a_restore_that_cannot_spare_a_history_fails() {
+    for is_packed in [true, false] {
+        let site = Site::new(1);
+        let stream = if is_packed { site.packed_stream("s") } else { site.stream("s") };
+        site.write(stream, &["kept", "erased"].map(|subject| decided("1").subject(subject)));
+        set_policy(&site, expiring("s", 1), &["closed"], false).unwrap();
+        site.pass_hours(2);
+        let copy = site.disk.duplicate();
+        emit(&site, "kept", "S");
+        emit(&site, "erased", "S");
+        assert_eq!(expire(&site, false).0, 2);
+        site.erase(of_subject("erased")).unwrap();
+        if !is_packed {
+            // The summary that shows that the subject was not erased is gone too.
+            site.pass_hours(2);
+            emit(&site, "kept", "S");
+            expire(&site, false);
+            site.compact();
+        }
+        let error = try_reapply(&site, &site.on(copy), true).unwrap_err();
+        assert!(error.detail.contains("cannot be told apart"), "{error}");
     }
 }
