@@ -61,6 +61,8 @@ pub struct MigrationWriter {
     max_streams: u64,
     /// The time of the last added event, or of the log.
     last_ns: u64,
+    /// The clock's last reading. Only a later commit time needs a new one.
+    clock_ns: u64,
     /// The error of a failed write, after which the migration must be opened again.
     failure: Option<Error>,
 }
@@ -94,6 +96,7 @@ impl MigrationWriter {
             },
             max_streams: engine_options.streams_per_tenant,
             last_ns: applied.last_timestamp_ns(),
+            clock_ns: 0,
             applied,
             failure: None,
         })
@@ -192,10 +195,12 @@ impl MigrationWriter {
         self.failure.clone().map_or(Ok(()), Err)
     }
 
-    fn check_time(&self, timestamp_ns: u64) -> Result<(), Error> {
-        let now_ns = self.clock.wall_ns();
-        let problem = if timestamp_ns > now_ns {
-            format!("is in the future; the clock shows {}", format_utc(now_ns))
+    fn check_time(&mut self, timestamp_ns: u64) -> Result<(), Error> {
+        if timestamp_ns > self.clock_ns {
+            self.clock_ns = self.clock.wall_ns();
+        }
+        let problem = if timestamp_ns > self.clock_ns {
+            format!("is in the future; the clock shows {}", format_utc(self.clock_ns))
         } else if timestamp_ns < self.last_ns {
             format!("is before that of the previous event, {}", format_utc(self.last_ns))
         } else if timestamp_ns == 0 {
@@ -209,8 +214,9 @@ impl MigrationWriter {
 
     /// Finds or adds a stream, and rejects what its creation would, while the event is known.
     fn stream_index(&mut self, name: &str, data_class: DataClass) -> Result<usize, Error> {
-        let folded = stream_names::fold(name);
-        if let Some(&index) = self.stream_indexes.get(&folded) {
+        // Most names are folded already, and need no copy.
+        let indexes = &self.stream_indexes;
+        if let Some(&index) = indexes.get(name).or_else(|| indexes.get(&stream_names::fold(name))) {
             let known = &self.history.streams[index];
             check_spelling(name, &known.name)?;
             if known.data_class != data_class {
@@ -232,7 +238,7 @@ impl MigrationWriter {
         }
         let stream = PastStream { name: name.to_string(), data_class, stream_id: None };
         self.history.streams.push(stream);
-        self.stream_indexes.insert(folded, index);
+        self.stream_indexes.insert(stream_names::fold(name), index);
         Ok(index)
     }
 }

@@ -189,7 +189,8 @@ impl HistoryVerifier {
     pub fn add_block(&mut self, block: &BlockView<'_>) -> Result<(), Error> {
         let at = self.pending_stream().ok_or_else(unexpected_input)?;
         self.streams[at].add_block(self.tenant_id, block)?;
-        if matches!(self.needs(), HistoryInput::Blocks(_)) {
+        let has_expired = self.streams[at].ends_with_outline();
+        if !has_expired && matches!(self.needs(), HistoryInput::Blocks(_)) {
             let is_signed = self.next_index <= self.checkpoint.size;
             self.supplied.add_block(block, is_signed)?;
             if is_signed {

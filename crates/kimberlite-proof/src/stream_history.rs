@@ -125,6 +125,11 @@ impl StreamHistory {
         Ok(())
     }
 
+    /// Whether the last block was an outline, which has neither events nor a writer.
+    pub(crate) fn ends_with_outline(&self) -> bool {
+        self.outlines.last().is_some_and(|run| run.offsets.end == self.reached.next_offset)
+    }
+
     fn add_outline(&mut self, header: &BlockHeader) {
         let BlockHeader { first_offset, timestamp_ns, chain, .. } = *header;
         let joined = self.outlines.pop_if(|last| {

@@ -366,7 +366,9 @@ impl AttributeMapping {
                     marker = Some(value.to_string());
                 }
                 text.push_str(value);
-                values.push(value.to_string());
+                if is_subject {
+                    values.push(value.to_string());
+                }
             }
             return Ok(Some(Rendered { index, text, values, marker }));
         }
@@ -415,6 +417,7 @@ struct Rendered {
     /// The template's place among the fallbacks.
     index: usize,
     text: String,
+    /// The values of a subject's fields. Other attributes have none.
     values: Vec<String>,
     /// One of the values that looks like a null marker.
     marker: Option<String>,

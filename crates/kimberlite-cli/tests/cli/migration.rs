@@ -409,3 +409,63 @@ fn imports_take_data_and_metadata_from_fields() {
     home.ok(&words(command));
     assert_eq!(home.ok(&words("read t --format lines")), "{\"n\": 1e2}\n");
 }
+
+/// Runs a command that must succeed, whatever it notes, and returns its output.
+#[track_caller]
+fn output_of(home: &Home, line: &str) -> String {
+    let ran = home.run(&words(line));
+    assert_eq!(ran.code, 0, "{line}: {ran:?}");
+    ran.out
+}
+
+/// No command has registered summary types when the first expiry runs. A dormant account keeps its
+/// balance then, and also once the policy names the types.
+#[test]
+fn a_dormant_account_keeps_its_balance() {
+    let home = home();
+    let history = [
+        row("accounts/1", 70, "2010-01-01", ""),
+        row("accounts/2", 5, "2010-01-02", ""),
+        row("accounts/2", 5, "2010-01-03", "").replace("Moved", "Closed"),
+    ];
+    added(&import_rows(&home, "a.csv", &history.concat(), &[]), 3);
+    seal(&home);
+    let home = Home { address: "embedded:db?allow_removal=true".into(), ..home };
+    for (setting, expired, kept) in [("--expire-after 5y", 0, 3), ("--summary-types Closed", 1, 2)]
+    {
+        output_of(&home, &format!("policies set --stream accounts {setting} --yes"));
+        let out = output_of(&home, "expire --yes");
+        assert!(out.contains(&format!("expired: {expired} ")), "{out}");
+        assert!(out.contains(&format!("kept until a later summary: {kept}\n")), "{out}");
+        let client = connect(&home);
+        let load =
+            |subject| accounts().load_blocking(&client, ("accounts", subject)).unwrap().state;
+        assert_eq!([load("accounts/1"), load("accounts/2")], [70, 5]);
+        client.close().unwrap();
+    }
+}
+
+/// A signing database with four migrated events, of which a hold has kept the offsets 1 and 3.
+fn expired_around_a_hold() -> Home {
+    let address = "embedded:db?allow_removal=true&signing_key_file=sign.key".into();
+    let home = Home { address, ..Home::new() };
+    home.write("sign.pub", output_of(&home, "key new --signing bank.example sign.key"));
+    home.write("db.toml", "data_dir = 'db'\n[signing]\nkey_file = 'sign.key'\n");
+    let day = |day: i64| row(&format!("accounts/{}", day % 2), day, &format!("2010-01-0{day}"), "");
+    added(&import_rows(&home, "a.csv", &String::from_iter((1..5).map(day)), &[]), 4);
+    seal(&home);
+    home.write("checkpoint", output_of(&home, "sign"));
+    output_of(&home, "holds place case --subject accounts/0");
+    output_of(&home, "policies set --stream accounts --expire-after 5y --expire-summaries --yes");
+    output_of(&home, "expire --yes");
+    assert_eq!(query(&home, AMOUNTS, &[]), "2 4");
+    home
+}
+
+/// The blocks that expire after a kept one lose their mark, and the history still verifies.
+#[test] // slow
+fn a_migrated_history_verifies_after_an_expiry_around_a_hold() {
+    let home = expired_around_a_hold();
+    let out = output_of(&home, "verify --signed-checkpoint checkpoint --public-key sign.pub");
+    assert!(out.contains("a migration supplied: 2\n") && !out.contains("not hashed"), "{out}");
+}

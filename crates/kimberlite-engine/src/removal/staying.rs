@@ -318,7 +318,15 @@ pub(crate) fn summary_types(
         return SummaryTypes::default();
     }
     let identity = &stream.identity;
-    let registered = reads.applied.catalogue().summaries.of(identity.stream_id).cloned();
+    let catalogue = reads.applied.catalogue();
     let rule = retention.summary_rule_of(identity.stream_id, &identity.name);
-    registered.unwrap_or_default().under(&rule)
+    let registered = catalogue.summaries.of(identity.stream_id).cloned();
+    let types = registered.unwrap_or_default().under(&rule);
+    // Migrated events can be due before any command has registered its types. A dormant aggregate
+    // would then lose its whole history, and load as empty.
+    let is_migrated = catalogue.migration_end().is_some_and(|end| identity.created_at < end);
+    if is_migrated && types.is_empty() && !rule.expires {
+        return SummaryTypes::unknown();
+    }
+    types
 }

@@ -79,6 +79,9 @@ impl RepeatedExpiry<'_> {
         }
         let mut types = summary_types(reads, &retention, &self.stream);
         if let Some(later) = self.later.summaries.get(&(identity.tenant_id, identity.stream_id)) {
+            if types == SummaryTypes::unknown() {
+                types = SummaryTypes::default();
+            }
             types.add(later);
         }
         Ok(types)

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use kimberlite_wire::codec::{DecodeError, Field, Reader};
+use kimberlite_wire::system_event_type::REMOVAL;
 use kimberlite_wire::{SetPolicyRequest, limit};
 
 use super::fields::fields;
@@ -19,6 +20,11 @@ pub(crate) struct SummaryTypes {
 }
 
 impl SummaryTypes {
+    /// Protects every event, because it names only a type that no stored event can have.
+    pub(crate) fn unknown() -> SummaryTypes {
+        SummaryTypes { of_subject: Vec::new(), of_stream: vec![REMOVAL.to_string()] }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.of_subject.is_empty() && self.of_stream.is_empty()
     }

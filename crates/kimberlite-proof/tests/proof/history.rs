@@ -281,3 +281,25 @@ fn a_migration_must_match_the_blocks() {
     rejected(with_record(0, COMMITTED_NS), "offset 0: the block and the ledger disagree");
     rejected(with_record(1, COMMITTED_NS - 1), "not the first");
 }
+
+/// An outline has no writer. That neither contradicts a migration nor counts as an unhashed writer.
+#[test]
+fn outlines_need_no_writer() {
+    let last_ns = COMMITTED_NS;
+    let sealed_ns = last_ns + 1;
+    let migration = Migration { events: 2, first_ns: last_ns, last_ns, started_ns: 1, sealed_ns };
+    let mut model = Model::visits();
+    model.ledger.insert(0, LedgerEntry::Migration(migration).encode());
+    let header = model.header(0);
+    model.blocks[0] = kimberlite_wire::stored_block::outline(&header);
+    let chain = header.chain;
+    model.record(LedgerEntry::ExpireRanges(kimberlite_proof::ExpireRanges {
+        stream_id: STREAM,
+        genesis: kimberlite_wire::block::genesis(1, STREAM, "Visits", DataClass::Phi),
+        ranges: vec![kimberlite_proof::ErasedRange { first_offset: 0, end_offset: 2, chain }],
+        prefix: None,
+    }));
+    let report = model.verify(&model.sign()).unwrap();
+    assert_eq!((report.events, report.unhashed_writers, report.supplied_times), (6, 6, 0));
+    assert_eq!(report.expired, range(0, 2));
+}

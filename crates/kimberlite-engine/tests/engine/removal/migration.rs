@@ -125,3 +125,28 @@ fn the_format_of_a_migration_does_not_change() {
         assert_eq!(admin.texts("s"), "01<b>");
     }
 }
+
+/// A migrated stream loses nothing until a command or a policy states its summaries. A stream that
+/// is created after the seal expires by age.
+#[test]
+fn migrated_events_wait_for_summary_types() {
+    use super::summaries::{expire, set_policy};
+
+    for is_stated_by_command in [true, false] {
+        let disk = FaultyDisk::new(1);
+        migrate(&disk, &[START_NS - 9 * YEAR_NS, START_NS - 8 * YEAR_NS], 0).unwrap();
+        let site = Site::open(disk, START_NS, None);
+        site.visit(site.stream("later"), "b");
+        site.policy(expiring("later", 1));
+        site.policy(expiring("s", 5 * YEAR_HOURS));
+        site.pass_hours(2);
+        assert_eq!(expire(&site, false), (1, KeptEvents { summary: 2, ..KeptEvents::default() }));
+        assert_eq!([site.texts("s"), site.texts("later")], ["01", ""]);
+        if is_stated_by_command {
+            crate::commands::emit(&site, "a", "S");
+        } else {
+            set_policy(&site, expiring("s", 5 * YEAR_HOURS), &[], true).unwrap();
+        }
+        assert_eq!(expire(&site, false), (2, KeptEvents::default()));
+    }
+}
