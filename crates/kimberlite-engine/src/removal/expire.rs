@@ -273,6 +273,7 @@ impl Expiry {
             let unchanged = std::mem::take(&mut batch.unchanged);
             self.task.survivors = std::mem::take(&mut batch.survivors);
             self.task.lapsing_owners = std::mem::take(&mut batch.lapsing_owners);
+            self.task.notes.append(&mut batch.notes);
             if self.task.record(records, unchanged, audit).await?.is_none() {
                 return Ok(false);
             }

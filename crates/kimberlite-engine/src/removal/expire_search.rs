@@ -16,7 +16,9 @@ use super::staying::{Staying, find_protected, find_staying, summary_types};
 use crate::blocks::BlockLoader;
 use crate::queue::{ExpirySurvivors, LapsingOwners};
 use crate::read::ReadPath;
-use crate::state::{NANOS_PER_MILLI, Policy, PolicyScope, Stream, SummaryTypes, stream_names};
+use crate::state::{
+    Command, NANOS_PER_MILLI, Policy, PolicyScope, Stream, SummaryTypes, stream_names,
+};
 
 /// The streams of one step, and therefore the most records in one entry.
 pub(crate) const STEP_STREAMS: usize = 1_024;
@@ -29,6 +31,8 @@ pub(crate) struct ExpiryBatch {
     pub(crate) expired: Vec<(u64, Range<u64>)>,
     pub(crate) survivors: Vec<Arc<ExpirySurvivors>>,
     pub(crate) lapsing_owners: Vec<Arc<LapsingOwners>>,
+    /// These precede the records.
+    pub(crate) notes: Vec<Command>,
     /// The streams that expire as a whole, and so must not grow first.
     pub(crate) unchanged: Vec<StreamOffset>,
     /// The streams to delete after these records.
@@ -278,6 +282,7 @@ impl ExpireSearch {
             batch.records.push(record);
             batch.survivors.extend(survivors.map(Arc::new));
             batch.lapsing_owners.extend(lapsing_owners);
+            batch.notes.extend(due.staying.released_values(stream, &expiring));
             if takes_all || policy.whole_stream {
                 let offset = if policy.whole_stream { due.end } else { head };
                 batch.unchanged.push(StreamOffset { stream_id, offset });

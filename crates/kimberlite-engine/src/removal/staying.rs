@@ -15,7 +15,7 @@ use super::survivors::{Survivors, has_type, scan_blocks};
 use crate::blocks::{BlockLoader, BlockSearch};
 use crate::queue::LapsingOwners;
 use crate::read::ReadPath;
-use crate::state::{Retention, Stream, SummaryTypes, column_values};
+use crate::state::{Command, Retention, Stream, SummaryTypes, column_values};
 use crate::unique::DueOwners;
 
 /// The limits of one search for summaries, which bound its memory and its time.
@@ -86,6 +86,11 @@ impl Staying {
     /// The subjects that lose a unique value in a step, if there are any.
     pub(super) fn lapsing_owners(&self, step: &Range<u64>) -> Option<Arc<LapsingOwners>> {
         self.owners.as_ref()?.lapsing(step, &self.blocks)
+    }
+
+    /// The notes that keep the expiry of these events from reviving unique values.
+    pub(super) fn released_values(&self, stream: &Stream, expiring: &OffsetSet) -> Vec<Command> {
+        self.owners.as_ref().map_or_else(Vec::new, |it| it.released_values(stream, expiring))
     }
 
     /// The end of a step that expires at most so many ranges of the window.

@@ -79,7 +79,7 @@ pub(crate) enum Command {
     SetView { tenant_id: u64, view: View },
     /// Creates or drops an index on a field. It needs member format 4, or 6 if it is unique.
     SetIndex { tenant_id: u64, index: FieldIndex, is_dropped: bool },
-    /// Precedes the record of an erasure in a stream with a unique index. It needs member format 6.
+    /// Precedes the record of a removal in a stream with a unique index. It needs member format 6.
     ReleaseValues { tenant_id: u64, releases: ValueReleases },
     /// Replaces or drops an append rule. It needs member format 4.
     SetAppendRule { tenant_id: u64, rule: AppendRule },

@@ -50,6 +50,13 @@ impl Stream {
         removed.expired_ranges.take_outside(&mut rest, false)
     }
 
+    /// The last consecutive retained events among these offsets. Without any, an empty range.
+    pub(crate) fn last_retained(&self, offsets: Range<u64>) -> Range<u64> {
+        let Some(removed) = self.removed() else { return offsets };
+        let mut rest = offsets.start.max(removed.first_offset)..offsets.end;
+        removed.expired_ranges.take_outside(&mut rest, true)
+    }
+
     /// The offsets that have not expired.
     pub(crate) fn retained(&self, offsets: Range<u64>) -> OffsetSet {
         let expired = self.expired_ranges().unwrap_or_default();

@@ -31,7 +31,7 @@ pub(crate) struct Uniqueness {
     pub(super) stream_id: u64,
     /// The events from this offset on were checked when they were appended.
     pub(super) enforced_from: u64,
-    /// Events whose values a later event of their subject has replaced, which was then erased.
+    /// Events whose values a later event of their subject has replaced, which was then removed.
     pub(super) released: OffsetSet,
 }
 
@@ -60,7 +60,7 @@ impl FieldIndex {
             .is_some_and(|it| it.stream_id != stream_id || offset >= it.enforced_from)
     }
 
-    /// Whether an event has lost its value to a later one that is erased.
+    /// Whether an event has lost its value to a later one that is removed.
     pub(crate) fn is_released(&self, stream_id: u64, offset: u64) -> bool {
         let unique = self.unique.as_ref();
         unique.is_some_and(|it| it.stream_id == stream_id && it.released.contains(offset))

@@ -11,7 +11,7 @@ use super::field_index::{FieldIndex, Uniqueness};
 use super::fields::{fields, put_list, take_list};
 use super::stream::Stream;
 
-/// An erasure takes the event at `erased`, which has replaced the value of the event at `offset`.
+/// A removal takes the event at `erased`, which has replaced the value of the event at `offset`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReplacedValue {
     pub(crate) offset: u64,
@@ -19,7 +19,7 @@ pub(crate) struct ReplacedValue {
     pub(crate) erased: u64,
 }
 
-/// Keeps an erasure in one stream from reviving older values of one index.
+/// Keeps a removal in one stream from reviving older values of one index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ValueReleases {
     pub(crate) stream_id: u64,
@@ -46,7 +46,7 @@ impl Catalogue {
     /// Does nothing if the index or the stream is gone.
     pub(super) fn release_values(&mut self, tenant_id: u64, releases: &ValueReleases) {
         let stream_id = releases.stream_id;
-        let Some(first_offset) = self.stream(stream_id).map(|it| it.first_offset()) else { return };
+        let Some(stream) = self.stream(stream_id).cloned() else { return };
         let Some(Some(unique)) = self.uniqueness_mut(tenant_id, releases.index_id) else { return };
         if unique.stream_id != stream_id {
             // The stream has replaced a deleted one of the same name.
@@ -54,7 +54,10 @@ impl Catalogue {
             unique.enforced_from = 0;
             unique.released = OffsetSet::default();
         }
-        unique.released.remove(0..first_offset);
+        // Dropping the expired events keeps the set from growing with them.
+        for offsets in std::mem::take(&mut unique.released).ranges() {
+            stream.retained(offsets).ranges().for_each(|range| unique.released.insert(range));
+        }
         for value in &releases.values {
             unique.released.insert(value.offset..value.offset + 1);
         }

@@ -5,11 +5,12 @@ use std::ops::Range;
 
 use kimberlite_log::AttributeFilter;
 use kimberlite_log::offset_set::OffsetSet;
-use kimberlite_proof::{GIVEN_UP_REFERENCE, LedgerEntry};
+use kimberlite_proof::LedgerEntry;
 use kimberlite_sql::execution::field_keys::FieldPath;
 use kimberlite_wire::Error;
 
 use super::events::StreamReader;
+use super::given_up;
 use crate::blocks::BlockSearch;
 use crate::read::ReadPath;
 use crate::state::{Claim, Command, ReplacedValue, ValueReleases};
@@ -24,21 +25,21 @@ pub(crate) fn released_values(
     let mut commands = Vec::new();
     for record in records {
         let LedgerEntry::Erase(erase) = record else { continue };
-        // The events of a block that is given up cannot be read.
-        if erase.is_closing() || erase.reference == GIVEN_UP_REFERENCE {
-            continue;
-        }
+        // A closing record has no ranges.
+        let Some((first, last)) = erase.ranges.first().zip(erase.ranges.last()) else { continue };
         let catalogue = reads.applied.catalogue();
         let Some(stream) = catalogue.stream(erase.stream_id).cloned() else { continue };
         let indexes = catalogue.unique_indexes_of(&stream);
         drop(catalogue);
         for index in indexes {
-            let search = ReplacedSearch {
-                reader: StreamReader { loader: &reads.loader, stream: &stream },
-                path: FieldPath::new(&index.path),
-                erasing: erase.ranges.iter().map(|it| it.first_offset..it.end_offset).collect(),
+            let reader = StreamReader { loader: &reads.loader, stream: &stream };
+            let values = if erase.is_given_up() {
+                given_up::replaced_values(reader, &index, first.first_offset..last.end_offset)?
+            } else {
+                let erasing = erase.ranges.iter().map(|it| it.first_offset..it.end_offset);
+                let path = FieldPath::new(&index.path);
+                ReplacedSearch { reader, path, erasing: erasing.collect() }.run()?
             };
-            let values = search.run()?;
             if !values.is_empty() {
                 let stream_id = erase.stream_id;
                 let releases = ValueReleases { stream_id, index_id: index.id, values };

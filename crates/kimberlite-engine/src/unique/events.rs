@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use kimberlite_log::{AttributeFilter, BlockLocation};
-use kimberlite_wire::Error;
+use kimberlite_wire::{Error, ErrorCode};
 
 use crate::blocks::{BlockBatch, BlockLoader, BlockSearch};
 use crate::state::{Stream, visit_stored_events};
@@ -82,6 +82,28 @@ impl StreamReader<'_> {
         Ok(())
     }
 
+    /// Like [`StreamReader::scan`], but passes over damaged blocks. The events before such a block
+    /// may be visited a second time, in the same order.
+    pub(super) fn scan_intact(
+        self,
+        mut offsets: Range<u64>,
+        visit: EventVisitor<'_>,
+    ) -> Result<(), Error> {
+        loop {
+            let retained = self.stream.first_retained(offsets.clone());
+            if retained.is_empty() {
+                return Ok(());
+            }
+            let blocks = self.loader.find_blocks(self.stream, &mut None, retained, SCAN_BYTES)?;
+            if is_damaged(self.visit(&blocks, &offsets, visit))? {
+                for block in &blocks {
+                    is_damaged(self.visit(&[*block], &offsets, visit))?;
+                }
+            }
+            offsets.start = blocks.last().map_or(offsets.end, BlockLocation::end_offset);
+        }
+    }
+
     /// Visits at least the events of these subjects in a range, in order.
     pub(super) fn scan_subjects(
         self,
@@ -100,5 +122,13 @@ impl StreamReader<'_> {
             })?;
         }
         Ok(())
+    }
+}
+
+/// Distinguishes damage from other failures of a read.
+fn is_damaged(read: Result<(), Error>) -> Result<bool, Error> {
+    match read {
+        Err(error) if error.code != ErrorCode::Corruption => Err(error),
+        read => Ok(read.is_err()),
     }
 }

@@ -11,13 +11,15 @@ use kimberlite_wire::Error;
 use super::events::StreamReader;
 use crate::queue::{LapsingOwners, SubjectWatch};
 use crate::read::ReadPath;
-use crate::state::{Claim, FieldIndex, Stream, ValueHash};
+use crate::state::{Claim, Command, FieldIndex, ReplacedValue, Stream, ValueHash, ValueReleases};
 
 /// The subjects whose newest claims are among a stream's due events.
 pub(crate) struct DueOwners {
     stream_id: u64,
     /// One for each subject and index, by the offset of its claim.
     subjects: Vec<DueOwner>,
+    /// By index id: the values that due claims have replaced, in the order of those claims.
+    replaced: Vec<(u64, Vec<ReplacedValue>)>,
     watch: Arc<SubjectWatch>,
 }
 
@@ -59,13 +61,39 @@ impl DueOwners {
         let watch = Arc::new(SubjectWatch::start(&reads.applied, stream));
         let reader = StreamReader { loader: &reads.loader, stream };
         let mut subjects = Vec::new();
+        let mut replaced = Vec::new();
         for index in &indexes {
-            let histories = read_histories(reader, index, due, watch.start)?;
+            let mut values = Vec::new();
+            let histories = read_histories(reader, index, due, watch.start, &mut values)?;
+            replaced.push((index.id, values));
             let stream_id = stream.identity.stream_id;
             subjects.extend(histories.filter_map(|it| DueOwner::of(it, index, stream_id, due)));
         }
         subjects.sort_unstable_by_key(|owner| owner.offset);
-        Ok(Some(DueOwners { stream_id: stream.identity.stream_id, subjects, watch }))
+        Ok(Some(DueOwners { stream_id: stream.identity.stream_id, subjects, replaced, watch }))
+    }
+
+    /// The notes for the events that stay although the claims that have replaced their values
+    /// expire. A later claim hides such a value too, but a restore may drop that claim.
+    pub(crate) fn released_values(&self, stream: &Stream, expiring: &OffsetSet) -> Vec<Command> {
+        let Some(first) = expiring.ranges().next() else { return Vec::new() };
+        let end = expiring.last_within(0..u64::MAX).map_or(0, |last| last.end);
+        let stays =
+            |offset: u64| !expiring.contains(offset) && !stream.has_removed(offset..offset + 1);
+        let mut notes = Vec::new();
+        for (index_id, replaced) in &self.replaced {
+            let start = replaced.partition_point(|value| value.erased < first.start);
+            let near = replaced[start..].iter().take_while(|value| value.erased < end);
+            let values = near.filter(|it| expiring.contains(it.erased) && stays(it.offset));
+            let values = Vec::from_iter(values.copied());
+            if !values.is_empty() {
+                let tenant_id = stream.identity.tenant_id;
+                let releases =
+                    ValueReleases { stream_id: self.stream_id, index_id: *index_id, values };
+                notes.push(Command::ReleaseValues { tenant_id, releases });
+            }
+        }
+        notes
     }
 
     /// The claims among `step` that must stay, because an event that depends on them does. The due
@@ -118,12 +146,14 @@ impl DueOwner {
     }
 }
 
-/// The histories up to `end` of the subjects that have a due claim.
+/// The histories up to `end` of the subjects that have a due claim. `replaced` gets the values that
+/// those claims have replaced.
 fn read_histories(
     reader: StreamReader<'_>,
     index: &FieldIndex,
     due: &OffsetSet,
     end: u64,
+    replaced: &mut Vec<ReplacedValue>,
 ) -> Result<impl Iterator<Item = History> + use<>, Error> {
     let path = FieldPath::new(&index.path);
     let mut subjects = HashSet::new();
@@ -143,8 +173,10 @@ fn read_histories(
         }
         let history = histories.entry(ValueHash::of(subject)).or_default();
         let claim = Claim::of(&path, offset, subject, data);
+        let previous = history.newest.filter(|it| claim.is_some() && it.hash().is_some());
         history.newest = claim.or(history.newest);
         if due.contains(offset) {
+            replaced.extend(previous.map(|it| ReplacedValue { offset: it.offset, erased: offset }));
             history.due.push((offset, claim.is_some()));
         } else {
             history.has_lasting_event = true;

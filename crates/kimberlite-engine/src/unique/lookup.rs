@@ -169,11 +169,13 @@ fn find_candidates(
     let mut bytes = 0;
     // These are ranges of events. Where the index is not built yet, one covers many blocks.
     for events in &found.blocks {
-        while search.unsearched.end > events.first_offset.max(search.unsearched.start) {
+        let start = events.first_offset.max(search.unsearched.start);
+        loop {
+            let end = events.end_offset().min(search.unsearched.end);
+            let Some(last) = stream.last_retained(start..end).next_back() else { break };
             if bytes >= STEP_BYTES || search.wanted.is_empty() {
                 return Ok(());
             }
-            let last = search.unsearched.end.min(events.end_offset()) - 1;
             let blocks = reader.loader.find_blocks_back(&stream, &mut page, last, 0)?;
             let block = *blocks.first().ok_or_else(|| missing_block(&stream, last))?;
             let mut matches = Vec::new();
@@ -221,6 +223,7 @@ fn verify_candidate(
     let reader = StreamReader { loader: &reads.cached_loader, stream: &search.pin.stream };
     let path = FieldPath::new(&index.path);
     let filter = AttributeFilter::new(&[""; 0], &[&candidate.subject]);
+    candidate.unsearched.start = candidate.unsearched.start.max(reader.stream.first_offset());
     let mut blocks = BlockSearch::new(&filter, candidate.unsearched.clone());
     let mut is_replaced = false;
     let mut bytes = 0;
@@ -233,7 +236,7 @@ fn verify_candidate(
         Ok((is_replaced || bytes >= STEP_BYTES).then_some(()))
     })?;
     candidate.unsearched.start = blocks.rest.start;
-    if !is_replaced {
+    if !is_replaced && !has_lost_value(reads, reader.stream, index, candidate.owner.offset) {
         if !candidate.unsearched.is_empty() {
             return Ok(());
         }
@@ -242,4 +245,13 @@ fn verify_candidate(
     }
     search.candidates.pop();
     Ok(())
+}
+
+/// Whether a removal during the lookup has taken an event, or the one that had replaced its value.
+/// Such a candidate must not hide the owner, whose event may be older.
+fn has_lost_value(reads: &ReadPath, stream: &Stream, index: &FieldIndex, offset: u64) -> bool {
+    let stream_id = stream.identity.stream_id;
+    let current = reads.applied.catalogue().unique_indexes_of(stream);
+    stream.has_removed(offset..offset + 1)
+        || current.iter().any(|it| it.id == index.id && it.is_released(stream_id, offset))
 }

@@ -8,6 +8,7 @@ mod check;
 mod erasure;
 mod events;
 mod expiry;
+mod given_up;
 mod lookup;
 
 pub(crate) use self::check::StreamCheck;

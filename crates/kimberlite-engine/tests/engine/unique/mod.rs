@@ -2,6 +2,7 @@
 
 mod appends;
 mod creation;
+mod losses;
 mod model;
 mod removals;
 
