@@ -189,6 +189,36 @@ pub(crate) fn last_event(
     }
 }
 
+/// Counts the events of a file that has only complete ones, and leaves it positioned at its end.
+pub(crate) fn count_events(file: &mut File, path: &Path, format: ExportFormat) -> CliResult<u64> {
+    let failed = |e: io::Error| Failure::file(path, &e);
+    file.rewind().map_err(failed)?;
+    let bytes: Box<dyn Read + '_> = match output::is_compressed(path) {
+        true => Box::new(flate2::read::MultiGzDecoder::new(&*file)),
+        false => Box::new(&*file),
+    };
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, bytes);
+    let mut count = 0;
+    if format == ExportFormat::Raw {
+        let name = path.display().to_string();
+        let mut offset = raw::read_header(&mut input, &name)?.unwrap_or(0);
+        while let raw::RawItem::Event { timestamp_ns, .. } =
+            raw::read_next(&mut input, offset, &name)?
+        {
+            // The placeholder of an expired event has no time.
+            count += u64::from(timestamp_ns > 0);
+            offset += 1;
+        }
+    } else {
+        while input.skip_until(b'\n').map_err(failed)? > 0 {
+            count += 1;
+        }
+    }
+    drop(input);
+    file.seek(SeekFrom::End(0)).map_err(failed)?;
+    Ok(count)
+}
+
 /// Searches backwards from the end for the last complete line.
 fn last_line(file: &mut File, path: &Path) -> CliResult<LastEvent> {
     let failed = |e: io::Error| Failure::file(path, &e);

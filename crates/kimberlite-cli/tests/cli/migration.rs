@@ -469,3 +469,16 @@ fn a_migrated_history_verifies_after_an_expiry_around_a_hold() {
     let out = output_of(&home, "verify --signed-checkpoint checkpoint --public-key sign.pub");
     assert!(out.contains("a migration supplied: 2\n") && !out.contains("not hashed"), "{out}");
 }
+
+/// The total of a resumed export counts the events in its file, and not the gaps between them.
+#[test] // slow
+fn a_resumed_export_counts_no_expired_event() {
+    let home = expired_around_a_hold();
+    let files = ["a.ndjson", "a.ndjson.gz", "a.raw -f raw", "a.json -f cloudevents"];
+    let export =
+        |file| output_of(&home, &format!("export accounts {file} --resume --skip-expired"));
+    assert_eq!(files.map(export), ["exported: 2 events, 2 in this run\n"; 4]);
+    home.ok(&words("append accounts new"));
+    assert_eq!(files.map(export), ["exported: 3 events, 1 in this run\n"; 4]);
+    assert_eq!(files.map(export), ["exported: 3 events, 0 in this run\n"; 4]);
+}

@@ -7,6 +7,7 @@ use super::sequencer::CommitGroup;
 use crate::audit::records::encode_record;
 use crate::caller::Caller;
 use crate::state::{Command, PolicyScope, SummaryRule, SummaryTypes, stream_names};
+use crate::sync::Ordering;
 
 const FEATURE: &str = "a policy with summary_types or expire_summaries";
 
@@ -17,10 +18,23 @@ impl CommitGroup<'_> {
         for (stream_id, types) in new {
             let staged = self.staged.summaries.get(stream_id);
             let mut known = staged.into_iter().chain(self.catalogue.summaries.of(*stream_id));
-            if known.any(|known| known.includes(types))
-                || self.check_space().is_err()
-                || self.require_format_6("summary types").is_err()
-            {
+            // Without space, the command fails too.
+            if known.any(|known| known.includes(types)) || self.check_space().is_err() {
+                continue;
+            }
+            let required = self.require_format_6("the protection of summaries");
+            let has_skipped = &self.applied.has_skipped_summaries;
+            let has_warned = has_skipped.swap(required.is_err(), Ordering::Relaxed);
+            if let Err(error) = required {
+                if !has_warned {
+                    tracing::warn!(
+                        tenant = tenant_id,
+                        stream = *stream_id,
+                        %error,
+                        "commands commit without registering their summary types; place a hold on \
+                         each expiring stream that has summaries, until a policy names the types"
+                    );
+                }
                 continue;
             }
             self.staged.summaries.entry(*stream_id).or_default().add(types);

@@ -411,3 +411,19 @@ fn the_committer_adds_a_missing_writer() {
     }
     assert_eq!(writers, [Some("ann"); 2]);
 }
+
+/// While a member runs an earlier release, summary types are skipped with a warning. The next
+/// command after its upgrade registers them.
+#[test]
+fn skipped_summary_types_are_noted() {
+    let log = TestLog::new();
+    let applied = &log.machine.applied;
+    let types = crate::state::SummaryTypes { of_subject: vec!["closed".into()], of_stream: vec![] };
+    for member in [Some("db3:7001".to_string()), None] {
+        *crate::sync::lock(&applied.member_below_format_6) = member.clone();
+        let mut group = CommitGroup::new(&log.machine, log.next_entry, Vec::new());
+        group.register_summaries(1, &[(2, types.clone())]);
+        let has_skipped = applied.has_skipped_summaries.load(crate::sync::Ordering::Relaxed);
+        assert_eq!([group.finish().0.is_empty(), has_skipped], [member.is_some(); 2]);
+    }
+}

@@ -11,7 +11,7 @@ use kimberlite_wire::{
 use serde_json::json;
 
 use super::delete_stream::record_deletions;
-use super::deleted_tenant::remaining_events;
+use super::deleted_tenant::{RemainingEvents, remaining_events};
 use super::expire_search::{ExpireSearch, ExpiryBatch, STEP_STREAMS};
 use super::kept::{add_kept, total_kept};
 use super::removal_path::RemovalPath;
@@ -320,9 +320,9 @@ impl Expiry {
                 self.task.run(move |r| remaining_events(r, &log, tenant_id, lifetime)).await?;
             for streams in found.chunks(STEP_STREAMS) {
                 let mut batch = ExpiryBatch::default();
-                for (record, bytes) in streams {
+                for RemainingEvents { record, offsets, bytes } in streams {
                     batch.records.push(LedgerEntry::Expire(*record));
-                    batch.expired.push((record.stream_id, record.first_offset..record.end_offset));
+                    batch.expired.extend(offsets.ranges().map(|range| (record.stream_id, range)));
                     batch.bytes += bytes;
                 }
                 if !self.add(batch).await? {

@@ -50,6 +50,8 @@ pub(crate) struct AppliedState {
     pub(crate) may_require_format_5: AtomicBool,
     /// The address of a cluster member that cannot apply entries of format 6, if there is one.
     pub(crate) member_below_format_6: Mutex<Option<String>>,
+    /// Whether the last attempt to register summary types had to wait for that member.
+    pub(crate) has_skipped_summaries: AtomicBool,
     /// Whether any unique index has existed since the start. Other databases' appends skip them.
     pub(super) has_unique_indexes: AtomicBool,
     position: AtomicU64,
@@ -84,6 +86,7 @@ impl AppliedState {
             log: OnceLock::new(),
             may_require_format_5: AtomicBool::new(false),
             member_below_format_6: Mutex::default(),
+            has_skipped_summaries: AtomicBool::new(false),
             has_unique_indexes: AtomicBool::new(false),
             position: AtomicU64::new(0),
             waiters: Waiters::default(),

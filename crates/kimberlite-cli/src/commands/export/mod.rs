@@ -11,7 +11,7 @@ use kimberlite::{Client, ErrorCode, Offset, StreamId};
 
 use self::resume::{Resumed, Selection};
 use super::query::{check_destination, output_format};
-use super::read::{Pages, checked_range, first_retained};
+use super::read::{Pages, checked_range, count_expired, first_retained};
 use crate::connect::{ConnectionOptions, DatabaseMode, find_stream};
 use crate::failure::{CliResult, Failure, exit};
 use crate::output::cloud_events::SourceOption;
@@ -19,7 +19,7 @@ use crate::output::progress;
 use crate::output::{self, Output, add_hint, private_files};
 use crate::rows::{ColumnarFile, Provenance, RowFormat};
 use crate::signals::Signals;
-use crate::transfer::export_file::{ExportEncoder, ExportFile};
+use crate::transfer::export_file::{ExportEncoder, ExportFile, count_events};
 use crate::transfer::{ExportFormat, export_parquet, raw};
 
 /// Exports events to a file
@@ -161,11 +161,19 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
         let copied = copy(encoder, &events, None, is_open_ended, &mut target);
         return signals.interruptible(copied).await.map(drop);
     };
-    let (resumed, file) = match existing {
+    let (resumed, mut file) = match existing {
         Some(mut file) => {
             (signals.interruptible(events.resume(encoder, &mut file, path)).await?, file)
         }
         None => (Resumed::default(), new_file(path)?),
+    };
+    let earlier = match resumed.next {
+        None => 0,
+        // Only the file shows which events had expired before they were exported.
+        Some(_) if signals.interruptible(count_expired(client, &info)).await? > 0 => {
+            count_events(&mut file, path, format)?
+        }
+        Some(next) => next.saturating_sub(from),
     };
     let mut target = ExportTarget::File(ExportFile::new(file, path));
     let copied = copy(encoder, &events, resumed.next, is_open_ended, &mut target);
@@ -173,7 +181,6 @@ async fn export(args: &Args, client: &Client, signals: &Signals) -> CliResult<()
     let flushed = target.finish();
     let added = done.map_err(|failure| add_hint(failure, "--resume continues from there"))?;
     flushed?;
-    let earlier = resumed.next.map_or(0, |next| next.saturating_sub(events.latest_start()));
     report(earlier + added, added + u64::from(resumed.completed_event))
 }
 

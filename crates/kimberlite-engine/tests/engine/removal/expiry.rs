@@ -134,3 +134,35 @@ fn deleted_tenants_are_removed_on_request() {
     assert!(replayed.engine.is_complete() && purge(&replayed, 2).unwrap().expired == 0);
     assert_eq!(client(&replayed.engine, "eve", 2, Role::Auditor).audited().len(), 2);
 }
+
+/// The purge of a deleted tenant does not count the events that have expired around a hold, whether
+/// their segment is complete or not.
+#[test]
+fn a_purge_counts_only_retained_events() {
+    for is_compacted in [false, true] {
+        let site = Site::new(1);
+        let purged = [2, 3].map(|tenant_id| {
+            site.create_tenant(tenant_id).unwrap();
+            let caller = site.engine.caller("officer", tenant_id, Role::Admin, false);
+            let caller = std::sync::Arc::new(caller.allowing_removal(true));
+            let officer = Client { caller, ..root(&site.engine) };
+            let stream = officer.stream("s");
+            // Tenant 3 has only the events that the hold keeps.
+            let subjects = if tenant_id == 2 { "a b b a b" } else { "a a" };
+            subjects.split(' ').for_each(|subject| officer.visit(stream, subject));
+            officer.hold(0, "a");
+            officer.policy(expiring("s", 1));
+            site.pass_hours(2);
+            assert_eq!(officer.expire().unwrap().kept, 2);
+            officer.release();
+            if is_compacted {
+                site.compact();
+            }
+            site.delete_tenant(tenant_id).unwrap();
+            let purge = ExpireRequest { deleted_tenant: tenant_id, dry_run: false };
+            let done = call!(site, Expire, purge).unwrap();
+            (done.expired, done.bytes)
+        });
+        assert_eq!(purged, [(2, purged[1].1); 2]);
+    }
+}
