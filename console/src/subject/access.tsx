@@ -108,7 +108,7 @@ function Gaps({ subject }: { subject: string }): VNode {
         <p class="notice warn">
           This report may be incomplete up to {time(timestamp)} UTC, because{' '}
           {stream === '_audit'
-            ? 'audit records have expired, or the database was restored or repaired.'
+            ? 'audit records have expired, or the database was migrated, restored or repaired.'
             : 'events that were accessed have since been erased or have expired.'}
         </p>
       ))}

@@ -51,7 +51,7 @@ function Report({ name, report }: { name: string; report: QueryResult<SubjectRow
       {gap && (
         <p class="notice warn" role="alert">
           This list may be incomplete up to {shown(gap.last_recorded)} UTC, because of an erasure,
-          expiry, restore or repair.
+          expiry, migration, restore or repair.
         </p>
       )}
       <ListTable

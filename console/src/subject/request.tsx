@@ -123,7 +123,7 @@ async function saveRequest(
   const accesses = report.filter(({ seen }) => seen !== 'incomplete').length;
   if (accesses < report.length || report.some(({ events }) => events === 0)) {
     warnings.push(
-      'The access report may be incomplete after an erasure, expiry, restore or repair.',
+      'The access report may be incomplete after an erasure, expiry, migration, restore or repair.',
     );
   }
   if (!isSigned) warnings.push('The manifest is unsigned, because the server has no signing key.');

@@ -26,9 +26,9 @@ const UNMATCHED_QUESTION: &str = "Report on a name that matches nothing, and may
 /// Covers all PHI streams and requires the auditor or admin role. The column seen is certain if the
 /// events were requested and delivered, possible if the audit trail cannot rule that out (as for
 /// SQL), and same_block if they were only sent together with other requested events. A row with
-/// seen = incomplete means that an erasure, expiry, restore or repair may hide accesses up to its
-/// time. A caller's report also lists its writes, as written or, because events do not store a
-/// fingerprint, as possibly_written for all writes under the token's name.
+/// seen = incomplete means that an erasure, expiry, migration, restore or repair may hide accesses
+/// up to its time. A caller's report also lists its writes, as written or, because events do not
+/// store a fingerprint, as possibly_written for all writes under the token's name.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Examples:
   kimberlite audit --subject patient/7
@@ -235,8 +235,8 @@ pub(super) async fn report_rows(
 pub(super) fn warn_of_gaps(totals: &ReportTotals) {
     if totals.has_gaps {
         note(
-            "warning: the report may be incomplete after an erasure, expiry, restore or repair; \
-             see the rows that are incomplete or have 0 events",
+            "warning: the report may be incomplete after an erasure, expiry, migration, restore \
+             or repair; see the rows that are incomplete or have 0 events",
         );
     }
 }

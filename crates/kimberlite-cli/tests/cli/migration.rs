@@ -482,3 +482,13 @@ fn a_resumed_export_counts_no_expired_event() {
     assert_eq!(files.map(export), ["exported: 3 events, 1 in this run\n"; 4]);
     assert_eq!(files.map(export), ["exported: 3 events, 0 in this run\n"; 4]);
 }
+
+/// The warning about an incomplete access report names the migration among its causes.
+#[test]
+fn an_access_report_warns_of_the_migration() {
+    let home = home();
+    added(&import_rows(&home, "a.csv", &rows(0..1), &["--create", "accounts=phi"]), 1);
+    seal(&home);
+    let ran = home.run(&words("audit --subject accounts/1"));
+    assert!(ran.code == 0 && ran.err.contains("expiry, migration, restore"), "{ran:?}");
+}
