@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use indicatif::ProgressBar;
 use kimberlite::core::import::{ImportEvent, Importer};
 use kimberlite::system_event_type::{ERASED, PLACEHOLDER};
-use kimberlite::{AsEvent, CallOptions, Client, Page, StreamId, limit};
+use kimberlite::{AsEvent, CallOptions, Client, ErrorReason, Page, StreamId, limit};
 
 use super::appender::{Appender, Class, open_stream};
 use super::attribute_options::AttributeOptions;
@@ -338,7 +338,7 @@ async fn import(
     }
     let result = import.run(&mut authorities, signals).await;
     progress::end(&import.bar);
-    import.progress.met_others = result.as_ref().is_err_and(|e| e.code() == exit::CONFLICT);
+    import.progress.met_others = result.as_ref().is_err_and(|e| import.has_met_others(e));
     if let skipped @ 1.. = import.importer.skipped {
         note(&format!(
             "erased events were skipped, and became empty {PLACEHOLDER} events: {skipped}"
@@ -570,6 +570,8 @@ struct Import<'a> {
     first: Option<ImportEvent>,
     /// The number of events when an earlier run finished.
     events_before: Option<u64>,
+    /// Whether a unique index has rejected the last batch.
+    has_taken_value: bool,
     /// Where the progress is kept; `None` for standard input.
     path: Option<PathBuf>,
     prefix: Option<PrefixDigest>,
@@ -599,6 +601,7 @@ impl<'a> Import<'a> {
             progress,
             first: None,
             events_before: None,
+            has_taken_value: false,
             path,
             prefix: None,
             saved: Instant::now(),
@@ -712,6 +715,8 @@ impl<'a> Import<'a> {
                 let place = (self.stream, self.appender.expected.unwrap_or_default());
                 let (core, call) = (self.client.as_core(), CallOptions::default());
                 let result = self.importer.append(core, place, &mut events, &call).await;
+                self.has_taken_value =
+                    result.as_ref().is_err_and(|error| error.reason() == ErrorReason::ValueTaken);
                 self.appender.record(explain_erased(result, &self.reader)?, events.len() as u64)?;
                 self.advance(events.len() as u64);
             }
@@ -783,10 +788,14 @@ impl<'a> Import<'a> {
         }
     }
 
+    /// Whether the failure is an unexpected offset, which means that somebody else appended.
+    fn has_met_others(&self, failure: &Failure) -> bool {
+        failure.code() == exit::CONFLICT && !self.has_taken_value
+    }
+
     /// Adds how to continue without duplicates or gaps.
     fn explain(&self, failure: Failure) -> Failure {
-        if failure.code() == exit::CONFLICT {
-            // An unexpected offset means that somebody else appended.
+        if self.has_met_others(&failure) {
             let can_continue = self.path.is_some();
             return failure.during("another writer appended to the stream").hint(if can_continue {
                 self.again_hint()

@@ -42,3 +42,18 @@ fn a_unique_index_stops_an_import() {
     failed(&result, 6, &["another subject", "event 4 of the input"]);
     assert!(!result.err.contains("secret") && !result.err.contains("bob"));
 }
+
+/// A taken value blames no other writer, and the import continues once its row is corrected.
+#[test]
+fn an_import_continues_after_a_taken_value() {
+    let home = Home::new();
+    home.ok(&words("streams create users --class phi"));
+    home.ok(&words("indexes create users email --unique"));
+    let import = words("import users users.csv --subject-from user --batch 1");
+    home.write("users.csv", "user,email\nann,a\nbob,a\n");
+    let rejected = home.run(&import);
+    failed(&rejected, 6, &["event 2 of the input; correct it first"]);
+    assert!(!rejected.err.contains("another writer"), "{rejected:?}");
+    home.write("users.csv", "user,email\nann,a\nbob,b\n");
+    assert!(home.run(&import).out.contains("2 events, offsets 0 to 1"));
+}
