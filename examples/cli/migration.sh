@@ -138,6 +138,11 @@ psql "$DATABASE_URL" --no-align --tuples-only -c 'SELECT reference, stream_id FR
 kimberlite query --format csv 'SELECT reference, state FROM _erasures'
 # cut-end
 
+# cut-begin policy
+kimberlite policies set --stream account --expire-after 5y --summary-types PeriodClosed --yes
+kimberlite expire --dry-run
+# cut-end
+
 : > server.log
 # cut-begin serve
 kimberlite-server --config kimberlite.toml > server.log 2>&1 &
