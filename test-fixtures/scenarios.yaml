@@ -1990,6 +1990,7 @@ scenarios:
       - signed_checkpoint: {since: $first, expected_first_line: $origin, save_value: second}
       - verify_checkpoint: {checkpoint: $second, public_key: *key, origin: $origin, expected_size_at_least: $size+1}
       - verify_history: {checkpoint: $first, public_key: *key, expected_origin: $origin, expected_checkpoint_size: $size, expected_events_at_least: 2, expected_restores: 0, expected_erased: [], expected_unverifiable: []}
+      - verify_history_in_detail: {checkpoint: $first, public_key: *key, expected_supplied_times: 0, expected_given_up: []}
       - close: {}
       - verify_proof:
           {proof: $proof, public_key: *key, origin: $origin, expected_stream_id: $s, expected_stream_name: visits, expected_event_offset: 1,

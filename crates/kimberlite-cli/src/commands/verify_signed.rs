@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kimberlite::{
-    Client, HistoryReport, ProvenEvent, VerifyHistoryOptions, verify_checkpoint, verify_proof,
+    Client, HistoryReport, ProvenEvent, VerifyHistoryInDetailOptions, verify_checkpoint,
+    verify_proof,
 };
-use kimberlite_proof::{Checkpoint, MIGRATION_WRITER, Migration};
+use kimberlite_proof::{Checkpoint, MIGRATION_WRITER};
 
 use super::attestations::{unsearchable_events, verify_manifest};
 use super::ranges::print_ranges;
@@ -201,22 +202,22 @@ pub(super) fn print_supplied_times(out: &mut Output, count: u64) -> CliResult<()
 async fn verify_history(mut out: Output, client: &Client, text: &str, keys: &str) -> CliResult<()> {
     let spinner = progress::spinner("verifying");
     // The ranges are printed before the command fails.
-    let listing = VerifyHistoryOptions::default().allow_unverifiable(true);
+    let listing = VerifyHistoryInDetailOptions::default().allow_unverifiable(true);
     let call = Default::default();
-    let report = client.as_core().verify_history_in_detail(text, keys, &listing, &call).await;
+    let details = client.as_core().verify_history_in_detail(text, keys, &listing, &call).await;
     spinner.finish_and_clear();
-    let (report, details) = report?;
+    let details = details?;
     let HistoryReport {
         events, streams, restores, erased, expired, rewritten, unverifiable, ..
-    } = report;
+    } = details.report;
     let status = if unverifiable.is_empty() { "ok  " } else { "PART" };
     out.line(&format!(
         "{status} events that match the signed checkpoint: {events} (streams: {streams})"
     ))?;
     print_unhashed_writers(&mut out, details.unhashed_writers)?;
     print_supplied_times(&mut out, details.supplied_times)?;
-    if let Some(Migration { last_ns, sealed_ns, .. }) = details.migration {
-        let [last, sealed] = [last_ns, sealed_ns].map(time::short);
+    if details.sealed_ns > 0 {
+        let [last, sealed] = [details.supplied_until_ns, details.sealed_ns].map(time::short);
         out.line(&format!("     supplied times end at {last}; sealed at {sealed}"))?;
     }
     if restores > 0 {

@@ -24,6 +24,5 @@ mod views;
 
 pub use generated_methods::*;
 pub use generated_types::*;
-pub use proofs::HistoryDetails;
 #[doc(hidden)]
 pub use removal::{move_step, query_backup};

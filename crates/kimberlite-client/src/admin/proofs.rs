@@ -12,8 +12,8 @@ use kimberlite_wire::{
 };
 
 use super::generated_types::{
-    EventRange, HistoryReport, ProveOptions, ProvenEvent, SignedCheckpointOptions,
-    VerifiedCheckpoint, VerifyHistoryOptions,
+    EventRange, HistoryDetails, HistoryReport, ProveOptions, ProvenEvent, SignedCheckpointOptions,
+    VerifiedCheckpoint, VerifyHistoryInDetailOptions, VerifyHistoryOptions,
 };
 use super::ledger::{LedgerPage, read_history, unknown_class, was_restored};
 use crate::client::Client;
@@ -149,57 +149,42 @@ pub(super) async fn verify_history(
     options: &VerifyHistoryOptions,
     call: &CallOptions,
 ) -> Result<HistoryReport, Error> {
-    let (mut report, details) =
-        client.verify_history_in_detail(checkpoint, public_key, options, call).await?;
+    let options = VerifyHistoryInDetailOptions { allow_unverifiable: options.allow_unverifiable };
+    let HistoryDetails { mut report, given_up, .. } =
+        verify_history_in_detail(client, checkpoint, public_key, &options, call).await?;
     // The result has a fixed shape in some languages, and so no list of its own for these.
     let start = |range: &EventRange| (range.stream_id.0, range.first_offset);
-    for range in details.given_up {
+    for range in given_up {
         let at = report.erased.partition_point(|erased| start(erased) < start(&range));
         report.erased.insert(at, range);
     }
     Ok(report)
 }
 
-/// The findings for which [`HistoryReport`] has no field, because its shape is fixed.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct HistoryDetails {
-    /// The number of covered events whose writer the signature does not cover.
-    pub unhashed_writers: u64,
-    /// The events of damaged blocks that were given up. The report does not list them as erased.
-    pub given_up: Vec<EventRange>,
-    /// The migration that built the database, if any.
-    pub migration: Option<kimberlite_proof::Migration>,
-    /// The number of covered, unremoved events whose commit times that migration supplied.
-    pub supplied_times: u64,
-}
-
-impl Client {
-    /// Like [`Client::verify_history`], with further findings.
-    pub async fn verify_history_in_detail(
-        &self,
-        checkpoint: &str,
-        public_key: &str,
-        options: &VerifyHistoryOptions,
-        call: &CallOptions,
-    ) -> Result<(HistoryReport, HistoryDetails), Error> {
-        let tenant_id = self.backend.tenant_id();
-        let log_id = self.backend.connected_log_id(call).await?;
-        let mut verifier = HistoryVerifier::new(checkpoint, public_key, log_id, tenant_id)?;
-        // A lagging member would look like a rollback.
-        read_history(self, &mut verifier, &CallOptions { stale: false, ..*call }).await?;
-        let report = verifier.finish(unix_time_ns())?;
-        if !options.allow_unverifiable {
-            check_all_verified(&report.unverifiable)?;
-        }
-        let details = HistoryDetails {
-            unhashed_writers: report.unhashed_writers,
-            given_up: ranges(&report.given_up),
-            migration: report.migration,
-            supplied_times: report.supplied_times,
-        };
-        Ok((history_report(report), details))
+pub(super) async fn verify_history_in_detail(
+    client: &Client,
+    checkpoint: &str,
+    public_key: &str,
+    options: &VerifyHistoryInDetailOptions,
+    call: &CallOptions,
+) -> Result<HistoryDetails, Error> {
+    let tenant_id = client.backend.tenant_id();
+    let log_id = client.backend.connected_log_id(call).await?;
+    let mut verifier = HistoryVerifier::new(checkpoint, public_key, log_id, tenant_id)?;
+    // A lagging member would look like a rollback.
+    read_history(client, &mut verifier, &CallOptions { stale: false, ..*call }).await?;
+    let report = verifier.finish(unix_time_ns())?;
+    if !options.allow_unverifiable {
+        check_all_verified(&report.unverifiable)?;
     }
+    Ok(HistoryDetails {
+        unhashed_writers: report.unhashed_writers,
+        given_up: ranges(&report.given_up),
+        supplied_times: report.supplied_times,
+        supplied_until_ns: report.migration.map_or(0, |migration| migration.last_ns),
+        sealed_ns: report.migration.map_or(0, |migration| migration.sealed_ns),
+        report: history_report(report),
+    })
 }
 
 fn check_all_verified(unverifiable: &[kimberlite_proof::EventRange]) -> Result<(), Error> {
