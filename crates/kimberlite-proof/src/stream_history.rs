@@ -125,7 +125,7 @@ impl StreamHistory {
         Ok(())
     }
 
-    /// Whether the last block that was added is an outline.
+    /// Whether the last block was an outline, which has neither events nor a writer.
     pub(crate) fn ends_with_outline(&self) -> bool {
         self.outlines.last().is_some_and(|run| run.offsets.end == self.reached.next_offset)
     }

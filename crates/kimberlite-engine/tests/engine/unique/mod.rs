@@ -3,6 +3,7 @@
 mod appends;
 mod creation;
 mod expired_ranges;
+mod losses;
 mod model;
 mod removals;
 
